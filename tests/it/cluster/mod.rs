@@ -426,7 +426,7 @@ fn coordinator_dir(dir: &Path, index: usize) -> PathBuf {
 
 /// Free at the moment: others are told of them before anybody listens there. They lie below the ports that the system gives
 /// to connections, one of which would be taken in the meantime now and then.
-fn free_addrs(count: usize) -> Vec<SocketAddr> {
+pub fn free_addrs(count: usize) -> Vec<SocketAddr> {
     const PORTS: std::ops::Range<u32> = 20_000..32_000;
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let port = |_| {

@@ -1,6 +1,7 @@
 //! Coordinators and nodes among themselves: roles, new certificates, a running cluster that changes over, and passwords.
 
 use super::{PASSWORD, Secured, files_with, ran, run};
+use crate::cluster::free_addrs;
 use proto::tls::{Encryption, Identity, Tls};
 use proto::wire::{GrpcNode, GrpcPublisher};
 use proto::{CommitSeq, DataNode, FetchRequest, Publisher, SqlState};
@@ -57,7 +58,12 @@ async fn only_members_of_the_cluster_reach_a_node() {
 async fn a_running_cluster_changes_over_to_tls() {
     const MEMBERS: [(&str, &str); 3] = [("node", "n1"), ("node", "n2"), ("coordinator", "c")];
     let mut secured = Secured::new();
-    let addresses = MEMBERS.map(|(what, name)| secured.start(what, name, &[]).unwrap().to_string());
+    // A port that the system chose may be given to somebody else while its process restarts.
+    let addresses = free_addrs(MEMBERS.len()).iter().map(ToString::to_string).collect::<Vec<_>>();
+    let address = |at: usize| [if MEMBERS[at].0 == "node" { "--node-addr" } else { "--sql-addr" }, &addresses[at]];
+    for (at, (what, name)) in MEMBERS.into_iter().enumerate() {
+        secured.start(what, name, &address(at)).unwrap();
+    }
     let sql = |statement: &str| ran(&["sql", "--sql-addr", &addresses[2], "-c", statement]);
     for (name, address) in [("n1", &addresses[0]), ("n2", &addresses[1])] {
         let port = address.rsplit_once(':').unwrap().1;
@@ -70,8 +76,10 @@ async fn a_running_cluster_changes_over_to_tls() {
         for (at, (what, name)) in MEMBERS.into_iter().enumerate() {
             secured.processes.remove(0).terminate();
             let own = secured.path(&format!("certs/{name}.pem"));
-            let address = [if what == "node" { "--node-addr" } else { "--sql-addr" }, &addresses[at]];
-            secured.start(what, name, &[&["--tls", &own], &address[..], more].concat()).unwrap();
+            secured.start(what, name, &[&["--tls", &own], &address(at)[..], more].concat()).unwrap();
+            // A node that was seen down is used again after the coordinator's next check.
+            let up = "SELECT 'both up' WHERE ping_data_node('n1') AND ping_data_node('n2')";
+            secured.until(|| sql(up).contains("both up")).await;
             sql("INSERT INTO t SELECT timestamptz '2024-02-01 00:00+00', n, -5 FROM generate_series(1, 10) n");
             rows += 10;
             assert!(sql("SELECT count(*) FROM t").contains(&rows.to_string()), "{name} {more:?}");
