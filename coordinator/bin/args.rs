@@ -3,6 +3,7 @@
 
 use crate::client::{Import, SqlClient};
 use crate::memory::{QueryMemory, WriteMemory};
+use crate::replication::Replication;
 use crate::security::{self, CertCommand, MemberTls, SqlTls};
 use anyhow::{Context, bail};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -141,6 +142,9 @@ pub struct Sql {
 
     #[command(flatten)]
     pub timeouts: Timeouts,
+
+    #[command(flatten)]
+    pub replication: Replication,
 }
 
 /// With units: `500ms`, `3s`, `10min`.
@@ -196,7 +200,7 @@ impl Timeouts {
 
 /// # Errors
 /// What is no time, or too short for anybody to answer within.
-fn duration(text: &str) -> anyhow::Result<Duration> {
+pub fn duration(text: &str) -> anyhow::Result<Duration> {
     let duration = humantime::parse_duration(text)?;
     if duration < TIMEOUT_MIN {
         bail!("shorter than {TIMEOUT_MIN:?}");

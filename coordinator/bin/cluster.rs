@@ -410,7 +410,9 @@ async fn attach_local(core: &Arc<txn::Cluster>, local: &BTreeMap<NodeName, Arc<N
 
 pub async fn embedded(args: args::Embedded) -> anyhow::Result<()> {
     let write_memory_bytes = args.write_memory.bytes();
-    let options = ClusterOptions::from_args(args.sql)?;
+    let mut options = ClusterOptions::from_args(args.sql)?;
+    // Built-in nodes share one disk.
+    options.core.replicas.imbalance_bytes_max = None;
     serve_sql(ClusterOptions { attach: !args.no_attach, write_memory_bytes, ..options }).await
 }
 

@@ -17,6 +17,7 @@ mod inspect;
 mod machine;
 mod memory;
 mod options;
+mod replication;
 mod security;
 mod serve;
 mod sql;

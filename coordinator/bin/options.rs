@@ -74,7 +74,7 @@ impl ClusterOptions {
             spill_bytes_max: args.query_memory.spill_bytes_max(),
             http_addr: args.http_addr,
             tls: args.tls.open()?,
-            core: args.timeouts.options(),
+            core: txn::ClusterOptions { replicas: args.replication.options(), ..args.timeouts.options() },
             ..ClusterOptions::new(args.data_dir, args.sql_addr)
         })
     }

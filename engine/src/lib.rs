@@ -19,6 +19,7 @@
 
 pub mod ast;
 mod bind;
+pub mod chunk;
 pub mod client;
 mod error;
 pub mod exec;
@@ -34,9 +35,10 @@ mod subquery;
 pub mod table;
 pub mod types;
 
+pub use chunk::{ChunkDef, Replica, ReplicaState};
 pub use settings::{Settings, Shuffling};
 pub use table::{
-    CheckDef, ChunkDef, ColumnDef, ColumnSource, Compression, ForeignKeyDef, Hypertable, IndexDef, IndexItem, KeyDef,
-    KeyKind, Ordering, ReferenceAction, SpaceDimension, StoredQuery, TableDef, TriggerDef,
+    CheckDef, ColumnDef, ColumnSource, Compression, ForeignKeyDef, Hypertable, IndexDef, IndexItem, KeyDef, KeyKind,
+    Ordering, ReferenceAction, SpaceDimension, StoredQuery, TableDef, TriggerDef,
 };
 pub use types::PgType;

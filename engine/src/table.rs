@@ -1,10 +1,10 @@
-//! Tables as the planner, the catalog and the ingest path see them: columns, partitioning, chunks. Plain descriptions;
+//! Tables as the planner, the catalog and the ingest path see them: columns and partitioning. Plain descriptions;
 //! who may change them is the catalog's business.
 
 use crate::types::PgType;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use proto::data_node::{FIELD_ID, UniqueKey};
-use proto::{ChunkId, ChunkLayout, ColumnId, NodeName, SlotSet, TableId, TimeRange, TimeSlicing};
+use proto::{ChunkLayout, ColumnId, NodeName, TableId, TimeSlicing};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -320,28 +320,5 @@ impl TableDef {
         let columns = space.or_else(|| self.keys.first().map(|key| key.columns.clone())).unwrap_or_default();
         let time = hypertable.time_column;
         columns.into_iter().filter(move |column| *column != time)
-    }
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ChunkDef {
-    pub id: ChunkId,
-    pub table: TableId,
-    /// In the units of the time column: microseconds for time types.
-    pub time: TimeRange,
-    pub slots: SlotSet,
-    /// Replicas; one for now.
-    pub nodes: Vec<NodeName>,
-    /// Rises with each change of placement.
-    pub epoch: u64,
-    pub created_us: i64,
-    /// `compress_chunk` was here: its rows of that time are sealed, those that came later need not be.
-    #[serde(default)]
-    pub compressed: bool,
-}
-
-impl ChunkDef {
-    pub fn name(&self, hypertable: &Hypertable) -> String {
-        format!("{}_{}_chunk", hypertable.chunk_prefix, self.id)
     }
 }

@@ -1,7 +1,7 @@
 //! The store's chunks as the engine reads them.
 
 use engine::exec::{ChunkRequest, ChunkRows, ChunkStore};
-use proto::{ChunkId, ColumnId, CommitSeq, Error, Result, TxnId};
+use proto::{ColumnId, CommitSeq, Error, ReplicaId, Result, TxnId};
 use std::sync::Arc;
 use storage::{ChunkScan, ScanColumn, ScanRequest, Store};
 
@@ -13,9 +13,17 @@ impl ChunkStore for Chunks {
         let columns =
             columns.into_iter().map(|c| ScanColumn { id: c.id, field: c.field, missing: c.missing }).collect();
         let request = ScanRequest { chunk, snapshot, txn, columns, predicates, last_point, bound, batch_rows, tally };
-        let rows = self.0.scan(request)?;
-        let piece = |rows: ChunkScan| Box::new(rows.map(|batch| batch.map_err(Error::from))) as ChunkRows;
-        Ok(rows.pieces(pieces)?.into_iter().map(piece).collect())
+        let store = Arc::clone(&self.0);
+        let failed = move |error| {
+            store.note_damage(chunk, &error);
+            Error::from(error)
+        };
+        let pieces = self.0.scan(request).and_then(|rows| rows.pieces(pieces)).map_err(&failed)?;
+        let piece = |rows: ChunkScan| {
+            let failed = failed.clone();
+            Box::new(rows.map(move |batch| batch.map_err(&failed))) as ChunkRows
+        };
+        Ok(pieces.into_iter().map(piece).collect())
     }
 
     fn moves_rows(&self) -> bool {
@@ -24,7 +32,7 @@ impl ChunkStore for Chunks {
 
     fn time_bounds(
         &self,
-        chunk: ChunkId,
+        chunk: ReplicaId,
         time: ColumnId,
         snapshot: CommitSeq,
         txn: Option<TxnId>,

@@ -9,11 +9,13 @@ use bytes::Bytes;
 use engine::exec::{EngineOptions, Executor};
 use engine::resources::Spill;
 use engine::types::{TimeZone, ZoneFiles};
+use futures::stream::{BoxStream, try_unfold};
+use futures::{StreamExt, TryStreamExt};
 use proto::flight::{BatchStream, TicketServer};
 use proto::{
-    ChunkId, ChunkLayout, ChunkStats, ChunkWrite, Clock, ClusterId, CommitMode, CommitSeq, DataNode, Error,
-    FetchRequest, FragmentRequest, FragmentStream, NodeIdentity, NodeStatus, Offer, Publisher, Publishers, Result, Rng,
-    Round, SqlState, SubTxn, TxnId, TxnOutcome, TxnStep,
+    ChunkLayout, ChunkStats, ChunkWrite, Clock, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error,
+    FetchRequest, FragmentRequest, FragmentStream, FrameStream, NodeIdentity, NodeStatus, Offer, Publisher, Publishers,
+    ReplicaId, Result, Rng, Round, SqlState, SubTxn, TxnId, TxnOutcome, TxnStep, WriteStream,
 };
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -107,8 +109,7 @@ impl Node {
         call: impl FnOnce(&Store) -> Result<T, StorageError> + Send + 'static,
     ) -> Result<T> {
         let store = Arc::clone(&self.store);
-        let called = tokio::task::spawn_blocking(move || call(&store)).await;
-        called.map_err(|error| Error::internal(format!("a call of the store stopped: {error}")))?.map_err(Error::from)
+        blocking(move || call(&store)).await
     }
 
     /// As `stored`, but on this thread, which others leave meanwhile: going to another one and back takes longer than a small
@@ -125,15 +126,26 @@ impl Node {
     }
 }
 
+async fn blocking<T: Send + 'static>(call: impl FnOnce() -> Result<T, StorageError> + Send + 'static) -> Result<T> {
+    let called = tokio::task::spawn_blocking(call).await;
+    called.map_err(|error| Error::internal(format!("a call of the store stopped: {error}")))?.map_err(Error::from)
+}
+
+/// Each item is read when it is asked for, on a thread that may block.
+fn streamed<T: Send + 'static>(
+    items: impl Iterator<Item = Result<T, StorageError>> + Send + 'static,
+) -> BoxStream<'static, Result<T>> {
+    try_unfold(items, |mut items| blocking(move || Ok(items.next().transpose()?.map(|item| (item, items))))).boxed()
+}
+
 fn stage(store: &Store, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<(), StorageError> {
-    let reason = match continues {
-        true if store.outcome(txn)? == TxnOutcome::Unknown => {
-            "its first rows are not here; the node restarted since they were staged"
+    match continues {
+        true if store.outcome(txn)? == TxnOutcome::Unknown => Err(StorageError::TxnLost(txn)),
+        false if store.holds_rows_of(txn) => {
+            Err(StorageError::Txn { txn, reason: "its first rows came twice".to_owned() })
         }
-        false if store.holds_rows_of(txn) => "its first rows came twice",
-        _ => return store.stage(txn, sub, writes),
-    };
-    Err(StorageError::Txn { txn, reason: reason.to_owned() })
+        _ => store.stage(txn, sub, writes),
+    }
 }
 
 /// Adds the rows of each transaction, then takes those that have theirs a step further.
@@ -252,16 +264,42 @@ impl DataNode for Node {
         self.stored(move |store| store.advance_horizon(horizon)).await
     }
 
-    async fn chunk_stats(&self, chunks: Vec<ChunkId>) -> Result<Vec<ChunkStats>> {
+    async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {
         self.stored(move |store| store.chunk_stats(&chunks)).await
     }
 
-    async fn seal_chunks(&self, chunks: Vec<ChunkId>, layout: ChunkLayout) -> Result<()> {
+    async fn seal_chunks(&self, chunks: Vec<ReplicaId>, layout: ChunkLayout) -> Result<()> {
         self.stored(move |store| chunks.into_iter().try_for_each(|chunk| store.seal_sorted(chunk, &layout))).await
     }
 
-    async fn drop_chunks(&self, chunks: Vec<ChunkId>) -> Result<()> {
+    async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()> {
         self.stored(move |store| store.drop_chunks(&chunks)).await
+    }
+
+    async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
+        self.stored_here(move |store| claims.iter().map(|claim| store.identify(txn, claim)).collect()).await
+    }
+
+    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
+        self.stored(move |store| store.staged(txn, replica).map(streamed)).await
+    }
+
+    async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq) -> Result<FrameStream> {
+        self.store.check_epoch(until.epoch())?;
+        self.stored(move |store| store.export(replica, after, until).map(streamed)).await
+    }
+
+    async fn import(&self, replica: ReplicaId, mut frames: FrameStream) -> Result<()> {
+        let mut import = self.store.import(replica, &frames.try_next().await?.unwrap_or_default())?;
+        while let Some(frame) = frames.try_next().await? {
+            import = blocking(move || import.push(&frame).map(|()| import)).await?;
+        }
+        blocking(move || import.finish()).await
+    }
+
+    async fn digest(&self, replica: ReplicaId, snapshot: CommitSeq) -> Result<Digest> {
+        self.store.check_epoch(snapshot.epoch())?;
+        self.stored(move |store| store.digest(replica, snapshot)).await
     }
 }
 

@@ -132,8 +132,7 @@ fn chunks(def: &TableDef) -> Vec<(ChunkDef, RecordBatch)> {
             table: def.id,
             time: hypertable.slicing.slice(start),
             slots: SlotSet::partition(part, 2),
-            nodes: vec![NAMES[part].into()],
-            epoch: 0,
+            replicas: vec![engine::Replica::new(NAMES[part].into(), proto::ReplicaId(id))],
             created_us: 0,
             compressed: false,
         };
@@ -154,8 +153,8 @@ async fn load<N: DataNode>(nodes: BTreeMap<NodeName, Arc<N>>) -> Arc<World> {
     let mut defs = Vec::new();
     for (chunk, rows) in chunks(&def) {
         let body = ipc::encode_body(&rows).unwrap();
-        let write = ChunkWrite { chunk: chunk.id, layout: def.layout(), kind: WriteKind::Insert, body };
-        writes.entry(chunk.nodes[0].clone()).or_default().push(write);
+        let write = ChunkWrite { chunk: chunk.preferred().id, layout: def.layout(), kind: WriteKind::Insert, body };
+        writes.entry(chunk.preferred().node.clone()).or_default().push(write);
         defs.push(Arc::new(chunk));
     }
     for (name, writes) in writes {
@@ -253,12 +252,12 @@ async fn a_snapshot_before_the_commit_sees_nothing_and_the_writer_sees_its_own()
     let chunk = &chunks[0];
     let rows = self::chunks(def).remove(0).1;
     let write = ChunkWrite {
-        chunk: chunk.id,
+        chunk: chunk.preferred().id,
         layout: def.layout(),
         kind: WriteKind::Insert,
         body: ipc::encode_body(&rows).unwrap(),
     };
-    world.nodes[&chunk.nodes[0]].stage(txn(2), SubTxn::FIRST, false, vec![write]).await.unwrap();
+    world.nodes[&chunk.preferred().node].stage(txn(2), SubTxn::FIRST, false, vec![write]).await.unwrap();
     let engine = Engine::new(&EngineOptions::default(), Arc::new(SystemClock::new()));
     let statement = Parser::parse_sql(&PostgreSqlDialect {}, count).unwrap().remove(0);
     for (reader, expected) in [(None, 1000), (Some(txn(2)), 1000 + rows.num_rows())] {

@@ -2,7 +2,7 @@
 //! the gRPC client; both must pass the same contract suite.
 
 use crate::{
-    ChunkId, ClusterId, ColumnId, ColumnPredicate, CommitSeq, Error, NodeName, QueryId, Result, Shuffle, SubTxn,
+    ClusterId, ColumnId, ColumnPredicate, CommitSeq, Error, NodeName, QueryId, ReplicaId, Result, Shuffle, SubTxn,
     TableId, TxnId,
 };
 use arrow::array::RecordBatch;
@@ -39,6 +39,8 @@ pub struct NodeStatus {
     /// Where clients fetch rows that were offered to them: `host:port`, or `:port` on the host that the coordinator knows.
     /// Empty: nowhere.
     pub flight_addr: String,
+    /// Replicas of which a file was found damaged or missing.
+    pub damaged: Vec<ReplicaId>,
 }
 
 /// How a chunk's rows are kept: sorted by `sort`, in that order. A plain table has neither sort nor time column.
@@ -66,7 +68,7 @@ pub enum WriteKind {
     /// The body has the rows. Each Arrow field carries its `ColumnId` as the metadata `PARQUET:field_id`.
     Insert,
     /// The body has the addresses of rows, as a scan of the same transaction gave them: the columns `ColumnId::PART` and
-    /// `ColumnId::ROW`, both `bigint` and never NULL.
+    /// `ColumnId::ROW`, both `bigint` and never NULL. Or it names them as `DataNode::identify` of another replica did.
     Delete,
     /// The body is that of a `Delete`: until the transaction ends nobody else removes or locks these rows.
     Lock,
@@ -77,7 +79,7 @@ pub enum WriteKind {
 /// A change of one chunk.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ChunkWrite {
-    pub chunk: ChunkId,
+    pub chunk: ReplicaId,
     pub layout: ChunkLayout,
     pub kind: WriteKind,
     /// See `ipc::encode_body`. Appended to the node's log as it came.
@@ -128,7 +130,7 @@ pub enum TxnOutcome {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ScanChunks {
     pub scan: u32,
-    pub chunks: Vec<ChunkId>,
+    pub chunks: Vec<ReplicaId>,
     /// What it may skip of them.
     pub predicates: Vec<ColumnPredicate>,
 }
@@ -190,13 +192,32 @@ pub type FragmentStream = BoxStream<'static, Result<FragmentMessage>>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChunkStats {
-    pub chunk: ChunkId,
+    pub chunk: ReplicaId,
     pub rows: u64,
     pub disk_bytes: u64,
     pub delta_bytes: u64,
     pub segments: u32,
     /// What the rows of the segments take in memory, neither encoded nor compressed.
     pub raw_bytes: u64,
+    /// Up to which commit the last `import` went; 0 when there was none.
+    pub caught_up: CommitSeq,
+}
+
+/// The rows of a replica at one snapshot, whatever their order and their files: equal on all replicas of a chunk.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Digest {
+    pub rows: u64,
+    /// The sum of their hashes.
+    pub hash: u64,
+}
+
+/// Commits of a replica, in frames of the store's encoding. Each fits into a message; the last says that it is the last.
+pub type FrameStream = BoxStream<'static, Result<Bytes>>;
+
+pub type WriteStream = BoxStream<'static, Result<ChunkWrite>>;
+
+fn no_replicas<T>() -> Result<T> {
+    Err(Error::unsupported("replicas on this data node"))
 }
 
 /// # Errors
@@ -324,12 +345,48 @@ pub trait DataNode: Send + Sync + 'static {
     }
 
     /// Chunks the node does not have are left out.
-    async fn chunk_stats(&self, chunks: Vec<ChunkId>) -> Result<Vec<ChunkStats>>;
+    async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>>;
 
     /// Brings all committed rows of the chunks, which belong to one table, into segments of the layout's order now, and
     /// rewrites those of another order. Chunks the node does not have are left out.
-    async fn seal_chunks(&self, chunks: Vec<ChunkId>, layout: ChunkLayout) -> Result<()>;
+    async fn seal_chunks(&self, chunks: Vec<ReplicaId>, layout: ChunkLayout) -> Result<()>;
 
     /// Removes chunks and their files. Idempotent; durable on return.
-    async fn drop_chunks(&self, chunks: Vec<ChunkId>) -> Result<()>;
+    async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()>;
+
+    /// For each write of addresses, a body that names the same rows on every replica of the chunk: by replica identity.
+    ///
+    /// # Errors
+    /// `SERIALIZATION_FAILURE` when a row was moved since it was read.
+    async fn identify(&self, _txn: TxnId, _claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
+        no_replicas()
+    }
+
+    /// What an open transaction has done to a replica so far, as writes that do the same to another, in their order.
+    async fn staged(&self, _txn: TxnId, _replica: ReplicaId) -> Result<WriteStream> {
+        no_replicas()
+    }
+
+    /// The commits of a replica behind `after`, up to and with `until`; all up to `until` when rows that were removed in
+    /// between are gone for good. The node must have been told of all of them.
+    async fn export(&self, _replica: ReplicaId, _after: CommitSeq, _until: CommitSeq) -> Result<FrameStream> {
+        no_replicas()
+    }
+
+    /// Adds what another replica exported, all or nothing; an export from the beginning replaces what is there. Durable on
+    /// return. Open transactions that wrote to the replica are lost.
+    ///
+    /// # Errors
+    /// `OBJECT_NOT_IN_PREREQUISITE_STATE` when the replica has later commits, or a vote for one.
+    async fn import(&self, _replica: ReplicaId, _frames: FrameStream) -> Result<()> {
+        no_replicas()
+    }
+
+    /// Reads every byte of the replica's files from the disk.
+    ///
+    /// # Errors
+    /// `DATA_CORRUPTED`; `hello` lists the replica as damaged from then on.
+    async fn digest(&self, _replica: ReplicaId, _snapshot: CommitSeq) -> Result<Digest> {
+        no_replicas()
+    }
 }

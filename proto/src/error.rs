@@ -109,6 +109,8 @@ impl SqlState {
     pub const DUPLICATE_DIMENSION: SqlState = SqlState::new("TS160");
     pub const INSUFFICIENT_DATA_NODES: SqlState = SqlState::new("TS170");
     pub const DATA_NODE_ASSIGNMENT: SqlState = SqlState::new("TS171");
+    pub const DATA_NODE_ALREADY_ATTACHED: SqlState = SqlState::new("TS172");
+    pub const DATA_NODE_NOT_ATTACHED: SqlState = SqlState::new("TS173");
     pub const DATA_NODE_INVALID_CONFIG: SqlState = SqlState::new("TS174");
     pub const DATA_NODE_IN_USE: SqlState = SqlState::new("TS504");
 }
@@ -136,7 +138,7 @@ pub enum Reaction {
     Abort,
     /// It is not known whether the call took effect: ask before deciding.
     Resolve,
-    /// The node has stopped serving until a human looks.
+    /// Trying again there is in vain: the node has lost the transaction, or has stopped serving until a human looks.
     GiveUp,
 }
 

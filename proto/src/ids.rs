@@ -26,6 +26,10 @@ id!(
     ChunkId(u32)
 );
 id!(
+    /// One node's copy of a chunk: the only number under which a node knows a chunk. Unique in the cluster, never reused.
+    ReplicaId(u32)
+);
+id!(
     /// A column within its table. Survives renames; a dropped column's id is never given again.
     ColumnId(u32)
 );
@@ -45,13 +49,23 @@ id!(
     SubTxn(u32)
 );
 
+impl ReplicaId {
+    /// All replicas but the first of each chunk count from here.
+    pub const FURTHER: ReplicaId = ReplicaId(1 << 31);
+
+    /// The replica with which a chunk begins has the chunk's number.
+    pub fn first_of(chunk: ChunkId) -> ReplicaId {
+        ReplicaId(chunk.0)
+    }
+}
+
 impl SubTxn {
     pub const FIRST: SubTxn = SubTxn(0);
 }
 
 impl ColumnId {
     /// Columns that no table stores and every scan can produce: the address of a row, for a later removal
-    /// (`data_node::WriteKind::Delete`). The chunk's id, as `bigint`.
+    /// (`data_node::WriteKind::Delete`). The `ReplicaId`, as `bigint`.
     pub const CHUNK: ColumnId = ColumnId(u32::MAX - 2);
     /// The segment or batch that holds the row now: an opaque `bigint`.
     pub const PART: ColumnId = ColumnId(u32::MAX - 1);

@@ -35,12 +35,13 @@ pub mod tls;
 pub mod wire;
 
 pub use data_node::{
-    ChunkLayout, ChunkStats, ChunkWrite, CommitMode, DataNode, FragmentMessage, FragmentRequest, FragmentStream,
-    NodeIdentity, NodeStatus, Offer, Round, ScanChunks, Traffic, TxnOutcome, TxnStep, UniqueKey, WriteKind,
+    ChunkLayout, ChunkStats, ChunkWrite, CommitMode, DataNode, Digest, FragmentMessage, FragmentRequest,
+    FragmentStream, FrameStream, NodeIdentity, NodeStatus, Offer, Round, ScanChunks, Traffic, TxnOutcome, TxnStep,
+    UniqueKey, WriteKind, WriteStream,
 };
 pub use env::{Clock, Rng, SystemClock, SystemRng};
 pub use error::{Error, Reaction, Result, SqlState};
-pub use ids::{ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, QueryId, SubTxn, TableId, TxnId};
+pub use ids::{ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, QueryId, ReplicaId, SubTxn, TableId, TxnId};
 pub use peer::{Peer, PeerIdentity};
 pub use predicate::{ColumnPredicate, LastPoint, MovingBound, PredicateKind, Scalar};
 pub use shuffle::{FetchRequest, NodeAddress, Publisher, Publishers, Shuffle, ShuffledInput, Source};
@@ -49,7 +50,7 @@ pub use tally::{ScanTally, ScanTotals};
 pub use time::{TimeRange, TimeSlicing};
 
 /// Version of the wire between coordinator and node. Both sides must be equal.
-pub const PROTOCOL: u32 = 14;
+pub const PROTOCOL: u32 = 15;
 
 /// Largest gRPC message either side accepts. Writers cut their blocks well below it.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;

@@ -109,6 +109,8 @@ pub struct Metrics {
     pub seals: Durations,
     pub compactions: Durations,
     pub segment_bytes: Counter,
+    pub replica_bytes: Counter,
+    pub replica_barriers: Durations,
 }
 
 impl Metrics {
@@ -127,6 +129,8 @@ impl Metrics {
             seals: Durations::new(),
             compactions: Durations::new(),
             segment_bytes: Counter::new(),
+            replica_bytes: Counter::new(),
+            replica_barriers: Durations::new(),
         }
     }
 
@@ -170,6 +174,11 @@ impl Metrics {
             ("seriatim_fragment_seconds", &self.fragments, "Parts of queries that this process ran as a data node."),
             ("seriatim_seal_seconds", &self.seals, "Rows in memory that became segments."),
             ("seriatim_compaction_seconds", &self.compactions, "Segments that became one."),
+            (
+                "seriatim_replica_barrier_seconds",
+                &self.replica_barriers,
+                "Commits held up for a replica to get in sync.",
+            ),
         ] {
             head(&mut out, name, "histogram", help);
             durations.write(name, "", &mut out);
@@ -181,6 +190,7 @@ impl Metrics {
             ("seriatim_log_syncs_total", &self.log_syncs, "Times the log was made durable."),
             ("seriatim_log_bytes_total", &self.log_bytes, "Bytes appended to the log."),
             ("seriatim_segment_bytes_total", &self.segment_bytes, "Bytes of new segments."),
+            ("seriatim_replica_bytes_total", &self.replica_bytes, "Bytes copied to replicas that were behind."),
         ] {
             head(&mut out, name, "counter", help);
             let _ = writeln!(out, "{name} {}", counter.value());

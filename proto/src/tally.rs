@@ -1,7 +1,7 @@
 //! What reading chunks took: whoever reads for one scan adds to its [`ScanTally`], and who wants to know takes the
 //! [`ScanTotals`]. Counted per chunk, segment, read and batch, never per row; nobody reads a clock for it.
 
-use crate::ChunkId;
+use crate::ReplicaId;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -91,18 +91,18 @@ counters! {
 /// By what they are called, whether there was something to read in them. A scan may come to one several times.
 #[derive(Debug, Default)]
 struct LookedAt {
-    chunks: BTreeMap<ChunkId, bool>,
-    segments: BTreeMap<(ChunkId, u64), bool>,
+    chunks: BTreeMap<ReplicaId, bool>,
+    segments: BTreeMap<(ReplicaId, u64), bool>,
 }
 
 impl ScanTally {
-    pub fn chunk(&self, chunk: ChunkId, read: bool) {
+    pub fn chunk(&self, chunk: ReplicaId, read: bool) {
         let mut looked_at = self.looked_at.lock();
         *looked_at.chunks.entry(chunk).or_default() |= read;
     }
 
     /// A segment of an opened chunk, by its number.
-    pub fn segment(&self, chunk: ChunkId, number: u64, read: bool) {
+    pub fn segment(&self, chunk: ReplicaId, number: u64, read: bool) {
         let mut looked_at = self.looked_at.lock();
         *looked_at.segments.entry((chunk, number)).or_default() |= read;
         if read {
@@ -123,11 +123,11 @@ mod tests {
     #[test]
     fn what_is_met_twice_counts_once() {
         let tally = ScanTally::default();
-        tally.chunk(ChunkId(1), false);
-        tally.segment(ChunkId(1), 7, false);
-        tally.segment(ChunkId(2), 7, true);
-        tally.segment(ChunkId(2), 7, false);
-        tally.chunk(ChunkId(2), false);
+        tally.chunk(ReplicaId(1), false);
+        tally.segment(ReplicaId(1), 7, false);
+        tally.segment(ReplicaId(2), 7, true);
+        tally.segment(ReplicaId(2), 7, false);
+        tally.chunk(ReplicaId(2), false);
         tally.rows_read.add(3);
         tally.rows_read.add(4);
         let totals = tally.totals();

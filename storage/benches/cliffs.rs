@@ -11,8 +11,8 @@ use arrow::array::{ArrayRef, AsArray, Float64Array, Int64Array, RecordBatch, Str
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use proto::data_node::FIELD_ID;
 use proto::{
-    ChunkId, ChunkLayout, ChunkWrite, Clock, ClusterId, ColumnId, ColumnPredicate, CommitMode, CommitSeq, NodeIdentity,
-    PredicateKind, Scalar, SubTxn, SystemClock, SystemRng, TableId, TxnId, WriteKind,
+    ChunkLayout, ChunkWrite, Clock, ClusterId, ColumnId, ColumnPredicate, CommitMode, CommitSeq, NodeIdentity,
+    PredicateKind, ReplicaId, Scalar, SubTxn, SystemClock, SystemRng, TableId, TxnId, WriteKind,
 };
 use std::path::Path;
 use std::sync::Arc;
@@ -100,12 +100,12 @@ impl Writer {
         self.store.commit(txn, CommitSeq(self.number), CommitMode::OnePhase).unwrap();
     }
 
-    fn seal(&mut self, chunk: ChunkId) {
+    fn seal(&mut self, chunk: ReplicaId) {
         self.store.seal(chunk).unwrap();
         self.unsealed_bytes = 0;
     }
 
-    fn seal_when_due(&mut self, chunk: ChunkId) {
+    fn seal_when_due(&mut self, chunk: ReplicaId) {
         if self.unsealed_bytes >= self.seal_bytes {
             self.seal(chunk);
             self.store.merge_due().unwrap();
@@ -122,14 +122,14 @@ fn field(id: ColumnId) -> Field {
     Field::new(format!("column_{id}"), data_type, true).with_metadata([(FIELD_ID, id.to_string())])
 }
 
-fn write(chunk: ChunkId, sort: &[ColumnId], columns: Vec<(ColumnId, ArrayRef)>) -> ChunkWrite {
+fn write(chunk: ReplicaId, sort: &[ColumnId], columns: Vec<(ColumnId, ArrayRef)>) -> ChunkWrite {
     let schema = Schema::new(columns.iter().map(|(id, _)| field(*id)).collect::<Vec<_>>());
     let batch = RecordBatch::try_new(Arc::new(schema), columns.into_iter().map(|(_, array)| array).collect()).unwrap();
     let layout = ChunkLayout { table: TableId(16384), sort: sort.to_vec(), time: Some(TIME), keys: Vec::new() };
     ChunkWrite { chunk, layout, kind: WriteKind::Insert, body: proto::ipc::encode_body(&batch).unwrap() }
 }
 
-fn scan(store: &Store, chunk: ChunkId, ids: &[ColumnId], predicates: Vec<ColumnPredicate>) -> Vec<RecordBatch> {
+fn scan(store: &Store, chunk: ReplicaId, ids: &[ColumnId], predicates: Vec<ColumnPredicate>) -> Vec<RecordBatch> {
     let mut batches = Vec::new();
     each(store, chunk, ids, predicates, |batch| batches.push(batch));
     batches
@@ -137,7 +137,7 @@ fn scan(store: &Store, chunk: ChunkId, ids: &[ColumnId], predicates: Vec<ColumnP
 
 fn each(
     store: &Store,
-    chunk: ChunkId,
+    chunk: ReplicaId,
     ids: &[ColumnId],
     predicates: Vec<ColumnPredicate>,
     visit: impl FnMut(RecordBatch),
@@ -167,7 +167,7 @@ fn at(time: i64) -> ColumnPredicate {
 fn rows(divisor: u64) -> Cliff {
     const BATCH: i64 = 1 << 20;
     let total = ((1i64 << 31) / divisor as i64 / BATCH + 2) * BATCH;
-    let chunk = ChunkId(1);
+    let chunk = ReplicaId(1);
     measured(
         divisor,
         format!("{total} rows"),
@@ -208,23 +208,23 @@ fn chunks(divisor: u64) -> Cliff {
             for first in (1..=total).step_by(PER_TXN as usize) {
                 let of = |chunk: u32| {
                     let times = Arc::new(Int64Array::from(vec![i64::from(chunk), -i64::from(chunk)]));
-                    write(ChunkId(chunk), &[TIME], vec![(TIME, times)])
+                    write(ReplicaId(chunk), &[TIME], vec![(TIME, times)])
                 };
                 writer.commit((first..first + PER_TXN).map(of).collect());
             }
-            (1..=total).filter(|chunk| sealed(*chunk)).for_each(|chunk| writer.seal(ChunkId(chunk)));
-            writer.store.drop_chunks(&[ChunkId(1), ChunkId(total)]).unwrap();
+            (1..=total).filter(|chunk| sealed(*chunk)).for_each(|chunk| writer.seal(ReplicaId(chunk)));
+            writer.store.drop_chunks(&[ReplicaId(1), ReplicaId(total)]).unwrap();
         },
         |store| {
             assert_eq!(store.chunks().len() as u32, total - 2);
             for chunk in 2..total {
-                let found = scan(store, ChunkId(chunk), &[TIME], vec![]);
+                let found = scan(store, ReplicaId(chunk), &[TIME], vec![]);
                 let times = found.iter().flat_map(|batch| batch.column(0).as_primitive::<Int64Type>().values().iter());
                 let mut times = times.copied().collect::<Vec<_>>();
                 times.sort();
                 assert_eq!(times, [-i64::from(chunk), i64::from(chunk)], "chunk {chunk}");
             }
-            let stats = store.chunk_stats(&[ChunkId(70), ChunkId(71)]).unwrap();
+            let stats = store.chunk_stats(&[ReplicaId(70), ReplicaId(71)]).unwrap();
             assert_eq!(stats.iter().map(|stats| stats.segments).collect::<Vec<_>>(), [1, 0]);
         },
     )
@@ -235,7 +235,7 @@ fn columns(divisor: u64) -> Cliff {
     const BATCHES: i64 = 10;
     const BATCH: i64 = 100;
     let total = 10_000 / divisor as u32;
-    let chunk = ChunkId(1);
+    let chunk = ReplicaId(1);
     let ids = || (0..total).map(|column| ColumnId(3 + column));
     let value = |time: i64, id: ColumnId| time as f64 + f64::from(id.0) / 8.0;
     measured(
@@ -276,7 +276,7 @@ fn columns(divisor: u64) -> Cliff {
 fn series(divisor: u64) -> Cliff {
     const ROUNDS: i64 = 4;
     const BATCH: u64 = 250_000;
-    let (total, chunk) = (1_000_000 / divisor, ChunkId(1));
+    let (total, chunk) = (1_000_000 / divisor, ReplicaId(1));
     let name = |series: u64| format!("series_{:07}", series * 7_919 % total);
     measured(
         divisor,

@@ -8,7 +8,7 @@ use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use proto::data_node::FIELD_ID;
 use proto::{
-    ChunkId, ChunkLayout, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, NodeIdentity, SubTxn, SystemClock,
+    ChunkLayout, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, NodeIdentity, ReplicaId, SubTxn, SystemClock,
     SystemRng, TableId, TxnId, WriteKind,
 };
 use std::hint::black_box;
@@ -20,7 +20,7 @@ const HOSTS: usize = 100;
 const METRICS: usize = 10;
 const ROWS: usize = 100_000;
 const CLUSTER: ClusterId = ClusterId([1; 16]);
-const CHUNK: ChunkId = ChunkId(1);
+const CHUNK: ReplicaId = ReplicaId(1);
 const TIME: ColumnId = ColumnId(1);
 const HOST: ColumnId = ColumnId(2);
 

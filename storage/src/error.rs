@@ -1,7 +1,7 @@
 //! What can go wrong below, and how it looks to the callers above.
 
 use crate::log::Lsn;
-use proto::{ChunkId, CommitSeq, Reaction, SqlState, TxnId};
+use proto::{CommitSeq, Reaction, ReplicaId, SqlState, TxnId};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -30,10 +30,10 @@ pub enum StorageError {
     Replay { lsn: Lsn, reason: String },
 
     #[error("chunk {0} was dropped")]
-    ChunkDropped(ChunkId),
+    ChunkDropped(ReplicaId),
 
     #[error("chunk {chunk} holds rows of transaction {txn}, whose outcome is not known yet")]
-    InDoubt { chunk: ChunkId, txn: TxnId },
+    InDoubt { chunk: ReplicaId, txn: TxnId },
 
     #[error("memory for rows that are not in segments yet is used up ({bytes} of {max} bytes)")]
     DeltaFull { bytes: usize, max: usize },
@@ -41,22 +41,29 @@ pub enum StorageError {
     #[error("transaction {txn} {reason}")]
     Txn { txn: TxnId, reason: String },
 
+    /// Other replicas may still have all of it.
+    #[error("transaction {0} is not known here: it has ended, or was lost when the node restarted or caught up")]
+    TxnLost(TxnId),
+
+    #[error("replica {replica} cannot catch up: {reason}")]
+    CatchUp { replica: ReplicaId, reason: &'static str },
+
     #[error("the coordinator of epoch {epoch} does not lead any more: a later one, of epoch {newest}, was here")]
     Fenced { epoch: u64, newest: u64 },
 
     /// Rows the snapshot would see are gone for good.
     #[error("snapshot too old")]
-    SnapshotTooOld { chunk: ChunkId, snapshot: CommitSeq },
+    SnapshotTooOld { chunk: ReplicaId, snapshot: CommitSeq },
 
     #[error("duplicate key value violates unique constraint \"{key}\"")]
     Duplicate { key: String, detail: String },
 
     /// Rows to be removed were removed or moved by somebody else since they were read.
     #[error("could not serialize access due to concurrent update")]
-    Conflict(ChunkId),
+    Conflict(ReplicaId),
 
     #[error("canceling statement due to lock timeout")]
-    LockTimeout { chunk: ChunkId, holder: Option<TxnId> },
+    LockTimeout { chunk: ReplicaId, holder: Option<TxnId> },
 
     #[error("it is not known whether transaction {txn} was committed: {source}")]
     OutcomeUnknown { txn: TxnId, source: Box<StorageError> },
@@ -115,6 +122,8 @@ impl From<StorageError> for proto::Error {
             StorageError::InDoubt { .. } => (SqlState::CANNOT_CONNECT_NOW, Reaction::Retry),
             StorageError::DeltaFull { .. } => (SqlState::OUT_OF_MEMORY, Reaction::Abort),
             StorageError::Txn { .. } => (SqlState::SERIALIZATION_FAILURE, Reaction::Abort),
+            StorageError::TxnLost(_) => (SqlState::SERIALIZATION_FAILURE, Reaction::GiveUp),
+            StorageError::CatchUp { .. } => (SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, Reaction::Retry),
             StorageError::Fenced { .. } => (SqlState::ADMIN_SHUTDOWN, Reaction::Abort),
             StorageError::SnapshotTooOld { .. } => (SqlState::SNAPSHOT_TOO_OLD, Reaction::Abort),
             StorageError::Duplicate { .. } => (SqlState::UNIQUE_VIOLATION, Reaction::Report),

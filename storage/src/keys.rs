@@ -136,7 +136,7 @@ fn comparable(column: &ArrayRef) -> ArrayRef {
 }
 
 /// Bounds of a column's values as scans prune by them; `None` for types they do not prune by.
-fn bounds(values: &ArrayRef) -> Result<Option<PredicateKind>> {
+pub(crate) fn bounds(values: &ArrayRef) -> Result<Option<PredicateKind>> {
     use DataType::*;
     match values.data_type() {
         Int8 | Int16 | Int32 | Int64 | Date32 | Timestamp(..) | Time64(_)

@@ -23,6 +23,8 @@
 //! file → `merge` leaves the row out when no snapshot in use can see it. An update is a removal and a new row; that keys
 //! stay unique is looked after when rows are staged (`store::uniqueness`).
 //!
+//! A store knows a chunk by the number of its own replica. What replicas exchange is in `store::replica`.
+//!
 //! Choices a successor may wonder about
 //! - Parquet with a `__seq` column, instead of an own format: any tool reads our files, and delta-packed commit numbers
 //!   take almost nothing. Would change: a measurement that decoding is the bottleneck of single-series queries.
@@ -55,6 +57,6 @@ pub use error::{SYNC, StorageError};
 pub use log::{Log, LogOptions, Lsn};
 pub use projection::ScanColumn;
 pub use reserve::{RESERVE_BYTES, Reserve};
-pub use store::{ChunkScan, ScanRequest, Store, StoreOptions};
+pub use store::{ChunkScan, ExportHead, Frames, Import, ScanRequest, Store, StoreOptions};
 pub use verify::{Problem, verify};
 pub use vfs::{Fault, RealVfs, SimVfs, Vfs};

@@ -19,7 +19,7 @@ use crate::log::Lsn;
 use crate::segment::SegmentRecord;
 use crate::vfs::{Vfs, read_all};
 use crc32c::crc32c_append;
-use proto::{ChunkId, ChunkLayout, CommitSeq, NodeIdentity, TxnId};
+use proto::{ChunkLayout, CommitSeq, NodeIdentity, ReplicaId, TxnId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -50,13 +50,16 @@ pub struct Manifest {
     /// or an old version of it. A manifest without it says nothing, so both kinds are read by both builds.
     #[serde(default)]
     pub log_end: Lsn,
-    pub chunks: BTreeMap<ChunkId, ChunkRecord>,
+    pub chunks: BTreeMap<ReplicaId, ChunkRecord>,
     pub dropped: ChunkSet,
     /// The youngest commits, whose log records may be gone.
     pub committed: Vec<(TxnId, CommitSeq)>,
     /// Rows that were removed up to here, and never sealed, may be gone from the log: older snapshots are refused.
     #[serde(default)]
     pub vacuumed: CommitSeq,
+    /// The horizons of listed chunks include what was vacuumed of them, so that `vacuumed` is about other chunks only.
+    #[serde(default)]
+    pub exact_horizons: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,11 +72,14 @@ pub struct ChunkRecord {
     pub deletes: Option<DeletesRecord>,
     /// Rows removed up to here may be gone for good: older snapshots are refused.
     pub horizon: CommitSeq,
+    /// Up to which commit it last took rows from another replica.
+    #[serde(default)]
+    pub caught_up: CommitSeq,
 }
 
 impl ChunkRecord {
     /// Of all its files.
-    pub(crate) fn file_names(&self, id: ChunkId) -> impl Iterator<Item = String> {
+    pub(crate) fn file_names(&self, id: ReplicaId) -> impl Iterator<Item = String> {
         let segments = self.segments.iter().map(move |segment| segment.file_name(id));
         segments.chain(self.deletes.iter().map(move |deletes| deletes.file_name(id)))
     }
@@ -98,6 +104,7 @@ impl Manifest {
             dropped: ChunkSet::default(),
             committed: Vec::new(),
             vacuumed: CommitSeq::ZERO,
+            exact_horizons: true,
         }
     }
 
@@ -168,11 +175,11 @@ fn checksum(header: &[u8], payload: &[u8]) -> u32 {
 }
 
 impl ChunkSet {
-    pub fn contains(&self, chunk: ChunkId) -> bool {
+    pub fn contains(&self, chunk: ReplicaId) -> bool {
         self.0.range(..=chunk.0).next_back().is_some_and(|(_, end)| chunk.0 < *end)
     }
 
-    pub fn insert(&mut self, chunk: ChunkId) {
+    pub fn insert(&mut self, chunk: ReplicaId) {
         if self.contains(chunk) {
             return;
         }
@@ -195,9 +202,9 @@ mod tests {
         let (mut set, mut naive) = (ChunkSet::default(), BTreeSet::new());
         for step in 0..300u32 {
             let chunk = step * 7919 % 64;
-            set.insert(ChunkId(chunk));
+            set.insert(ReplicaId(chunk));
             naive.insert(chunk);
-            assert!((0..70).all(|c| set.contains(ChunkId(c)) == naive.contains(&c)));
+            assert!((0..70).all(|c| set.contains(ReplicaId(c)) == naive.contains(&c)));
             assert!(set.0.len() <= naive.len());
         }
         assert_eq!(set.0.len(), 1);

@@ -11,7 +11,7 @@ use crate::vfs::Vfs;
 use arrow::array::{Array, ArrayRef};
 use arrow::compute::concat;
 use arrow::datatypes::{DataType, Field};
-use proto::{ChunkId, CommitSeq};
+use proto::{CommitSeq, ReplicaId};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -58,7 +58,13 @@ pub fn verify(vfs: &dyn Vfs, dir: &Path) -> Vec<Problem> {
     problems
 }
 
-fn verify_segment(vfs: &dyn Vfs, path: &Path, id: ChunkId, chunk: &ChunkRecord, record: &SegmentRecord) -> Result<()> {
+fn verify_segment(
+    vfs: &dyn Vfs,
+    path: &Path,
+    id: ReplicaId,
+    chunk: &ChunkRecord,
+    record: &SegmentRecord,
+) -> Result<()> {
     let segment = Arc::new(OpenSegment::open(vfs, path, record)?);
     segment.verify_blocks()?;
     let wrong = |reason: String| StorageError::damaged(path, 0, format!("chunk {id}: {reason}"));
@@ -129,7 +135,7 @@ fn meeting(last: &[ArrayRef], next: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
     pairs.collect()
 }
 
-fn verify_deletes(vfs: &dyn Vfs, dir: &Path, id: ChunkId, chunk: &ChunkRecord, record: &DeletesRecord) -> Result<()> {
+fn verify_deletes(vfs: &dyn Vfs, dir: &Path, id: ReplicaId, chunk: &ChunkRecord, record: &DeletesRecord) -> Result<()> {
     let deletes = deletes::load(vfs, dir, id, record)?;
     deletes::check(&deletes, &chunk.segments).map_err(|reason| {
         let path = dir.join(record.file_name(id));

@@ -15,13 +15,13 @@ const FULL: &str = "53100";
 const ROWS: u64 = 200_000;
 
 /// A file system in memory, with room for a few megabytes.
-struct SmallDisk {
+pub struct SmallDisk {
     dir: PathBuf,
 }
 
 impl SmallDisk {
     /// `None` where a test may not mount anything.
-    fn mount(dir: PathBuf, mib: u32) -> Option<SmallDisk> {
+    pub fn mount(dir: PathBuf, mib: u32) -> Option<SmallDisk> {
         create_dir_all(&dir).unwrap();
         let size = format!("size={mib}m");
         let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", &size, "seriatim-test"]).arg(&dir).output();
@@ -33,7 +33,7 @@ impl SmallDisk {
     }
 
     /// Leaves no room at all.
-    fn fill(&self) {
+    pub fn fill(&self) {
         let mut file = File::create(self.dir.join("filler")).unwrap();
         for block in [vec![0; 1 << 20], vec![0; 4096], vec![0; 1]] {
             while file.write_all(&block).is_ok() {}
@@ -47,7 +47,7 @@ impl SmallDisk {
         filler.set_len(filler.metadata().unwrap().len() - (1 << 20)).unwrap();
     }
 
-    fn make_room(&self) {
+    pub fn make_room(&self) {
         remove_file(self.dir.join("filler")).unwrap();
     }
 }

@@ -47,6 +47,7 @@ mod mixed_load;
 mod overload;
 mod psql;
 mod readers;
+mod replicas;
 mod security;
 mod serializable;
 mod shuffle;

@@ -51,6 +51,23 @@ async fn scripts_embedded_with_shuffles() {
     run_all(Shape::Embedded, PushDown::Shuffled).await;
 }
 
+/// Every type and every kind of write goes to two replicas, which must have the same rows in the end.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn scripts_with_replicas() {
+    let mut failures = Vec::new();
+    // The others show where chunks are.
+    for script in scripts().into_iter().filter(|script| !is_timescale(script) && reference().is_none()) {
+        let cluster = Cluster::start(Shape::Embedded).await;
+        let session = cluster.connect().await;
+        session.run("SELECT seriatim.set_default_replication_factor(2)").await;
+        failures
+            .extend(run(&script, Database { config: cluster.config("postgres"), push_down: Some(PushDown::On) }).await);
+        crate::replicas::verify_all(&session).await;
+    }
+    let known = include_str!("../slt/not_yet.txt");
+    report(failures.into_iter().filter(|failure| known.lines().all(|line| line != failure.record)).collect());
+}
+
 /// That the expected values are PostgreSQL's own, whenever a server is at hand.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_on_postgres() {

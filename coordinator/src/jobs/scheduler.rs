@@ -70,8 +70,6 @@ impl Scheduler {
         self.histories.retain(|job| catalog.job(job).is_some());
         let starts = catalog.jobs().filter_map(|job| Some((self.histories.due_us(job)?, Arc::clone(job))));
         let mut due = starts.filter(|(start, _)| *start <= now_us).collect::<Vec<_>>();
-        // Nobody reads a catalog this old while jobs run.
-        drop(catalog);
         due.sort_by_key(|(start, job)| (*start, job.id));
         for (_, job) in due {
             // As it is now: the jobs before may have taken long.
@@ -96,7 +94,7 @@ impl Scheduler {
             // As it is now: somebody may have altered it while it ran.
             let Some(current) = self.cluster.catalog().job(job.id).cloned() else { return };
             let paused = CatalogChange::AlterJob(Job { scheduled: false, ..Job::clone(&current) });
-            if let Err(error) = self.commit(vec![paused]).await {
+            if let Err(error) = self.cluster.change(vec![paused]).await {
                 tracing::warn!(job = job.id, %error, "could not pause the job");
             }
         }
@@ -109,7 +107,7 @@ impl Scheduler {
             return;
         }
         let changes = records.iter().map(|(job, runs)| CatalogChange::RecordRuns { job: *job, runs: runs.clone() });
-        match self.commit(changes.collect()).await {
+        match self.cluster.change(changes.collect()).await {
             Ok(()) => self.histories.recorded(records),
             Err(error) => tracing::warn!(%error, "the runs of jobs could not be recorded"),
         }
@@ -137,26 +135,18 @@ impl Scheduler {
             Action::Retention(_) => {
                 let drop =
                     |chunk: &Arc<engine::ChunkDef>| CatalogChange::DropChunk { table: table.id, chunk: chunk.id };
-                self.commit(chunks.iter().map(drop).collect()).await
+                self.cluster.change(chunks.iter().map(drop).collect()).await
             }
             // Each on its own: a failure loses no work.
             Action::Compression(_) => {
                 for chunk in chunks {
-                    for node in &chunk.nodes {
-                        self.cluster.nodes().get(node)?.seal_chunks(vec![chunk.id], table.layout()).await?;
-                    }
+                    self.cluster.nodes().seal(&chunk, &table.layout()).await?;
                     let mark = CatalogChange::MarkChunk { table: table.id, chunk: chunk.id, compressed: true };
-                    self.commit(vec![mark]).await?;
+                    self.cluster.change(vec![mark]).await?;
                 }
                 Ok(())
             }
         }
-    }
-
-    async fn commit(&self, changes: Vec<CatalogChange>) -> Result<()> {
-        let mut transaction = self.cluster.begin();
-        changes.into_iter().try_for_each(|change| transaction.change(change))?;
-        transaction.commit().await.map(drop)
     }
 }
 
@@ -248,7 +238,7 @@ mod tests {
         let (_world, scheduler, clock, table) = world(11).await;
         assert_eq!(scheduler.chunks_count(&table), 12);
         let retention = job(1000, &table, Action::Retention(weeks(3)));
-        scheduler.commit(vec![CatalogChange::AddJob(retention)]).await.unwrap();
+        scheduler.cluster.change(vec![CatalogChange::AddJob(retention)]).await.unwrap();
         // Slices end on Thursdays, two days after the clock's Tuesday.
         scheduler.tick().await;
         assert_eq!(scheduler.chunks_count(&table), 6);
@@ -269,7 +259,7 @@ mod tests {
         let by_device = Compression { segment_by: vec![table.columns[1].id, table.columns[0].id], order_by: vec![] };
         let settings = CatalogChange::SetCompression { table: table.id, compression: Some(by_device) };
         let compression = job(1000, &table, Action::Compression(weeks(3)));
-        scheduler.commit(vec![settings, CatalogChange::AddJob(compression)]).await.unwrap();
+        scheduler.cluster.change(vec![settings, CatalogChange::AddJob(compression)]).await.unwrap();
         world.dn1.kill();
         scheduler.cluster.tick().await;
         scheduler.tick().await;
@@ -294,12 +284,12 @@ mod tests {
         let call = Call { database: name(), owner: name(), schema: name(), name: name(), config: None };
         let own = Job { table: None, ..job(1000, &table, Action::Call(call.clone())) };
         let another = Job { table: None, ..job(1001, &table, Action::Call(call)) };
-        scheduler.commit(vec![CatalogChange::AddJob(own), CatalogChange::AddJob(another)]).await.unwrap();
+        scheduler.cluster.change(vec![CatalogChange::AddJob(own), CatalogChange::AddJob(another)]).await.unwrap();
         scheduler.tick().await;
         clock.advance(DAY_US);
         scheduler.tick().await;
         assert_eq!(*calls.0.lock(), [1000, 1001, 1000, 1001]);
-        scheduler.commit(vec![CatalogChange::DropTable(table.id)]).await.unwrap();
+        scheduler.cluster.change(vec![CatalogChange::DropTable(table.id)]).await.unwrap();
         assert_eq!(scheduler.cluster.catalog().jobs().count(), 2);
     }
 
@@ -310,7 +300,7 @@ mod tests {
         let failing = Job { max_retries: 1, ..job(1000, &table, Action::Compression(weeks(1))) };
         let retention = job(1001, &table, Action::Retention(weeks(3)));
         let changes = vec![CatalogChange::AddJob(failing), CatalogChange::AddJob(retention)];
-        scheduler.commit(changes).await.unwrap();
+        scheduler.cluster.change(changes).await.unwrap();
         for _ in 0..5 {
             scheduler.tick().await;
             clock.advance(DAY_US / 2);
@@ -324,13 +314,13 @@ mod tests {
     async fn a_job_goes_with_its_table_and_waits_for_its_first_start() {
         let (_world, scheduler, clock, table) = world(14).await;
         let later = Job { next_start_us: Some(clock.now_us() + 1), ..job(1000, &table, Action::Retention(weeks(3))) };
-        scheduler.commit(vec![CatalogChange::AddJob(later)]).await.unwrap();
+        scheduler.cluster.change(vec![CatalogChange::AddJob(later)]).await.unwrap();
         scheduler.tick().await;
         assert_eq!(scheduler.histories.of(1000), None);
         clock.advance(1);
         scheduler.tick().await;
         assert!(scheduler.histories.of(1000).is_some());
-        scheduler.commit(vec![CatalogChange::DropTable(table.id)]).await.unwrap();
+        scheduler.cluster.change(vec![CatalogChange::DropTable(table.id)]).await.unwrap();
         scheduler.tick().await;
         assert_eq!(scheduler.histories.of(1000), None);
         assert_eq!(scheduler.cluster.catalog().jobs().count(), 0);
@@ -370,7 +360,7 @@ mod tests {
         let every_second = Span::of_micros(SECOND_US);
         let retention = Job { schedule_interval: every_second, ..job(1000, &table, Action::Retention(weeks(3))) };
         let failing = job(1001, &table, Action::Compression(weeks(1)));
-        scheduler.commit(vec![CatalogChange::AddJob(retention), CatalogChange::AddJob(failing)]).await.unwrap();
+        scheduler.cluster.change(vec![CatalogChange::AddJob(retention), CatalogChange::AddJob(failing)]).await.unwrap();
         for second in 0..=90 {
             scheduler.tick().await;
             assert_eq!(scheduler.recorded_count(1000), if second < 60 { 1 } else { 61 }, "second {second}");

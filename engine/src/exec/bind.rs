@@ -26,7 +26,7 @@ use datafusion::physical_plan::{
 };
 use futures::stream;
 use proto::{
-    ChunkId, Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, ScanChunks, ScanTally,
+    Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, ReplicaId, ScanChunks, ScanTally,
     ScanTotals, SqlState, TxnId,
 };
 use std::collections::VecDeque;
@@ -84,7 +84,7 @@ pub(crate) struct BoundScan {
     limit: Option<usize>,
     snapshot: CommitSeq,
     txn: Option<TxnId>,
-    chunks: Vec<ChunkId>,
+    chunks: Vec<ReplicaId>,
     /// Set when rows are read from one end of time; then chunks come into the queue window by window.
     windows: Option<Arc<Windows>>,
     /// Nobody above leaves rows out: those that are read count.
@@ -133,7 +133,7 @@ impl BoundScan {
 
 impl BoundScan {
     fn windows(&self, time_limit: &TimeLimit, chunks: &ScanChunks) -> Option<Windows> {
-        let bounds = |chunk: &ChunkId| self.store.time_bounds(*chunk, time_limit.time, self.snapshot, self.txn);
+        let bounds = |chunk: &ReplicaId| self.store.time_bounds(*chunk, time_limit.time, self.snapshot, self.txn);
         let bounds = chunks.chunks.iter().map(|chunk| (*chunk, bounds(chunk)));
         let windows = Windows::new(time_limit, &self.predicates, bounds)?;
         self.queue.clear();
@@ -160,10 +160,10 @@ impl BoundScan {
         if !all || addresses(&self.columns) || self.txn.is_some() {
             return None;
         }
-        let bounds = |chunk: &ChunkId| self.store.time_bounds(*chunk, time, self.snapshot, self.txn);
+        let bounds = |chunk: &ReplicaId| self.store.time_bounds(*chunk, time, self.snapshot, self.txn);
         let bounds = self.chunks.iter().map(|chunk| Some((*chunk, bounds(chunk)?))).collect::<Option<Vec<_>>>()?;
         let stretches = stretches(bounds, descending);
-        let scan = |chunks: Vec<ChunkId>| {
+        let scan = |chunks: Vec<ReplicaId>| {
             let queue = ChunkQueue::new(chunks.iter().copied(), self.queue.partitions);
             BoundScan { chunks, queue: Arc::new(queue), ..self.again() }
         };
@@ -281,7 +281,7 @@ impl ExecutionPlan for BoundScan {
             queue: Arc::clone(&self.queue),
             shares: self.windows.is_none() && self.limit.is_none(),
             template: ChunkRequest {
-                chunk: ChunkId(0),
+                chunk: ReplicaId(0),
                 snapshot: self.snapshot,
                 txn: self.txn,
                 columns: self.columns.clone(),

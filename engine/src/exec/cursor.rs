@@ -10,7 +10,7 @@ use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
 use datafusion::common::Result;
 use datafusion::physical_plan::metrics::Time;
 use parking_lot::Mutex;
-use proto::{ChunkId, Clock, ColumnId, ColumnPredicate, Error};
+use proto::{Clock, ColumnId, ColumnPredicate, Error, ReplicaId};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,13 +32,13 @@ pub(crate) struct ChunkQueue {
 }
 
 enum Work {
-    Chunk(ChunkId),
+    Chunk(ReplicaId),
     /// Part of a chunk.
     Piece(ChunkRows),
 }
 
 impl ChunkQueue {
-    pub fn new(chunks: impl Iterator<Item = ChunkId>, partitions: usize) -> ChunkQueue {
+    pub fn new(chunks: impl Iterator<Item = ReplicaId>, partitions: usize) -> ChunkQueue {
         ChunkQueue { work: Mutex::new(chunks.map(Work::Chunk).collect()), partitions }
     }
 
@@ -46,7 +46,7 @@ impl ChunkQueue {
         self.work.lock().clear();
     }
 
-    pub fn add(&self, chunks: impl Iterator<Item = ChunkId>) {
+    pub fn add(&self, chunks: impl Iterator<Item = ReplicaId>) {
         self.work.lock().extend(chunks.map(Work::Chunk));
     }
 

@@ -2,7 +2,7 @@
 
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::Field;
-use proto::{ChunkId, ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, Result, ScanTally, TxnId};
+use proto::{ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, ReplicaId, Result, ScanTally, TxnId};
 use std::sync::Arc;
 
 /// One column to read.
@@ -19,7 +19,7 @@ pub struct ScanColumn {
 /// What one chunk is read for.
 #[derive(Debug, Clone)]
 pub struct ChunkRequest {
-    pub chunk: ChunkId,
+    pub chunk: ReplicaId,
     pub snapshot: CommitSeq,
     pub txn: Option<TxnId>,
     pub columns: Vec<ScanColumn>,
@@ -53,7 +53,7 @@ pub trait ChunkStore: Send + Sync + 'static {
     /// above the second. `None`: not known without reading. Cheap; does not wait for the disk.
     fn time_bounds(
         &self,
-        chunk: ChunkId,
+        chunk: ReplicaId,
         time: ColumnId,
         snapshot: CommitSeq,
         txn: Option<TxnId>,

@@ -129,9 +129,9 @@ fn mapped(columns: &BTreeSet<usize>, outputs: &[Option<usize>]) -> BTreeSet<usiz
     outputs.iter().enumerate().filter(keeps).map(|(to, _)| to).collect()
 }
 
-/// The node that reads a chunk: its first replica.
+/// The node that reads a chunk.
 pub(crate) fn home(chunk: &crate::ChunkDef) -> &NodeName {
-    chunk.nodes.first().expect("the catalog gives every chunk a node")
+    &chunk.preferred().node
 }
 
 /// `name@3` as users know it.

@@ -39,7 +39,7 @@ use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use datafusion::physical_plan::{
     Distribution, ExecutionPlan, ExecutionPlanProperties, Partitioning, replace_children_if_necessary,
 };
-use proto::{ChunkId, NodeName, ScanChunks};
+use proto::{NodeName, ReplicaId, ScanChunks};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -353,8 +353,8 @@ fn chunks_on(scan: &ChunkScan, node: &NodeName) -> ScanChunks {
 }
 
 /// Those that the node reads.
-pub(crate) fn ids_on(chunks: &[Arc<ChunkDef>], node: &NodeName) -> Vec<ChunkId> {
-    chunks.iter().filter(|chunk| home(chunk) == node).map(|chunk| chunk.id).collect()
+pub(crate) fn ids_on(chunks: &[Arc<ChunkDef>], node: &NodeName) -> Vec<ReplicaId> {
+    chunks.iter().filter(|chunk| home(chunk) == node).map(|chunk| chunk.preferred().id).collect()
 }
 
 fn one_stream(plan: Plan, ordered: bool) -> Plan {

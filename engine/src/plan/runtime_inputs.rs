@@ -24,7 +24,7 @@ use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::{ExecutionPlan, Partitioning};
 use futures::future::Shared;
-use proto::{ChunkId, ColumnPredicate, PredicateKind, Scalar};
+use proto::{ColumnPredicate, PredicateKind, ReplicaId, Scalar};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
@@ -218,7 +218,7 @@ fn narrow(
     learnt: &mut Vec<Learnt>,
     predicates: &BTreeMap<u32, Vec<ColumnPredicate>>,
 ) -> Result<()> {
-    let mut left: BTreeMap<u32, BTreeSet<ChunkId>> = BTreeMap::new();
+    let mut left: BTreeMap<u32, BTreeSet<ReplicaId>> = BTreeMap::new();
     plan.apply(|node| {
         let scan = node.downcast_ref::<ChunkScan>();
         let told = scan.and_then(|scan| Some((scan, predicates.get(&scan.scan)?, scan.source.as_ref()?)));
@@ -230,7 +230,7 @@ fn narrow(
                 chunks_left: surviving.len(),
             });
             learnt.extend(told);
-            left.insert(scan.scan, surviving.iter().map(|chunk| chunk.id).collect());
+            left.insert(scan.scan, surviving.iter().map(|chunk| chunk.preferred().id).collect());
         }
         Ok(TreeNodeRecursion::Continue)
     })?;

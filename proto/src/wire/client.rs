@@ -6,13 +6,13 @@ use super::members::{CONNECT_TIMEOUT, Connector};
 use super::v1::data_node_client::DataNodeClient;
 use super::v1::publisher_client::PublisherClient;
 use super::{convert, error, v1};
-use crate::data_node::{CommitMode, FragmentMessage, FragmentStream, Traffic};
+use crate::data_node::{CommitMode, Digest, FragmentMessage, FragmentStream, FrameStream, Traffic, WriteStream};
 use crate::ipc::BatchDecoder;
 use crate::tls::{Encryption, Member};
 use crate::{
-    ChunkId, ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitSeq, DataNode, Error, FetchRequest, FragmentRequest,
-    MESSAGE_BYTES_MAX, NodeIdentity, NodeStatus, Offer, PROTOCOL, Publisher, Reaction, Result, Round, SqlState, SubTxn,
-    TxnId, TxnOutcome, TxnStep,
+    ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitSeq, DataNode, Error, FetchRequest, FragmentRequest,
+    MESSAGE_BYTES_MAX, NodeIdentity, NodeStatus, Offer, PROTOCOL, Publisher, Reaction, ReplicaId, Result, Round,
+    SqlState, SubTxn, TxnId, TxnOutcome, TxnStep,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -22,6 +22,7 @@ use prost::Message;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};
 
@@ -42,10 +43,11 @@ const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
 /// The same between nodes, where many streams wait, for their reader is busy with others.
 const PUBLISHED_WINDOW_BYTES: u32 = 256 << 10;
 
-/// Two connections: rows of queries, which may be read slowly, never hold up what keeps a cluster alive.
+/// Three connections: rows of queries, which may be read slowly, and copies of replicas never hold up what keeps a cluster alive.
 pub struct GrpcNode {
     client: DataNodeClient<Channel>,
     queries: DataNodeClient<Channel>,
+    copies: DataNodeClient<Channel>,
     commits: GroupCommit,
 }
 
@@ -61,8 +63,8 @@ impl GrpcNode {
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX)
         };
-        let (client, queries) = (client(), client());
-        Ok(GrpcNode { commits: GroupCommit::new(client.clone()), client, queries })
+        let (client, queries, copies) = (client(), client(), client());
+        Ok(GrpcNode { commits: GroupCommit::new(client.clone()), client, queries, copies })
     }
 
     /// A channel is a handle; cloning it shares the connection.
@@ -237,23 +239,63 @@ impl DataNode for GrpcNode {
         Ok(())
     }
 
-    async fn chunk_stats(&self, chunks: Vec<ChunkId>) -> Result<Vec<ChunkStats>> {
+    async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {
         let request = v1::ChunksRequest { chunks: convert::chunks_to(chunks) };
         let reply = self.client().chunk_stats(request).await.map_err(retry)?.into_inner();
         Ok(reply.chunks.into_iter().map(convert::stats_from).collect())
     }
 
-    async fn seal_chunks(&self, chunks: Vec<ChunkId>, layout: ChunkLayout) -> Result<()> {
+    async fn seal_chunks(&self, chunks: Vec<ReplicaId>, layout: ChunkLayout) -> Result<()> {
         let layout = Some(convert::layout_to(layout));
         let request = v1::SealRequest { chunks: convert::chunks_to(chunks), layout };
         self.client().seal_chunks(request).await.map_err(retry)?;
         Ok(())
     }
 
-    async fn drop_chunks(&self, chunks: Vec<ChunkId>) -> Result<()> {
+    async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()> {
         let request = v1::ChunksRequest { chunks: convert::chunks_to(chunks) };
         self.client().drop_chunks(request).await.map_err(retry)?;
         Ok(())
+    }
+
+    async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
+        let claims = claims.into_iter().map(convert::write_to).collect();
+        let request = checked(v1::IdentifyRequest { txn: Some(convert::txn_to(txn)), claims })?;
+        Ok(self.client().identify(request).await.map_err(retry)?.into_inner().bodies)
+    }
+
+    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
+        let request = v1::StagedRequest { txn: Some(convert::txn_to(txn)), replica: replica.0 };
+        let writes = self.queries.clone().staged(request).await.map_err(retry)?.into_inner();
+        Ok(writes.map(|write| convert::write_from(write.map_err(retry)?)).boxed())
+    }
+
+    async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq) -> Result<FrameStream> {
+        let request = v1::ExportRequest { replica: replica.0, after: after.0, until: until.0 };
+        let frames = self.copies.clone().export(request).await.map_err(retry)?.into_inner();
+        Ok(frames.map(|frame| Ok(frame.map_err(retry)?.frame)).boxed())
+    }
+
+    async fn import(&self, replica: ReplicaId, mut frames: FrameStream) -> Result<()> {
+        let (sender, receiver) = tokio::sync::mpsc::channel(1);
+        let feeding = async move {
+            while let Some(frame) = frames.next().await {
+                if sender.send(v1::Frame { replica: replica.0, frame: frame? }).await.is_err() {
+                    // The call has ended, and says why.
+                    break;
+                }
+            }
+            Ok(())
+        };
+        let mut client = self.copies.clone();
+        let call = async { client.import(ReceiverStream::new(receiver)).await.map_err(retry) };
+        futures::future::try_join(feeding, call).await.map(drop)
+    }
+
+    async fn digest(&self, replica: ReplicaId, snapshot: CommitSeq) -> Result<Digest> {
+        let request = v1::DigestRequest { replica: replica.0, snapshot: snapshot.0 };
+        let v1::DigestReply { rows, hash } = self.client().digest(request).await.map_err(retry)?.into_inner();
+        Ok(Digest { rows, hash })
     }
 }
 

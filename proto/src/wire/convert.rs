@@ -2,10 +2,10 @@
 
 use super::v1;
 use crate::{
-    ChunkId, ChunkLayout, ChunkStats, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, Error, FetchRequest,
-    FragmentRequest, NodeAddress, NodeIdentity, NodeName, NodeStatus, Offer, PeerIdentity, QueryId, Result, Round,
-    ScanChunks, Shuffle, ShuffledInput, Source, SqlState, SubTxn, TableId, TxnId, TxnOutcome, TxnStep, UniqueKey,
-    WriteKind,
+    ChunkLayout, ChunkStats, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, Error, FetchRequest,
+    FragmentRequest, NodeAddress, NodeIdentity, NodeName, NodeStatus, Offer, PeerIdentity, QueryId, ReplicaId, Result,
+    Round, ScanChunks, Shuffle, ShuffledInput, Source, SqlState, SubTxn, TableId, TxnId, TxnOutcome, TxnStep,
+    UniqueKey, WriteKind,
 };
 use std::time::Duration;
 
@@ -38,6 +38,7 @@ pub(super) fn status_to(status: NodeStatus) -> v1::NodeStatus {
         name,
         incarnation: status.incarnation,
         in_doubt: status.in_doubt.into_iter().map(txn_to).collect(),
+        damaged: chunks_to(status.damaged),
         commit_seq_max: status.commit_seq_max.0,
         epoch_max: status.epoch_max,
         time_zones: status.time_zones,
@@ -59,6 +60,7 @@ pub(super) fn status_from(status: v1::NodeStatus) -> Result<NodeStatus> {
         commit_seq_max: CommitSeq(status.commit_seq_max),
         epoch_max: status.epoch_max,
         time_zones: status.time_zones,
+        damaged: chunks_from(status.damaged),
         flight_addr: status.flight_addr,
     })
 }
@@ -128,7 +130,7 @@ pub(super) fn write_to(write: ChunkWrite) -> v1::ChunkWrite {
 pub(super) fn write_from(write: v1::ChunkWrite) -> Result<ChunkWrite> {
     let layout = layout_from(write.layout)?;
     let kind = *KINDS.get(write.kind as usize).ok_or_else(|| missing("a known kind of write"))?;
-    Ok(ChunkWrite { chunk: ChunkId(write.chunk), layout, kind, body: write.body })
+    Ok(ChunkWrite { chunk: ReplicaId(write.chunk), layout, kind, body: write.body })
 }
 
 pub(super) fn layout_to(layout: ChunkLayout) -> v1::ChunkLayout {
@@ -309,17 +311,18 @@ pub(super) fn fetch_from(request: v1::FetchRequest) -> Result<FetchRequest> {
     Ok(FetchRequest { from, snapshot: CommitSeq(snapshot), exchange, partition })
 }
 
-pub(super) fn chunks_to(chunks: Vec<ChunkId>) -> Vec<u32> {
+pub(super) fn chunks_to(chunks: Vec<ReplicaId>) -> Vec<u32> {
     chunks.into_iter().map(|chunk| chunk.0).collect()
 }
 
-pub(super) fn chunks_from(chunks: Vec<u32>) -> Vec<ChunkId> {
-    chunks.into_iter().map(ChunkId).collect()
+pub(super) fn chunks_from(chunks: Vec<u32>) -> Vec<ReplicaId> {
+    chunks.into_iter().map(ReplicaId).collect()
 }
 
 pub(super) fn stats_to(stats: ChunkStats) -> v1::ChunkStats {
     v1::ChunkStats {
         chunk: stats.chunk.0,
+        caught_up: stats.caught_up.0,
         rows: stats.rows,
         disk_bytes: stats.disk_bytes,
         delta_bytes: stats.delta_bytes,
@@ -330,7 +333,8 @@ pub(super) fn stats_to(stats: ChunkStats) -> v1::ChunkStats {
 
 pub(super) fn stats_from(stats: v1::ChunkStats) -> ChunkStats {
     ChunkStats {
-        chunk: ChunkId(stats.chunk),
+        chunk: ReplicaId(stats.chunk),
+        caught_up: CommitSeq(stats.caught_up),
         rows: stats.rows,
         disk_bytes: stats.disk_bytes,
         delta_bytes: stats.delta_bytes,

@@ -8,7 +8,9 @@ use super::{convert, error, v1};
 use crate::data_node::{DataNode, FragmentMessage, FragmentStream};
 use crate::ipc::BatchEncoder;
 use crate::tls::{Encryption, Member};
-use crate::{BATCH_BYTES_MAX, CommitSeq, Error, MESSAGE_BYTES_MAX, PROTOCOL, Publisher, SqlState, SubTxn};
+use crate::{
+    BATCH_BYTES_MAX, CommitSeq, Error, MESSAGE_BYTES_MAX, PROTOCOL, Publisher, Reaction, ReplicaId, SqlState, SubTxn,
+};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
@@ -18,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tonic::codegen::InterceptedService;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 
 /// More streams than this on one connection wait at the client.
 const STREAMS_MAX: u32 = 1024;
@@ -172,6 +174,47 @@ impl Service for Adapter<dyn DataNode> {
     async fn drop_chunks(&self, request: Request<v1::ChunksRequest>) -> Reply<v1::Empty> {
         let chunks = convert::chunks_from(request.into_inner().chunks);
         empty(self.node.drop_chunks(chunks).await)
+    }
+
+    async fn identify(&self, request: Request<v1::IdentifyRequest>) -> Reply<v1::IdentifyReply> {
+        let v1::IdentifyRequest { txn, claims } = request.into_inner();
+        let txn = convert::txn_from(txn).map_err(error::to_status)?;
+        let claims = claims.into_iter().map(convert::write_from).collect::<crate::Result<_>>();
+        let bodies = self.node.identify(txn, claims.map_err(error::to_status)?).await.map_err(error::to_status)?;
+        Ok(Response::new(v1::IdentifyReply { bodies }))
+    }
+
+    type StagedStream = BoxStream<'static, Result<v1::ChunkWrite, Status>>;
+
+    async fn staged(&self, request: Request<v1::StagedRequest>) -> Reply<Self::StagedStream> {
+        let v1::StagedRequest { txn, replica } = request.into_inner();
+        let txn = convert::txn_from(txn).map_err(error::to_status)?;
+        let writes = self.node.staged(txn, ReplicaId(replica)).await.map_err(error::to_status)?;
+        Ok(Response::new(writes.map(|write| write.map(convert::write_to).map_err(error::to_status)).boxed()))
+    }
+
+    type ExportStream = BoxStream<'static, Result<v1::Frame, Status>>;
+
+    async fn export(&self, request: Request<v1::ExportRequest>) -> Reply<Self::ExportStream> {
+        let v1::ExportRequest { replica, after, until } = request.into_inner();
+        let frames = self.node.export(ReplicaId(replica), CommitSeq(after), CommitSeq(until)).await;
+        let packed =
+            move |frame: crate::Result<Bytes>| Ok(v1::Frame { replica, frame: frame.map_err(error::to_status)? });
+        Ok(Response::new(frames.map_err(error::to_status)?.map(packed).boxed()))
+    }
+
+    async fn import(&self, request: Request<Streaming<v1::Frame>>) -> Reply<v1::Empty> {
+        let mut messages = request.into_inner();
+        let first = messages.message().await?.ok_or_else(|| Status::invalid_argument("an import without frames"))?;
+        let rest = messages.map(|message| Ok(message.map_err(|s| error::from_status(s, Reaction::Retry))?.frame));
+        let frames = futures::stream::iter([Ok(first.frame)]).chain(rest).boxed();
+        empty(self.node.import(ReplicaId(first.replica), frames).await)
+    }
+
+    async fn digest(&self, request: Request<v1::DigestRequest>) -> Reply<v1::DigestReply> {
+        let v1::DigestRequest { replica, snapshot } = request.into_inner();
+        let digest = self.node.digest(ReplicaId(replica), CommitSeq(snapshot)).await.map_err(error::to_status)?;
+        Ok(Response::new(v1::DigestReply { rows: digest.rows, hash: digest.hash }))
     }
 }
 

@@ -15,7 +15,7 @@ use super::{ChunkDeletes, Part};
 use crate::error::{Result, SYNC, StorageError};
 use crate::vfs::{Vfs, read_all};
 use crc32c::{crc32c, crc32c_append};
-use proto::{ChunkId, CommitSeq};
+use proto::{CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
@@ -39,12 +39,12 @@ pub struct DeletesRecord {
 }
 
 impl DeletesRecord {
-    pub fn file_name(&self, chunk: ChunkId) -> String {
+    pub fn file_name(&self, chunk: ReplicaId) -> String {
         file_name(chunk, self.number)
     }
 }
 
-pub(crate) fn file_name(chunk: ChunkId, number: u64) -> String {
+pub(crate) fn file_name(chunk: ReplicaId, number: u64) -> String {
     format!("{chunk}-{number}.deletes")
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn file_name(chunk: ChunkId, number: u64) -> String {
 pub(crate) fn write(
     vfs: &dyn Vfs,
     dir: &Path,
-    chunk: ChunkId,
+    chunk: ReplicaId,
     number: u64,
     deletes: &ChunkDeletes,
 ) -> Result<DeletesRecord> {
@@ -73,7 +73,7 @@ pub(crate) fn write(
 
 /// # Errors
 /// `Damaged` naming the file.
-pub(crate) fn load(vfs: &dyn Vfs, dir: &Path, chunk: ChunkId, record: &DeletesRecord) -> Result<ChunkDeletes> {
+pub(crate) fn load(vfs: &dyn Vfs, dir: &Path, chunk: ReplicaId, record: &DeletesRecord) -> Result<ChunkDeletes> {
     let path = dir.join(record.file_name(chunk));
     let file = vfs.open(&path).map_err(StorageError::io("open", &path))?;
     let bytes = read_all(file.as_ref()).map_err(StorageError::io("read", &path))?;
@@ -83,7 +83,7 @@ pub(crate) fn load(vfs: &dyn Vfs, dir: &Path, chunk: ChunkId, record: &DeletesRe
     decode(&bytes, chunk).map_err(|(offset, reason)| StorageError::damaged(&path, offset as u64, reason))
 }
 
-fn encode(chunk: ChunkId, deletes: &ChunkDeletes) -> (Vec<u8>, u64) {
+fn encode(chunk: ReplicaId, deletes: &ChunkDeletes) -> (Vec<u8>, u64) {
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&VERSION.to_le_bytes());
     bytes.extend_from_slice(&[0; 4]);
@@ -107,7 +107,7 @@ fn encode(chunk: ChunkId, deletes: &ChunkDeletes) -> (Vec<u8>, u64) {
     (bytes, rows_count)
 }
 
-fn decode(bytes: &[u8], chunk: ChunkId) -> Result<ChunkDeletes, (usize, String)> {
+fn decode(bytes: &[u8], chunk: ReplicaId) -> Result<ChunkDeletes, (usize, String)> {
     let bad = |at: usize, reason: &str| (at, reason.to_owned());
     let u32_at = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"));
     let u64_at = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));
@@ -156,10 +156,10 @@ mod tests {
         Arc::make_mut(deletes.entry(Part(3)).or_default()).add(CommitSeq(9), &far);
         Arc::make_mut(deletes.entry(Part(3)).or_default()).add(CommitSeq(4), &[1, 2].into());
         Arc::make_mut(deletes.entry(Part(8)).or_default()).add(CommitSeq(4), &[0].into());
-        let (bytes, rows) = encode(ChunkId(5), &deletes);
+        let (bytes, rows) = encode(ReplicaId(5), &deletes);
         assert_eq!(rows, far.len() + 3);
-        assert_eq!(decode(&bytes, ChunkId(5)).unwrap(), deletes);
-        assert!(decode(&bytes, ChunkId(6)).is_err());
-        assert!((0..bytes.len()).all(|cut| decode(&bytes[..cut], ChunkId(5)).is_err()));
+        assert_eq!(decode(&bytes, ReplicaId(5)).unwrap(), deletes);
+        assert!(decode(&bytes, ReplicaId(6)).is_err());
+        assert!((0..bytes.len()).all(|cut| decode(&bytes[..cut], ReplicaId(5)).is_err()));
     }
 }

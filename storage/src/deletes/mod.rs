@@ -17,10 +17,10 @@ use crate::error::{Result, StorageError};
 use crate::log::Lsn;
 use crate::segment::SegmentRecord;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, BooleanBufferBuilder, Int64Array, RecordBatch};
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use bytes::Bytes;
 use proto::data_node::FIELD_ID;
-use proto::{ChunkId, ColumnId, CommitSeq};
+use proto::{ColumnId, CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
@@ -85,7 +85,7 @@ pub(crate) type ChunkDeletes = BTreeMap<Part, Arc<PartDeletes>>;
 /// One segment as a reader sees it: where it is, and which of its rows it must not show.
 #[derive(Clone)]
 pub(crate) struct PartView {
-    pub(crate) chunk: ChunkId,
+    pub(crate) chunk: ReplicaId,
     pub(crate) part: Part,
     pub(crate) hidden: Option<Arc<RoaringBitmap>>,
 }
@@ -110,6 +110,20 @@ impl Removal {
         let parts = sets.collect::<Vec<_>>();
         let bytes = parts.iter().map(|(_, rows)| rows.serialized_size() + SET_OVERHEAD_BYTES).sum();
         Ok(Removal { parts, bytes })
+    }
+
+    /// The body that `decode` reads.
+    pub(crate) fn encode(addresses: &[(Part, u32)]) -> Result<Bytes> {
+        let field = |id: ColumnId| Field::new("", DataType::Int64, false).with_metadata([(FIELD_ID, id.to_string())]);
+        let schema = Arc::new(Schema::new(vec![field(ColumnId::PART), field(ColumnId::ROW)]));
+        let parts = Int64Array::from_iter_values(addresses.iter().map(|(part, _)| part.0));
+        let rows = Int64Array::from_iter_values(addresses.iter().map(|(_, row)| i64::from(*row)));
+        let batch = RecordBatch::try_new(schema, vec![Arc::new(parts), Arc::new(rows)])?;
+        proto::ipc::encode_body(&batch).map_err(|error| StorageError::BadWrite(error.message))
+    }
+
+    pub(crate) fn contains(&self, part: Part, row: u32) -> bool {
+        self.of(part).is_some_and(|rows| rows.contains(row))
     }
 
     pub(crate) fn of(&self, part: Part) -> Option<&RoaringBitmap> {
@@ -242,7 +256,7 @@ pub(crate) fn carried<'a>(
 
 impl PartView {
     /// Shows every row.
-    pub(crate) fn whole(chunk: ChunkId, part: Part) -> PartView {
+    pub(crate) fn whole(chunk: ReplicaId, part: Part) -> PartView {
         PartView { chunk, part, hidden: None }
     }
 
@@ -331,7 +345,7 @@ mod tests {
 
     #[test]
     fn shown_rows_are_those_not_hidden() {
-        let view = PartView { chunk: ChunkId(1), part: Part(1), hidden: Some(Arc::new([3, 10, 11].into())) };
+        let view = PartView { chunk: ReplicaId(1), part: Part(1), hidden: Some(Arc::new([3, 10, 11].into())) };
         assert!(view.shown(&[0..3, 4..10]).is_none());
         let shown = view.shown(&[2..4, 9..13]).unwrap();
         assert_eq!(shown.iter().flatten().collect::<Vec<_>>(), [true, false, true, false, false, true]);

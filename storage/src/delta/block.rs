@@ -4,7 +4,7 @@ use super::rows::DeltaRows;
 use crate::deletes::{self, Part, PartDeletes, Removal};
 use crate::log::Lsn;
 use arrow::array::{ArrayRef, BooleanArray, BooleanBufferBuilder, Int64Array};
-use proto::{ChunkId, ColumnId, CommitSeq};
+use proto::{ColumnId, CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -100,13 +100,17 @@ impl DeltaBlock {
 
     /// The address of a row: its part, and its position in that.
     pub(crate) fn address(&self, position: u32) -> (Part, u32) {
-        let at = self.writes.list.partition_point(|(start, _)| *start <= position) - 1;
-        let (start, write) = &self.writes.list[at];
+        let (start, write) = self.write_at(position);
         (write.part, position - start)
     }
 
+    /// The write that a row came with, and the position of its first row.
+    pub(crate) fn write_at(&self, position: u32) -> &(u32, DeltaWrite) {
+        &self.writes.list[self.writes.list.partition_point(|(start, _)| *start <= position) - 1]
+    }
+
     /// One of the columns that make an address, for some positions.
-    pub(crate) fn address_column(&self, chunk: ChunkId, id: ColumnId, positions: &Int64Array) -> Option<ArrayRef> {
+    pub(crate) fn address_column(&self, chunk: ReplicaId, id: ColumnId, positions: &Int64Array) -> Option<ArrayRef> {
         let each = |value: &dyn Fn(u32) -> i64| -> ArrayRef {
             Arc::new(positions.values().iter().map(|position| value(*position as u32)).collect::<Int64Array>())
         };

@@ -11,7 +11,7 @@ mod view;
 
 pub(crate) use block::{DeltaBlock, DeltaWrite};
 pub(crate) use lookup::KeyLookup;
-pub(crate) use rows::{DeltaRows, bounds};
+pub(crate) use rows::{DeltaRows, bounds, compact};
 pub(crate) use view::DeltaView;
 
 use crate::deletes::{Part, Removal};

@@ -130,7 +130,7 @@ impl DeltaRows {
 }
 
 /// Views hold on to the memory that they were made from.
-fn compact(column: ArrayRef) -> ArrayRef {
+pub(crate) fn compact(column: ArrayRef) -> ArrayRef {
     match column.data_type() {
         DataType::BinaryView => Arc::new(column.as_binary_view().gc()),
         DataType::Utf8View => Arc::new(column.as_string_view().gc()),

@@ -10,7 +10,7 @@ use arrow::array::{ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::FilterBuilder;
 use arrow::datatypes::Int64Type;
-use proto::{ChunkId, ColumnPredicate, CommitSeq};
+use proto::{ColumnPredicate, CommitSeq, ReplicaId};
 use roaring::RoaringBitmap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ impl DeltaView {
     /// Rows at these positions, as wide as the reader wants them.
     pub(crate) fn read(
         &self,
-        chunk: ChunkId,
+        chunk: ReplicaId,
         range: Range<u32>,
         projection: &Projection,
         predicates: &[ColumnPredicate],

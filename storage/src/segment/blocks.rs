@@ -131,11 +131,6 @@ impl VerifiedFile {
         if bytes != record.bytes || record.tail_offset > bytes {
             return Err(StorageError::damaged(path, bytes, format!("the file should have {} bytes", record.bytes)));
         }
-        let mut tail = vec![0; (bytes - record.tail_offset) as usize];
-        file.read_at(record.tail_offset, &mut tail).map_err(StorageError::io("read", path))?;
-        if crc32c(&tail) != record.tail_crc {
-            return Err(StorageError::damaged(path, record.tail_offset, "the footer's checksum is wrong"));
-        }
         let tail_offset = record.tail_offset;
         let verified = VerifiedFile {
             path: path.to_owned(),
@@ -144,7 +139,18 @@ impl VerifiedFile {
             block_crcs: Vec::new(),
             column_chunks: Vec::new(),
         };
-        Ok((verified, Tail { offset: tail_offset, bytes: tail.into() }))
+        let bytes = verified.tail(record)?;
+        Ok((verified, Tail { offset: tail_offset, bytes }))
+    }
+
+    /// Reads and verifies all that is behind the body.
+    pub(super) fn tail(&self, record: &SegmentRecord) -> Result<Bytes> {
+        let mut tail = vec![0; (record.bytes - record.tail_offset) as usize];
+        self.file.read_at(record.tail_offset, &mut tail).map_err(StorageError::io("read", &self.path))?;
+        if crc32c(&tail) != record.tail_crc {
+            return Err(StorageError::damaged(&self.path, record.tail_offset, "the footer's checksum is wrong"));
+        }
+        Ok(tail.into())
     }
 
     pub(super) fn set_block_crcs(&mut self, metadata: &ParquetMetaData) -> Result<()> {

@@ -56,7 +56,7 @@ use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
-use proto::{ChunkId, ColumnId, ColumnPredicate, ScanTally};
+use proto::{ColumnId, ColumnPredicate, ReplicaId, ScanTally};
 use serde::{Deserialize, Serialize};
 use series::Series;
 use std::collections::{HashMap, VecDeque};
@@ -100,12 +100,12 @@ pub struct SegmentRecord {
 }
 
 impl SegmentRecord {
-    pub fn file_name(&self, chunk: ChunkId) -> String {
+    pub fn file_name(&self, chunk: ReplicaId) -> String {
         file_name(chunk, self.number)
     }
 }
 
-pub(crate) fn file_name(chunk: ChunkId, number: u64) -> String {
+pub(crate) fn file_name(chunk: ReplicaId, number: u64) -> String {
     format!("{chunk}-{number}.parquet")
 }
 
@@ -132,7 +132,7 @@ pub(crate) struct OpenSegment {
 }
 
 impl Segment {
-    pub(crate) fn new(record: SegmentRecord, dir: &Path, chunk: ChunkId) -> Arc<Segment> {
+    pub(crate) fn new(record: SegmentRecord, dir: &Path, chunk: ReplicaId) -> Arc<Segment> {
         let path = dir.join(record.file_name(chunk));
         Arc::new(Segment { record, path, opened: Mutex::new(None) })
     }
@@ -262,6 +262,15 @@ impl OpenSegment {
         };
         let dictionaries = columns.filter_map(dictionary).sum::<u64>();
         DECODED_FACTOR * (self.record.bytes - self.record.tail_offset + directory + dictionaries)
+    }
+
+    /// The whole file, verified, in pieces of so many bytes; the tail is one piece.
+    pub(crate) fn file_bytes(self: Arc<Self>, piece_bytes: u64) -> impl Iterator<Item = Result<Bytes>> + Send {
+        let body = self.record.tail_offset;
+        (0..=body.div_ceil(piece_bytes)).map(move |number| match number * piece_bytes {
+            start if start < body => self.file.read(start..body.min(start + piece_bytes)),
+            _ => self.file.tail(&self.record),
+        })
     }
 
     /// Reads every block.

@@ -24,6 +24,18 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
+    /// Exactly these positions, which ascend.
+    pub(crate) fn at(positions: impl Iterator<Item = u32>) -> Selection {
+        let mut rows = Vec::<Range<u32>>::new();
+        for position in positions {
+            match rows.last_mut().filter(|last| last.end == position) {
+                Some(last) => last.end += 1,
+                None => rows.push(position..position + 1),
+            }
+        }
+        Selection { rows, open: Vec::new() }
+    }
+
     pub(crate) fn rows_count(&self) -> usize {
         self.rows.iter().map(|range| range.len()).sum()
     }

@@ -24,7 +24,7 @@ use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::errors::{ParquetError, Result};
 use parquet::file::metadata::{KeyValue, ParquetMetaData};
 use parquet::file::properties::WriterProperties;
-use proto::{ChunkId, ColumnId, ColumnPredicate, CommitSeq, ScanTally};
+use proto::{ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -127,7 +127,7 @@ pub(crate) fn check_series(segment: &Arc<OpenSegment>) -> Result<(), StorageErro
     let columns = segment.columns.iter().map(|column| column.id.unwrap_or(SEQ));
     let columns = columns.filter_map(|id| Some(ScanColumn { id, field: segment.field(id)?, missing: None }));
     let projection = Projection::new(columns.collect());
-    let view = PartView::whole(ChunkId(0), Part::segment(segment.record.number));
+    let view = PartView::whole(ReplicaId(0), Part::segment(segment.record.number));
     let told = last_rows_of(segment, &entries, &projection)?;
     let keys = (0..projection.columns.len()).filter(|at| sort[..sort.len() - 1].contains(&projection.columns[*at].id));
     let keys = keys.collect::<Vec<_>>();
@@ -246,7 +246,7 @@ mod tests {
     use std::io::Write;
     use std::path::{Path, PathBuf};
 
-    const CHUNK: ChunkId = ChunkId(7);
+    const CHUNK: ReplicaId = ReplicaId(7);
     /// Rows of each host. The second ends where a reader of the whole segment ends a batch.
     const HOSTS: [(&str, usize); 4] = [("a", 100), ("b", READ_ROWS - 100), ("c", 50), ("d", 70)];
 
@@ -349,6 +349,7 @@ mod tests {
 
         let mut manifest = Manifest::new(1);
         let chunk = ChunkRecord {
+            caught_up: CommitSeq::ZERO,
             layout: layout(),
             sealed_before: Lsn(0),
             segments: vec![record],

@@ -14,7 +14,7 @@ use proto::data_node::FIELD_ID;
 use proto::{ChunkLayout, ColumnPredicate, CommitSeq, PredicateKind, Scalar, ScanTally, TableId};
 use roaring::RoaringBitmap;
 
-const CHUNK: ChunkId = ChunkId(7);
+const CHUNK: ReplicaId = ReplicaId(7);
 const COLUMNS: u32 = 11;
 
 struct Dice(u64);
@@ -262,8 +262,8 @@ fn what_is_read_of_open_segments_is_bounded_in_number_and_in_bytes() {
     let (vfs, dir) = (SimVfs::new(1), Path::new("d"));
     let segment = || {
         let record = segment_of(&vfs, vec![rows(&mut Dice(3), 900)]).unwrap().record.clone();
-        vfs.rename(&dir.join(record.file_name(CHUNK)), &dir.join(record.file_name(ChunkId(99)))).unwrap();
-        Segment::new(record, dir, ChunkId(99))
+        vfs.rename(&dir.join(record.file_name(CHUNK)), &dir.join(record.file_name(ReplicaId(99)))).unwrap();
+        Segment::new(record, dir, ReplicaId(99))
     };
     let segments = [segment(), segment(), segment()];
     let open = || segments.iter().map(|segment| segment.opened.lock().is_some()).collect::<Vec<_>>();
@@ -273,7 +273,7 @@ fn what_is_read_of_open_segments_is_bounded_in_number_and_in_bytes() {
     let narrow = OpenFiles::new(100, 1);
     drop(segments[0].open(&vfs, &narrow, &ScanTally::default()).unwrap());
     assert_eq!(open(), [true; 3], "one may be as large as it is");
-    let other = Segment::new(segments[0].record.clone(), dir, ChunkId(99));
+    let other = Segment::new(segments[0].record.clone(), dir, ReplicaId(99));
     drop(other.open(&vfs, &narrow, &ScanTally::default()).unwrap());
     assert_eq!(open(), [false, true, true]);
 }

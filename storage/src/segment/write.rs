@@ -21,7 +21,7 @@ use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::ColumnPath;
 #[cfg(test)]
 use proto::CommitSeq;
-use proto::{ChunkId, ChunkLayout, ColumnId};
+use proto::{ChunkLayout, ColumnId, ReplicaId};
 use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
@@ -46,6 +46,13 @@ pub(crate) struct SegmentRows {
     pub(crate) time: Option<(i64, i64)>,
 }
 
+impl SegmentRows {
+    /// Notes the smallest and largest time of rows that are added.
+    pub(crate) fn include_times(&mut self, times: Option<(i64, i64)>) {
+        self.time = self.time.into_iter().chain(times).reduce(|(low, high), (a, b)| (low.min(a), high.max(b)));
+    }
+}
+
 /// The sequences of rows that were committed together.
 #[cfg(test)]
 pub(crate) fn same_seq(seq: CommitSeq, rows: usize) -> Int64Array {
@@ -60,7 +67,7 @@ pub(crate) fn same_seq(seq: CommitSeq, rows: usize) -> Int64Array {
 pub(crate) fn write(
     vfs: &dyn Vfs,
     dir: &Path,
-    chunk: ChunkId,
+    chunk: ReplicaId,
     number: u64,
     layout: &ChunkLayout,
     rows: SegmentRows,

@@ -6,7 +6,7 @@ use super::{Core, Store};
 use crate::error::{Result, StorageError};
 use crate::log::Lsn;
 use crossbeam::channel::Receiver;
-use proto::ChunkId;
+use proto::ReplicaId;
 use std::collections::HashSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -132,7 +132,7 @@ impl Core {
         }
     }
 
-    fn most_due(&self, tried: &HashSet<ChunkId>) -> Option<(ChunkId, bool)> {
+    fn most_due(&self, tried: &HashSet<ReplicaId>) -> Option<(ReplicaId, bool)> {
         let state = self.state.lock();
         let (now, pressed) = (self.clock.elapsed(), self.pressed(&state));
         let due = state.chunks.iter().filter(|(id, chunk)| {

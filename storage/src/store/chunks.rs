@@ -3,12 +3,12 @@
 use super::Store;
 use crate::deletes;
 use crate::error::{Result, StorageError};
-use proto::{ChunkId, ChunkStats};
+use proto::{ChunkStats, ReplicaId};
 use std::collections::HashSet;
 
 impl Store {
     /// Sizes of chunks; those that never had rows here are left out. Rows are those that the latest commit left.
-    pub fn chunk_stats(&self, chunks: &[ChunkId]) -> Result<Vec<ChunkStats>, StorageError> {
+    pub fn chunk_stats(&self, chunks: &[ReplicaId]) -> Result<Vec<ChunkStats>, StorageError> {
         self.core.check()?;
         let state = self.core.state.lock();
         let stats = chunks.iter().filter_map(|id| {
@@ -24,13 +24,14 @@ impl Store {
                 delta_bytes: chunk.delta_bytes() as u64,
                 segments: chunk.segments.len() as u32,
                 raw_bytes,
+                caught_up: chunk.caught_up,
             })
         });
         Ok(stats.collect())
     }
 
     /// All chunks that hold rows here.
-    pub fn chunks(&self) -> Vec<ChunkId> {
+    pub fn chunks(&self) -> Vec<ReplicaId> {
         let mut chunks = self.core.state.lock().chunks.keys().copied().collect::<Vec<_>>();
         chunks.sort();
         chunks
@@ -38,7 +39,7 @@ impl Store {
 
     /// Removes chunks for ever: later writes and scans are refused, scans in progress go on, staged rows go nowhere.
     /// Idempotent; durable on return.
-    pub fn drop_chunks(&self, chunks: &[ChunkId]) -> Result<(), StorageError> {
+    pub fn drop_chunks(&self, chunks: &[ReplicaId]) -> Result<(), StorageError> {
         let core = &self.core;
         core.check()?;
         let mut durable = core.durable.lock();
@@ -60,6 +61,7 @@ impl Store {
             let mut state = core.state.lock();
             state.dropped = durable.dropped.clone();
             for id in &fresh {
+                state.damaged.remove(id);
                 if let Some(chunk) = state.chunks.remove(id) {
                     state.bytes -= chunk.delta_bytes();
                     files.extend(chunk.segments.iter().map(|segment| segment.path().to_owned()));

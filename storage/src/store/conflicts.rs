@@ -8,7 +8,7 @@ use super::state::{RowLock, StagedWrite, State};
 use crate::deletes::{Part, Removal};
 use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
-use proto::{ChunkId, SubTxn, TxnId};
+use proto::{ReplicaId, SubTxn, TxnId};
 use roaring::RoaringBitmap;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,14 +19,14 @@ pub(super) struct Staging {
     pub(super) sub: SubTxn,
     /// With their index in the log record.
     pub(super) writes: Vec<(usize, StagedWrite)>,
-    pub(super) removals: Vec<(ChunkId, Arc<Removal>)>,
+    pub(super) removals: Vec<(ReplicaId, Arc<Removal>)>,
     pub(super) locks: Vec<RowLock>,
     pub(super) bytes: usize,
 }
 
 /// Why a change cannot be registered yet.
 pub(super) struct Busy {
-    pub(super) chunk: ChunkId,
+    pub(super) chunk: ReplicaId,
     /// `None`: rows are on their way into segments.
     pub(super) holder: Option<TxnId>,
 }
@@ -64,7 +64,7 @@ impl Core {
         &self,
         state: &State,
         txn: TxnId,
-        id: ChunkId,
+        id: ReplicaId,
         removal: &Removal,
         shared: bool,
     ) -> Result<Option<Busy>> {
@@ -94,7 +94,7 @@ impl Core {
 }
 
 /// Another open transaction that removes or locks one of the rows.
-fn claimant(state: &State, txn: TxnId, id: ChunkId, part: Part, rows: &RoaringBitmap, shared: bool) -> Option<TxnId> {
+fn claimant(state: &State, txn: TxnId, id: ReplicaId, part: Part, rows: &RoaringBitmap, shared: bool) -> Option<TxnId> {
     let others = state.txns.iter().filter(|(other, _)| **other != txn);
     let mut claiming = others.filter(|(_, entry)| {
         let removed = entry.removals.iter().filter(|staged| staged.chunk == id).map(|staged| &staged.removal);

@@ -37,7 +37,7 @@ impl Store {
         failpoint::pass("d11");
         let mut state = core.state.lock();
         let Some(entry) = state.txns.get_mut(&txn) else {
-            return Err(refused(txn, "was aborted while a part of it was taken back"));
+            return Err(StorageError::TxnLost(txn));
         };
         entry.staging -= 1;
         appended.map(drop).inspect_err(|_| entry.break_at(subs.start, "could not be taken back to a savepoint"))
@@ -47,7 +47,7 @@ impl Store {
 impl Core {
     fn discardable<'a>(&self, state: &'a mut State, txn: TxnId) -> Result<&'a mut Txn> {
         let Some(entry) = state.txns.get_mut(&txn) else {
-            return Err(refused(txn, "is not known here (was the node restarted?)"));
+            return Err(StorageError::TxnLost(txn));
         };
         match entry.phase {
             Phase::Staged if entry.staging == 0 => Ok(entry),

@@ -17,7 +17,7 @@ use crate::segment::{self, OpenSegment, READ_ROWS, SEQ, Segment, SegmentRecord, 
 use arrow::array::AsArray;
 use arrow::datatypes::{DataType, Field, Int64Type};
 use proto::metrics::METRICS;
-use proto::{ChunkId, ChunkLayout, ColumnId, CommitSeq, ScanTally};
+use proto::{ChunkLayout, ColumnId, CommitSeq, ReplicaId, ScanTally};
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -86,6 +86,7 @@ impl Core {
                         if let Some(chunk) = self.state.lock().chunks.get_mut(&id) {
                             chunk.unmergeable = !error.is_disk_full();
                         }
+                        self.note_damage(id, &error);
                         failure.get_or_insert(error);
                         break;
                     }
@@ -96,7 +97,7 @@ impl Core {
     }
 
     /// Whether nothing stood in the way.
-    pub(super) fn merge(&self, id: ChunkId, merging: &Merging) -> Result<bool> {
+    pub(super) fn merge(&self, id: ReplicaId, merging: &Merging) -> Result<bool> {
         let started = self.clock.elapsed();
         let gathered = merging.gather(id)?;
         let number = self.next_number();
@@ -119,7 +120,7 @@ impl Core {
     }
 
     /// `None` when nothing is due.
-    fn mergeable(&self, id: ChunkId) -> Result<Option<Merging>> {
+    fn mergeable(&self, id: ReplicaId) -> Result<Option<Merging>> {
         let now = self.clock.elapsed();
         let (layout, segments, deletes, horizon) = {
             let state = self.state.lock();
@@ -151,7 +152,7 @@ impl Core {
     }
 
     /// Puts the new segment in the place of the old ones; whether nothing stood in the way.
-    fn list_merged(&self, id: ChunkId, merging: &Merging, merged: Merged) -> Result<bool> {
+    fn list_merged(&self, id: ReplicaId, merging: &Merging, merged: Merged) -> Result<bool> {
         let _no_seal = self.sealing.lock();
         let _moving = self.moving();
         let Some(deletes) = self.claim(id, merging, &merged) else {
@@ -168,7 +169,7 @@ impl Core {
 
     /// Keeps everybody off the old segments' rows. All removals of segments that are to be in the chunk's deletes file;
     /// `None` when the merge came too late.
-    fn claim(&self, id: ChunkId, merging: &Merging, merged: &Merged) -> Option<ChunkDeletes> {
+    fn claim(&self, id: ReplicaId, merging: &Merging, merged: &Merged) -> Option<ChunkDeletes> {
         let mut state = self.state.lock();
         let claimed = claimed(&state, id);
         let chunk = state.chunks.get_mut(&id)?;
@@ -177,7 +178,7 @@ impl Core {
                 (Some(now), Some(before)) => Arc::ptr_eq(now, before),
                 (now, before) => now.is_none() && before.is_none(),
             };
-            same && !claimed.contains(&part)
+            same && !claimed.contains(&part) && chunk.rows_of(part).is_some()
         });
         if !unchanged || !merging.asked && chunk.held(self.clock.elapsed()) {
             return None;
@@ -191,7 +192,7 @@ impl Core {
         Some(deletes)
     }
 
-    fn replace_segments(&self, id: ChunkId, merging: &Merging, merged: Merged, all: ChunkDeletes) -> Result<bool> {
+    fn replace_segments(&self, id: ReplicaId, merging: &Merging, merged: Merged, all: ChunkDeletes) -> Result<bool> {
         let dir = self.segments_dir();
         let mut durable = self.durable.lock();
         if durable.dropped.contains(id) {
@@ -238,7 +239,7 @@ impl Core {
     }
 
     /// A new deletes file; removed again when it cannot be written whole.
-    pub(super) fn write_deletes(&self, id: ChunkId, all: &ChunkDeletes) -> Result<DeletesRecord> {
+    pub(super) fn write_deletes(&self, id: ReplicaId, all: &ChunkDeletes) -> Result<DeletesRecord> {
         let (dir, number) = (self.segments_dir(), self.next_number());
         deletes::write(self.vfs.as_ref(), &dir, id, number, all)
             .inspect_err(|_| drop(self.vfs.remove(&dir.join(deletes::file_name(id, number)))))
@@ -261,7 +262,7 @@ impl Merging {
         self.inputs.iter().map(|input| Part::segment(input.record.number))
     }
 
-    fn gather(&self, id: ChunkId) -> Result<Gathered> {
+    fn gather(&self, id: ReplicaId) -> Result<Gathered> {
         let ids = self.inputs[0].shape().into_iter().map(|(id, _)| id).collect::<Vec<_>>();
         let rows = SegmentRows { batches: Vec::new(), ids, time: None };
         let mut gathered = Gathered { rows, deletes: Vec::new(), left_out: CommitSeq::ZERO };
@@ -278,10 +279,7 @@ impl Merging {
             gathered.deletes.push((count as usize, left));
             let view = PartView { chunk: id, part: Part::segment(input.record.number), hidden: gone };
             read(input, view, &mut gathered.rows)?;
-            gathered.rows.time = match (gathered.rows.time, input.record.time) {
-                (Some((low, high)), Some((a, b))) => Some((low.min(a), high.max(b))),
-                (one, other) => one.or(other),
-            };
+            gathered.rows.include_times(input.record.time);
         }
         Ok(gathered)
     }
@@ -296,7 +294,7 @@ struct Gathered {
 }
 
 impl Gathered {
-    fn write(self, core: &Core, id: ChunkId, number: u64, layout: &ChunkLayout) -> Result<Merged> {
+    fn write(self, core: &Core, id: ReplicaId, number: u64, layout: &ChunkLayout) -> Result<Merged> {
         let Gathered { rows, deletes, left_out } = self;
         let mut carried = ChunkDeletes::new();
         if rows.batches.is_empty() {
@@ -330,7 +328,7 @@ fn read(input: &Arc<OpenSegment>, view: PartView, rows: &mut SegmentRows) -> Res
 }
 
 /// Segments that removals name which are not sealed yet, or not even committed.
-pub(super) fn claimed(state: &State, id: ChunkId) -> HashSet<Part> {
+pub(super) fn claimed(state: &State, id: ReplicaId) -> HashSet<Part> {
     let staged = state.txns.values().flat_map(|txn| txn.claims(id));
     let unsealed = state.chunks.get(&id).into_iter().flat_map(|chunk| &chunk.removals).map(|removal| &removal.removal);
     staged.chain(unsealed).flat_map(|removal| removal.parts.iter().map(|(part, _)| *part)).collect()

@@ -30,6 +30,7 @@ mod merge;
 mod open;
 mod record;
 mod reorder;
+mod replica;
 mod scan;
 mod seal;
 mod state;
@@ -39,6 +40,7 @@ mod uniqueness;
 mod vacuum;
 mod write;
 
+pub use replica::{ExportHead, Frames, Import};
 pub use scan::{ChunkScan, ScanRequest};
 
 use crate::error::{Result, StorageError};
@@ -48,7 +50,7 @@ use crate::reserve::{RESERVE_BYTES, Reserve};
 use crate::segment::{OpenFiles, OpenSegment, Segment};
 use crate::vfs::{DirLock, Vfs};
 use parking_lot::{Condvar, Mutex};
-use proto::{ChunkId, Clock, CommitSeq, NodeIdentity, NodeStatus, Rng, ScanTally, TxnId};
+use proto::{Clock, CommitSeq, NodeIdentity, NodeStatus, ReplicaId, Rng, ScanTally, TxnId};
 use state::State;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -170,17 +172,18 @@ impl Store {
         open::open(vfs, clock, rng.as_ref(), dir, options)
     }
 
-    /// `protocol`, `build` and `time_zones` are the node's to fill in.
+    /// `protocol`, `build` and `time_zones` are the node's to fill in. Never waits for the disk: a slow one must not make
+    /// the node look dead.
     pub fn status(&self) -> NodeStatus {
         // The first who asks after a start is the coordinator, and settles what is in doubt.
         crate::failpoint::pass("d9");
-        let durable = self.core.durable.lock();
         let state = self.core.state.lock();
         NodeStatus {
             protocol: proto::PROTOCOL,
             build: String::new(),
-            identity: durable.identity.clone(),
-            incarnation: durable.incarnation,
+            identity: state.identity.clone(),
+            incarnation: state.incarnation,
+            damaged: state.damaged.iter().copied().collect(),
             in_doubt: state.in_doubt(),
             commit_seq_max: state.commit_seq_max,
             epoch_max: state.epoch_max,
@@ -208,7 +211,7 @@ impl Store {
             None => {}
         }
         self.core.replace_manifest(&mut durable, None, |manifest| manifest.identity = Some(identity.clone()))?;
-        self.core.state.lock().cluster = Some(identity.cluster);
+        self.core.state.lock().identity = Some(identity);
         Ok(())
     }
 
@@ -310,13 +313,13 @@ impl Core {
     fn replace_manifest(
         &self,
         durable: &mut Manifest,
-        leaving: Option<(ChunkId, Lsn)>,
+        leaving: Option<(ReplicaId, Lsn)>,
         change: impl FnOnce(&mut Manifest),
     ) -> Result<()> {
         let mut manifest = durable.clone();
         manifest.version += 1;
         manifest.segment_next = self.numbers.load(Ordering::SeqCst);
-        let log_end = {
+        let (log_end, horizons) = {
             let state = self.state.lock();
             manifest.epoch_max = state.epoch_max;
             manifest.commit_seq_max = state.commit_seq_max;
@@ -325,9 +328,13 @@ impl Core {
             let log_end = self.log.end();
             manifest.log_needed = state.log_needed(leaving).unwrap_or(log_end).min(log_end);
             manifest.log_end = log_end;
-            log_end
+            (log_end, state.chunks.iter().map(|(id, chunk)| (*id, chunk.horizon)).collect::<Vec<_>>())
         };
         change(&mut manifest);
+        for (id, horizon) in horizons {
+            manifest.chunks.entry(id).and_modify(|chunk| chunk.horizon = chunk.horizon.max(horizon));
+        }
+        manifest.exact_horizons = true;
         // The manifest names positions of the log. Were the log's unsynced tail lost in a power cut, later records would
         // come to lie before them, and be taken for sealed.
         self.sync_log(log_end)?;
@@ -366,7 +373,7 @@ impl Core {
     /// Opens segments that the chunk had a moment ago; `None` when it has others by now, and a file may be gone.
     fn open_segments<'a>(
         &self,
-        id: ChunkId,
+        id: ReplicaId,
         all: &Arc<Vec<Arc<Segment>>>,
         wanted: impl Iterator<Item = &'a Arc<Segment>>,
         tally: &ScanTally,

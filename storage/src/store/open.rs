@@ -162,7 +162,8 @@ fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &HashSet<String
         let segments = record.segments.iter().map(|segment| Segment::new(segment.clone(), &segments_dir, *id));
         let mut chunk = Chunk::new(record.layout.clone());
         chunk.sealed_before = record.sealed_before;
-        chunk.horizon = record.horizon;
+        chunk.horizon = if manifest.exact_horizons { record.horizon } else { record.horizon.max(manifest.vacuumed) };
+        chunk.caught_up = record.caught_up;
         chunk.segments = Arc::new(segments.collect());
         chunk.damage = record.file_names(*id).find(|name| !there.contains(name)).map(|name| {
             let (path, reason) = (segments_dir.join(name), "the file is missing".to_owned());
@@ -180,9 +181,14 @@ fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &HashSet<String
         }
         (*id, chunk)
     });
+    let chunks = chunks.collect::<HashMap<_, _>>();
     State {
-        cluster: manifest.identity.as_ref().map(|identity| identity.cluster),
-        chunks: chunks.collect(),
+        identity: manifest.identity.clone(),
+        incarnation: manifest.incarnation,
+        damaged: chunks.iter().filter(|(_, chunk)| chunk.damage.is_some()).map(|(id, _)| *id).collect(),
+        importing: BTreeSet::new(),
+        vacuumed_at_start: manifest.vacuumed,
+        chunks,
         dropped: manifest.dropped.clone(),
         txns: HashMap::new(),
         // Only what the log itself says while it is replayed: the manifest also remembers commits that are replayed.
@@ -271,7 +277,6 @@ fn end_replay(state: &mut State, manifest: &Manifest) {
     let staged = state.txns.iter().filter(|(_, txn)| txn.phase == Phase::Staged).map(|(id, _)| *id);
     staged.collect::<Vec<_>>().into_iter().for_each(|txn| state.forget(txn));
     let replayed = std::mem::take(&mut state.ended);
-    state.chunks.values_mut().for_each(|chunk| chunk.horizon = chunk.horizon.max(manifest.vacuumed));
     manifest.committed.iter().for_each(|(txn, seq)| state.ended.insert(*txn, Some(*seq)));
     replayed.into_iter().for_each(|(txn, outcome)| state.ended.insert(txn, outcome));
 }

@@ -20,7 +20,7 @@
 
 use crate::log::Lsn;
 use bytes::Bytes;
-use proto::{ChunkId, ChunkLayout, ChunkWrite, ClusterId, ColumnId, CommitSeq, SubTxn, TableId, TxnId, WriteKind};
+use proto::{ChunkLayout, ChunkWrite, ClusterId, ColumnId, CommitSeq, ReplicaId, SubTxn, TableId, TxnId, WriteKind};
 use std::ops::Range;
 
 const FIXED_BYTES: usize = 48;
@@ -126,7 +126,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Record, &'static str> {
 fn decode_writes(cursor: &mut Cursor, count: u32) -> Result<Vec<ChunkWrite>, &'static str> {
     let mut heads = Vec::new();
     for _ in 0..count {
-        let (chunk, table) = (ChunkId(cursor.u32()?), TableId(cursor.u32()?));
+        let (chunk, table) = (ReplicaId(cursor.u32()?), TableId(cursor.u32()?));
         let (flags, time) = (cursor.u32()?, cursor.u32()?);
         if flags & !(HAS_TIME | REMOVES) != 0 {
             return Err("a write has unknown flags");
@@ -189,9 +189,9 @@ mod tests {
         };
         let plain = ChunkLayout { table: TableId(2), sort: vec![], time: None, keys: Vec::new() };
         let writes = vec![
-            ChunkWrite { chunk: ChunkId(5), layout, kind: WriteKind::Insert, body: Bytes::from_static(b"hello") },
+            ChunkWrite { chunk: ReplicaId(5), layout, kind: WriteKind::Insert, body: Bytes::from_static(b"hello") },
             ChunkWrite {
-                chunk: ChunkId(6),
+                chunk: ReplicaId(6),
                 layout: plain,
                 kind: WriteKind::Delete,
                 body: Bytes::from_static(b"12345678"),

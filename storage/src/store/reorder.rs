@@ -8,7 +8,7 @@ use super::merge::{Merging, claimed};
 use super::{Core, Store};
 use crate::deletes::Part;
 use crate::error::{Result, StorageError};
-use proto::{ChunkId, ChunkLayout, ScanTally};
+use proto::{ChunkLayout, ReplicaId, ScanTally};
 use std::sync::Arc;
 
 impl Store {
@@ -19,7 +19,7 @@ impl Store {
     ///
     /// # Errors
     /// Those of `seal`; a damaged segment. What was rewritten before stays so.
-    pub fn seal_sorted(&self, chunk: ChunkId, layout: &ChunkLayout) -> Result<(), StorageError> {
+    pub fn seal_sorted(&self, chunk: ReplicaId, layout: &ChunkLayout) -> Result<(), StorageError> {
         let core = &self.core;
         core.check()?;
         if let Some(chunk) = core.state.lock().chunks.get_mut(&chunk) {
@@ -38,14 +38,14 @@ impl Store {
 }
 
 impl Core {
-    fn missorted(&self, id: ChunkId, layout: &ChunkLayout) -> Vec<u64> {
+    fn missorted(&self, id: ReplicaId, layout: &ChunkLayout) -> Vec<u64> {
         let state = self.state.lock();
         let segments = state.chunks.get(&id).into_iter().flat_map(|chunk| chunk.segments.iter());
         segments.map(|segment| &segment.record).filter(|one| one.sort != layout.sort).map(|one| one.number).collect()
     }
 
     /// `None` when the segment is to stay as it is.
-    fn reorderable(&self, id: ChunkId, number: u64, layout: &ChunkLayout) -> Result<Option<Merging>> {
+    fn reorderable(&self, id: ReplicaId, number: u64, layout: &ChunkLayout) -> Result<Option<Merging>> {
         let (segment, deletes, horizon) = {
             let state = self.state.lock();
             let Some(chunk) = state.chunks.get(&id).filter(|chunk| chunk.damage.is_none()) else { return Ok(None) };

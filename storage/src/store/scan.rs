@@ -3,16 +3,15 @@
 use super::state::State;
 use super::{Core, Store};
 use crate::deletes::{ChunkDeletes, Part, PartView, Removal};
-use crate::delta::{DeltaBlock, DeltaRows, DeltaView, DeltaWrite, KeyLookup};
+use crate::delta::{DeltaRows, DeltaView, KeyLookup};
 use crate::error::{Result, StorageError};
-use crate::log::Lsn;
 use crate::projection::{Projection, ScanColumn};
 use crate::segment::{OpenSegment, PAGE_ROWS, Segment, SegmentScan, Selection, last_rows, selected, tells_last};
 use arrow::array::RecordBatch;
 use arrow::compute::BatchCoalescer;
 use arrow::datatypes::SchemaRef;
 use parking_lot::MutexGuard;
-use proto::{ChunkId, ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, ScanTally, TxnId};
+use proto::{ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, ReplicaId, ScanTally, TxnId};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,7 +22,7 @@ const PIECE_ROWS_MIN: usize = 8 * PAGE_ROWS;
 
 #[derive(Debug, Clone)]
 pub struct ScanRequest {
-    pub chunk: ChunkId,
+    pub chunk: ReplicaId,
     /// Rows of commits up to and with this one are visible.
     pub snapshot: CommitSeq,
     /// The reader's own transaction: its staged rows are visible to it.
@@ -45,7 +44,7 @@ pub struct ScanRequest {
 
 /// The rows of one chunk, in no order across batches. Holds what it reads: dropping the chunk does not disturb it.
 pub struct ChunkScan {
-    chunk: ChunkId,
+    chunk: ReplicaId,
     projection: Projection,
     predicates: Vec<ColumnPredicate>,
     bound: Option<MovingBound>,
@@ -166,16 +165,13 @@ impl Store {
     /// first is above the second. `None`: only a scan can tell, or fail.
     pub fn time_bounds(
         &self,
-        chunk: ChunkId,
+        chunk: ReplicaId,
         time: ColumnId,
         snapshot: CommitSeq,
         txn: Option<TxnId>,
     ) -> Option<(i64, i64)> {
         let state = self.core.state.lock();
-        let in_doubt = state.txns.values().any(|txn| txn.in_doubt() && txn.chunks().any(|other| other == chunk));
-        if in_doubt || state.dropped.contains(chunk) {
-            return None;
-        }
+        state.check_readable(chunk, txn).ok()?;
         let mut bounds = (i64::MAX, i64::MIN);
         let mut also =
             |more: Option<(i64, i64)>| more.map(|(min, max)| bounds = (bounds.0.min(min), bounds.1.max(max)));
@@ -185,7 +181,7 @@ impl Store {
             also(of_rows(&write.rows))?;
         }
         if let Some(chunk) = state.chunks.get(&chunk) {
-            if chunk.layout.time != Some(time) || chunk.check().is_err() || snapshot < chunk.horizon {
+            if chunk.layout.time != Some(time) || snapshot < chunk.horizon {
                 return None;
             }
             for segment in chunk.segments.iter() {
@@ -203,7 +199,7 @@ type Visible = (Arc<Vec<Arc<Segment>>>, Vec<DeltaView>, Hidden, Option<KeyLookup
 
 /// What a reader must not show of segments.
 struct Hidden {
-    chunk: ChunkId,
+    chunk: ReplicaId,
     snapshot: CommitSeq,
     deletes: Arc<ChunkDeletes>,
     /// By the reader's own transaction, there or in the delta.
@@ -225,7 +221,7 @@ impl Hidden {
 
 impl Core {
     /// The reader may come back with the addresses it sees: they are to stay true for a while.
-    fn pin(&self, state: &mut MutexGuard<State>, id: ChunkId) -> Result<()> {
+    pub(super) fn pin(&self, state: &mut MutexGuard<State>, id: ReplicaId) -> Result<()> {
         let since = self.clock.elapsed();
         while state.chunks.get(&id).is_some_and(|chunk| chunk.moves()) {
             let left = self.options.lock_wait_max.saturating_sub(self.clock.elapsed().saturating_sub(since));
@@ -251,26 +247,13 @@ impl Store {
         if projection.addresses() {
             core.pin(&mut state, request.chunk)?;
         }
-        if state.dropped.contains(request.chunk) {
-            return Err(StorageError::ChunkDropped(request.chunk));
-        }
-        let voted = state.txns.iter().filter(|(_, txn)| txn.in_doubt());
-        let here = voted.filter(|(_, txn)| txn.chunks().any(|chunk| chunk == request.chunk));
-        // The oldest, so that the same state says the same.
-        if let Some(txn) = here.map(|(id, _)| *id).min() {
-            return Err(StorageError::InDoubt { chunk: request.chunk, txn });
-        }
+        state.check_readable(request.chunk, request.txn)?;
         let own = request.txn.and_then(|txn| state.txns.get(&txn));
         let staged = own.into_iter().flat_map(|txn| &txn.writes).filter(|write| write.chunk == request.chunk);
-        let staged = staged.filter_map(|write| {
-            let (seq, first_lsn, commit_lsn) = (CommitSeq::ZERO, Lsn(0), Lsn(0));
-            let write_of = DeltaWrite { part: write.part?, seq, first_lsn, commit_lsn };
-            DeltaView::at(&DeltaBlock::new(Arc::clone(&write.rows), write_of), request.snapshot)
-        });
+        let staged = staged.filter_map(|write| DeltaView::at(&write.block()?, request.snapshot));
         let removed = own.into_iter().flat_map(|txn| &txn.removals).filter(|staged| staged.chunk == request.chunk);
         let removed = removed.map(|staged| Arc::clone(&staged.removal)).collect::<Vec<_>>();
         let chunk = state.chunks.get(&request.chunk);
-        chunk.map_or(Ok(()), |chunk| chunk.check())?;
         if chunk.is_some_and(|chunk| request.snapshot < chunk.horizon) {
             return Err(StorageError::SnapshotTooOld { chunk: request.chunk, snapshot: request.snapshot });
         }

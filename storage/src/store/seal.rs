@@ -15,7 +15,7 @@ use crate::log::Lsn;
 use crate::manifest::ChunkRecord;
 use crate::segment::{self, Segment, SegmentRecord, SegmentRows, Shape};
 use proto::metrics::METRICS;
-use proto::{ChunkId, ChunkLayout, CommitSeq};
+use proto::{ChunkLayout, CommitSeq, ReplicaId};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ impl Store {
     ///
     /// # Errors
     /// A full disk leaves everything as it was; a failed fsync stops the store. `Damaged` when the chunk is closed.
-    pub fn seal(&self, chunk: ChunkId) -> Result<bool, StorageError> {
+    pub fn seal(&self, chunk: ReplicaId) -> Result<bool, StorageError> {
         self.core.check()?;
         self.core.seal(chunk, false)
     }
@@ -52,7 +52,7 @@ struct Written {
 
 impl Core {
     /// `pressed`: transactions that only staged removals of the rows do not hold them back; they lose.
-    pub(super) fn seal(&self, id: ChunkId, pressed: bool) -> Result<bool> {
+    pub(super) fn seal(&self, id: ReplicaId, pressed: bool) -> Result<bool> {
         let _one_at_a_time = self.sealing.lock();
         let _moving = self.moving();
         self.state.lock().chunks.get(&id).map_or(Ok(()), |chunk| chunk.check())?;
@@ -71,7 +71,7 @@ impl Core {
     }
 
     /// `None` when there is nothing to seal.
-    fn sealable(&self, id: ChunkId, pressed: bool) -> Option<Sealing> {
+    fn sealable(&self, id: ReplicaId, pressed: bool) -> Option<Sealing> {
         let mut state = self.state.lock();
         if pressed {
             break_removers(&mut state, id);
@@ -90,7 +90,7 @@ impl Core {
     }
 
     /// The log position up to which the chunk's changes can be sealed.
-    fn movable_before(&self, state: &State, id: ChunkId) -> Option<Lsn> {
+    fn movable_before(&self, state: &State, id: ReplicaId) -> Option<Lsn> {
         let chunk = state.chunks.get(&id)?;
         let in_flight = state.txns.values().filter_map(|txn| match txn.phase {
             Phase::Committing { floor } => Some(floor),
@@ -109,7 +109,7 @@ impl Core {
         }
     }
 
-    fn write_sealed(&self, id: ChunkId, sealing: &Sealing) -> Result<Written> {
+    fn write_sealed(&self, id: ReplicaId, sealing: &Sealing) -> Result<Written> {
         let mut written = Written { segments: vec![], carried: ChunkDeletes::new(), deletes_file: None, paths: vec![] };
         self.write_files(id, sealing, &mut written).map_err(|error| {
             self.remove_written(&written);
@@ -122,7 +122,7 @@ impl Core {
         Ok(written)
     }
 
-    fn write_files(&self, id: ChunkId, sealing: &Sealing, written: &mut Written) -> Result<()> {
+    fn write_files(&self, id: ReplicaId, sealing: &Sealing, written: &mut Written) -> Result<()> {
         let (vfs, dir) = (self.vfs.as_ref(), self.segments_dir());
         for SealedRows { rows, blocks } in segments_of(&sealing.blocks, self.options.segment_bytes_max) {
             let number = self.next_number();
@@ -148,7 +148,7 @@ impl Core {
     }
 
     /// Makes the files part of the chunk, and the rows leave the delta.
-    fn list_sealed(&self, id: ChunkId, sealing: &Sealing, written: Written) -> Result<bool> {
+    fn list_sealed(&self, id: ReplicaId, sealing: &Sealing, written: Written) -> Result<bool> {
         let before = sealing.before;
         let mut durable = self.durable.lock();
         if durable.dropped.contains(id) {
@@ -163,6 +163,7 @@ impl Core {
                 segments: Vec::new(),
                 deletes: None,
                 horizon: CommitSeq::ZERO,
+                caught_up: CommitSeq::ZERO,
             };
             let chunk = manifest.chunks.entry(id).or_insert(empty);
             chunk.layout = sealing.layout.clone();
@@ -215,7 +216,7 @@ impl Chunk {
 }
 
 /// Open transactions that staged removals of unsealed rows of the chunk, and have not voted, can no longer commit.
-fn break_removers(state: &mut State, id: ChunkId) {
+fn break_removers(state: &mut State, id: ReplicaId) {
     let State { txns, chunks, bytes, .. } = state;
     let Some(chunk) = chunks.get(&id) else { return };
     for entry in txns.values_mut().filter(|entry| entry.phase == Phase::Staged) {
@@ -260,10 +261,7 @@ fn segments_of(blocks: &[DeltaBlock], bytes_max: usize) -> Vec<SealedRows<'_>> {
         *bytes += rows.bytes;
         segment.blocks.push(block);
         segment.rows.batches.push((block.seqs(), rows.batch.clone()));
-        segment.rows.time = match (segment.rows.time, rows.time) {
-            (Some((low, high)), Some((a, b))) => Some((low.min(a), high.max(b))),
-            (one, other) => one.or(other),
-        };
+        segment.rows.include_times(rows.time);
     }
     groups.into_iter().map(|(_, _, segment)| segment).collect()
 }

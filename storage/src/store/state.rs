@@ -7,7 +7,7 @@ use crate::error::{Result, StorageError};
 use crate::log::Lsn;
 use crate::manifest::ChunkSet;
 use crate::segment::Segment;
-use proto::{ChunkId, ChunkLayout, ClusterId, CommitSeq, SubTxn, TxnId};
+use proto::{ChunkLayout, CommitSeq, NodeIdentity, ReplicaId, SubTxn, TxnId};
 use roaring::RoaringBitmap;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::path::PathBuf;
@@ -22,8 +22,9 @@ const MARKS: u32 = 16;
 const COMMITTED_KEPT: usize = 4096;
 
 pub(super) struct State {
-    pub(super) cluster: Option<ClusterId>,
-    pub(super) chunks: HashMap<ChunkId, Chunk>,
+    pub(super) identity: Option<NodeIdentity>,
+    pub(super) incarnation: u64,
+    pub(super) chunks: HashMap<ReplicaId, Chunk>,
     pub(super) dropped: ChunkSet,
     pub(super) txns: HashMap<TxnId, Txn>,
     pub(super) ended: Ended,
@@ -38,7 +39,13 @@ pub(super) struct State {
     /// The youngest commit whose removals left memory with their rows.
     pub(super) vacuumed: CommitSeq,
     /// Chunks with dead writes.
-    pub(super) vacuumable: BTreeSet<ChunkId>,
+    pub(super) vacuumable: BTreeSet<ReplicaId>,
+    /// `vacuumed` when the store was opened: the horizon of chunks of which nothing was left then.
+    pub(super) vacuumed_at_start: CommitSeq,
+    /// Chunks of which a file was found damaged or missing, closed ones among them.
+    pub(super) damaged: BTreeSet<ReplicaId>,
+    /// Chunks whose import is being listed: nothing is staged there meanwhile.
+    pub(super) importing: BTreeSet<ReplicaId>,
 }
 
 pub(super) struct Chunk {
@@ -65,6 +72,8 @@ pub(super) struct Chunk {
     pub(super) pinned_until: Duration,
     /// Rows removed up to here may be gone for good.
     pub(super) horizon: CommitSeq,
+    /// Up to which commit it last took rows from another replica.
+    pub(super) caught_up: CommitSeq,
     /// A segment cannot be read.
     pub(super) unmergeable: bool,
     /// Found when the store was opened.
@@ -118,7 +127,7 @@ pub(super) enum Phase {
 #[derive(Clone)]
 pub(super) struct StagedWrite {
     pub(super) sub: SubTxn,
-    pub(super) chunk: ChunkId,
+    pub(super) chunk: ReplicaId,
     pub(super) layout: ChunkLayout,
     pub(super) rows: Arc<DeltaRows>,
     /// `None` until it is in the log: till then nobody reads it.
@@ -128,7 +137,7 @@ pub(super) struct StagedWrite {
 #[derive(Clone)]
 pub(super) struct StagedRemoval {
     pub(super) sub: SubTxn,
-    pub(super) chunk: ChunkId,
+    pub(super) chunk: ReplicaId,
     pub(super) removal: Arc<Removal>,
 }
 
@@ -136,10 +145,18 @@ pub(super) struct StagedRemoval {
 #[derive(Clone)]
 pub(super) struct RowLock {
     pub(super) sub: SubTxn,
-    pub(super) chunk: ChunkId,
+    pub(super) chunk: ReplicaId,
     pub(super) rows: Arc<Removal>,
     /// Others may have such a lock too.
     pub(super) shared: bool,
+}
+
+impl StagedWrite {
+    /// As its own transaction reads it: with commit sequence 0. `None` until it is in the log.
+    pub(super) fn block(&self) -> Option<DeltaBlock> {
+        let write = DeltaWrite { part: self.part?, seq: CommitSeq::ZERO, first_lsn: Lsn(0), commit_lsn: Lsn(0) };
+        Some(DeltaBlock::new(Arc::clone(&self.rows), write))
+    }
 }
 
 impl Chunk {
@@ -159,6 +176,7 @@ impl Chunk {
             moving_before: Lsn(0),
             pinned_until: Duration::ZERO,
             horizon: CommitSeq::ZERO,
+            caught_up: CommitSeq::ZERO,
             unmergeable: false,
             damage: None,
         }
@@ -263,13 +281,13 @@ impl Txn {
     }
 
     /// Rows of a chunk that must stay where they are: it removes or locks them.
-    pub(super) fn claims(&self, chunk: ChunkId) -> impl Iterator<Item = &Arc<Removal>> {
+    pub(super) fn claims(&self, chunk: ReplicaId) -> impl Iterator<Item = &Arc<Removal>> {
         let removals = self.removals.iter().filter(move |staged| staged.chunk == chunk).map(|staged| &staged.removal);
         removals.chain(self.locks.iter().filter(move |lock| lock.chunk == chunk).map(|lock| &lock.rows))
     }
 
     /// The chunks it changes; one may come several times.
-    pub(super) fn chunks(&self) -> impl Iterator<Item = ChunkId> {
+    pub(super) fn chunks(&self) -> impl Iterator<Item = ReplicaId> {
         self.writes.iter().map(|write| write.chunk).chain(self.removals.iter().map(|removal| removal.chunk))
     }
 
@@ -287,8 +305,25 @@ impl State {
         if epoch < newest { Err(StorageError::Fenced { epoch, newest }) } else { Ok(()) }
     }
 
+    /// # Errors
+    /// Why nobody knows the chunk's rows here, or those that the transaction has added.
+    pub(super) fn check_readable(&self, id: ReplicaId, reader: Option<TxnId>) -> Result<()> {
+        if self.dropped.contains(id) {
+            return Err(StorageError::ChunkDropped(id));
+        }
+        let in_doubt = self.txns.iter().filter(|(_, txn)| txn.in_doubt() && txn.chunks().any(|chunk| chunk == id));
+        // The oldest, so that the same state says the same.
+        if let Some(txn) = in_doubt.map(|(txn, _)| *txn).min() {
+            return Err(StorageError::InDoubt { chunk: id, txn });
+        }
+        if let Some(txn) = reader.filter(|txn| self.ended.get(*txn) == Some(None)) {
+            return Err(StorageError::TxnLost(txn));
+        }
+        self.chunks.get(&id).map_or(Ok(()), Chunk::check)
+    }
+
     /// The log is needed from here on; `None` when nothing in memory needs it. What is `leaving` does not count.
-    pub(super) fn log_needed(&self, leaving: Option<(ChunkId, Lsn)>) -> Option<Lsn> {
+    pub(super) fn log_needed(&self, leaving: Option<(ReplicaId, Lsn)>) -> Option<Lsn> {
         let delta = self.chunks.iter().flat_map(|(id, chunk)| {
             let writes = chunk.delta.writes().map(|write| (write.commit_lsn, write.first_lsn));
             let removals = chunk.removals.iter().map(|removal| (removal.commit_lsn, removal.first_lsn));
@@ -350,7 +385,8 @@ impl State {
             let part = write.part.expect("a transaction whose rows are not in the log cannot commit");
             let chunk = self.chunks.entry(write.chunk);
             let known = !self.dropped.contains(write.chunk);
-            let chunk = known.then(|| chunk.or_insert_with(|| Chunk::new(write.layout.clone())));
+            let new = || Chunk { horizon: self.vacuumed_at_start, ..Chunk::new(write.layout.clone()) };
+            let chunk = known.then(|| chunk.or_insert_with(new));
             if let Some(chunk) = chunk.filter(|chunk| commit_lsn >= chunk.sealed_before) {
                 chunk.layout = write.layout;
                 chunk.note_growth(now);

@@ -12,7 +12,7 @@
 use super::Core;
 use super::conflicts::{Busy, Staging};
 use super::state::{StagedWrite, State, Txn};
-use crate::deletes::{ChunkDeletes, Part, PartView, Removal};
+use crate::deletes::{ChunkDeletes, Part, PartView};
 use crate::delta::DeltaRows;
 use crate::error::{Result, StorageError};
 use crate::keys::KeyRows;
@@ -20,7 +20,7 @@ use crate::projection::{Projection, ScanColumn};
 use crate::segment::{READ_ROWS, Segment, SegmentScan};
 use arrow::array::AsArray;
 use arrow::datatypes::{Field, Int64Type};
-use proto::{ChunkId, ColumnId, CommitSeq, ScanTally, TxnId, UniqueKey};
+use proto::{ColumnId, CommitSeq, ReplicaId, ScanTally, TxnId, UniqueKey};
 use std::sync::Arc;
 
 /// The rows of one write under one key, and where segments have the same.
@@ -39,7 +39,7 @@ struct Probe {
 #[derive(Default)]
 pub(super) struct Probes {
     probes: Vec<Probe>,
-    segments: Vec<(ChunkId, Arc<Vec<Arc<Segment>>>)>,
+    segments: Vec<(ReplicaId, Arc<Vec<Arc<Segment>>>)>,
     /// Some could not be read, as they are gone.
     outdated: bool,
 }
@@ -77,7 +77,8 @@ impl Core {
                 if let Some((_, row)) = probe.rows.twins()? {
                     return Err(probe.rows.violation(key, &probe.names, row));
                 }
-                found.outdated |= !self.search(write, &segments, &deletes, &mut probe)?;
+                let searched = self.search(write, &segments, &deletes, &mut probe);
+                found.outdated |= !searched.inspect_err(|error| self.note_damage(write.chunk, error))?;
                 found.probes.push(probe);
             }
             found.segments.push((write.chunk, segments));
@@ -248,13 +249,13 @@ impl Look<'_> {
 
     fn removed_by(&self, entry: &Txn, part: Part, row: u32) -> bool {
         let mut here = entry.removals.iter().filter(|staged| staged.chunk == self.write.chunk);
-        here.any(|staged| has(&staged.removal, part, row))
+        here.any(|staged| staged.removal.contains(part, row))
     }
 
     /// By the same `stage` call.
     fn removed_now(&self, part: Option<Part>, row: u32) -> bool {
         let mut here = self.staging.removals.iter().filter(|(chunk, _)| *chunk == self.write.chunk);
-        part.is_some_and(|part| here.any(|(_, removal)| has(removal, part, row)))
+        part.is_some_and(|part| here.any(|(_, removal)| removal.contains(part, row)))
     }
 
     fn busy(&self, holder: TxnId) -> Busy {
@@ -264,10 +265,6 @@ impl Look<'_> {
     fn violation(&self, row: u32) -> StorageError {
         self.probe.rows.violation(&self.probe.key, &self.probe.names, row)
     }
-}
-
-fn has(removal: &Removal, part: Part, row: u32) -> bool {
-    removal.of(part).is_some_and(|rows| rows.contains(row))
 }
 
 fn overlap(a: Option<(i64, i64)>, b: Option<(i64, i64)>) -> bool {

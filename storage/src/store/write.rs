@@ -11,6 +11,7 @@
 
 use super::conflicts::Staging;
 use super::record::{Kind, Record, encode, stage_parts};
+use super::replica::names_identities;
 use super::state::{Phase, RowLock, StagedRemoval, StagedWrite, State, Txn};
 use super::{Core, Store, committed_otherwise, refused};
 use crate::deletes::{Part, Removal};
@@ -59,7 +60,8 @@ impl Store {
         let state = self.core.state.lock();
         let waits = |write: &ChunkWrite| {
             let chunk = state.chunks.get(&write.chunk);
-            chunk.is_some_and(|chunk| chunk.moves() || !write.layout.keys.is_empty() && !chunk.segments.is_empty())
+            let searches = !write.layout.keys.is_empty() || names_identities(write);
+            chunk.is_some_and(|chunk| chunk.moves() || searches && !chunk.segments.is_empty())
         };
         bytes > QUICK_BYTES || state.bytes + bytes > self.core.options.delta_bytes_max || writes.iter().any(waits)
     }
@@ -89,6 +91,7 @@ impl Store {
 
     fn add(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
         let core = &self.core;
+        let writes = writes.into_iter().map(|write| core.addressed(txn, write)).collect::<Result<Vec<_>>>()?;
         let staging = decode(sub, &writes)?;
         let bytes = staging.bytes;
         core.reserve(&mut core.state.lock(), bytes)?;
@@ -101,7 +104,7 @@ impl Store {
         let appended = core.append_rows(&stage_parts(&head, writes));
         let mut state = core.state.lock();
         let Some(entry) = state.txns.get_mut(&txn) else {
-            return Err(refused(txn, "was aborted while rows were added to it"));
+            return Err(StorageError::TxnLost(txn));
         };
         entry.staging -= 1;
         let lsn = appended?;
@@ -185,8 +188,8 @@ impl Core {
     }
 
     fn check_cluster(&self, state: &State, txn: TxnId) -> Result<()> {
-        match state.cluster {
-            Some(cluster) if cluster == txn.cluster => Ok(()),
+        match &state.identity {
+            Some(identity) if identity.cluster == txn.cluster => Ok(()),
             Some(_) => Err(StorageError::Identity("the data node belongs to another cluster".to_owned())),
             None => Err(StorageError::NotAttached("the data node is not attached to a cluster yet".to_owned())),
         }
@@ -240,10 +243,13 @@ impl Core {
             if state.dropped.contains(id) {
                 return Err(StorageError::ChunkDropped(id));
             }
+            if state.importing.contains(&id) {
+                return Err(StorageError::TxnLost(txn));
+            }
             state.chunks.get(&id).map_or(Ok(()), |chunk| chunk.check())?;
         }
         if state.ended.get(txn).is_some() {
-            return Err(refused(txn, "has ended already, or was lost when the node restarted"));
+            return Err(StorageError::TxnLost(txn));
         }
         state.check_epoch(txn.epoch)?;
         match state.txns.get(&txn) {
@@ -287,7 +293,7 @@ impl Core {
     /// A transaction that can vote or commit in one round.
     pub(super) fn staged<'a>(&self, state: &'a mut State, txn: TxnId) -> Result<&'a mut Txn> {
         let State { txns, dropped, .. } = state;
-        let entry = txns.get_mut(&txn).ok_or_else(|| refused(txn, "is not known here (was the node restarted?)"))?;
+        let entry = txns.get_mut(&txn).ok_or(StorageError::TxnLost(txn))?;
         if entry.phase != Phase::Staged || entry.staging > 0 {
             return Err(refused(txn, "is busy with another call"));
         }

@@ -141,10 +141,16 @@ impl Client {
         // More of both is taken back to a savepoint now and then, and would be found.
         let undone = (number % 4 == 0).then(|| format!("{transfer}; {witness}"));
         let work = match kind {
-            Kind::Bare => return ended(session.try_rows(&transfer).await),
-            Kind::Append => return ended(session.try_rows(&witness).await),
+            Kind::Bare => return self.ended(session.try_rows(&transfer).await),
+            Kind::Append => return self.ended(session.try_rows(&witness).await),
             Kind::Transfer => transfer,
             Kind::Remove(of) => format!("DELETE FROM ledger WHERE transfer = {of}"),
+            Kind::Increment if number % 2 == 0 => {
+                format!(
+                    "INSERT INTO counters VALUES ({}, 1) ON CONFLICT (id) DO UPDATE SET n = counters.n + 1",
+                    number / 64
+                )
+            }
             Kind::Increment => "UPDATE counters SET n = n + 1 WHERE id = 1".to_owned(),
         };
         match self.block(session, &work, &witness, undone, number).await {
@@ -152,12 +158,23 @@ impl Client {
                 let _ = session.try_rows("ROLLBACK").await;
                 Fate::Refused
             }
-            Ok(()) => ended(session.try_rows("COMMIT").await),
+            Ok(()) => self.ended(session.try_rows("COMMIT").await),
             // COMMIT was not said.
-            Err(_) => {
+            Err(error) => {
+                self.bank.errors.lock().unwrap().push(format!("{work}: {error:?}"));
                 let _ = session.try_rows("ROLLBACK").await;
                 Fate::Refused
             }
+        }
+    }
+
+    /// What a client may believe after an answer. Without one, or when the session was ended, it is not known.
+    fn ended<T>(&self, answer: Result<T, Error>) -> Fate {
+        let Err(error) = answer else { return Fate::Committed };
+        self.bank.errors.lock().unwrap().push(format!("{error:?}"));
+        match error.code() {
+            Some(code) if !["08007", "57P01"].contains(&code.code()) => Fate::Refused,
+            _ => Fate::Open,
         }
     }
 
@@ -198,15 +215,6 @@ impl Client {
     }
 }
 
-/// What a client may believe after an answer. Without one, or when the session was ended, it is not known.
-fn ended<T>(answer: Result<T, Error>) -> Fate {
-    match answer.as_ref().err().map(Error::code) {
-        None => Fate::Committed,
-        Some(Some(code)) if !["08007", "57P01"].contains(&code.code()) => Fate::Refused,
-        Some(_) => Fate::Open,
-    }
-}
-
 /// Takes two looks at one snapshot, which must be the same, and checks it; the transactions it shows.
 ///
 /// # Errors
@@ -241,7 +249,8 @@ async fn look(session: &Session) -> Result<View, Error> {
     let sum = session.try_rows("SELECT coalesce(sum(amount), 0) FROM ledger").await?;
     let transfers = session.try_rows("SELECT transfer, count(*), sum(amount) FROM ledger GROUP BY transfer").await?;
     let witnesses = session.try_rows("SELECT number FROM lists").await?;
-    let counter = session.try_rows("SELECT n FROM counters WHERE id = 1").await?;
+    let counter = session.try_rows("SELECT sum(n), count(*) - count(DISTINCT id) FROM counters").await?;
+    assert_eq!(counter[0][1].as_deref(), Some("0"), "a key is there twice");
     let numbers = |row: Vec<Option<String>>| -> Vec<i64> {
         row.into_iter().map(|cell| cell.expect("no NULL").parse().unwrap()).collect()
     };

@@ -2,7 +2,7 @@
 //!
 //! Tables: `ledger` has two rows per transfer, mostly on two nodes, that add up to zero; `lists` one row per transaction
 //! that has anything else to show, its witness, so that a session's rows there are the list it has appended to;
-//! `counters` one row that many sessions raise.
+//! `counters` rows that many sessions raise, and try to add under the same key.
 //!
 //! Of a snapshot this must hold, whoever has died:
 //! - transfers have both rows or none, and all of them add up to zero;
@@ -62,6 +62,8 @@ pub struct Bank {
     entries: Mutex<BTreeMap<Number, Entry>>,
     /// Snapshots that readers took, for the order of all of them.
     seen: Mutex<Vec<BTreeSet<Number>>>,
+    /// What went wrong for writers.
+    errors: Mutex<Vec<String>>,
 }
 
 /// What one snapshot showed.
@@ -82,7 +84,7 @@ impl Bank {
         session.run("ALTER TABLE ledger SET (timescaledb.compress, timescaledb.compress_segmentby = 'account')").await;
         session.run("CREATE TABLE lists (time timestamptz NOT NULL, session integer, number bigint)").await;
         session.run("SELECT create_distributed_hypertable('lists', 'time', 'session')").await;
-        session.run("CREATE TABLE counters (id integer, n bigint)").await;
+        session.run("CREATE TABLE counters (id integer PRIMARY KEY, n bigint)").await;
         session.run("INSERT INTO counters VALUES (1, 0)").await;
         Bank::default()
     }
@@ -100,6 +102,11 @@ impl Bank {
 
     pub fn count(&self, fate: Fate) -> usize {
         self.entries.lock().unwrap().values().filter(|entry| entry.fate == fate).count()
+    }
+
+    /// Since they were last taken.
+    pub fn take_errors(&self) -> Vec<String> {
+        std::mem::take(&mut self.errors.lock().unwrap())
     }
 
     fn acknowledged(&self) -> BTreeSet<Number> {

@@ -1,4 +1,4 @@
-//! Seriatim as its users run it: processes on scratch directories, on loopback, on ports of their own choosing. Dropping
+//! Seriatim as its users run it: processes on scratch directories, on loopback. Dropping
 //! a cluster kills its processes and removes its files.
 //!
 //! Invariants
@@ -112,6 +112,16 @@ impl Cluster {
             cluster.node_addrs = cluster.nodes.iter().flatten().map(Process::address).collect();
         }
         cluster
+    }
+
+    /// Starts one more node and adds it.
+    pub async fn add_node(&mut self) {
+        let index = self.nodes.len();
+        let node = started(start_node(self.dir.path(), index, None, None));
+        let (name, port) = (node_name(index), node.address().port());
+        self.node_addrs.push(node.address());
+        self.nodes.push(Some(node));
+        self.connect().await.run(&format!("SELECT add_data_node('{name}', host => '127.0.0.1', port => {port})")).await;
     }
 
     /// Where the nodes of `start_bare` listen.
@@ -416,8 +426,9 @@ fn start_node(dir: &Path, index: usize, addr: Option<SocketAddr>, failpoint: Opt
     Process::try_start(command, "node listening on ", &dir.join(format!("{}.log", node_name(index))))
 }
 
+/// One that is still free when the process is started again.
 fn addr_or_any(addr: Option<SocketAddr>) -> String {
-    addr.map_or_else(|| "127.0.0.1:0".to_owned(), |addr| addr.to_string())
+    addr.unwrap_or_else(|| free_addrs(1)[0]).to_string()
 }
 
 fn coordinator_dir(dir: &Path, index: usize) -> PathBuf {

@@ -10,9 +10,9 @@ use node::{Node, NodeOptions, OverGrpc};
 use proto::data_node::FIELD_ID;
 use proto::wire::{GrpcNode, serve_node};
 use proto::{
-    ChunkId, ChunkLayout, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, DataNode, Error, FragmentRequest,
-    NodeIdentity, PROTOCOL, QueryId, Reaction, SqlState, SubTxn, SystemClock, SystemRng, TableId, TxnId, TxnOutcome,
-    UniqueKey, WriteKind, ipc,
+    ChunkLayout, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, DataNode, Error, FragmentRequest,
+    NodeIdentity, PROTOCOL, QueryId, Reaction, ReplicaId, SqlState, SubTxn, SystemClock, SystemRng, TableId, TxnId,
+    TxnOutcome, UniqueKey, WriteKind, ipc,
 };
 use std::path::Path;
 use std::sync::Arc;
@@ -59,8 +59,8 @@ impl Subject {
     }
 
     async fn rows(&self, chunk: u32) -> Option<u64> {
-        let stats = self.node.chunk_stats(vec![ChunkId(chunk)]).await.unwrap();
-        assert!(stats.iter().all(|stats| stats.chunk == ChunkId(chunk)));
+        let stats = self.node.chunk_stats(vec![ReplicaId(chunk)]).await.unwrap();
+        assert!(stats.iter().all(|stats| stats.chunk == ReplicaId(chunk)));
         stats.first().map(|stats| stats.rows)
     }
 }
@@ -96,7 +96,7 @@ fn write(chunk: u32, count: i64) -> ChunkWrite {
     let batch = RecordBatch::try_new(Arc::new(schema), vec![times, values]).unwrap();
     let layout =
         ChunkLayout { table: TableId(16384), sort: vec![ColumnId(1)], time: Some(ColumnId(1)), keys: Vec::new() };
-    ChunkWrite { chunk: ChunkId(chunk), layout, kind: WriteKind::Insert, body: ipc::encode_body(&batch).unwrap() }
+    ChunkWrite { chunk: ReplicaId(chunk), layout, kind: WriteKind::Insert, body: ipc::encode_body(&batch).unwrap() }
 }
 
 /// One that is refused or not, but computes nothing.
@@ -357,7 +357,7 @@ async fn dropped_chunks_are_gone(over_grpc: bool) {
     subject.node.stage(txn(1), SubTxn::FIRST, false, vec![write(1, 10), write(2, 10)]).await.unwrap();
     subject.node.commit(txn(1), CommitSeq(1), CommitMode::OnePhase).await.unwrap();
     for _ in 0..2 {
-        subject.node.drop_chunks(vec![ChunkId(1), ChunkId(77)]).await.unwrap();
+        subject.node.drop_chunks(vec![ReplicaId(1), ReplicaId(77)]).await.unwrap();
     }
     assert_eq!((subject.rows(1).await, subject.rows(2).await), (None, Some(10)));
 }
@@ -368,7 +368,7 @@ async fn chunks_are_sealed_in_the_order_that_is_asked_for(over_grpc: bool) {
     subject.node.commit(txn(1), CommitSeq(1), CommitMode::OnePhase).await.unwrap();
     for (sort, order) in [(vec![ColumnId(1)], "time"), (vec![ColumnId(2), ColumnId(1)], "v, time")] {
         let layout = ChunkLayout { sort, ..write(1, 0).layout };
-        subject.node.seal_chunks(vec![ChunkId(1), ChunkId(77)], layout).await.unwrap();
+        subject.node.seal_chunks(vec![ReplicaId(1), ReplicaId(77)], layout).await.unwrap();
         let dir = Path::new("/node/segments");
         let files = subject.vfs.list(dir).unwrap();
         assert_eq!(files.len(), 1, "{files:?}");
@@ -387,7 +387,7 @@ async fn sealed(over_grpc: bool) -> Subject {
     vfs.kill_process();
     let (clock, rng, options) = (Arc::new(SystemClock::new()), Arc::new(SystemRng), StoreOptions::default());
     let store = Store::open(Arc::new(vfs.clone()), clock, rng, Path::new("/node"), options).unwrap();
-    assert!(store.seal(ChunkId(1)).unwrap());
+    assert!(store.seal(ReplicaId(1)).unwrap());
     store.close().unwrap();
     drop(store);
     Subject::open_on(vfs, over_grpc).await
@@ -402,7 +402,7 @@ async fn an_error_that_quotes_a_megabyte_arrives_whole(over_grpc: bool) {
     let keys = vec![UniqueKey { name: long.clone(), columns: vec![ColumnId(3)] }];
     let layout = ChunkLayout { table: TableId(16384), sort: vec![ColumnId(3)], time: None, keys };
     let write =
-        ChunkWrite { chunk: ChunkId(1), layout, kind: WriteKind::Insert, body: ipc::encode_body(&batch).unwrap() };
+        ChunkWrite { chunk: ReplicaId(1), layout, kind: WriteKind::Insert, body: ipc::encode_body(&batch).unwrap() };
     let refused = subject.node.stage(txn(1), SubTxn::FIRST, false, vec![write]).await.unwrap_err();
     assert_eq!((refused.code, refused.reaction), (SqlState::UNIQUE_VIOLATION, Reaction::Report));
     assert!(refused.message.contains(&long) && refused.detail.unwrap().contains(&long));

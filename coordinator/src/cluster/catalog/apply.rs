@@ -1,5 +1,5 @@
 //! `CatalogState::apply`: databases, roles and nodes here, relations and chunks in `apply_tables`,
-//! constraints and indexes in `apply_constraints`, jobs in `apply_jobs`.
+//! constraints and indexes in `apply_constraints`, jobs in `apply_jobs`, replicas in `replicas`.
 //!
 //! Every branch checks first and changes last, so that a refused change leaves no trace.
 
@@ -9,8 +9,8 @@ use super::jobs::Action;
 use super::objects::{Database, Grantee, NodeDef, Role, Settings};
 use super::rights::DefaultGrant;
 use super::state::CatalogState;
-use proto::{ChunkId, CommitSeq, Error, NodeName, Result, SqlState, TableId};
-use std::collections::BTreeMap;
+use engine::Replica;
+use proto::{CommitSeq, Error, NodeName, ReplicaId, Result, SqlState, TableId};
 use std::sync::Arc;
 
 impl CatalogState {
@@ -93,6 +93,9 @@ impl CatalogState {
                 self.forget_garbage(node, chunks);
                 Ok(())
             }
+            C::ChangeReplica { chunk, replica, change } => self.change_replica(*chunk, *replica, change),
+            C::SetReplicationFactor { table, factor } => self.set_replication_factor(*table, *factor),
+            C::RenewNode { name, incarnation } => self.renew_node(name, *incarnation),
             C::AddJob(job) => self.add_job(job),
             C::AlterJob(job) => self.alter_job(job),
             C::DropJob(id) => self.drop_job(*id),
@@ -137,7 +140,7 @@ impl CatalogState {
         role.map(Arc::make_mut).ok_or_else(|| errors::no_role(name))
     }
 
-    fn edit_node(&mut self, name: &NodeName) -> Result<&mut NodeDef> {
+    pub(super) fn edit_node(&mut self, name: &NodeName) -> Result<&mut NodeDef> {
         let node = Arc::make_mut(&mut self.nodes).get_mut(name);
         node.map(Arc::make_mut).ok_or_else(|| errors::no_node(name))
     }
@@ -363,6 +366,7 @@ impl CatalogState {
             node.database.clone_from(database);
         }
         node.port = alteration.port.unwrap_or(node.port);
+        node.draining = alteration.draining.unwrap_or(node.draining);
         node.available = alteration.available.unwrap_or(node.available);
         Ok(())
     }
@@ -371,7 +375,7 @@ impl CatalogState {
     fn drop_node(&mut self, name: &NodeName) -> Result<()> {
         self.node(name)?;
         for (id, chunks) in self.chunks.iter() {
-            if chunks.iter().any(|chunk| chunk.nodes.contains(name)) {
+            if chunks.iter().any(|chunk| chunk.replica_on(name).is_some()) {
                 let table = self.tables.get(id).map_or_else(|| id.to_string(), |table| table.name.clone());
                 let text = format!("data node \"{name}\" still holds data for distributed hypertable \"{table}\"");
                 return Err(Error::new(SqlState::DATA_NODE_IN_USE, text));
@@ -390,7 +394,7 @@ impl CatalogState {
         Ok(())
     }
 
-    fn forget_garbage(&mut self, node: &NodeName, chunks: &[ChunkId]) {
+    fn forget_garbage(&mut self, node: &NodeName, chunks: &[ReplicaId]) {
         let garbage = Arc::make_mut(&mut self.garbage);
         let Some(of_node) = garbage.get_mut(node) else { return };
         chunks.iter().for_each(|chunk| {
@@ -401,11 +405,9 @@ impl CatalogState {
         }
     }
 
-    pub(super) fn add_garbage(&mut self, chunk: ChunkId, nodes: &[NodeName]) {
-        let seq = self.seq;
-        let garbage: &mut BTreeMap<_, BTreeMap<_, _>> = Arc::make_mut(&mut self.garbage);
-        nodes.iter().for_each(|node| {
-            garbage.entry(node.clone()).or_default().insert(chunk, seq);
-        });
+    pub(super) fn add_garbage(&mut self, replicas: &[Replica]) {
+        for replica in replicas {
+            Arc::make_mut(&mut self.garbage).entry(replica.node.clone()).or_default().insert(replica.id, self.seq);
+        }
     }
 }

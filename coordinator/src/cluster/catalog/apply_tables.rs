@@ -131,7 +131,7 @@ impl CatalogState {
         view.map(Arc::make_mut).ok_or_else(|| errors::no_relation(id))
     }
 
-    fn edit_hypertable(&mut self, id: TableId) -> Result<&mut Hypertable> {
+    pub(super) fn edit_hypertable(&mut self, id: TableId) -> Result<&mut Hypertable> {
         let table = self.edit_table(id)?;
         let text = format!("table \"{}\" is not a hypertable", table.name);
         table.hypertable.as_mut().ok_or_else(|| Error::new(SqlState::HYPERTABLE_NOT_EXIST, text))
@@ -229,7 +229,7 @@ impl CatalogState {
 
     fn discard_chunks(&mut self, id: TableId) {
         let Some(chunks) = Arc::make_mut(&mut self.chunks).remove(&id) else { return };
-        chunks.iter().for_each(|chunk| self.add_garbage(chunk.id, &chunk.nodes));
+        chunks.iter().for_each(|chunk| self.add_garbage(&chunk.replicas));
     }
 
     fn add_column(&mut self, id: TableId, column: &ColumnDef) -> Result<()> {
@@ -417,6 +417,7 @@ impl CatalogState {
         let chunks = Arc::make_mut(&mut self.chunks).entry(chunk.table).or_default();
         Arc::make_mut(chunks).insert(Arc::clone(chunk));
         self.next_chunk = self.next_chunk.max(chunk.id.0 + 1);
+        self.replica_ids_taken(&chunk.replicas);
         Ok(())
     }
 
@@ -424,17 +425,14 @@ impl CatalogState {
         let chunks = Arc::make_mut(&mut self.chunks).get_mut(&table);
         let chunk = chunks.and_then(|chunks| Arc::make_mut(chunks).remove(id));
         let chunk = chunk.ok_or_else(|| errors::changed_meanwhile(&format!("chunk {id}")))?;
-        self.add_garbage(chunk.id, &chunk.nodes);
+        self.add_garbage(&chunk.replicas);
         Ok(())
     }
 
     fn mark_chunk(&mut self, table: TableId, id: ChunkId, compressed: bool) -> Result<()> {
         let known = self.chunks(table).get(id).map(|chunk| ChunkDef { compressed, ..ChunkDef::clone(chunk) });
         let marked = known.ok_or_else(|| errors::changed_meanwhile(&format!("chunk {id}")))?;
-        let chunks = Arc::make_mut(&mut self.chunks).get_mut(&table).expect("the table has this chunk");
-        let chunks = Arc::make_mut(chunks);
-        chunks.remove(id);
-        chunks.insert(Arc::new(marked));
+        self.replace_chunk(marked);
         Ok(())
     }
 

@@ -1,17 +1,19 @@
 //! Everything that can happen to a catalog. Stored as JSON in the two-phase log: a variant may be added, never changed.
 
+use super::chunks::ChunkKey;
 use super::domains::DomainDef;
 use super::enums::EnumDef;
 use super::functions::FunctionDef;
 use super::jobs::{Job, JobRuns};
 use super::objects::{Database, Extension, Grantee, NodeDef, Privilege, Role, Schema, ViewDef};
+use super::replicas::ReplicaChange;
 use super::rights::{DefaultGrant, Right};
 use super::sequences::{SequenceDef, SequencePosition};
 use engine::{
     CheckDef, ChunkDef, ColumnDef, ColumnSource, Compression, ForeignKeyDef, Hypertable, IndexDef, KeyDef, PgType,
     TableDef, TriggerDef,
 };
-use proto::{ChunkId, ColumnId, NodeName, TableId, TimeSlicing};
+use proto::{ChunkId, ColumnId, NodeName, ReplicaId, TableId, TimeSlicing};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -289,7 +291,22 @@ pub enum CatalogChange {
     /// The node has removed them.
     ForgetGarbage {
         node: NodeName,
-        chunks: Vec<ChunkId>,
+        chunks: Vec<ReplicaId>,
+    },
+    ChangeReplica {
+        chunk: ChunkKey,
+        replica: ReplicaId,
+        change: ReplicaChange,
+    },
+    SetReplicationFactor {
+        /// `None`: the cluster's default.
+        table: Option<TableId>,
+        factor: u16,
+    },
+    /// An empty data directory takes the place of a lost one. Refused while a replica counts on the lost one.
+    RenewNode {
+        name: NodeName,
+        incarnation: u64,
     },
 }
 
@@ -327,6 +344,8 @@ pub struct NodeAlteration {
     pub port: Option<u16>,
     pub database: Option<String>,
     pub available: Option<bool>,
+    #[serde(default)]
+    pub draining: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 //! this range?" for the planner.
 
 use engine::ChunkDef;
-use proto::{ChunkId, Slot, TimeRange};
+use proto::{ChunkId, Slot, TableId, TimeRange};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,6 +21,21 @@ pub struct Slice {
     pub time: TimeRange,
     /// By id; their slots are disjoint.
     pub chunks: Vec<Arc<ChunkDef>>,
+}
+
+/// What it takes to find a chunk in any version of the catalog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChunkKey {
+    pub table: TableId,
+    /// Of its time slice.
+    start: i64,
+    pub id: ChunkId,
+}
+
+impl ChunkKey {
+    pub fn of(chunk: &ChunkDef) -> ChunkKey {
+        ChunkKey { table: chunk.table, start: chunk.time.start(), id: chunk.id }
+    }
 }
 
 impl Slice {
@@ -51,10 +66,20 @@ impl ChunkIndex {
         self.iter().find(|chunk| chunk.id == id)
     }
 
-    /// `get` for one who knows the chunk's time.
+    /// As `get`, without a look at every chunk.
+    pub fn by_key(&self, key: ChunkKey) -> Option<&Arc<ChunkDef>> {
+        self.slices.get(&key.start)?.chunks.iter().find(|chunk| chunk.id == key.id)
+    }
+
     pub fn contains(&self, chunk: &ChunkDef) -> bool {
-        let slice = self.slices.get(&chunk.time.start());
-        slice.is_some_and(|slice| slice.chunks.iter().any(|other| other.id == chunk.id))
+        self.by_key(ChunkKey::of(chunk)).is_some()
+    }
+
+    /// Another version of a chunk that is there.
+    pub fn replace(&mut self, chunk: ChunkDef) {
+        let slice = self.slices.get_mut(&chunk.time.start());
+        let former = slice.and_then(|slice| slice.chunks.iter_mut().find(|other| other.id == chunk.id));
+        *former.expect("the chunk is there") = Arc::new(chunk);
     }
 
     pub fn slice_at(&self, time: i64) -> Option<&Slice> {

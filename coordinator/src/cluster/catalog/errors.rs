@@ -55,7 +55,7 @@ pub(super) fn no_job(id: u32) -> Error {
 }
 
 /// Another transaction was quicker.
-pub(super) fn changed_meanwhile(what: &str) -> Error {
+pub(crate) fn changed_meanwhile(what: &str) -> Error {
     let text = format!("could not serialize access: {what} was changed by another transaction");
     Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("The transaction might succeed if retried.")
 }

@@ -6,10 +6,11 @@
 //! ordered is `txn`'s business, checking who may make them the session's.
 //!
 //! Invariants
-//! - Oids, hypertable numbers and chunk ids are never given twice.
+//! - Oids, hypertable numbers, chunk and replica ids are never given twice.
 //! - Two chunks of a table never overlap in both time and slots; time slices of a table are equal or disjoint.
 //! - A change that is refused leaves the state as it was.
-//! - Dropped chunks stay in `garbage` until their nodes have removed the files.
+//! - Every chunk has a replica that is in sync, and no two on one node.
+//! - Dropped replicas stay in `garbage` until their nodes have removed the files.
 
 mod apply;
 mod apply_constraints;
@@ -24,6 +25,7 @@ mod functions;
 mod jobs;
 mod objects;
 mod publish;
+mod replicas;
 mod rights;
 mod sequences;
 mod state;
@@ -31,13 +33,14 @@ mod state;
 pub(crate) mod tests;
 
 pub use change::{CatalogChange, ColumnAlteration, CommentTarget, NodeAlteration, RoleAlteration, SettingScope};
-pub use chunks::{ChunkIndex, Slice};
+pub use chunks::{ChunkIndex, ChunkKey, Slice};
 pub use domains::DomainDef;
 pub use enums::EnumDef;
 pub use functions::{ArgumentDef, FunctionDef};
 pub use jobs::{Action, Age, Call, FIRST_USER_JOB, Job, JobRuns, Span};
 pub use objects::{ColumnNames, Database, Extension, Grantee, Grants, NodeDef, Privilege, Role, Schema, ViewDef};
 pub use publish::Catalog;
+pub use replicas::{Placement, ReplicaChange};
 pub use rights::{DATABASE_OWNER, DefaultGrant, Right, Rights, everybody, predefined};
 pub use sequences::{SequenceDef, SequencePosition, sequence_of};
 pub use state::{CatalogState, FIRST_USER_OID, Relation};

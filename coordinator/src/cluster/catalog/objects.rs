@@ -132,6 +132,9 @@ pub struct NodeDef {
     pub incarnation: u64,
     /// `alter_data_node(available => …)`.
     pub available: bool,
+    /// It gets no new replicas, and those that it has move away.
+    #[serde(default)]
+    pub draining: bool,
     /// `GRANT USAGE ON FOREIGN SERVER`.
     pub usage: BTreeSet<Grantee>,
 }

@@ -10,7 +10,7 @@ use super::objects::{ColumnNames, Database, Extension, Grantee, Grants, NodeDef,
 use super::rights::predefined_role;
 use super::sequences::SequenceDef;
 use engine::{StoredQuery, TableDef};
-use proto::{ChunkId, ClusterId, CommitSeq, NodeName, Result, TableId};
+use proto::{ClusterId, CommitSeq, NodeName, ReplicaId, Result, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -25,6 +25,11 @@ pub struct CatalogState {
     pub(super) next_oid: u32,
     pub(super) next_hypertable: u32,
     pub(super) next_chunk: u32,
+    #[serde(default)]
+    pub(super) next_replica: u32,
+    /// Of tables that have none of their own, and of new hypertables; `None`: 1.
+    #[serde(default)]
+    pub(super) replication_factor: Option<u16>,
     /// `ALTER SYSTEM SET`.
     pub(super) settings: Arc<Settings>,
     pub(super) databases: Arc<BTreeMap<String, Arc<Database>>>,
@@ -35,7 +40,7 @@ pub struct CatalogState {
     pub(super) grants: Arc<BTreeMap<TableId, Arc<Grants>>>,
     pub(super) chunks: Arc<BTreeMap<TableId, Arc<ChunkIndex>>>,
     /// Dropped chunks whose files a node still has, with the commit that dropped them.
-    pub(super) garbage: Arc<BTreeMap<NodeName, BTreeMap<ChunkId, CommitSeq>>>,
+    pub(super) garbage: Arc<BTreeMap<NodeName, BTreeMap<ReplicaId, CommitSeq>>>,
     #[serde(default)]
     pub(super) sequences: Arc<BTreeMap<TableId, Arc<SequenceDef>>>,
     #[serde(default)]
@@ -138,6 +143,8 @@ impl CatalogState {
             next_oid: FIRST_USER_OID,
             next_hypertable: 1,
             next_chunk: 1,
+            next_replica: 0,
+            replication_factor: None,
             settings: Arc::default(),
             databases: Arc::new(databases.into_iter().map(|database| (database.name.clone(), database)).collect()),
             roles: Arc::new([("postgres".to_owned(), Arc::new(superuser))].into()),
@@ -348,7 +355,7 @@ impl CatalogState {
     }
 
     /// Per node: chunks to remove, each with the commit that dropped it.
-    pub fn garbage(&self) -> &BTreeMap<NodeName, BTreeMap<ChunkId, CommitSeq>> {
+    pub fn garbage(&self) -> &BTreeMap<NodeName, BTreeMap<ReplicaId, CommitSeq>> {
         &self.garbage
     }
 }

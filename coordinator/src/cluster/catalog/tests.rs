@@ -70,6 +70,7 @@ fn node(name: &str) -> NodeDef {
         database: "postgres".to_owned(),
         incarnation: 1,
         available: true,
+        draining: false,
         usage: BTreeSet::new(),
     }
 }
@@ -80,8 +81,7 @@ fn chunk(id: u32, start: i64, partition: usize) -> Arc<ChunkDef> {
         table: TableId(20_000),
         time: TimeRange::new(start, start + WEEK_US).unwrap(),
         slots: SlotSet::partition(partition, 2),
-        nodes: vec!["dn1".into()],
-        epoch: 1,
+        replicas: vec![engine::Replica::new("dn1".into(), proto::ReplicaId(id))],
         created_us: 0,
         compressed: false,
     })
@@ -271,7 +271,8 @@ fn dropped_chunks_are_garbage_until_the_node_removed_them() {
     state.apply_commit(CommitSeq(4), &[CatalogChange::Truncate(TableId(20_000))]).unwrap();
     let of_node = state.garbage().get(&NodeName::from("dn1")).unwrap();
     assert_eq!(of_node.iter().map(|(id, seq)| (id.0, seq.0)).collect::<Vec<_>>(), [(1, 3), (2, 4)]);
-    let forget = CatalogChange::ForgetGarbage { node: "dn1".into(), chunks: vec![ChunkId(1), ChunkId(2)] };
+    let forget =
+        CatalogChange::ForgetGarbage { node: "dn1".into(), chunks: vec![proto::ReplicaId(1), proto::ReplicaId(2)] };
     state.apply_commit(CommitSeq(5), &[forget]).unwrap();
     assert!(state.garbage().is_empty());
 }

@@ -16,8 +16,36 @@ const BLOCK_BYTES: usize = 8 << 20;
 const BODY_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
 
 pub(crate) struct Block {
+    /// 0 for primaries. A block is sent when those of lower ranks were taken: who wins a key or a row at the primary wins it
+    /// on all replicas.
+    pub(crate) rank: usize,
     pub(crate) node: NodeName,
+    /// Other nodes get all of its writes too.
+    pub(crate) is_replicated: bool,
     pub(crate) writes: Vec<ChunkWrite>,
+}
+
+/// Writes as they are gathered into blocks.
+#[derive(Default)]
+pub(crate) struct Blocks(BTreeMap<(usize, NodeName), Vec<(Block, usize)>>);
+
+impl Blocks {
+    /// A write for one of the chunk's replicas.
+    pub(crate) fn add(&mut self, chunk: &ChunkDef, rank: usize, node: &NodeName, write: ChunkWrite) {
+        let blocks = self.0.entry((rank, node.clone())).or_default();
+        let open = blocks.pop_if(|(_, bytes)| *bytes + write.body.len() <= BLOCK_BYTES);
+        let new = || (Block { rank, node: node.clone(), is_replicated: true, writes: Vec::new() }, 0);
+        let (mut block, mut bytes) = open.unwrap_or_else(new);
+        block.is_replicated &= chunk.replicas.len() > 1;
+        bytes += write.body.len();
+        block.writes.push(write);
+        blocks.push((block, bytes));
+    }
+
+    /// By rank, then by node.
+    pub(crate) fn finish(self) -> Vec<Block> {
+        self.0.into_values().flatten().map(|(block, _)| block).collect()
+    }
 }
 
 impl Block {
@@ -27,32 +55,31 @@ impl Block {
     }
 }
 
+/// For all replicas that the chunks list; `ranked` in their order, else all of rank 0.
+///
 /// # Errors
 /// 54000 for a single row that no message can carry.
-pub(crate) fn blocks(layout: &ChunkLayout, routed: Vec<(Arc<ChunkDef>, RecordBatch)>) -> Result<Vec<Block>> {
-    let mut done = Vec::new();
-    let mut open: BTreeMap<NodeName, (Vec<ChunkWrite>, usize)> = BTreeMap::new();
+pub(crate) fn blocks(
+    layout: &ChunkLayout,
+    routed: Vec<(Arc<ChunkDef>, RecordBatch)>,
+    ranked: bool,
+) -> Result<Vec<Block>> {
+    let mut blocks = Blocks::default();
     for (chunk, rows) in routed {
         for piece in pieces(&rows) {
             let body = checked_body(encode_body(&piece)?)?;
-            for node in &chunk.nodes {
-                let (writes, bytes) = open.entry(node.clone()).or_default();
-                if *bytes + body.len() > BLOCK_BYTES && !writes.is_empty() {
-                    done.push(Block { node: node.clone(), writes: std::mem::take(writes) });
-                    *bytes = 0;
-                }
-                writes.push(ChunkWrite {
-                    chunk: chunk.id,
+            for (rank, replica) in chunk.replicas.iter().enumerate() {
+                let write = ChunkWrite {
+                    chunk: replica.id,
                     layout: layout.clone(),
                     kind: WriteKind::Insert,
                     body: body.clone(),
-                });
-                *bytes += body.len();
+                };
+                blocks.add(&chunk, if ranked { rank } else { 0 }, &replica.node, write);
             }
         }
     }
-    done.extend(open.into_iter().map(|(node, (writes, _))| Block { node, writes }));
-    Ok(done)
+    Ok(blocks.finish())
 }
 
 /// # Errors

@@ -16,9 +16,9 @@ mod removal;
 mod route;
 mod staging;
 
-pub(crate) use blocks::{Block, blocks};
+pub(crate) use blocks::{Block, Blocks, blocks};
 pub(crate) use check::{check, check_nulls};
 pub(crate) use new_chunks::{NewChunks, Site};
 pub(crate) use removal::{Addresses, Met};
 pub use route::route;
-pub(crate) use staging::{Stage, Staging};
+pub(crate) use staging::{Stage, Staging, is_node_failure};

@@ -2,18 +2,21 @@
 //! before it is committed share it. The commit of any of them publishes it; when all abort, it is forgotten.
 //!
 //! Placement: partition i of a time slice goes to data node i modulo their number; without a space dimension, slices
-//! go round the nodes; a plain table's only chunk goes where its oid falls. A slice that exists keeps its time range
+//! go round the nodes; a plain table's only chunk goes where its oid falls. Further replicas go to the nodes that
+//! follow, and nodes that are down are passed over. A slice that exists keeps its time range
 //! and the slots its chunks took, whatever the table's settings became since.
 
 use crate::cluster::catalog::{CatalogState, ChunkIndex};
-use engine::{ChunkDef, TableDef};
+use engine::{ChunkDef, Replica, TableDef};
 use parking_lot::Mutex;
-use proto::{ChunkId, Error, NodeName, Result, SLOTS_COUNT, Slot, SlotSet, SqlState, TableId, TimeRange};
+use proto::{ChunkId, Error, NodeName, ReplicaId, Result, SLOTS_COUNT, Slot, SlotSet, SqlState, TableId, TimeRange};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 pub(crate) struct NewChunks {
     state: Mutex<State>,
+    next_replica: AtomicU32,
 }
 
 struct State {
@@ -35,11 +38,18 @@ pub(crate) struct Site<'a> {
     pub(crate) time: i64,
     pub(crate) slot: Slot,
     pub(crate) now_us: i64,
+    pub(crate) is_up: &'a dyn Fn(&NodeName) -> bool,
 }
 
 impl NewChunks {
-    pub(crate) fn new(next: u32) -> NewChunks {
-        NewChunks { state: Mutex::new(State { next, tables: BTreeMap::new() }) }
+    pub(crate) fn new(catalog: &CatalogState) -> NewChunks {
+        let state = Mutex::new(State { next: catalog.next_chunk(), tables: BTreeMap::new() });
+        NewChunks { state, next_replica: AtomicU32::new(catalog.next_replica()) }
+    }
+
+    /// For a replica that is not the first of its chunk.
+    pub(crate) fn replica_id(&self) -> ReplicaId {
+        ReplicaId(self.next_replica.fetch_add(1, Ordering::Relaxed))
     }
 
     /// The chunk for the site: another transaction's, or a new one. `newest` is called under the lock and must show
@@ -57,7 +67,7 @@ impl NewChunks {
         if let Some(chunk) = existing.find(site.time, site.slot) {
             return Ok(Arc::clone(chunk));
         }
-        let chunk = Arc::new(plan(site, id, &[&pending.index, existing])?);
+        let chunk = Arc::new(plan(site, id, &[&pending.index, existing], || self.replica_id())?);
         pending.index.insert(Arc::clone(&chunk));
         pending.users.insert(id, 1);
         state.next += 1;
@@ -67,7 +77,7 @@ impl NewChunks {
     /// A chunk nobody else may use: for rows behind a TRUNCATE or DROP of the same transaction.
     pub(crate) fn private(&self, site: &Site<'_>) -> Result<Arc<ChunkDef>> {
         let mut state = self.state.lock();
-        let chunk = plan(site, ChunkId(state.next), &[site.catalog.chunks(site.table.id)])?;
+        let chunk = plan(site, ChunkId(state.next), &[site.catalog.chunks(site.table.id)], || self.replica_id())?;
         state.next += 1;
         Ok(Arc::new(chunk))
     }
@@ -111,10 +121,13 @@ impl State {
 }
 
 /// The chunk to make for a site that none of `existing` covers.
-fn plan(site: &Site<'_>, id: ChunkId, existing: &[&ChunkIndex]) -> Result<ChunkDef> {
+fn plan(
+    site: &Site<'_>,
+    id: ChunkId,
+    existing: &[&ChunkIndex],
+    replica_id: impl Fn() -> ReplicaId,
+) -> Result<ChunkDef> {
     let (table, time) = (site.table, site.time);
-    let nodes = data_nodes(site)?;
-    let node_at = |number: i64| nodes[number.rem_euclid(nodes.len() as i64) as usize].clone();
     let (wanted, partitions) = match &table.hypertable {
         None => (TimeRange::ALL, 1),
         Some(hypertable) => {
@@ -131,30 +144,24 @@ fn plan(site: &Site<'_>, id: ChunkId, existing: &[&ChunkIndex]) -> Result<ChunkD
     let group = group.expect("the partitions cover all slots");
     let taken = |slot: &Slot| slices.iter().any(|slice| slice.find(*slot).is_some());
     let slots = SlotSet::partition(group, partitions).iter().filter(|slot| !taken(slot)).collect();
-    let node = match &table.hypertable {
-        None => node_at(table.id.0.into()),
-        Some(hypertable) if hypertable.space.is_some() => node_at(group as i64),
-        Some(hypertable) => node_at(range.start().div_euclid(hypertable.slicing.width())),
+    let position = match &table.hypertable {
+        None => table.id.0.into(),
+        Some(hypertable) if hypertable.space.is_some() => group as i64,
+        Some(hypertable) => range.start().div_euclid(hypertable.slicing.width()),
     };
-    Ok(ChunkDef {
-        id,
-        table: table.id,
-        time: range,
-        slots,
-        nodes: vec![node],
-        epoch: 1,
-        created_us: site.now_us,
-        compressed: false,
-    })
+    let ids = std::iter::once(ReplicaId::first_of(id)).chain(std::iter::repeat_with(replica_id));
+    let replicas = data_nodes(site, position)?.into_iter().zip(ids).map(|(node, id)| Replica::new(node, id)).collect();
+    Ok(ChunkDef { id, table: table.id, time: range, slots, replicas, created_us: site.now_us, compressed: false })
 }
 
-/// The hypertable's nodes; for a table without any, all of the cluster.
-fn data_nodes(site: &Site<'_>) -> Result<Vec<NodeName>> {
-    let assigned = site.table.hypertable.as_ref().map(|hypertable| hypertable.data_nodes.clone()).unwrap_or_default();
-    let nodes = match assigned.is_empty() {
-        false => assigned,
-        true => site.catalog.nodes().map(|node| node.name.clone()).collect(),
-    };
+/// As many as the factor says, of those that are up. When none is, one that is down: the write then says why.
+fn data_nodes(site: &Site<'_>, position: i64) -> Result<Vec<NodeName>> {
+    let placement = site.catalog.placement(site.table);
+    let up = placement.from(position).filter(|node| (site.is_up)(node));
+    let mut nodes = up.take(placement.factor).cloned().collect::<Vec<_>>();
+    if nodes.is_empty() {
+        nodes.extend(placement.from(position).next().cloned());
+    }
     match nodes.is_empty() {
         false => Ok(nodes),
         true => Err(Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes")

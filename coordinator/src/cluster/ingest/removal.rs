@@ -6,7 +6,7 @@ use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use proto::data_node::FIELD_ID;
 use proto::ipc::encode_body;
-use proto::{ChunkId, ChunkLayout, ChunkWrite, ColumnId, Error, Result, WriteKind};
+use proto::{ChunkLayout, ChunkWrite, ColumnId, Error, ReplicaId, Result, WriteKind};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -56,7 +56,7 @@ impl Addresses {
         Ok(Addresses { chunks: taken(&self.chunks)?, parts: taken(&self.parts)?, rows: taken(&self.rows)? })
     }
 
-    /// A write for each chunk.
+    /// A write for each replica that was read.
     pub(crate) fn writes(&self, layout: &ChunkLayout, kind: WriteKind) -> Result<Vec<ChunkWrite>> {
         let mut of_chunk: BTreeMap<i64, Vec<u32>> = BTreeMap::new();
         for (index, chunk) in self.chunks.values().iter().enumerate() {
@@ -68,7 +68,7 @@ impl Addresses {
             let columns: Vec<ArrayRef> = vec![Arc::new(chosen.parts), Arc::new(chosen.rows)];
             let body = RecordBatch::try_new(body_schema(), columns).map_err(|e| Error::internal(e.to_string()))?;
             let body = checked_body(encode_body(&body)?)?;
-            Ok(ChunkWrite { chunk: ChunkId(chunk), layout: layout.clone(), kind, body })
+            Ok(ChunkWrite { chunk: ReplicaId(chunk), layout: layout.clone(), kind, body })
         };
         of_chunk.into_iter().map(write).collect()
     }

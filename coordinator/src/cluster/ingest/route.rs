@@ -182,8 +182,7 @@ mod tests {
                 table: table.id,
                 time,
                 slots: SlotSet::partition(partition, 2),
-                nodes: vec!["dn1".into()],
-                epoch: 1,
+                replicas: vec![engine::Replica::new("dn1".into(), proto::ReplicaId(1))],
                 created_us: 0,
                 compressed: false,
             }))

@@ -9,7 +9,10 @@
 //! - At most `BLOCKS_IN_FLIGHT` blocks are under way to a node; the client waits for the oldest.
 //! - Every call is waited for before the transaction ends or is taken back to a savepoint, so that none can arrive after
 //!   its abort or discard. A lane with a call whose answer was lost can only be aborted.
+//! - A node that fails while others have all that it was sent is left out: it gets nothing more and has no vote. That is no
+//!   error here; whether each chunk has a replica left, the transaction looks after.
 
+use super::blocks::Block;
 use crate::cluster::txn::{Link, Waiter};
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
@@ -30,9 +33,23 @@ pub(crate) struct Staging {
     /// What is sent now belongs to it.
     sub: SubTxn,
     lanes: BTreeMap<NodeName, Lane>,
+    /// With the reason.
+    left_out: BTreeMap<NodeName, Error>,
     waiter: Waiter,
     /// The transaction ends with the statement that writes now, or has ended with it.
     is_last_statement: bool,
+}
+
+/// Whether the error is about the node and not about the rows: another replica may well take them.
+pub(crate) fn is_node_failure(error: &Error) -> bool {
+    let codes = [
+        SqlState::CONNECTION_FAILURE,
+        SqlState::CANNOT_CONNECT_NOW,
+        SqlState::DISK_FULL,
+        SqlState::IO_ERROR,
+        SqlState::DATA_CORRUPTED,
+    ];
+    codes.contains(&error.code) || error.reaction == Reaction::GiveUp
 }
 
 /// What is sent in one call.
@@ -55,6 +72,10 @@ impl Stage {
 
 struct Lane {
     link: Link,
+    /// The link's, when the lane began.
+    generation: Option<u64>,
+    /// Other nodes got all that this one got.
+    is_replicated: bool,
     /// All that there is for the node so far.
     unsent: Option<Stage>,
     /// The node has acknowledged a block.
@@ -84,7 +105,16 @@ impl Call {
 
 impl Lane {
     fn new(link: Link) -> Lane {
-        Lane { link, unsent: None, started: false, lost: false, subs: None, under_way: VecDeque::new() }
+        Lane {
+            generation: link.generation(),
+            is_replicated: true,
+            link,
+            unsent: None,
+            started: false,
+            lost: false,
+            subs: None,
+            under_way: VecDeque::new(),
+        }
     }
 
     async fn send_unsent(&mut self, txn: TxnId, waiter: &Waiter) -> Result<()> {
@@ -142,10 +172,7 @@ impl Lane {
             return Ok(());
         }
         if self.lost {
-            let text = format!("connection to data node \"{}\" was lost", self.link.name());
-            return Err(Error::new(SqlState::CONNECTION_FAILURE, text)
-                .detail("What became of the rows sent to it is not known.")
-                .reaction(Reaction::Abort));
+            return Err(connection_lost(&self.link));
         }
         self.link.discard(txn, subs.clone()).await?;
         let kept = self.subs.filter(|(first, _)| *first < subs.start);
@@ -154,9 +181,22 @@ impl Lane {
     }
 }
 
+fn connection_lost(link: &Link) -> Error {
+    Error::new(SqlState::CONNECTION_FAILURE, format!("connection to data node \"{}\" was lost", link.name()))
+        .detail("What became of the rows sent to it is not known.")
+        .reaction(Reaction::Abort)
+}
+
 impl Staging {
     pub(crate) fn new(txn: TxnId, waiter: Waiter) -> Staging {
-        Staging { txn, sub: SubTxn::FIRST, lanes: BTreeMap::new(), waiter, is_last_statement: false }
+        Staging {
+            txn,
+            sub: SubTxn::FIRST,
+            lanes: BTreeMap::new(),
+            left_out: BTreeMap::new(),
+            waiter,
+            is_last_statement: false,
+        }
     }
 
     pub(crate) fn set_last_statement(&mut self) {
@@ -180,12 +220,51 @@ impl Staging {
 
     /// Whether no node was ever called.
     pub(crate) fn is_empty(&self) -> bool {
-        self.lanes.is_empty()
+        self.lanes.is_empty() && self.left_out.is_empty()
     }
 
     /// Whether nodes hold, or are about to hold, changes of the transaction.
     pub(crate) fn holds_changes(&self) -> bool {
-        self.lanes.values().any(|lane| lane.subs.is_some())
+        self.lanes.values().any(|lane| lane.subs.is_some()) || !self.left_out.is_empty()
+    }
+
+    /// Nodes that have no part in the transaction any more, and why. They are to be told to abort it.
+    pub(crate) fn left_out(&self) -> &BTreeMap<NodeName, Error> {
+        &self.left_out
+    }
+
+    pub(crate) fn leave_out(&mut self, node: &NodeName, reason: Error) {
+        tracing::debug!(txn = %self.txn, %node, %reason, "a transaction goes on without a node");
+        for call in self.lanes.remove(node).into_iter().flat_map(|lane| lane.under_way) {
+            if let Call::Spawned(call) = call {
+                call.abort();
+            }
+        }
+        self.left_out.entry(node.clone()).or_insert(reason);
+    }
+
+    /// What a node's answer means to the transaction: nothing, if the node has failed and can be left out.
+    pub(crate) fn tolerate(&mut self, node: &NodeName, answer: Result<()>) -> Result<()> {
+        match answer {
+            Err(error) if is_node_failure(&error) && self.lanes.get(node).is_none_or(|lane| lane.is_replicated) => {
+                self.leave_out(node, error);
+                Ok(())
+            }
+            answer => answer,
+        }
+    }
+
+    fn tolerate_all(&mut self, errors: Vec<(NodeName, Error)>) -> Result<()> {
+        let answers = errors.into_iter().map(|(node, error)| self.tolerate(&node, Err(error))).collect::<Vec<_>>();
+        answers.into_iter().collect()
+    }
+
+    /// Leaves out nodes that were down since they got their first rows: they may have lost them without knowing it.
+    pub(crate) fn leave_out_lost(&mut self) {
+        let is_lost = |lane: &&Lane| lane.is_replicated && lane.link.generation() != lane.generation;
+        for link in self.lanes.values().filter(is_lost).map(|lane| lane.link.clone()).collect::<Vec<_>>() {
+            self.leave_out(link.name(), connection_lost(&link));
+        }
     }
 
     /// What is sent from now on can be taken back by itself.
@@ -216,7 +295,9 @@ impl Staging {
         let next = self.open_sub()?;
         let txn = self.txn;
         let told = join_all(self.lanes.values_mut().map(|lane| lane.discard(txn, from..next))).await;
-        told.into_iter().collect()
+        self.tolerate_all(
+            self.lanes.keys().zip(told).filter_map(|(node, told)| Some((node.clone(), told.err()?))).collect(),
+        )
     }
 
     pub(crate) fn sub(&self) -> SubTxn {
@@ -227,9 +308,13 @@ impl Staging {
         self.lanes.values().map(|lane| lane.link.clone()).collect()
     }
 
-    pub(crate) async fn send(&mut self, link: Link, writes: Vec<ChunkWrite>) -> Result<()> {
-        let (txn, sub) = (self.txn, self.sub);
-        let lane = self.lanes.entry(link.name().clone()).or_insert_with(|| Lane::new(link));
+    pub(crate) async fn send(&mut self, link: Link, block: Block) -> Result<()> {
+        let (txn, sub, Block { node, is_replicated, writes, .. }) = (self.txn, self.sub, block);
+        if self.left_out.contains_key(&node) {
+            return Ok(());
+        }
+        let lane = self.lanes.entry(node.clone()).or_insert_with(|| Lane::new(link));
+        lane.is_replicated &= is_replicated;
         let is_first = lane.subs.is_none() && !lane.started && !lane.lost;
         lane.subs = Some((lane.subs.map_or(sub, |(first, _)| first), sub));
         let stage = Stage { sub, writes };
@@ -238,8 +323,11 @@ impl Staging {
             lane.unsent = Some(stage);
             return Ok(());
         }
-        lane.send_unsent(txn, &self.waiter).await?;
-        lane.send(txn, stage, &self.waiter).await
+        let sent = match lane.send_unsent(txn, &self.waiter).await {
+            Ok(()) => lane.send(txn, stage, &self.waiter).await,
+            failed => failed,
+        };
+        self.tolerate(&node, sent)
     }
 
     /// What the end of the transaction is to take along to the node.
@@ -254,19 +342,19 @@ impl Staging {
 
     /// All blocks that were sent are on their nodes.
     pub(crate) async fn arrived(&mut self) -> Result<()> {
-        let mut first_error = Ok(());
-        for lane in self.lanes.values_mut() {
+        let mut errors = Vec::new();
+        for (node, lane) in &mut self.lanes {
             while !lane.under_way.is_empty() {
-                first_error = first_error.and(lane.wait_oldest().await);
+                errors.extend(lane.wait_oldest().await.err().map(|error| (node.clone(), error)));
             }
         }
-        first_error
+        self.tolerate_all(errors)
     }
 
     /// As `flush`, at the end of a statement: what it wrote may stay for the end of the transaction that comes next, if that
-    /// is a matter of one node.
+    /// is a matter of one node, or of replicas whose primaries have judged it.
     pub(crate) async fn settle(&mut self) -> Result<()> {
-        match self.is_last_statement && self.lanes.len() == 1 {
+        match self.is_last_statement && (self.lanes.len() == 1 || self.lanes.values().all(|lane| lane.is_replicated)) {
             true => self.arrived().await,
             false => self.flush().await,
         }
@@ -274,10 +362,10 @@ impl Staging {
 
     /// All blocks are on their nodes.
     pub(crate) async fn flush(&mut self) -> Result<()> {
-        let mut first_error = Ok(());
-        for lane in self.lanes.values_mut() {
-            first_error = first_error.and(lane.send_unsent(self.txn, &self.waiter).await);
+        let mut errors = Vec::new();
+        for (node, lane) in &mut self.lanes {
+            errors.extend(lane.send_unsent(self.txn, &self.waiter).await.err().map(|error| (node.clone(), error)));
         }
-        first_error.and(self.arrived().await)
+        self.tolerate_all(errors).and(self.arrived().await)
     }
 }

@@ -1,7 +1,7 @@
 //! The coordinator's core: catalog, log, sequence and nodes, opened together and closed together.
 
 use super::coordinator::{Coordinator, Met, Seat};
-use super::link::{Link, Timeouts};
+use super::link::Timeouts;
 use super::listing::Progress;
 use super::locks::{Locks, Owner};
 use super::log::DecisionLog;
@@ -9,10 +9,11 @@ use super::nodes::{Connector, Nodes};
 use super::numbers::Numbers;
 use super::owed::{Owed, Running};
 use super::record::{Machine, Record};
+use super::replicas::{ReplicaOptions, Replication};
 use super::sequence::Sequence;
 use super::serializable::Changes;
 use super::transaction::Transaction;
-use crate::cluster::catalog::{Catalog, CatalogState};
+use crate::cluster::catalog::{Catalog, CatalogChange, CatalogState};
 use crate::cluster::ingest::NewChunks;
 use futures::future::{BoxFuture, join_all};
 use parking_lot::{Mutex, RwLock};
@@ -51,6 +52,7 @@ pub struct ClusterOptions {
     pub raft_tick: Duration,
     /// Room kept on the disk of a coordinator without others for when it is full.
     pub reserve_bytes: usize,
+    pub replicas: ReplicaOptions,
 }
 
 impl Default for ClusterOptions {
@@ -63,6 +65,7 @@ impl Default for ClusterOptions {
             log_bytes_max: 16 << 20,
             raft_tick: Duration::from_millis(100),
             reserve_bytes: RESERVE_BYTES,
+            replicas: ReplicaOptions::default(),
         }
     }
 }
@@ -120,6 +123,7 @@ pub struct Cluster {
     pub(super) nodes: Nodes,
     pub(super) new_chunks: NewChunks,
     pub(super) numbers: Numbers,
+    pub(super) replication: Replication,
     next_oid: AtomicU32,
     next_hypertable: AtomicU32,
     next_job: AtomicU32,
@@ -171,6 +175,7 @@ impl Cluster {
         let cluster = Arc::new(Cluster::new(clock, options, log, machine, epoch, connector));
         let checked = cluster.watch();
         cluster.advance_horizon();
+        cluster.keep_replicas();
         // Who takes longer comes up while clients are served.
         let _ = tokio::time::timeout(NODES_TIMEOUT, checked).await;
         Ok(cluster)
@@ -192,6 +197,7 @@ impl Cluster {
         let nodes = Nodes::new(connector, options.timeouts.clone());
         nodes.follow(&catalog);
         Cluster {
+            replication: Replication::new(clock.elapsed()),
             clock,
             id: catalog.cluster(),
             epoch,
@@ -204,7 +210,7 @@ impl Cluster {
             progress: Mutex::default(),
             owed: Mutex::new(owed),
             nodes,
-            new_chunks: NewChunks::new(catalog.next_chunk()),
+            new_chunks: NewChunks::new(&catalog),
             numbers: Numbers::default(),
             next_oid: AtomicU32::new(catalog.next_oid()),
             next_hypertable: AtomicU32::new(catalog.next_hypertable()),
@@ -253,6 +259,16 @@ impl Cluster {
         Transaction::begin(Arc::clone(self), owner)
     }
 
+    /// Changes the catalog in a transaction of its own.
+    ///
+    /// # Errors
+    /// As `Transaction::change` and `Transaction::commit`.
+    pub async fn change(self: &Arc<Self>, changes: Vec<CatalogChange>) -> Result<()> {
+        let mut transaction = self.begin();
+        changes.into_iter().try_for_each(|change| transaction.change(change))?;
+        transaction.commit().await.map(drop)
+    }
+
     pub(crate) fn locks(&self) -> &Arc<Locks> {
         &self.locks
     }
@@ -295,7 +311,24 @@ impl Cluster {
         tasks.spawn(work);
     }
 
-    /// The same, for a caller who waits for the end and so may do the work himself: `spawn` takes over when he goes away.
+    /// Does `work` again and again with a pause before each time, until the cluster is closed or dropped.
+    pub(super) fn repeat<F: Future<Output = ()> + Send>(
+        self: &Arc<Self>,
+        pause: Duration,
+        mut work: impl FnMut(Arc<Cluster>) -> F + Send + 'static,
+    ) {
+        let (cluster, stop) = (Arc::downgrade(self), self.stop.clone());
+        let repeating = async move {
+            loop {
+                tokio::time::sleep(pause).await;
+                let Some(cluster) = cluster.upgrade().filter(|cluster| !cluster.ended.is_cancelled()) else { return };
+                work(cluster).await;
+            }
+        };
+        self.spawn(async move { stop.run_until_cancelled(repeating).await.unwrap_or(()) });
+    }
+
+    /// As `spawn`, for a caller who waits for the end and so may do the work himself: `spawn` takes over when he goes away.
     pub(super) fn see_through<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl Future<Output = T> + Send + 'static,
@@ -402,27 +435,15 @@ impl Cluster {
 
     /// Tells the nodes, as long as the cluster is there, which versions of rows may go.
     fn advance_horizon(self: &Arc<Self>) {
-        let (cluster, stop) = (Arc::downgrade(self), self.stop.clone());
-        let interval = self.options.horizon_interval;
-        self.spawn(async move {
-            let advancing = async {
-                let mut told = CommitSeq::ZERO;
-                loop {
-                    tokio::time::sleep(interval).await;
-                    let Some(cluster) = cluster.upgrade() else { return };
-                    let horizon = cluster.sequence.oldest();
-                    if horizon > told {
-                        told = horizon;
-                        let up = cluster.nodes.all().into_iter().filter(Link::is_up);
-                        let calls = join_all(up.map(|link| async move { link.advance_horizon(horizon).await }));
-                        // One that misses it hears the next.
-                        let _ = tokio::time::timeout(HORIZON_TIMEOUT, calls).await;
-                    }
-                }
-            };
-            tokio::select! {
-                () = stop.cancelled() => {}
-                () = advancing => {}
+        let mut told = CommitSeq::ZERO;
+        self.repeat(self.options.horizon_interval, move |cluster| {
+            let horizon = cluster.sequence.oldest();
+            let is_news = std::mem::replace(&mut told, horizon) < horizon;
+            async move {
+                let up = cluster.nodes.all().into_iter().filter(|link| is_news && link.is_up());
+                let calls = join_all(up.map(|link| async move { link.advance_horizon(horizon).await }));
+                // One that misses it hears the next.
+                let _ = tokio::time::timeout(HORIZON_TIMEOUT, calls).await;
             }
         });
     }
@@ -435,6 +456,7 @@ impl Cluster {
         self.note_members();
         self.nodes.follow(&self.catalog());
         self.check_nodes().await;
+        self.owed.lock().forget_nodes(|node| self.catalog().node(node).is_err());
         self.finish_commits();
         self.drop_garbage().await;
         self.log.flush();

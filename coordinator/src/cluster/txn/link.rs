@@ -4,20 +4,29 @@
 //!
 //! A query without an answer takes nobody down by itself: what one query does to its connection must not end the work of
 //! others. The node is asked, and is down when `hello`, which has another connection, fails too.
+//!
+//! When a node goes down, all calls under way to it end: nobody waits for a machine that is known to be silent.
 
 use super::serializable::Reads;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::stream::BoxStream;
 use parking_lot::RwLock;
 use proto::{
-    ChunkId, ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Error, FragmentRequest,
-    FragmentStream, NodeIdentity, NodeName, NodeStatus, Offer, Reaction, Result, SqlState, SubTxn, TxnId, TxnOutcome,
+    ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error, FragmentRequest,
+    FragmentStream, FrameStream, NodeIdentity, NodeName, NodeStatus, Offer, Reaction, ReplicaId, Result, SqlState,
+    SubTxn, TxnId, TxnOutcome, WriteStream,
 };
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// For the copy of a whole replica, however slow its throttle.
+const IMPORT_TIMEOUT: Duration = Duration::from_hours(24);
 
 /// How long a node may take to answer before it counts as lost.
 #[derive(Debug, Clone)]
@@ -67,13 +76,24 @@ struct State {
     reason: Error,
     /// Counts the times it came up, so that a late failure of an earlier connection does not take down a new one.
     generation: u64,
+    /// Fires when this generation goes down.
+    down: CancellationToken,
+    /// As of its last hello.
+    damaged: BTreeSet<ReplicaId>,
 }
 
 impl Link {
     /// Down until the first handshake.
     pub fn new(name: NodeName, timeouts: Timeouts) -> Link {
         let reason = Error::new(SqlState::CONNECTION_FAILURE, "not connected yet");
-        let state = RwLock::new(State { node: None, flight_addr: None, reason, generation: 0 });
+        let state = RwLock::new(State {
+            node: None,
+            flight_addr: None,
+            reason,
+            generation: 0,
+            down: CancellationToken::new(),
+            damaged: BTreeSet::new(),
+        });
         Link { shared: Arc::new(Shared { name, timeouts, state }), reads: None }
     }
 
@@ -93,6 +113,21 @@ impl Link {
         self.shared.state.read().node.is_some()
     }
 
+    /// Tells one time of being up from the next; `None` while it is down.
+    pub fn generation(&self) -> Option<u64> {
+        let state = self.shared.state.read();
+        state.node.as_ref().map(|_| state.generation)
+    }
+
+    /// Whether it was ever up in this leadership, and so refuses earlier leaders.
+    pub(super) fn is_fenced(&self) -> bool {
+        self.shared.state.read().generation > 0
+    }
+
+    pub fn is_damaged(&self, replica: ReplicaId) -> bool {
+        self.shared.state.read().damaged.contains(&replica)
+    }
+
     /// Why the node is down; `None` when it is up.
     pub fn down_reason(&self) -> Option<Error> {
         let state = self.shared.state.read();
@@ -108,19 +143,23 @@ impl Link {
         let mut state = self.shared.state.write();
         state.flight_addr = flight_addr;
         state.generation += 1;
+        if state.node.is_none() {
+            state.down = CancellationToken::new();
+        }
         state.node = Some(node);
     }
 
     pub(super) fn set_down(&self, reason: Error) {
         let mut state = self.shared.state.write();
         state.node = None;
+        state.down.cancel();
         state.reason = reason;
     }
 
-    fn up(&self) -> Result<(Arc<dyn DataNode>, u64)> {
+    fn up(&self) -> Result<(Arc<dyn DataNode>, u64, CancellationToken)> {
         let state = self.shared.state.read();
         match &state.node {
-            Some(node) => Ok((Arc::clone(node), state.generation)),
+            Some(node) => Ok((Arc::clone(node), state.generation, state.down.clone())),
             None => Err(Error::new(
                 SqlState::CONNECTION_FAILURE,
                 format!("data node \"{}\" is not available", self.shared.name),
@@ -136,6 +175,7 @@ impl Link {
         if state.generation == generation && state.node.is_some() {
             tracing::warn!(node = %self.shared.name, %cause, "lost a data node");
             state.node = None;
+            state.down.cancel();
             state.reason = cause.clone();
         }
         drop(state);
@@ -154,18 +194,63 @@ impl Link {
         on_silence: Reaction,
         make: impl FnOnce(Arc<dyn DataNode>) -> F,
     ) -> Result<T> {
-        let (node, generation) = self.up()?;
-        match answered(limit, on_silence, make(node)).await {
+        let (node, generation, down) = self.up()?;
+        match answered(limit, on_silence, self.unless_down(&down, on_silence, make(node))).await {
             Ok(answer) => Ok(answer),
             Err(error) if is_loss(&error) => Err(self.lost(generation, error)),
-            Err(error) => Err(error.on_node(&self.shared.name)),
+            Err(error) => Err(self.refusal(generation, error)),
         }
     }
 
-    /// What a query's error is to its session. Looks after the node when the query has lost it.
-    async fn query_error(&self, error: Error) -> Error {
+    async fn unless_down<T>(
+        &self,
+        down: &CancellationToken,
+        on_silence: Reaction,
+        call: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        tokio::select! {
+            biased;
+            answer = call => answer,
+            () = down.cancelled() => {
+                let reason = self.shared.state.read().reason.message.clone();
+                Err(Error::new(SqlState::CONNECTION_FAILURE, reason).reaction(on_silence))
+            }
+        }
+    }
+
+    /// A node's own error. One whose store has stopped, or that has restarted unseen with votes in doubt, needs a handshake.
+    fn refusal(&self, generation: u64, error: Error) -> Error {
+        let has_stopped = error.code == SqlState::IO_ERROR && error.reaction == Reaction::GiveUp;
+        if (has_stopped || error.code == SqlState::CANNOT_CONNECT_NOW) && !error.names_node {
+            self.lost(generation, error.clone());
+        }
+        error.on_node(&self.shared.name)
+    }
+
+    /// A call whose answer is a stream, over another connection than `hello`.
+    async fn stream<T: Send + 'static, F: Future<Output = Result<BoxStream<'static, Result<T>>>>>(
+        &self,
+        make: impl FnOnce(Arc<dyn DataNode>) -> F,
+    ) -> Result<BoxStream<'static, Result<T>>> {
+        let (node, generation, down) = self.up()?;
+        let begun = self.unless_down(&down, Reaction::Retry, make(node));
+        let items = match answered(self.shared.timeouts.call, Reaction::Retry, begun).await {
+            Ok(items) => items,
+            Err(error) => return Err(self.stream_error(generation, error).await),
+        };
+        let next = move |(link, down, mut items): (Link, CancellationToken, BoxStream<'static, Result<T>>)| async move {
+            match link.unless_down(&down, Reaction::Retry, async { items.next().await.transpose() }).await {
+                Ok(item) => Ok(item.map(|item| (item, (link, down, items)))),
+                Err(error) => Err(link.stream_error(generation, error).await),
+            }
+        };
+        Ok(futures::stream::try_unfold((self.clone(), down, items), next).boxed())
+    }
+
+    /// What a stream's error is to its reader. Looks after the node when the stream has lost it.
+    async fn stream_error(&self, generation: u64, error: Error) -> Error {
         if !is_loss(&error) {
-            return error.on_node(&self.shared.name);
+            return self.refusal(generation, error);
         }
         tracing::warn!(node = %self.shared.name, %error, "a query lost its data node");
         // One without an answer takes the node down.
@@ -189,7 +274,10 @@ async fn answered<T>(limit: Duration, on_silence: Reaction, call: impl Future<Ou
 #[async_trait]
 impl DataNode for Link {
     async fn hello(&self) -> Result<NodeStatus> {
-        self.call(self.shared.timeouts.hello, Reaction::Retry, |node| async move { node.hello().await }).await
+        let status =
+            self.call(self.shared.timeouts.hello, Reaction::Retry, |node| async move { node.hello().await }).await?;
+        self.shared.state.write().damaged = status.damaged.iter().copied().collect();
+        Ok(status)
     }
 
     async fn attach(&self, identity: NodeIdentity) -> Result<()> {
@@ -250,26 +338,10 @@ impl DataNode for Link {
     }
 
     async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
-        let (node, _) = self.up()?;
         if let Some(reads) = &self.reads {
-            reads.note_chunks(fragment.scans.iter().flat_map(|scan| scan.chunks.iter().copied()));
+            reads.note_replicas(fragment.scans.iter().flat_map(|scan| scan.chunks.iter().copied()));
         }
-        match answered(self.shared.timeouts.call, Reaction::Retry, node.execute(fragment)).await {
-            Err(error) => Err(self.query_error(error).await),
-            Ok(stream) => {
-                let link = self.clone();
-                let messages = stream.then(move |message| {
-                    let link = link.clone();
-                    async move {
-                        match message {
-                            Err(error) => Err(link.query_error(error).await),
-                            message => message,
-                        }
-                    }
-                });
-                Ok(messages.boxed())
-            }
-        }
+        self.stream(|node| async move { node.execute(fragment).await }).await
     }
 
     async fn offer(&self, offer: Offer) -> Result<()> {
@@ -281,12 +353,12 @@ impl DataNode for Link {
         self.call(limit, Reaction::Retry, |node| async move { node.advance_horizon(horizon).await }).await
     }
 
-    async fn chunk_stats(&self, chunks: Vec<ChunkId>) -> Result<Vec<ChunkStats>> {
+    async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {
         self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.chunk_stats(chunks).await })
             .await
     }
 
-    async fn seal_chunks(&self, chunks: Vec<ChunkId>, layout: ChunkLayout) -> Result<()> {
+    async fn seal_chunks(&self, chunks: Vec<ReplicaId>, layout: ChunkLayout) -> Result<()> {
         self.call(
             self.shared.timeouts.seal,
             Reaction::Retry,
@@ -295,8 +367,42 @@ impl DataNode for Link {
         .await
     }
 
-    async fn drop_chunks(&self, chunks: Vec<ChunkId>) -> Result<()> {
+    async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()> {
         self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.drop_chunks(chunks).await })
             .await
+    }
+
+    async fn identify(&self, txn: TxnId, claims: Vec<ChunkWrite>) -> Result<Vec<Bytes>> {
+        self.call(self.shared.timeouts.stage, Reaction::Retry, |node| async move { node.identify(txn, claims).await })
+            .await
+    }
+
+    async fn staged(&self, txn: TxnId, replica: ReplicaId) -> Result<WriteStream> {
+        self.stream(|node| async move { node.staged(txn, replica).await }).await
+    }
+
+    async fn export(&self, replica: ReplicaId, after: CommitSeq, until: CommitSeq) -> Result<FrameStream> {
+        self.stream(|node| async move { node.export(replica, after, until).await }).await
+    }
+
+    async fn import(&self, replica: ReplicaId, frames: FrameStream) -> Result<()> {
+        // What goes wrong where the frames come from says nothing about this node.
+        let frames = frames.map(|frame| {
+            frame.map_err(|mut error| {
+                error.names_node = true;
+                error
+            })
+        });
+        self.call(IMPORT_TIMEOUT, Reaction::Retry, |node| async move { node.import(replica, frames.boxed()).await })
+            .await
+    }
+
+    async fn digest(&self, replica: ReplicaId, snapshot: CommitSeq) -> Result<Digest> {
+        self.call(
+            self.shared.timeouts.seal,
+            Reaction::Retry,
+            |node| async move { node.digest(replica, snapshot).await },
+        )
+        .await
     }
 }

@@ -40,6 +40,7 @@ impl Cluster {
             database: new.database,
             incarnation: 0,
             available: true,
+            draining: false,
             usage: BTreeSet::new(),
         };
         check_free(&self.catalog(), &def)?;

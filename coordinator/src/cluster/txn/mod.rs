@@ -2,10 +2,12 @@
 //!
 //! It is the only writer of the catalog and the only one who tells nodes how a transaction ended; it knows no SQL.
 //!
-//! A commit, file by file: `transaction` stages rows and collects changes (`savepoint` takes some back) → `commit` votes, decides and tells →
+//! A commit, file by file: `transaction` collects changes, `writes` stages its rows (`savepoint` takes some back) → `commit` votes, decides and tells →
 //! `record` and `log` hold the decision, in the log `crate::cluster::raft` keeps → `sequence` lets readers see it. What could not
 //! be told is `owed`, and is told by `handshake`, the one way by which a node becomes available (`link`, `nodes`), on a
 //! watch that `cluster` owns.
+//!
+//! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them.
 //!
 //! `numbers` are what sequences give, which no transaction takes back.
 //!
@@ -43,6 +45,7 @@ mod owed;
 mod peers;
 mod record;
 mod repeats;
+mod replicas;
 mod savepoint;
 mod sequence;
 mod serializable;
@@ -51,6 +54,7 @@ mod simulation;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transaction;
+mod writes;
 
 pub use cluster::{Cluster, ClusterOptions};
 pub use coordinator::{Coordinator, Group, Seat};
@@ -63,6 +67,7 @@ pub use nodes::{Connector, Nodes};
 pub use peers::Peers;
 pub use record::{Decision, Machine, Record};
 pub use repeats::{KEY_BYTES_MAX, KEYS_MAX};
+pub use replicas::{ListedReplica, ReplicaChoice, ReplicaGoal, ReplicaOptions, Verified};
 pub use savepoint::Savepoint;
 pub use sequence::{Sequence, Snapshot};
 pub use serializable::Reads;

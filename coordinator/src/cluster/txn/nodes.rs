@@ -2,8 +2,10 @@
 
 use super::link::{Link, Timeouts};
 use crate::cluster::catalog::CatalogState;
+use engine::{ChunkDef, Replica};
+use futures::future::join_all;
 use parking_lot::RwLock;
-use proto::{DataNode, Error, NodeName, Result, SqlState};
+use proto::{ChunkLayout, ChunkStats, DataNode, Error, NodeName, ReplicaId, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -58,6 +60,41 @@ impl Nodes {
 
     pub fn is_up(&self, name: &NodeName) -> bool {
         self.links.read().get(name).is_some_and(Link::is_up)
+    }
+
+    /// Whether its node is up and has not found it damaged.
+    pub fn is_sound(&self, replica: &Replica) -> bool {
+        self.links.read().get(&replica.node).is_some_and(|link| link.is_up() && !link.is_damaged(replica.id))
+    }
+
+    /// Asks all that are up how they are, without waiting for the next check.
+    pub async fn probe(&self) {
+        join_all(self.all().iter().map(Link::hello)).await;
+    }
+
+    /// What the nodes say of the chunks' replicas; those of a node that is down are missing.
+    pub async fn stats(&self, chunks: Vec<&Arc<ChunkDef>>) -> BTreeMap<ReplicaId, ChunkStats> {
+        let mut by_node = BTreeMap::<NodeName, Vec<ReplicaId>>::new();
+        for replica in chunks.iter().flat_map(|chunk| &chunk.replicas) {
+            by_node.entry(replica.node.clone()).or_default().push(replica.id);
+        }
+        let answers =
+            by_node.into_iter().map(|(name, replicas)| async move { self.link(&name)?.chunk_stats(replicas).await });
+        join_all(answers).await.into_iter().flatten().flatten().map(|stats| (stats.chunk, stats)).collect()
+    }
+
+    /// Seals the replicas that are in sync, in the order of the layout. One whose node is down seals by itself later.
+    ///
+    /// # Errors
+    /// The nodes'; 08006 when all are down.
+    pub async fn seal(&self, chunk: &ChunkDef, layout: &ChunkLayout) -> Result<()> {
+        let any_sound = chunk.in_sync().any(|replica| self.is_sound(replica));
+        for replica in &chunk.replicas {
+            if replica.is_in_sync() && (self.is_sound(replica) || !any_sound) {
+                self.link(&replica.node)?.seal_chunks(vec![replica.id], layout.clone()).await?;
+            }
+        }
+        Ok(())
     }
 
     /// How many are up, and how many there are.

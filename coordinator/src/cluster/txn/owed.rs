@@ -66,6 +66,13 @@ impl Owed {
         self.commits.remove(txn);
     }
 
+    /// Nodes that were deleted, or have lost their disks, cannot be told anything.
+    pub(super) fn forget_nodes(&mut self, is_gone: impl Fn(&NodeName) -> bool) {
+        self.commits.values_mut().for_each(|(_, waiting)| waiting.retain(|node| !is_gone(node)));
+        self.aborts.retain(|node, _| !is_gone(node));
+        self.one_phase.retain(|_, (node, _)| !is_gone(node));
+    }
+
     pub(super) fn owe_abort(&mut self, node: NodeName, txn: TxnId) {
         let aborts = self.aborts.entry(node).or_default();
         if aborts.len() < ABORTS_OWED_MAX {

@@ -5,6 +5,7 @@
 
 use super::transaction::Transaction;
 use crate::cluster::catalog::CatalogState;
+use engine::ChunkDef;
 use proto::{ChunkId, Result, SubTxn, TableId};
 use std::sync::Arc;
 
@@ -22,14 +23,15 @@ impl Savepoint {
 
 /// What a sub-transaction noted first.
 pub(super) enum Noted {
-    Touched(ChunkId),
+    /// With its holders till then, if it had any.
+    Touched(ChunkId, Option<Arc<ChunkDef>>),
     Keys(TableId),
     Private(ChunkId),
     Shared(TableId, ChunkId),
 }
 
-/// Notes of a transaction, in their order, each with its sub-transaction. Nothing is noted twice, so that they are as
-/// many as chunks and tables.
+/// Notes of a transaction, in their order, each with its sub-transaction. A chunk is noted again only when its replicas
+/// change, so that they are about as many as chunks and tables.
 #[derive(Default)]
 pub(super) struct Journal(Vec<(SubTxn, Noted)>);
 
@@ -74,9 +76,14 @@ impl Transaction {
         self.view = view;
         self.changes.truncate(savepoint.changes_count);
         let mut released = Vec::new();
-        for (_, noted) in self.journal.take_since(savepoint.sub) {
+        for (_, noted) in self.journal.take_since(savepoint.sub).into_iter().rev() {
             match noted {
-                Noted::Touched(chunk) => drop(self.touched.remove(&chunk)),
+                Noted::Touched(chunk, None) => drop(Arc::make_mut(&mut self.touched).remove(&chunk)),
+                Noted::Touched(chunk, Some(former)) => {
+                    Arc::make_mut(&mut self.touched).insert(chunk, former);
+                    // What made it take other holders is to be seen again.
+                    self.must_follow = true;
+                }
                 Noted::Keys(table) => drop(self.keys.remove(&table)),
                 Noted::Private(chunk) => drop(self.private.remove(&chunk)),
                 Noted::Shared(table, chunk) => {

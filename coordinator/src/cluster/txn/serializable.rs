@@ -5,9 +5,11 @@
 //! transaction, which may be tried again; a change that matters is never missed.
 
 use crate::cluster::catalog::CatalogState;
+use engine::ChunkDef;
 use parking_lot::Mutex;
-use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId};
+use proto::{ChunkId, CommitSeq, Error, ReplicaId, Result, SqlState, TableId};
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 /// More notes are looked through for those that nobody needs any more.
 const NOTES_MAX: usize = 4096;
@@ -19,13 +21,22 @@ pub struct Reads(Mutex<Read>);
 #[derive(Default)]
 struct Read {
     chunks: BTreeSet<ChunkId>,
+    /// Of the replicas that it may read.
+    chunk_of: HashMap<ReplicaId, ChunkId>,
     /// For chunks that were not there.
     tables: BTreeSet<TableId>,
 }
 
 impl Reads {
-    pub fn note_chunks(&self, chunks: impl IntoIterator<Item = ChunkId>) {
-        self.0.lock().chunks.extend(chunks);
+    /// A statement may read these, each from the replica that it prefers.
+    pub fn note_choice(&self, chunks: &[Arc<ChunkDef>]) {
+        self.0.lock().chunk_of.extend(chunks.iter().map(|chunk| (chunk.preferred().id, chunk.id)));
+    }
+
+    /// A node reads these.
+    pub fn note_replicas(&self, replicas: impl IntoIterator<Item = ReplicaId>) {
+        let Read { chunks, chunk_of, .. } = &mut *self.0.lock();
+        chunks.extend(replicas.into_iter().map(|replica| chunk_of[&replica]));
     }
 
     pub fn note_table(&self, table: TableId) {
@@ -85,7 +96,7 @@ mod tests {
     fn a_change_behind_the_snapshot_is_found_until_nobody_can_have_missed_it() {
         let (mut changes, reads, catalog) =
             (Changes::default(), Reads::default(), CatalogState::new(proto::ClusterId::NONE));
-        reads.note_chunks([ChunkId(1), ChunkId(2)]);
+        reads.0.lock().chunks.extend([ChunkId(1), ChunkId(2)]);
         let refused =
             |changes: &Changes, snapshot| changes.check(&reads, CommitSeq(snapshot), &catalog, &catalog).is_err();
         changes.note([ChunkId(2), ChunkId(3)].into_iter(), CommitSeq(5), CommitSeq(0));

@@ -5,26 +5,19 @@ use super::listing::Phase;
 use super::locks::{Owner, Waiter};
 use super::log::unknown_outcome;
 use super::repeats::KEY_BYTES_MAX;
-use super::savepoint::{Journal, Noted};
+use super::replicas::{Entry, Touched};
+use super::savepoint::Journal;
 use super::sequence::Snapshot;
 use super::serializable::Reads;
 use crate::cluster::catalog::{CatalogChange, CatalogState};
-use crate::cluster::ingest::{self, Addresses, Block, Staging};
-use arrow::array::RecordBatch;
-use engine::{ChunkDef, KeyDef, TableDef};
+use crate::cluster::ingest::Staging;
+use engine::KeyDef;
 use futures::FutureExt;
-use proto::metrics::METRICS;
-use proto::{ChunkId, ChunkWrite, CommitSeq, Error, NodeName, Result, Slot, SqlState, TableId, TxnId, WriteKind};
+use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId, TxnId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Chunks one transaction may write to. More is a wrong chunk interval, and would exhaust nodes and catalog.
-const CHUNKS_MAX: usize = 10_000;
-
-/// Rows to be removed or locked, by the nodes that have them.
-type Claims = BTreeMap<NodeName, Vec<ChunkWrite>>;
 
 /// Dropping it aborts it in the background.
 pub struct Transaction {
@@ -33,13 +26,20 @@ pub struct Transaction {
     /// Who takes locks for it.
     owner: Owner,
     snapshot: Arc<Snapshot>,
-    /// Kept so that the chunks it lists are not removed under a reader.
+    /// The newest when the snapshot was taken.
     pub(super) base: Arc<CatalogState>,
     /// `base` and the transaction's own changes.
     pub(super) view: Arc<CatalogState>,
     pub(super) changes: Vec<CatalogChange>,
-    /// Chunks written to.
-    pub(super) touched: BTreeMap<ChunkId, Arc<ChunkDef>>,
+    pub(super) touched: Arc<Touched>,
+    /// The catalog by which replicas are chosen: no older than `base` once `follow_replicas` has run.
+    pub(super) followed: Arc<CatalogState>,
+    /// That of its first write. Kept so that a replica that leaves is not removed while it has rows of this transaction.
+    pub(super) first_snapshot: Option<Arc<Snapshot>>,
+    /// `touched` may not agree with `followed`.
+    pub(super) must_follow: bool,
+    /// While it commits.
+    pub(super) entry: Option<Entry>,
     /// The keys that rows were checked against, of tables that others know.
     pub(super) keys: BTreeMap<TableId, Vec<KeyDef>>,
     /// Chunks of `touched` that only this transaction knows.
@@ -80,10 +80,14 @@ impl Transaction {
             id,
             owner,
             snapshot,
+            followed: Arc::clone(&base),
             view: Arc::clone(&base),
             base,
             changes: Vec::new(),
-            touched: BTreeMap::new(),
+            touched: Arc::default(),
+            first_snapshot: None,
+            must_follow: false,
+            entry: None,
             keys: BTreeMap::new(),
             private: BTreeSet::new(),
             shared: BTreeSet::new(),
@@ -168,109 +172,6 @@ impl Transaction {
         Ok(())
     }
 
-    /// Rows for `table`, whose columns the batch has in order. Some may still be on their way to the nodes on return;
-    /// how many is bounded, so that a fast client waits for slow nodes. Returns the number of rows.
-    ///
-    /// # Errors
-    /// 23502 for NULL where none may be, the nodes' errors. After one, go back to a savepoint or abort.
-    pub async fn write(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
-        let rows = batch.num_rows() as u64;
-        METRICS.rows_written.add(rows);
-        for block in self.routed(table, batch)? {
-            let link = self.cluster.nodes.link(&block.node)?;
-            self.staging.send(link, block.writes).await?;
-        }
-        Ok(rows)
-    }
-
-    fn routed(&mut self, table: &TableDef, batch: RecordBatch) -> Result<Vec<Block>> {
-        let batch = ingest::check(table, batch)?;
-        let routed = ingest::route(table, batch, &mut |time, slot| self.chunk_for(table, time, slot))?;
-        ingest::blocks(&table.layout(), routed)
-    }
-
-    /// Removes rows and writes their successors: in one call where a single node has both, else all removals first, so that
-    /// keys are free when the new rows come.
-    ///
-    /// # Errors
-    /// As `remove` and `write`.
-    pub(crate) async fn replace(&mut self, table: &TableDef, rows: &Addresses, new: Vec<RecordBatch>) -> Result<()> {
-        let removals = self.claims(table, rows, WriteKind::Delete)?;
-        let [batch] = &new[..] else {
-            self.send_claims(removals).await?;
-            self.staging.flush().await?;
-            for batch in new {
-                self.write(table, batch).await?;
-            }
-            return Ok(());
-        };
-        METRICS.rows_written.add(batch.num_rows() as u64);
-        let blocks = self.routed(table, batch.clone())?;
-        if let ([block], 1) = (&blocks[..], removals.len())
-            && removals.get(&block.node).is_some_and(|removals| block.has_room_for(removals))
-        {
-            let link = self.cluster.nodes.link(&block.node)?;
-            let writes = removals.into_values().flatten().chain(block.writes.iter().cloned()).collect();
-            return self.staging.send(link, writes).await;
-        }
-        self.send_claims(removals).await?;
-        self.staging.flush().await?;
-        for block in blocks {
-            let link = self.cluster.nodes.link(&block.node)?;
-            self.staging.send(link, block.writes).await?;
-        }
-        Ok(())
-    }
-
-    /// Removes rows of `table`, none of them named twice: one node after the other, so that two who want the same rows do not
-    /// wait for each other. Those of a single node may still be on their way on return, as with `write`.
-    ///
-    /// # Errors
-    /// 40001 when a row was changed or moved since it was read. After one, go back to a savepoint or abort.
-    pub(crate) async fn remove(&mut self, table: &TableDef, rows: &Addresses) -> Result<()> {
-        self.claim(table, rows, WriteKind::Delete).await
-    }
-
-    /// Removes rows, or locks them until the transaction ends.
-    ///
-    /// # Errors
-    /// As `remove`.
-    pub(crate) async fn claim(&mut self, table: &TableDef, rows: &Addresses, kind: WriteKind) -> Result<()> {
-        let claims = self.claims(table, rows, kind)?;
-        self.send_claims(claims).await
-    }
-
-    fn claims(&mut self, table: &TableDef, rows: &Addresses, kind: WriteKind) -> Result<Claims> {
-        let mut of_node = Claims::new();
-        for write in rows.writes(&table.layout(), kind)? {
-            let chunk = match self.touched.get(&write.chunk) {
-                Some(chunk) => Arc::clone(chunk),
-                None => {
-                    let chunk = self.view.chunks(table.id).get(write.chunk).cloned();
-                    let chunk = chunk.ok_or_else(|| Error::internal(format!("there is no chunk {}", write.chunk)))?;
-                    self.touch(&chunk)?;
-                    chunk
-                }
-            };
-            for node in &chunk.nodes {
-                of_node.entry(node.clone()).or_default().push(write.clone());
-            }
-        }
-        Ok(of_node)
-    }
-
-    async fn send_claims(&mut self, claims: Claims) -> Result<()> {
-        let several = claims.len() > 1;
-        for (node, writes) in claims {
-            let link = self.cluster.nodes.link(&node)?;
-            self.staging.send(link, writes).await?;
-            if several {
-                self.staging.flush().await?;
-            }
-        }
-        Ok(())
-    }
-
     /// Whether rows were written, so that reads see more than others do.
     pub fn has_rows(&self) -> bool {
         self.staging.holds_changes()
@@ -279,7 +180,8 @@ impl Transaction {
     /// Waits until the nodes have everything that was written so far, and have found nothing wrong with it. Behind the last
     /// statement `commit` may find that out, too.
     pub async fn settle(&mut self) -> Result<()> {
-        self.staging.settle().await
+        self.staging.settle().await?;
+        self.check_holders()
     }
 
     /// Nothing but `commit` comes behind the next statement, which can be repeated: what another transaction has against it,
@@ -350,61 +252,12 @@ impl Transaction {
         super::commit::abort(&mut self).await;
     }
 
-    /// The chunk a row belongs to; makes it when there is none.
-    fn chunk_for(&mut self, table: &TableDef, time: i64, slot: Slot) -> Result<Arc<ChunkDef>> {
-        let known = self.view.chunks(table.id).find(time, slot).cloned();
-        let (chunk, is_new) = match known {
-            Some(chunk) => (chunk, false),
-            None => (self.new_chunk(table, time, slot)?, true),
-        };
-        self.touch(&chunk)?;
-        if is_new {
-            self.change(CatalogChange::AddChunk(Arc::clone(&chunk)))?;
-        }
-        Ok(chunk)
-    }
-
-    /// Notes that the chunk is written to, and against which keys its rows are checked.
-    fn touch(&mut self, chunk: &Arc<ChunkDef>) -> Result<()> {
-        if self.touched.len() == CHUNKS_MAX && !self.touched.contains_key(&chunk.id) {
-            let text = format!("a transaction cannot write to more than {CHUNKS_MAX} chunks");
-            let hint = "Use a longer chunk time interval, or several transactions.";
-            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text).hint(hint));
-        }
-        let sub = self.staging.sub();
-        if self.touched.insert(chunk.id, Arc::clone(chunk)).is_none() {
-            self.journal.push(sub, Noted::Touched(chunk.id));
-        }
-        if let Some(table) = self.base.table_by_id(chunk.table) {
-            self.keys.entry(chunk.table).or_insert_with(|| {
-                self.journal.push(sub, Noted::Keys(chunk.table));
-                table.keys.clone()
-            });
-        }
-        Ok(())
-    }
-
-    fn new_chunk(&mut self, table: &TableDef, time: i64, slot: Slot) -> Result<Arc<ChunkDef>> {
-        let cluster = Arc::clone(&self.cluster);
-        let now_us = cluster.clock.now_us();
-        let site = ingest::Site { table, catalog: &self.view, time, slot, now_us };
-        let chunk = cluster.new_chunks.open(&site, || Arc::clone(&cluster.newest.read()))?;
-        // What this transaction has dropped must not come back through its own later rows.
-        if self.view.garbage().values().any(|of_node| of_node.contains_key(&chunk.id)) {
-            cluster.new_chunks.release(&[(table.id, chunk.id)]);
-            let chunk = cluster.new_chunks.private(&site)?;
-            self.private.insert(chunk.id);
-            self.journal.push(self.staging.sub(), Noted::Private(chunk.id));
-            return Ok(chunk);
-        }
-        if self.shared.insert((table.id, chunk.id)) {
-            self.journal.push(self.staging.sub(), Noted::Shared(table.id, chunk.id));
-        }
-        Ok(chunk)
-    }
-
-    /// Nothing is left to tell anybody.
+    /// Nothing is left to tell its participants.
     pub(super) fn end(&mut self) {
+        self.entry = None;
+        for node in self.staging.left_out().keys() {
+            self.cluster.owed.lock().owe_abort(node.clone(), self.id);
+        }
         self.ended = true;
         let shared = std::mem::take(&mut self.shared).into_iter().collect::<Vec<_>>();
         self.cluster.new_chunks.release(&shared);
@@ -432,8 +285,12 @@ impl Drop for Transaction {
             snapshot: Arc::clone(&self.snapshot),
             base: Arc::clone(&self.base),
             view: Arc::clone(&self.view),
+            followed: Arc::clone(&self.followed),
             changes: Vec::new(),
-            touched: BTreeMap::new(),
+            touched: Arc::default(),
+            first_snapshot: None,
+            must_follow: false,
+            entry: None,
             keys: BTreeMap::new(),
             private: BTreeSet::new(),
             shared: std::mem::take(&mut self.shared),

@@ -3,13 +3,13 @@
 
 use super::value::{Row, Value};
 use crate::cluster::catalog::{DomainDef, EnumDef, FunctionDef, Job, SequenceDef, SequencePosition};
-use crate::cluster::txn::ListedTransaction;
 use crate::cluster::txn::locks::Wanted;
+use crate::cluster::txn::{ListedReplica, ListedTransaction};
 use crate::jobs::History;
 use crate::service::access::Line;
-use engine::{ChunkDef, PgType, TableDef};
+use engine::{ChunkDef, PgType, Replica, TableDef};
 use proto::tls::Protection;
-use proto::{Result, TableId};
+use proto::{ChunkStats, Result, TableId};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq)]
@@ -234,6 +234,10 @@ pub trait SystemCatalog {
     /// With the last number that was given.
     fn sequences(&self) -> Vec<(Arc<SequenceDef>, SequencePosition)> {
         Vec::new()
+    }
+    /// How it is, and what its node says of it.
+    fn replica(&self, _chunk: &ChunkDef, _replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
+        (ListedReplica::default(), None)
     }
     /// What has not ended everywhere.
     fn transactions(&self) -> Vec<ListedTransaction> {

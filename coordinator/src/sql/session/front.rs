@@ -129,6 +129,7 @@ pub struct Load {
     pub query_memory_bytes: usize,
     /// The last commit that everybody sees.
     pub snapshot: u64,
+    pub under_replicated: usize,
 }
 
 pub struct Front {
@@ -185,7 +186,8 @@ impl Front {
     pub(super) fn load(&self) -> Load {
         let (nodes_up, nodes) = self.shared.cluster.nodes().counts();
         let query_memory_bytes = self.shared.engine.memory_bytes_used();
-        Load { nodes_up, nodes, query_memory_bytes, snapshot: self.shared.cluster.snapshot().0 }
+        let under_replicated = self.shared.cluster.under_replicated();
+        Load { nodes_up, nodes, query_memory_bytes, under_replicated, snapshot: self.shared.cluster.snapshot().0 }
     }
 
     /// Takes away what sessions left behind that ended with their coordinator.

@@ -30,6 +30,10 @@ impl Gate {
         *self.front.write() = None;
     }
 
+    pub fn is_open(&self) -> bool {
+        self.front.read().is_some()
+    }
+
     /// `None` while clients are turned away.
     pub fn load(&self) -> Option<Load> {
         self.front.read().as_ref().map(|front| front.load())

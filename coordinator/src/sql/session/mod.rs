@@ -1,7 +1,7 @@
 //! One client's conversation: its identity, settings, transaction block, prepared statements and cursors.
 //!
 //! `front` lets clients in · `parse` text to statements · `variables` which settings there are · `block` the transaction
-//! block, `ending` its end · `dispatch` a statement to whoever runs it: `query` (SELECT), `explain`, `write/` (INSERT, UPDATE, DELETE),
+//! block, `ending` its end · `dispatch` a statement to whoever runs it: `query` (SELECT; `nodes` is how it reaches them), `explain`, `write/` (INSERT, UPDATE, DELETE),
 //! `copy` (`filter` is its WHERE), `locking` (SELECT … FOR UPDATE), `cursor`, `control` (BEGIN, COMMIT), `savepoint`, `sequences`,
 //! `notifications` (LISTEN, NOTIFY), `settings` (SET, SHOW), `prepared` (PREPARE, EXECUTE), `procedure/` (DO), `label` (what a dump says of hypertables), and the
 //! definitions in `define/` (tables, roles, databases, grants); `temporary` tables; `table_rewrite` all rows of a table anew.
@@ -31,6 +31,7 @@ mod job;
 mod label;
 mod locking;
 mod measure;
+mod nodes;
 mod notifications;
 mod offer;
 mod own_functions;

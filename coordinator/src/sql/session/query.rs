@@ -1,12 +1,12 @@
 //! SELECT: catalog queries go to `pgcatalog`, all others to the engine.
 
 use super::Session;
+use super::nodes::{ClusterNodes, with_failover};
 use super::offer::Source;
 use super::parameters::type_parameters;
 use super::parse::{Command, Parsed, parse};
 use super::relations::{Own, StatementRelations, find, is_bound};
 use crate::cluster::catalog::{CatalogState, Relation as Found};
-use crate::cluster::txn::{Cluster, Reads};
 use crate::service::{Outcome, OutputColumn, RowStream, Tag};
 use crate::sql::pgcatalog::{self, Functions, Value};
 use crate::sql::session::System;
@@ -16,9 +16,9 @@ use arrow::datatypes::Schema;
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::Statement;
 use engine::PgType;
-use engine::plan::{ExplainOptions, Explained, Nodes, PlanNode, Prepared, QueryContext, Title};
+use engine::plan::{ExplainOptions, Explained, PlanNode, Prepared, QueryContext, Title};
 use futures::StreamExt;
-use proto::{DataNode, Error, NodeAddress, NodeIdentity, NodeName, Result, SqlState};
+use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -210,31 +210,6 @@ fn output_column(catalog: &CatalogState, column: &engine::plan::OutputColumn) ->
     }
 }
 
-/// The nodes as the engine asks for them.
-struct ClusterNodes {
-    cluster: Arc<Cluster>,
-    /// Of a SERIALIZABLE transaction.
-    reads: Option<Arc<Reads>>,
-}
-
-impl Nodes for ClusterNodes {
-    fn node(&self, name: &NodeName) -> Result<Arc<dyn DataNode>> {
-        Ok(Arc::new(self.cluster.nodes().link(name)?.noting(self.reads.clone())))
-    }
-
-    fn addresses(&self, names: &[NodeName]) -> Option<Vec<NodeAddress>> {
-        if !self.cluster.nodes().are_connected(names) {
-            return None;
-        }
-        let catalog = self.cluster.catalog();
-        let address = |name: &NodeName| {
-            let identity = NodeIdentity { cluster: self.cluster.id(), name: name.clone() };
-            Some(NodeAddress { identity, address: catalog.node(name).ok()?.address() })
-        };
-        names.iter().map(address).collect()
-    }
-}
-
 /// One statement's view of the world.
 async fn context(
     session: &mut Session,
@@ -244,7 +219,9 @@ async fn context(
     let settings = session.settings();
     let (snapshot, txn) = session.snapshot().await?;
     let system = System::new(session, catalog.clone());
-    let relations = StatementRelations::new(catalog.clone(), &session.database, session.search_path(), system);
+    let replicas = session.transaction().lock().await.replica_choice().await?;
+    let relations =
+        StatementRelations::new(catalog.clone(), &session.database, session.search_path(), system, replicas);
     let reads = session.reads().await;
     let relations = relations.with_sequences(session.sequences(catalog)).with_own(session.parts.beside(own));
     let relations = Arc::new(relations.noting(reads.clone()));
@@ -344,7 +321,11 @@ async fn rows_and_source(
             // A cursor is read long after its statement. The context knows no more than a number, for plans keep it.
             let (snapshot, _) = session.snapshot().await?;
             let source = result.direct.map(|direct| Source { direct, snapshot: Arc::clone(&snapshot) });
-            let stream = result.stream.inspect(move |_| {
+            let stream = match relations.replicas.has_alternatives() {
+                true => with_failover(result.stream, session, prepared, params, context),
+                false => result.stream,
+            };
+            let stream = stream.inspect(move |_| {
                 let _kept = &snapshot;
             });
             Ok((columns.clone().into(), stream.boxed(), source))

@@ -8,7 +8,7 @@
 use super::parse::shown_frames;
 use super::temporary;
 use crate::cluster::catalog::{CatalogState, ColumnNames, Privilege, Relation as Found};
-use crate::cluster::txn::Reads;
+use crate::cluster::txn::{Reads, ReplicaChoice};
 use crate::sql::pgcatalog::{self, SystemCatalog};
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName, ObjectNamePart};
 use engine::TableDef;
@@ -28,6 +28,7 @@ pub(super) struct StatementRelations<S> {
     database: String,
     search_path: Vec<String>,
     system: S,
+    pub replicas: ReplicaChoice,
     /// Every table and view the statement named, for the check of its rights; those a view named with its owner.
     named: Mutex<Vec<(TableId, Option<String>)>>,
     /// Of a SERIALIZABLE transaction.
@@ -36,10 +37,16 @@ pub(super) struct StatementRelations<S> {
 }
 
 impl<S: SystemCatalog> StatementRelations<S> {
-    pub fn new(catalog: Arc<CatalogState>, database: &str, search_path: Vec<String>, system: S) -> Self {
+    pub fn new(
+        catalog: Arc<CatalogState>,
+        database: &str,
+        search_path: Vec<String>,
+        system: S,
+        replicas: ReplicaChoice,
+    ) -> Self {
         let (own, named) = (Own::default(), Mutex::default());
         let (database, reads, sequences) = (database.to_owned(), None, None);
-        StatementRelations { own, catalog, database, search_path, system, named, reads, sequences }
+        StatementRelations { own, catalog, database, search_path, system, replicas, named, reads, sequences }
     }
 
     /// Tables that the statement reads are noted here.
@@ -93,11 +100,20 @@ impl<S: SystemCatalog> StatementRelations<S> {
             Found::Table(def) => {
                 self.reads.iter().for_each(|reads| reads.note_table(def.id));
                 let chunks = self.catalog.chunks(def.id).iter().cloned().collect();
-                Relation::Table { def: def.clone(), chunks: Arc::new(chunks) }
+                self.at_replicas(Relation::Table { def: def.clone(), chunks: Arc::new(chunks) }, Some(&self.catalog))
             }
             Found::View(view) => Relation::View { sql: own_text(&view.bound, view.id) },
             Found::Sequence(sequence) => pgcatalog::sequence_rows(&self.system, sequence.id),
         }
+    }
+
+    /// With the replicas that are to be read.
+    fn at_replicas(&self, mut relation: Relation, listed_in: Option<&Arc<CatalogState>>) -> Relation {
+        if let Relation::Table { chunks, .. } | Relation::Target { chunks, .. } = &mut relation {
+            self.replicas.apply(listed_in, chunks);
+            self.reads.iter().for_each(|reads| reads.note_choice(chunks));
+        }
+        relation
     }
 
     /// What a view names. While it is made, it is not known and its maker reads.
@@ -222,7 +238,7 @@ impl<S: SystemCatalog + Send + Sync> Relations for StatementRelations<S> {
     fn relation(&self, schema: Option<&str>, name: &str) -> Option<Relation> {
         let is_named = |(of, own): &(Option<String>, String)| of.as_deref() == schema && own == name;
         if let Some((_, own)) = self.own.iter().find(|(own, _)| is_named(own)) {
-            return Some(own.clone());
+            return Some(self.at_replicas(own.clone(), None));
         }
         if let Some(schema) = schema.filter(|schema| is_bound(schema)) {
             return self.bound(schema, name);

@@ -12,8 +12,8 @@ use crate::cluster::catalog::{
     Action, CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Relation, Right, SequenceDef,
     SequencePosition, everybody, predefined,
 };
-use crate::cluster::txn::ListedTransaction;
 use crate::cluster::txn::locks::Object;
+use crate::cluster::txn::{ListedReplica, ListedTransaction};
 use crate::jobs::History;
 use crate::service::Statements;
 use crate::service::access::Line;
@@ -22,8 +22,8 @@ use crate::sql::pgcatalog::{
     Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor,
     PreparedStatement, Role, Schema, Setting, SystemCatalog, View,
 };
-use engine::{ChunkDef, StoredQuery, TableDef};
-use proto::{ChunkId, ChunkStats, NodeName, TableId};
+use engine::{ChunkDef, Replica, StoredQuery, TableDef};
+use proto::{ChunkStats, ReplicaId, TableId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
@@ -39,7 +39,7 @@ pub(crate) struct System {
     now_us: i64,
     statements: Statements,
     cursors: Vec<Arc<Declared>>,
-    stats: OnceLock<BTreeMap<ChunkId, ChunkStats>>,
+    stats: OnceLock<BTreeMap<ReplicaId, ChunkStats>>,
 }
 
 impl System {
@@ -61,27 +61,18 @@ impl System {
     }
 
     /// What the nodes say of this database's chunks; those of a node that is down are missing. Asked once a statement.
-    pub(crate) fn stats(&self) -> &BTreeMap<ChunkId, ChunkStats> {
+    pub(crate) fn stats(&self) -> &BTreeMap<ReplicaId, ChunkStats> {
         self.stats.get_or_init(|| {
             let runtime = tokio::runtime::Handle::current();
-            tokio::task::block_in_place(|| runtime.block_on(self.ask_nodes()))
+            let tables = self.catalog.tables().filter(|table| table.database == self.database);
+            let chunks = tables.flat_map(|table| self.catalog.chunks(table.id).iter()).collect();
+            tokio::task::block_in_place(|| runtime.block_on(self.front.cluster.nodes().stats(chunks)))
         })
     }
 
-    async fn ask_nodes(&self) -> BTreeMap<ChunkId, ChunkStats> {
-        let mut by_node: BTreeMap<&NodeName, Vec<ChunkId>> = BTreeMap::new();
-        let tables = self.catalog.tables().filter(|table| table.database == self.database);
-        for chunk in tables.flat_map(|table| self.catalog.chunks(table.id).iter()) {
-            chunk.nodes.iter().for_each(|node| by_node.entry(node).or_default().push(chunk.id));
-        }
-        let answers = by_node.into_iter().map(|(name, chunks)| async move {
-            match self.front.cluster.nodes().get(name) {
-                Ok(node) => node.chunk_stats(chunks).await.unwrap_or_default(),
-                Err(_) => Vec::new(),
-            }
-        });
-        let answers = futures::future::join_all(answers).await;
-        answers.into_iter().flatten().map(|stats| (stats.chunk, stats)).collect()
+    /// Of one of its replicas that are in sync.
+    pub(crate) fn chunk_stats(&self, chunk: &ChunkDef) -> Option<&ChunkStats> {
+        chunk.in_sync().find_map(|replica| self.stats().get(&replica.id))
     }
 }
 
@@ -320,12 +311,12 @@ impl SystemCatalog for System {
 
     fn table_bytes(&self, table: TableId) -> Bytes {
         let chunks = self.catalog.chunks(table).iter();
-        let table = chunks.filter_map(|chunk| self.stats().get(&chunk.id)).map(bytes_of).sum();
+        let table = chunks.filter_map(|chunk| self.chunk_stats(chunk)).map(bytes_of).sum();
         Bytes { table, index: 0 }
     }
 
     fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes {
-        Bytes { table: self.stats().get(&chunk.id).map_or(0, bytes_of), index: 0 }
+        Bytes { table: self.chunk_stats(chunk).map_or(0, bytes_of), index: 0 }
     }
 
     fn database_bytes(&self, name: &str) -> u64 {
@@ -342,6 +333,10 @@ impl SystemCatalog for System {
             ListedLock { wanted, granted, database }
         });
         listed.collect()
+    }
+
+    fn replica(&self, chunk: &ChunkDef, replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
+        (self.front.cluster.replica_status(chunk, replica), self.stats().get(&replica.id).copied())
     }
 
     fn transactions(&self) -> Vec<ListedTransaction> {

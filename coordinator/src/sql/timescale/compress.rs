@@ -11,8 +11,8 @@ use super::signature::{Bound, Function, may, need, rows, scalar};
 use crate::cluster::catalog::CatalogChange;
 use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
-use engine::{ChunkDef, Compression, Hypertable, PgType, TableDef};
-use proto::{Error, NodeName, Result, SqlState};
+use engine::{ChunkDef, Compression, Hypertable, PgType, Replica, TableDef};
+use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -83,10 +83,7 @@ pub fn compress(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
 
 /// Seals the chunk on its nodes, then marks it.
 pub(super) fn seal(host: &mut Host<'_>, table: &TableDef, chunk: &ChunkDef) -> Result<()> {
-    for name in &chunk.nodes {
-        let node = host.session.cluster().nodes().get(name)?;
-        host.wait(node.seal_chunks(vec![chunk.id], table.layout()))?;
-    }
+    host.wait(host.session.cluster().nodes().seal(chunk, &table.layout()))?;
     match chunk.compressed {
         true => Ok(()),
         false => host.change(CatalogChange::MarkChunk { table: table.id, chunk: chunk.id, compressed: true }),
@@ -131,8 +128,8 @@ struct Sizes {
 }
 
 impl Sizes {
-    fn of(host: &Host<'_>, chunk: &ChunkDef) -> Sizes {
-        let stats = host.system.stats().get(&chunk.id);
+    fn of(host: &Host<'_>, replica: ReplicaId) -> Sizes {
+        let stats = host.system.stats().get(&replica);
         stats.map_or(Sizes::default(), |stats| Sizes { before: stats.raw_bytes, after: stats.disk_bytes })
     }
 
@@ -172,8 +169,8 @@ pub fn hypertable_stats(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row
     // Chunks, compressed ones, the sizes of these.
     let mut nodes: BTreeMap<&NodeName, (i64, i64, Sizes)> = BTreeMap::new();
     for chunk in &chunks {
-        let sizes = if chunk.compressed { Sizes::of(host, chunk) } else { Sizes::default() };
-        for node in &chunk.nodes {
+        for Replica { node, id, .. } in chunk.in_sync() {
+            let sizes = if chunk.compressed { Sizes::of(host, *id) } else { Sizes::default() };
             let of_node = nodes.entry(node).or_default();
             *of_node = (of_node.0 + 1, of_node.1 + i64::from(chunk.compressed), of_node.2.plus(sizes));
         }
@@ -191,8 +188,8 @@ pub fn chunk_stats(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for chunk in &chunks {
         let status = if chunk.compressed { "Compressed" } else { "Uncompressed" };
-        let sizes = chunk.compressed.then(|| Sizes::of(host, chunk));
-        for node in &chunk.nodes {
+        for Replica { node, id, .. } in chunk.in_sync() {
+            let sizes = chunk.compressed.then(|| Sizes::of(host, *id));
             let names =
                 [Value::text(&hypertable.chunk_schema), Value::text(chunk.name(&hypertable)), Value::text(status)];
             rows.push(names.into_iter().chain(columns(sizes)).chain([node_name(&hypertable, node)]).collect());

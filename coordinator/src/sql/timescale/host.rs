@@ -3,8 +3,9 @@
 
 use super::policies::{self, Kind};
 use super::signature::{self, Bound};
-use super::{advisory, chunks, compress, hypertable, jobs, nodes, server, sizes};
-use crate::cluster::catalog::{CatalogChange, CatalogState};
+use super::{advisory, attachment, chunks, compress, hypertable, jobs, nodes, replicas, server, sizes};
+use crate::cluster::catalog::{CatalogChange, CatalogState, NodeDef};
+use crate::cluster::txn::ReplicaGoal;
 use crate::service::Notice;
 use crate::sql::pgcatalog::{Argument, Functions, Row, Signature, Value};
 use crate::sql::session::{Session, System, qualified_name};
@@ -40,6 +41,8 @@ impl Functions for Known {
 pub(crate) struct Host<'a> {
     pub(super) session: &'a mut Session,
     pub(super) system: &'a System,
+    /// What the statement waits for when its calls are done.
+    pub(super) goals: Vec<ReplicaGoal>,
 }
 
 /// Runs `work` with the session's functions on a thread that may wait.
@@ -49,7 +52,10 @@ pub(crate) async fn with_host<T>(
 ) -> Result<T> {
     let catalog = session.catalog().await;
     let system = System::new(session, catalog);
-    tokio::task::block_in_place(|| work(&system, &mut Host { session, system: &system }))
+    let mut host = Host { session, system: &system, goals: Vec::new() };
+    let (done, goals) = (tokio::task::block_in_place(|| work(&system, &mut host))?, host.goals);
+    replicas::wait_for(session, goals).await?;
+    Ok(done)
 }
 
 impl Functions for Host<'_> {
@@ -86,7 +92,18 @@ impl Host<'_> {
     fn dispatch(&mut self, name: &str, args: &Bound<'_>) -> Result<Vec<Row>> {
         match name {
             "add_data_node" => nodes::add(self, args),
-            "delete_data_node" => nodes::delete(self, args),
+            "delete_data_node" => attachment::delete(self, args),
+            "attach_data_node" => attachment::attach(self, args),
+            "detach_data_node" => attachment::detach(self, args),
+            "drain_data_node" => attachment::drain(self, args),
+            "alter_data_node" => nodes::alter(self, args),
+            "copy_chunk" => replicas::copy(self, args, replicas::Source::Stays),
+            "move_chunk" => replicas::copy(self, args, replicas::Source::Leaves),
+            // No operation leaves anything behind.
+            "cleanup_copy_chunk_operation" => Ok(vec![signature::void()]),
+            "set_default_replication_factor" => replicas::set_default_factor(self, args),
+            "restore_stale_chunk" => replicas::restore_stale(self, args),
+            "verify_replicas" => replicas::verify(self, args),
             "ping_data_node" => nodes::ping(self, args),
             "distributed_exec" => nodes::distributed_exec(self, args),
             "create_distributed_hypertable" => {
@@ -98,7 +115,7 @@ impl Host<'_> {
             "by_hash" => hypertable::by_hash(args),
             "set_chunk_time_interval" => hypertable::set_chunk_time_interval(self, args),
             "set_number_partitions" => hypertable::set_number_partitions(self, args),
-            "set_replication_factor" => hypertable::set_replication_factor(self, args),
+            "set_replication_factor" => replicas::set_factor(self, args),
             "show_chunks" => chunks::show(self, args),
             "drop_chunks" => chunks::drop(self, args),
             "compress_chunk" => compress::compress(self, args),
@@ -176,6 +193,26 @@ impl Host<'_> {
         }
     }
 
+    /// # Errors
+    /// As `hypertable`; `TS111` for one that is not distributed, `42501` for anyone but its owner.
+    pub(super) fn own_distributed(&mut self, name: Option<&str>) -> Result<(Arc<TableDef>, Hypertable)> {
+        let (table, hypertable) = self.hypertable(name)?;
+        self.check_owner(&table)?;
+        if !hypertable.distributed {
+            let message = format!("hypertable \"{}\" is not distributed", table.name);
+            return Err(Error::new(SqlState::HYPERTABLE_NOT_DISTRIBUTED, message));
+        }
+        Ok((table, hypertable))
+    }
+
+    /// # Errors
+    /// `42704 server "x" does not exist`.
+    pub(super) fn node(&mut self, name: Option<&str>) -> Result<Arc<NodeDef>> {
+        let name =
+            name.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "data node name cannot be NULL"))?;
+        self.catalog().node(&name.into()).cloned()
+    }
+
     /// A chunk as a `regclass` argument names it.
     ///
     /// # Errors
@@ -205,11 +242,11 @@ impl Host<'_> {
 
     /// # Errors
     /// `42501` for anyone but a superuser.
-    pub(super) fn check_superuser(&mut self) -> Result<()> {
+    pub(super) fn check_superuser(&mut self, action: &str) -> Result<()> {
         let runtime = tokio::runtime::Handle::current();
         match runtime.block_on(self.session.is_superuser()) {
             true => Ok(()),
-            false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "must be superuser to add or remove data nodes")),
+            false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be superuser to {action}"))),
         }
     }
 
@@ -225,14 +262,15 @@ impl Host<'_> {
     }
 
     pub(super) fn node_names(&mut self) -> Vec<NodeName> {
-        self.catalog().nodes().map(|node| node.name.clone()).collect()
+        self.catalog().nodes().filter(|node| !node.draining).map(|node| node.name.clone()).collect()
     }
 
     /// The nodes on which the session's role may place chunks.
     pub(super) fn usable_nodes(&mut self) -> Vec<NodeName> {
         let catalog = self.catalog();
         let user = self.session.current_user();
-        let usable = catalog.nodes().filter(|node| node.available && catalog.may_use_node(user, node));
+        let usable =
+            catalog.nodes().filter(|node| node.available && !node.draining && catalog.may_use_node(user, node));
         usable.map(|node| node.name.clone()).collect()
     }
 }

@@ -1,6 +1,7 @@
 //! Making a table a hypertable, and changing how its next chunks are cut.
 
 use super::host::Host;
+use super::replicas;
 use super::signature::{Bound, void};
 use super::value::{default_width, width};
 use crate::cluster::catalog::{CatalogChange, ColumnAlteration};
@@ -47,6 +48,7 @@ pub fn create(host: &mut Host<'_>, args: &Bound<'_>, function: Function) -> Resu
     };
     let slicing = TimeSlicing::new(slicing.unwrap_or(default_width(&time.ty))).expect("widths are positive");
     let nodes = assigned_nodes(host, args, distributed, asks_for_nodes)?;
+    let replication_factor = replicas::factor_of_new(host, args, &table, distributed.then_some(nodes.len()))?;
     let partitions = args.int("number_partitions")?;
     let space = match args.text("partitioning_column") {
         Some(name) => Some(space_dimension(host, &table, name, partitions, nodes.len())?),
@@ -67,7 +69,7 @@ pub fn create(host: &mut Host<'_>, args: &Bound<'_>, function: Function) -> Resu
         slicing,
         space,
         distributed,
-        replication_factor: 1,
+        replication_factor,
         data_nodes: nodes,
         chunk_schema: args.text("associated_schema_name").unwrap_or(INTERNAL_SCHEMA).to_owned(),
         chunk_prefix: args.text("associated_table_prefix").map_or_else(|| format!("{prefix}_{id}"), str::to_owned),
@@ -107,12 +109,7 @@ fn refuse_unserved(args: &Bound<'_>) -> Result<()> {
     for name in ["partitioning_func", "time_partitioning_func", "chunk_target_size"] {
         refuse_given(args, name)?;
     }
-    match args.int("replication_factor")? {
-        None | Some(1) => Ok(()),
-        Some(factor) if factor < 1 => Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "invalid replication factor")
-            .hint("A hypertable's replication factor must be between 1 and 32767.")),
-        Some(_) => Err(Error::unsupported("a replication factor above 1")),
-    }
+    Ok(())
 }
 
 /// The time dimension: a column name, or what `by_range` made of one.
@@ -366,25 +363,6 @@ pub fn set_number_partitions(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Ve
     }
     host.change(CatalogChange::SetPartitions { table: table.id, partitions })?;
     Ok(vec![void()])
-}
-
-pub fn set_replication_factor(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (table, hypertable) = host.hypertable(args.text("hypertable"))?;
-    host.check_owner(&table)?;
-    if !hypertable.distributed {
-        let message = format!("hypertable \"{}\" is not distributed", table.name);
-        return Err(Error::new(SqlState::HYPERTABLE_NOT_DISTRIBUTED, message));
-    }
-    refuse_unserved_factor(args)?;
-    Ok(vec![void()])
-}
-
-fn refuse_unserved_factor(args: &Bound<'_>) -> Result<()> {
-    match args.int("replication_factor")? {
-        Some(1) => Ok(()),
-        Some(factor) if factor > 1 => Err(Error::unsupported("a replication factor above 1")),
-        _ => Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "invalid replication factor")),
-    }
 }
 
 fn no_dimension(name: &str, table: &TableDef) -> Error {

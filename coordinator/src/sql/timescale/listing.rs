@@ -4,7 +4,7 @@ use super::advisory;
 use super::signature::{Function, functions};
 use crate::sql::pgcatalog::{ListedArgument, ListedFunction};
 
-/// Functions of PostgreSQL itself, and those whose dimension type has no form here.
+/// Functions of PostgreSQL itself, those of other schemas than `public`, and those whose dimension type has no form here.
 const UNLISTED: &[&str] = &[
     "by_range",
     "by_hash",
@@ -16,6 +16,13 @@ const UNLISTED: &[&str] = &[
     "pg_notify",
     "pg_reload_conf",
     "pg_listening_channels",
+    "move_chunk",
+    "copy_chunk",
+    "cleanup_copy_chunk_operation",
+    "drain_data_node",
+    "set_default_replication_factor",
+    "restore_stale_chunk",
+    "verify_replicas",
 ];
 
 /// `(name, result, kind, arguments as name, type and default)` of what the engine computes.

@@ -1,16 +1,18 @@
 //! TimescaleDB's functions over our catalog, in their beta and final names. Its views are relations of `pgcatalog`.
 //!
 //! `signature` which functions there are and how their arguments bind · `listing` the same for `\df` · `nodes` data nodes
-//! and distributed_exec · `hypertable` making and changing hypertables · `chunks` showing and dropping chunks · `sizes`
+//! and distributed_exec · `attachment` which tables use which of them · `replicas` their factor, copies and moves ·
+//! `hypertable` making and changing hypertables · `chunks` showing and dropping chunks · `sizes`
 //! what they weigh · `compression` its table options · `compress` compressing chunks · `policies` adding and removing
 //! them · `jobs` changing and running jobs · `server` the few functions of PostgreSQL itself that change or ask the
 //! session · `advisory` its locks.
 //!
 //! Invariants
 //! - A function only adds changes to the statement's transaction; whatever it did is undone by ROLLBACK. Adding a data
-//!   node is the exception, and refused inside a transaction block. Sealing rows (`compress`) changes no answer.
+//!   node, copies, moves and drains are the exceptions, and refused inside a transaction block. Sealing rows (`compress`) changes no answer.
 
 mod advisory;
+mod attachment;
 mod chunks;
 mod compress;
 mod compression;
@@ -21,6 +23,7 @@ mod label;
 mod listing;
 mod nodes;
 mod policies;
+mod replicas;
 mod server;
 mod signature;
 mod sizes;

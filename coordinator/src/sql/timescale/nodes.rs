@@ -1,8 +1,8 @@
-//! Data nodes: adding, removing, asking; and `distributed_exec`, which has little to do where nodes hold no definitions.
+//! Data nodes: adding, changing, asking; and `distributed_exec`, which has little to do where nodes hold no definitions.
 
 use super::host::Host;
 use super::signature::{Bound, void};
-use crate::cluster::catalog::CatalogChange;
+use crate::cluster::catalog::{CatalogChange, NodeAlteration};
 use crate::cluster::txn::NewNode;
 use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
@@ -11,7 +11,7 @@ use proto::{Error, NodeName, Result, SqlState};
 
 pub fn add(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     host.session.check_no_block("add_data_node()")?;
-    host.check_superuser()?;
+    host.check_superuser("add or remove data nodes")?;
     let name = args.text("node_name");
     let name = name.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "data node name cannot be NULL"))?;
     let address = args.text("host").ok_or_else(|| {
@@ -57,37 +57,29 @@ fn row(name: &NodeName, host: &str, port: u16, database: &str, created: bool) ->
     ]
 }
 
-/// A node goes when nothing refers to it: chunks are not moved yet.
-pub fn delete(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    host.check_superuser()?;
-    let name = NodeName(args.text("node_name").unwrap_or_default().to_owned());
-    let catalog = host.catalog();
-    if let Err(missing) = catalog.node(&name) {
-        if !args.bool("if_exists", false) {
-            return Err(missing);
-        }
-        host.notice(Notice::notice(format!("data node \"{name}\" does not exist, skipping")));
-        return Ok(vec![vec![Value::Bool(false)]]);
+/// Without anything to change it shows the node as it is. The next check of the nodes acts on it.
+pub fn alter(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    let name = host.node(args.text("node_name"))?.name.clone();
+    let alteration = NodeAlteration {
+        host: args.text("host").map(str::to_owned),
+        port: args.int("port")?.map(checked_port).transpose()?.map(|port| port as u16),
+        database: args.text("database").map(str::to_owned),
+        available: (!args.value("available").is_null()).then(|| args.bool("available", true)),
+        draining: None,
+    };
+    if alteration != NodeAlteration::default() {
+        host.check_superuser("alter data nodes")?;
+        host.change(CatalogChange::AlterNode { name, alteration })?;
     }
-    for table in catalog.tables() {
-        if catalog.chunks(table.id).iter().any(|chunk| chunk.nodes.contains(&name)) {
-            return Err(Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes")
-                .detail(format!(
-                    "Distributed hypertable \"{}\" would lose data if data node \"{name}\" is deleted.",
-                    table.name
-                ))
-                .hint("Ensure all chunks on the data node are fully replicated before deleting it."));
-        }
-    }
-    for table in catalog.tables() {
-        let Some(hypertable) = &table.hypertable else { continue };
-        let nodes = hypertable.data_nodes.iter().filter(|node| **node != name).cloned().collect::<Vec<_>>();
-        if nodes.len() < hypertable.data_nodes.len() {
-            host.change(CatalogChange::SetDataNodes { table: table.id, nodes })?;
-        }
-    }
-    host.change(CatalogChange::DropNode(name))?;
-    Ok(vec![vec![Value::Bool(true)]])
+    let node = host.node(args.text("node_name"))?;
+    let (port, available) = (Value::Int(node.port.into()), Value::Bool(node.available));
+    Ok(vec![vec![
+        Value::text(node.name.as_str()),
+        Value::text(&node.host),
+        port,
+        Value::text(&node.database),
+        available,
+    ]])
 }
 
 pub fn ping(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {

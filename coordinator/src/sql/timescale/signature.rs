@@ -1,6 +1,6 @@
 //! Which functions there are: their arguments with defaults, and what they return.
 
-use super::{advisory, compress, jobs, policies};
+use super::{advisory, attachment, compress, jobs, policies, replicas};
 use crate::sql::pgcatalog::{Argument, Row, Signature, Value};
 use engine::PgType;
 use engine::types::parse_float8;
@@ -262,13 +262,8 @@ pub fn void() -> Row {
 
 /// TimescaleDB functions users know that are answered with a clear refusal.
 const REFUSED: &[&str] = &[
-    "attach_data_node",
-    "detach_data_node",
-    "alter_data_node",
     "block_new_chunks",
     "allow_new_chunks",
-    "move_chunk",
-    "copy_chunk",
     "create_distributed_restore_point",
     "recompress_chunk",
     "reorder_chunk",
@@ -287,6 +282,8 @@ pub fn functions() -> impl Iterator<Item = &'static Function> {
         .chain(compress::FUNCTIONS)
         .chain(policies::FUNCTIONS)
         .chain(jobs::FUNCTIONS)
+        .chain(attachment::FUNCTIONS)
+        .chain(replicas::FUNCTIONS)
 }
 
 pub fn find(name: &str) -> Option<&'static Function> {
@@ -302,6 +299,7 @@ const READERS: &[&str] = &[
     "show_chunks",
     "by_range",
     "by_hash",
+    "verify_replicas",
     "ping_data_node",
     "hypertable_size",
     "hypertable_index_size",

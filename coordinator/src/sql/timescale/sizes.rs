@@ -11,8 +11,10 @@ use proto::{NodeName, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-fn chunk_bytes(host: &Host<'_>, chunk: &ChunkDef) -> u64 {
-    host.system.stats().get(&chunk.id).map_or(0, bytes_of)
+/// Of each replica, with its node.
+fn replica_bytes<'a>(host: &Host<'_>, chunk: &'a ChunkDef) -> Vec<(&'a NodeName, u64)> {
+    let stats = host.system.stats();
+    chunk.replicas.iter().map(|replica| (&replica.node, stats.get(&replica.id).map_or(0, bytes_of))).collect()
 }
 
 fn chunks_of(host: &mut Host<'_>, name: Option<&str>) -> Result<Vec<Arc<ChunkDef>>> {
@@ -31,7 +33,7 @@ fn four(bytes: u64) -> [Value; 4] {
 
 pub fn hypertable(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let chunks = chunks_of(host, args.text("hypertable"))?;
-    Ok(vec![vec![number(chunks.iter().map(|chunk| chunk_bytes(host, chunk)).sum())]])
+    Ok(vec![vec![number(chunks.iter().flat_map(|chunk| replica_bytes(host, chunk)).map(|(_, bytes)| bytes).sum())]])
 }
 
 pub fn index() -> Result<Vec<Row>> {
@@ -44,8 +46,7 @@ fn per_node(host: &mut Host<'_>, name: Option<&str>) -> Result<BTreeMap<NodeName
     let mut nodes: BTreeMap<NodeName, (u64, i64)> = BTreeMap::new();
     hypertable.data_nodes.into_iter().for_each(|node| nodes.extend([(node, (0, 0))]));
     for chunk in chunks_of(host, name)? {
-        let bytes = chunk_bytes(host, &chunk);
-        for node in &chunk.nodes {
+        for (node, bytes) in replica_bytes(host, &chunk) {
             let own = nodes.entry(node.clone()).or_default();
             *own = (own.0 + bytes, own.1 + 1);
         }
@@ -87,8 +88,7 @@ pub fn chunks(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let (_, hypertable) = host.hypertable(name)?;
     let mut rows = Vec::new();
     for chunk in chunks_of(host, name)? {
-        let bytes = chunk_bytes(host, &chunk);
-        for node in &chunk.nodes {
+        for (node, bytes) in replica_bytes(host, &chunk) {
             let names = [Value::text(&hypertable.chunk_schema), Value::text(chunk.name(&hypertable))];
             rows.push(names.into_iter().chain(four(bytes)).chain([Value::text(node.as_str())]).collect());
         }
@@ -99,7 +99,6 @@ pub fn chunks(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
 /// Exact as of the last commit each node has applied.
 pub fn rows(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let chunks = chunks_of(host, args.text("relation"))?;
-    let stats = host.system.stats();
-    let rows = chunks.iter().filter_map(|chunk| stats.get(&chunk.id)).map(|stats| stats.rows).sum();
+    let rows = chunks.iter().filter_map(|chunk| host.system.chunk_stats(chunk)).map(|stats| stats.rows).sum();
     Ok(vec![vec![number(rows)]])
 }

@@ -19,7 +19,7 @@ use datafusion::physical_plan::{
     replace_children_if_necessary,
 };
 use futures::{StreamExt, TryStreamExt, stream};
-use proto::ChunkId;
+use proto::ReplicaId;
 use std::fmt;
 use std::sync::Arc;
 
@@ -60,11 +60,11 @@ impl SequenceExec {
 }
 
 /// Chunks in the order of their times, with all whose times overlap together.
-pub(crate) fn stretches(mut bounds: Vec<(ChunkId, (i64, i64))>, descending: bool) -> Vec<Vec<ChunkId>> {
+pub(crate) fn stretches(mut bounds: Vec<(ReplicaId, (i64, i64))>, descending: bool) -> Vec<Vec<ReplicaId>> {
     bounds.sort_by_key(|(_, times)| *times);
     // Where there are many, several follow each other in one.
     let chunks_min = bounds.len().div_ceil(STRETCHES_MAX);
-    let (mut stretches, mut end) = (Vec::<Vec<ChunkId>>::new(), i64::MIN);
+    let (mut stretches, mut end) = (Vec::<Vec<ReplicaId>>::new(), i64::MIN);
     for (chunk, (min, max)) in bounds {
         match stretches.last_mut() {
             Some(last) if min <= end || last.len() < chunks_min => last.push(chunk),
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     fn of(bounds: &[(i64, i64)], descending: bool) -> Vec<Vec<u32>> {
-        let chunks = bounds.iter().zip(0..).map(|(times, chunk)| (ChunkId(chunk), *times));
+        let chunks = bounds.iter().zip(0..).map(|(times, chunk)| (ReplicaId(chunk), *times));
         let stretches = stretches(chunks.collect(), descending);
         stretches.into_iter().map(|chunks| chunks.into_iter().map(|chunk| chunk.0).collect()).collect()
     }

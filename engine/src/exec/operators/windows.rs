@@ -9,7 +9,7 @@ use crate::exec::cursor::ChunkQueue;
 use crate::fragment::time_limit::{Enough, TimeLimit};
 use crate::functions::bucket_ranges::Buckets;
 use parking_lot::Mutex;
-use proto::{ChunkId, ColumnPredicate, PredicateKind, Scalar};
+use proto::{ColumnPredicate, PredicateKind, ReplicaId, Scalar};
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ pub(crate) struct Windows {
     pub time_limit: TimeLimit,
     buckets: Option<Buckets>,
     /// The ranks between which each chunk's rows lie: the last one in time, and the first.
-    chunks: Vec<(ChunkId, i64, i64)>,
+    chunks: Vec<(ReplicaId, i64, i64)>,
     progress: Mutex<Progress>,
     verdict: watch::Sender<Verdict>,
 }
@@ -73,7 +73,7 @@ impl Windows {
     pub fn new(
         time_limit: &TimeLimit,
         predicates: &[ColumnPredicate],
-        bounds: impl Iterator<Item = (ChunkId, Option<(i64, i64)>)>,
+        bounds: impl Iterator<Item = (ReplicaId, Option<(i64, i64)>)>,
     ) -> Option<Windows> {
         let buckets = match time_limit.enough {
             Enough::Rows(_) => None,

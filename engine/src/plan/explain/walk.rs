@@ -230,7 +230,7 @@ impl Walk<'_> {
             return;
         };
         let own = chunks_of(scan, part);
-        let mine = source.chunks.iter().filter(|chunk| own.is_some_and(|own| own.contains(&chunk.id)));
+        let mine = source.chunks.iter().filter(|chunk| own.is_some_and(|own| own.contains(&chunk.preferred().id)));
         node.tell("Chunks", Value::Names(mine.map(|chunk| chunk.name(hypertable)).collect()));
         if scan.last_point.is_some() {
             node.tell_text("Rows", "the last of each series, where segments tell them");
@@ -340,7 +340,7 @@ struct Shown<'a> {
     answer: Option<&'a Answer>,
 }
 
-fn chunks_of<'a>(scan: &ChunkScan, part: &'a NodePart) -> Option<&'a [proto::ChunkId]> {
+fn chunks_of<'a>(scan: &ChunkScan, part: &'a NodePart) -> Option<&'a [proto::ReplicaId]> {
     part.scans.iter().find(|chunks| chunks.scan == scan.scan).map(|chunks| &chunks.chunks[..])
 }
 

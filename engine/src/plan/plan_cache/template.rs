@@ -272,7 +272,9 @@ impl Places {
     }
 
     fn same(&self, other: &Places) -> bool {
-        let same = |(a, b): (&Arc<ChunkDef>, &Arc<ChunkDef>)| Arc::ptr_eq(a, b) || (a.id == b.id && a.nodes == b.nodes);
+        let same = |(a, b): (&Arc<ChunkDef>, &Arc<ChunkDef>)| {
+            Arc::ptr_eq(a, b) || (a.id == b.id && a.preferred() == b.preferred())
+        };
         let all = |(a, b): (&Vec<_>, &Vec<_>)| a.len() == b.len() && a.iter().zip(b).all(same);
         match (self, other) {
             (Places::One(a), Places::One(b)) => a == b,

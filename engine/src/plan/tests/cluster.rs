@@ -19,9 +19,9 @@ use futures::TryStreamExt;
 use parking_lot::Mutex;
 use proto::data_node::FIELD_ID;
 use proto::{
-    ChunkId, ChunkLayout, ChunkStats, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, DataNode, Error,
-    FetchRequest, FragmentRequest, FragmentStream, NodeAddress, NodeIdentity, NodeName, NodeStatus, Publisher,
-    Publishers, QueryId, Result, SlotSet, SubTxn, SystemClock, TableId, TimeRange, TimeSlicing, TxnId, TxnOutcome,
+    ChunkLayout, ChunkStats, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, DataNode, Error, FetchRequest,
+    FragmentRequest, FragmentStream, NodeAddress, NodeIdentity, NodeName, NodeStatus, Publisher, Publishers, QueryId,
+    ReplicaId, Result, SlotSet, SubTxn, SystemClock, TableId, TimeRange, TimeSlicing, TxnId, TxnOutcome,
 };
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -37,7 +37,7 @@ pub const WAYS: [(bool, Shuffling); 3] = [(true, Shuffling::Auto), (true, Shuffl
 
 #[derive(Default)]
 pub struct MemoryStore {
-    pub chunks: Mutex<HashMap<ChunkId, RecordBatch>>,
+    pub chunks: Mutex<HashMap<ReplicaId, RecordBatch>>,
     /// Batches handed out, over all scans.
     pub batches_read: AtomicUsize,
     /// Iterators alive.
@@ -118,7 +118,7 @@ impl ChunkStore for Stored {
         }
     }
 
-    fn time_bounds(&self, chunk: ChunkId, time: ColumnId, _: CommitSeq, _: Option<TxnId>) -> Option<(i64, i64)> {
+    fn time_bounds(&self, chunk: ReplicaId, time: ColumnId, _: CommitSeq, _: Option<TxnId>) -> Option<(i64, i64)> {
         let chunks = self.0.chunks.lock();
         let Some(rows) = chunks.get(&chunk) else { return Some((i64::MAX, i64::MIN)) };
         let id = time.to_string();
@@ -188,13 +188,13 @@ impl DataNode for MemoryNode {
     async fn outcome(&self, _: TxnId) -> Result<TxnOutcome> {
         Err(Error::unsupported("outcome"))
     }
-    async fn chunk_stats(&self, _: Vec<ChunkId>) -> Result<Vec<ChunkStats>> {
+    async fn chunk_stats(&self, _: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {
         Err(Error::unsupported("chunk_stats"))
     }
-    async fn seal_chunks(&self, _: Vec<ChunkId>, _: ChunkLayout) -> Result<()> {
+    async fn seal_chunks(&self, _: Vec<ReplicaId>, _: ChunkLayout) -> Result<()> {
         Err(Error::unsupported("seal_chunks"))
     }
-    async fn drop_chunks(&self, _: Vec<ChunkId>) -> Result<()> {
+    async fn drop_chunks(&self, _: Vec<ReplicaId>) -> Result<()> {
         Err(Error::unsupported("drop_chunks"))
     }
 }
@@ -353,16 +353,15 @@ impl Cluster {
         }
         let mut chunks = Vec::new();
         for (number, ((start, part), indices)) in parts.into_iter().enumerate() {
-            let id = ChunkId(def.id.0 * 1000 + number as u32 + 1);
+            let id = ReplicaId(def.id.0 * 1000 + number as u32 + 1);
             let batch = take_record_batch(rows, &UInt64Array::from(indices)).unwrap();
             self.stores[&names[part]].chunks.lock().insert(id, batch);
             chunks.push(Arc::new(ChunkDef {
-                id,
+                id: proto::ChunkId(id.0),
                 table: def.id,
                 time: hypertable.slicing.slice(start),
                 slots: SlotSet::partition(part, names.len()),
-                nodes: vec![names[part].clone()],
-                epoch: 1,
+                replicas: vec![crate::Replica::new(names[part].clone(), id)],
                 created_us: 0,
                 compressed: false,
             }));
@@ -375,16 +374,15 @@ impl Cluster {
     pub fn load_plain(&self, id: u32, name: &str, rows: &RecordBatch, node: &str) {
         let def = TableDef { hypertable: None, ..hypertable(id, name, &[node], 7) };
         let chunk = ChunkDef {
-            id: ChunkId(id * 1000 + 1),
+            id: proto::ChunkId(id * 1000 + 1),
             table: def.id,
             time: TimeRange::ALL,
             slots: SlotSet::ALL,
-            nodes: vec![node.into()],
-            epoch: 1,
+            replicas: vec![crate::Replica::new(node.into(), ReplicaId(id * 1000 + 1))],
             created_us: 0,
             compressed: false,
         };
-        self.stores[&node.into()].chunks.lock().insert(chunk.id, rows.clone());
+        self.stores[&node.into()].chunks.lock().insert(chunk.preferred().id, rows.clone());
         let relation = Relation::Table { def: Arc::new(def), chunks: Arc::new(vec![Arc::new(chunk)]) };
         self.relations.lock().insert(name.to_owned(), relation);
     }

@@ -112,10 +112,10 @@ async fn a_slot_on_two_nodes_forbids_complete_groups() {
     let relation = cluster.relations.lock().get("conditions").cloned().unwrap();
     let crate::plan::Relation::Table { def, chunks } = relation else { panic!("a table") };
     let mut moved: Vec<_> = chunks.iter().map(|chunk| crate::ChunkDef::clone(chunk)).collect();
-    let other = if moved[0].nodes[0].as_str() == "dn1" { "dn2" } else { "dn1" };
-    let rows = cluster.stores[&moved[0].nodes[0]].chunks.lock().remove(&moved[0].id).unwrap();
-    cluster.stores[&other.into()].chunks.lock().insert(moved[0].id, rows);
-    moved[0].nodes = vec![other.into()];
+    let other = if moved[0].replicas[0].node.as_str() == "dn1" { "dn2" } else { "dn1" };
+    let rows = cluster.stores[&moved[0].replicas[0].node].chunks.lock().remove(&moved[0].replicas[0].id).unwrap();
+    cluster.stores[&other.into()].chunks.lock().insert(moved[0].replicas[0].id, rows);
+    moved[0].replicas[0].node = other.into();
     let chunks = Arc::new(moved.into_iter().map(Arc::new).collect::<Vec<_>>());
     cluster.relations.lock().insert("conditions".into(), crate::plan::Relation::Table { def, chunks });
 

@@ -14,7 +14,7 @@ use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use parquet::file::statistics::Statistics;
 use parquet::file::writer::TrackedWrite;
 use proto::data_node::FIELD_ID;
-use proto::{ChunkId, ChunkLayout, ColumnId, CommitSeq, TableId};
+use proto::{ChunkLayout, ColumnId, CommitSeq, ReplicaId, TableId};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -84,8 +84,8 @@ fn sealed(vfs: &SimVfs) -> (SegmentRecord, PathBuf) {
         time: Some((0, ROWS - 1)),
     };
     let layout = ChunkLayout { table: TableId(1), sort: vec![ColumnId(1)], time: Some(ColumnId(1)), keys: Vec::new() };
-    let (record, _) = write(vfs, Path::new(DIR), ChunkId(1), 7, &layout, rows).unwrap();
-    let path = Path::new(DIR).join(record.file_name(ChunkId(1)));
+    let (record, _) = write(vfs, Path::new(DIR), ReplicaId(1), 7, &layout, rows).unwrap();
+    let path = Path::new(DIR).join(record.file_name(ReplicaId(1)));
     (record, path)
 }
 

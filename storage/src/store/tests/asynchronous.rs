@@ -70,7 +70,7 @@ fn what_is_synced_later_makes_asynchronous_commits_durable() {
         ("the same commit, asked for again and to be durable", |store| {
             store.commit(txn(10), CommitSeq(10), CommitMode::OnePhase).unwrap();
         }),
-        ("a seal", |store| assert!(store.seal(ChunkId(2)).unwrap())),
+        ("a seal", |store| assert!(store.seal(ReplicaId(2)).unwrap())),
         ("a clean end", |store| store.close().unwrap()),
     ];
     for (what, sync) in later {

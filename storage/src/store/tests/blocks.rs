@@ -3,7 +3,7 @@
 use super::*;
 
 fn blocks(store: &Store, chunk: u32) -> usize {
-    store.core.state.lock().chunks[&ChunkId(chunk)].delta.blocks().len()
+    store.core.state.lock().chunks[&ReplicaId(chunk)].delta.blocks().len()
 }
 
 #[test]
@@ -63,6 +63,6 @@ fn addresses_stay_true_while_blocks_merge() {
         let found = read(&store, 1, 1500).unwrap().into_iter().map(|row| (row.time, row.number.unwrap()));
         assert_eq!(found.collect::<BTreeMap<_, _>>(), model, "sealed: {sealed}");
         assert_eq!(read(&store, 1, 1500).unwrap().len(), 40);
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
     }
 }

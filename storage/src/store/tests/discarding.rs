@@ -77,7 +77,7 @@ fn rows_of_a_discarded_part_are_gone_at_once_and_after_the_commit() {
         }
         store.commit(txn(2), CommitSeq(2), CommitMode::Prepared).unwrap();
         assert_eq!(seen_by(&store, 99), [1, 2, 3, 10, 20]);
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
         assert_eq!((seen_by(&store, 99), store.core.state.lock().bytes), (vec![1, 2, 3, 10, 20], 0));
     }
 }
@@ -109,7 +109,7 @@ fn a_discarded_removal_leaves_the_row_to_others() {
         let vfs = SimVfs::new(1);
         let store = three_parts(&vfs);
         if sealed {
-            store.seal(ChunkId(1)).unwrap();
+            store.seal(ReplicaId(1)).unwrap();
         }
         let (first, second) = (address(&store, 2, 1), address(&store, 2, 2));
         store.stage(txn(2), LATEST, vec![removal(1, &[first])]).unwrap();
@@ -128,7 +128,7 @@ fn a_discarded_removal_leaves_the_row_to_others() {
         store.abort(txn(5)).unwrap();
         store.commit(txn(4), CommitSeq(2), CommitMode::OnePhase).unwrap();
         // Nothing holds the row any more: it may move, whatever the log still says of its removal.
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
         store.prepare(txn(2)).unwrap();
         std::mem::forget(store);
         vfs.restart();
@@ -244,7 +244,7 @@ fn removals_that_lost_their_rows_go_with_their_part() {
     let store = three_parts(&vfs);
     let at = address(&store, 2, 1);
     store.stage(txn(2), END, vec![removal(1, &[at])]).unwrap();
-    assert!(store.core.seal(ChunkId(1), true).unwrap());
+    assert!(store.core.seal(ReplicaId(1), true).unwrap());
     check_memory(&store);
     assert!(store.prepare(txn(2)).is_err());
     store.discard(txn(2), END..SubTxn(4)).unwrap();

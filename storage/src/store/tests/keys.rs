@@ -42,7 +42,7 @@ fn a_key_is_there_once_wherever_its_row_is() {
                 vfs.restart();
                 store = try_open(&vfs).unwrap();
             }
-            _ => drop(store.seal(ChunkId(1)).unwrap()),
+            _ => drop(store.seal(ReplicaId(1)).unwrap()),
         }
     }
     add(&store, 20, &[row(2, "a", 1.0, 5), row(1, "a", 1.0, 6)]).unwrap();
@@ -58,7 +58,7 @@ fn null_equals_nothing() {
     let none = |number| Row { host: None, ..row(1, "", 1.0, number) };
     add(&store, 1, &[none(1), none(2)]).unwrap();
     add(&store, 2, &[none(3)]).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     add(&store, 3, &[none(4)]).unwrap();
     assert_eq!(read(&store, 1, 3).unwrap().len(), 4);
 }
@@ -76,7 +76,7 @@ fn rows_of_one_transaction_must_differ_too() {
     store.stage(txn(3), SubTxn::FIRST, vec![halves[0].clone()]).unwrap();
     assert_eq!(code(store.stage(txn(3), SubTxn::FIRST, vec![halves[1].clone()])), SqlState::UNIQUE_VIOLATION);
     store.abort(txn(3)).unwrap();
-    let elsewhere = ChunkWrite { chunk: ChunkId(2), ..halves[1].clone() };
+    let elsewhere = ChunkWrite { chunk: ReplicaId(2), ..halves[1].clone() };
     store.stage(txn(4), SubTxn::FIRST, vec![halves[0].clone(), elsewhere]).unwrap();
 }
 
@@ -96,7 +96,7 @@ fn an_update_removes_the_key_it_adds() {
             }
         }
         store.commit(txn(number), CommitSeq(number), CommitMode::OnePhase).unwrap();
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
     }
     assert_eq!(read(&store, 1, 4).unwrap(), [row(1, "a", 4.0, 4)]);
     assert_eq!(code(add(&store, 5, &[row(1, "a", 9.0, 9)])), SqlState::UNIQUE_VIOLATION);
@@ -150,7 +150,7 @@ fn of_many_that_race_for_a_key_one_wins() {
             });
             let racers = racers.collect::<Vec<_>>();
             if key % 5 == 0 {
-                store.seal(ChunkId(1)).unwrap();
+                store.seal(ReplicaId(1)).unwrap();
             }
             racers.into_iter().map(|racer| racer.join().unwrap()).sum::<u32>()
         });
@@ -167,7 +167,7 @@ fn rows_in_time_order_read_no_segment() {
         |hour: i64| (0..500).map(|i| row(hour * 1000 + i, &format!("host_{}", i % 9), 1.0, i)).collect::<Vec<_>>();
     for number in 1..=3 {
         add(&store, number, &hour(number as i64)).unwrap();
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
     }
     let segments = vfs.list(&Path::new(DIR).join(SEGMENTS_DIR)).unwrap();
     assert_eq!(segments.len(), 3);

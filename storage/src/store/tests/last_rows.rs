@@ -94,7 +94,7 @@ fn last_rows_are_those_of_all_rows_whatever_happened_to_them() {
                 store.commit(txn, CommitSeq(seq), CommitMode::OnePhase).unwrap();
             }
             if dice.below(2) == 0 {
-                store.seal(ChunkId(1)).unwrap();
+                store.seal(ReplicaId(1)).unwrap();
             }
             for snapshot in seq.saturating_sub(3)..=seq {
                 count(compare(&store, request(1, snapshot), &context));
@@ -110,7 +110,7 @@ fn last_rows_come_in_batches_as_wide_as_the_reader_wants() {
     let store = open(&vfs);
     let rows = (0..24_000).map(|i| row(i, &format!("host_{:04}", i % 1200), 1.0, i)).collect::<Vec<_>>();
     insert(&store, 1, 1, 1, &rows).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     let last_point = Some(LastPoint { of: vec![HOST], time: TIME, ties: true });
     let last = rows_of(store.scan(ScanRequest { last_point, ..request(1, 1) }).unwrap()).unwrap();
     assert_eq!(last.len(), 1200);

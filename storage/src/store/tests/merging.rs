@@ -20,7 +20,7 @@ pub(super) fn open_with_clock(vfs: &SimVfs) -> (Store, Arc<TestClock>) {
 pub(super) fn seal_many(store: &Store, numbers: std::ops::RangeInclusive<u64>) {
     for number in numbers {
         insert(store, number, number, 1, &batch(number)).unwrap();
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
     }
 }
 
@@ -36,7 +36,7 @@ pub(super) fn remove(store: &Store, number: u64, pick: impl Fn(&Row) -> bool) {
 }
 
 fn stats(store: &Store) -> (u64, u32) {
-    let stats = store.chunk_stats(&[ChunkId(1)]).unwrap()[0];
+    let stats = store.chunk_stats(&[ReplicaId(1)]).unwrap()[0];
     (stats.rows, stats.segments)
 }
 
@@ -70,7 +70,7 @@ fn removals_move_along_and_old_addresses_are_refused() {
     let old = addressed(&store, request(1, 4)).unwrap();
     remove(&store, 5, |row| row.number.unwrap() % 10 == 3);
     assert_eq!(store.merge_due().unwrap(), 0, "the removal is in the log only");
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     assert_eq!(store.merge_due().unwrap(), 1);
     assert_eq!((read(&store, 1, 4).unwrap().len(), read(&store, 1, 5).unwrap().len()), (400, 360));
     assert!(read(&store, 1, 5).unwrap().iter().all(|row| row.number.unwrap() % 10 != 3));
@@ -90,17 +90,17 @@ fn removed_rows_go_when_no_snapshot_in_use_sees_them() {
     let (store, clock) = open_with_clock(&vfs);
     seal_many(&store, 1..=1);
     remove(&store, 2, |row| row.number.unwrap() % 4 == 0);
-    store.seal(ChunkId(1)).unwrap();
-    let rows = store.chunk_stats(&[ChunkId(1)]).unwrap()[0].rows;
+    store.seal(ReplicaId(1)).unwrap();
+    let rows = store.chunk_stats(&[ReplicaId(1)]).unwrap()[0].rows;
     for now in [0, 1, AGE - 1] {
         clock.0.store(now, Ordering::SeqCst);
         assert_eq!(store.merge_due().unwrap(), 0, "at {now} s");
     }
     clock.0.store(AGE, Ordering::SeqCst);
     remove(&store, 3, |row| row.number.unwrap() % 4 == 1);
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     assert_eq!(store.merge_due().unwrap(), 1, "a quarter is gone");
-    assert!(store.chunk_stats(&[ChunkId(1)]).unwrap()[0].rows < rows);
+    assert!(store.chunk_stats(&[ReplicaId(1)]).unwrap()[0].rows < rows);
     let too_old = proto::Error::from(read(&store, 1, 1).unwrap_err());
     assert_eq!((too_old.code, too_old.message.as_str()), (SqlState::SNAPSHOT_TOO_OLD, "snapshot too old"));
     let check = |store: &Store| {
@@ -124,7 +124,7 @@ fn a_segment_of_which_nothing_is_left_goes_as_a_whole() {
     let (store, clock) = open_with_clock(&vfs);
     seal_many(&store, 1..=2);
     remove(&store, 3, |row| row.number.unwrap() < 2000);
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     store.merge_due().unwrap();
     clock.0.store(AGE, Ordering::SeqCst);
     assert_eq!(store.merge_due().unwrap(), 1);
@@ -201,13 +201,13 @@ fn writers_readers_and_merges_go_on_side_by_side() {
                 Err(StorageError::Conflict(_)) => store.abort(txn(number)).unwrap(),
                 Err(error) => panic!("{error}"),
             }
-            store.seal(ChunkId(1)).unwrap();
+            store.seal(ReplicaId(1)).unwrap();
         }
         reading.join().unwrap();
         merging.join().unwrap();
     });
     while store.merge_due().unwrap() > 0 {}
-    assert_eq!(store.chunk_stats(&[ChunkId(1)]).unwrap()[0].segments, 1);
+    assert_eq!(store.chunk_stats(&[ReplicaId(1)]).unwrap()[0].segments, 1);
     store.close().unwrap();
     assert_eq!(crate::verify(&vfs, Path::new(DIR)), []);
 }
@@ -221,7 +221,7 @@ fn a_failed_merge_takes_nothing_back_that_the_manifest_may_list() {
         let (store, _) = open_with_clock(&vfs);
         seal_many(&store, 1..=5);
         remove(&store, 6, |row| row.number.unwrap() % 10 == 3);
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
         let before = read(&store, 1, 6).unwrap();
         vfs.set_fault(Fault::DirSyncFails(at));
         failed += u32::from(store.merge_due().is_err());

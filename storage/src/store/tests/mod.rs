@@ -12,6 +12,7 @@ mod pressure;
 mod reading;
 mod removing;
 mod reordering;
+mod replicas;
 mod short_series;
 mod transactions;
 
@@ -128,7 +129,7 @@ pub(super) fn write(chunk: u32, rows: &[Row]) -> ChunkWrite {
         vec![Arc::new(times), Arc::new(hosts), Arc::new(values), Arc::new(numbers)];
     let batch = RecordBatch::try_new(Arc::new(schema), columns).unwrap();
     ChunkWrite {
-        chunk: ChunkId(chunk),
+        chunk: ReplicaId(chunk),
         layout: layout(),
         kind: WriteKind::Insert,
         body: proto::ipc::encode_body(&batch).unwrap(),
@@ -141,7 +142,7 @@ pub(super) fn wanted(id: ColumnId) -> ScanColumn {
 
 pub(super) fn request(chunk: u32, snapshot: u64) -> ScanRequest {
     ScanRequest {
-        chunk: ChunkId(chunk),
+        chunk: ReplicaId(chunk),
         snapshot: CommitSeq(snapshot),
         txn: None,
         columns: [NUMBER, TIME, HOST, VALUE].map(wanted).to_vec(),
@@ -210,7 +211,7 @@ pub(super) fn removal(chunk: u32, addresses: &[Address]) -> ChunkWrite {
     let rows = addresses.iter().map(|(_, row)| *row).collect::<Int64Array>();
     let batch = RecordBatch::try_new(Arc::new(schema), vec![Arc::new(parts), Arc::new(rows)]).unwrap();
     let body = proto::ipc::encode_body(&batch).unwrap();
-    ChunkWrite { chunk: ChunkId(chunk), layout: layout(), kind: WriteKind::Delete, body }
+    ChunkWrite { chunk: ReplicaId(chunk), layout: layout(), kind: WriteKind::Delete, body }
 }
 
 /// Stages and commits in one round.
@@ -220,7 +221,7 @@ pub(super) fn insert(store: &Store, number: u64, seq: u64, chunk: u32, rows: &[R
 }
 
 /// The chunk's segments on the disk, and the columns each is sorted by.
-pub(super) fn orders(vfs: &SimVfs, chunk: ChunkId) -> BTreeMap<u64, Vec<ColumnId>> {
+pub(super) fn orders(vfs: &SimVfs, chunk: ReplicaId) -> BTreeMap<u64, Vec<ColumnId>> {
     let manifest = Manifest::load(vfs, Path::new(DIR)).unwrap().unwrap();
     let segments = manifest.chunks.get(&chunk).into_iter().flat_map(|chunk| &chunk.segments);
     segments.map(|segment| (segment.number, segment.sort.clone())).collect()

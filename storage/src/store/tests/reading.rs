@@ -18,7 +18,7 @@ fn sealed_rows_respect_snapshots() {
     for sealed in [false, true] {
         let counts = (0..5).map(|snapshot| read(&store, 1, snapshot).unwrap().len()).collect::<Vec<_>>();
         assert_eq!(counts, [0, 1, 2, 3, 3], "sealed: {sealed}");
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
     }
 }
 
@@ -29,7 +29,7 @@ fn a_segment_is_sorted_by_host_and_time_with_nulls_last() {
     let mut rows = many(3000);
     rows.push(Row { time: 1, host: None, value: None, number: None });
     insert(&store, 1, 1, 1, &rows).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     let found = rows_of(store.scan(request(1, 1)).unwrap()).unwrap();
     rows.sort_by_key(|row| (row.host.is_none(), row.host.clone(), row.time));
     assert_eq!(found, rows);
@@ -40,7 +40,7 @@ fn a_scan_without_columns_counts_rows() {
     let vfs = SimVfs::new(1);
     let store = open(&vfs);
     insert(&store, 1, 1, 1, &many(2500)).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     insert(&store, 2, 2, 1, &many(1500)).unwrap();
     for (snapshot, expected) in [(2, 4000), (1, 2500), (0, 0)] {
         let mut count = request(1, snapshot);
@@ -75,7 +75,7 @@ fn columns_are_matched_by_id_cast_and_filled_in() {
     let batch =
         RecordBatch::try_new(Arc::new(schema), vec![Arc::new(times), Arc::new(Int32Array::from(vec![7]))]).unwrap();
     let newer = ChunkWrite {
-        chunk: ChunkId(1),
+        chunk: ReplicaId(1),
         layout: layout(),
         kind: WriteKind::Insert,
         body: proto::ipc::encode_body(&batch).unwrap(),
@@ -102,7 +102,7 @@ fn columns_are_matched_by_id_cast_and_filled_in() {
         let mut pairs = pairs.by_ref().collect::<Vec<_>>();
         pairs.sort_by_key(|pair| pair.0);
         assert_eq!(pairs, [(7, None), (42, Some(1.5))], "sealed: {sealed}");
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
     }
 }
 
@@ -112,7 +112,7 @@ fn predicates_skip_pages_and_never_a_matching_row() {
     let store = open(&vfs);
     let rows = many(100_000);
     insert(&store, 1, 1, 1, &rows).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     let scan = |predicates: Vec<ColumnPredicate>| {
         rows_of(store.scan(ScanRequest { predicates, ..request(1, 1) }).unwrap()).unwrap()
     };
@@ -140,7 +140,7 @@ fn pieces_of_a_scan_are_the_scan() {
     let vfs = SimVfs::new(1);
     let store = open(&vfs);
     insert(&store, 1, 1, 1, &many(50_000)).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     let addresses = addressed(&store, request(1, 1)).unwrap().into_iter().map(|(_, at)| at);
     let removed = addresses.step_by(7).collect::<Vec<_>>();
     store.stage(txn(2), SubTxn::FIRST, vec![removal(1, &removed)]).unwrap();
@@ -169,7 +169,7 @@ fn what_a_scan_counts_adds_up() {
     let vfs = SimVfs::new(1);
     let store = open(&vfs);
     insert(&store, 1, 1, 1, &many(100_000)).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     let addresses = addressed(&store, request(1, 1)).unwrap().into_iter().map(|(_, at)| at);
     store.stage(txn(2), SubTxn::FIRST, vec![removal(1, &addresses.step_by(9).collect::<Vec<_>>())]).unwrap();
     store.commit(txn(2), CommitSeq(2), CommitMode::OnePhase).unwrap();
@@ -208,7 +208,7 @@ fn a_nan_is_above_every_bound() {
     let vfs = SimVfs::new(1);
     let store = open(&vfs);
     insert(&store, 1, 1, 1, &[row(1, "a", f64::NAN, 1), row(2, "a", 1.0, 2)]).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     let predicates = vec![range(VALUE, Some(Scalar::Float(5.0)), None)];
     let found = rows_of(store.scan(ScanRequest { predicates, ..request(1, 1) }).unwrap()).unwrap();
     assert!(found.iter().any(|row| row.number == Some(1)));
@@ -219,16 +219,16 @@ fn a_drop_does_not_disturb_a_scan_and_closes_the_chunk() {
     let vfs = SimVfs::new(1);
     let store = open(&vfs);
     insert(&store, 1, 1, 1, &many(5000)).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     insert(&store, 2, 2, 1, &many(100)).unwrap();
     let scan = store.scan(request(1, 2)).unwrap();
-    store.drop_chunks(&[ChunkId(1), ChunkId(77)]).unwrap();
-    store.drop_chunks(&[ChunkId(1)]).unwrap();
+    store.drop_chunks(&[ReplicaId(1), ReplicaId(77)]).unwrap();
+    store.drop_chunks(&[ReplicaId(1)]).unwrap();
     assert_eq!(rows_of(scan).unwrap().len(), 5100);
     let error = proto::Error::from(store.scan(request(1, 2)).err().unwrap());
     assert_eq!((error.code, error.message.as_str()), (proto::SqlState::SERIALIZATION_FAILURE, "chunk 1 was dropped"));
     assert!(store.stage(txn(3), SubTxn::FIRST, vec![write(1, &many(1))]).is_err());
-    assert!(store.chunk_stats(&[ChunkId(1)]).unwrap().is_empty());
+    assert!(store.chunk_stats(&[ReplicaId(1)]).unwrap().is_empty());
     assert!(vfs.list(&Path::new(DIR).join(SEGMENTS_DIR)).unwrap().is_empty());
     vfs.restart();
     let store = try_open(&vfs).unwrap();
@@ -246,7 +246,7 @@ fn the_real_disk_keeps_what_the_simulated_one_does() {
     assert!(matches!(open(), Err(StorageError::Locked { .. })));
     store.attach(identity()).unwrap();
     insert(&store, 1, 1, 1, &many(3000)).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     insert(&store, 2, 2, 1, &many(200)).unwrap();
     let before = read(&store, 1, 2).unwrap();
     drop(store);
@@ -259,9 +259,9 @@ fn stats_count_rows_and_bytes() {
     let vfs = SimVfs::new(1);
     let store = open(&vfs);
     insert(&store, 1, 1, 1, &many(1000)).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     insert(&store, 2, 2, 1, &many(10)).unwrap();
-    let stats = store.chunk_stats(&[ChunkId(1), ChunkId(2)]).unwrap();
+    let stats = store.chunk_stats(&[ReplicaId(1), ReplicaId(2)]).unwrap();
     let file = vfs.list(&Path::new(DIR).join(SEGMENTS_DIR)).unwrap().remove(0);
     let bytes = vfs.contents(&Path::new(DIR).join(SEGMENTS_DIR).join(file)).unwrap().len() as u64;
     assert_eq!(stats.len(), 1);
@@ -281,14 +281,14 @@ fn a_column_that_cannot_be_sealed_is_refused_at_once() {
     let batch =
         RecordBatch::try_new(Arc::new(Schema::new(fields)), vec![Arc::new(times), Arc::new(durations)]).unwrap();
     let bad = ChunkWrite {
-        chunk: ChunkId(1),
+        chunk: ReplicaId(1),
         layout: layout(),
         kind: WriteKind::Insert,
         body: proto::ipc::encode_body(&batch).unwrap(),
     };
     assert!(matches!(store.stage(txn(1), SubTxn::FIRST, vec![bad]), Err(StorageError::Unsupported(_))));
     let noise = ChunkWrite {
-        chunk: ChunkId(1),
+        chunk: ReplicaId(1),
         layout: layout(),
         kind: WriteKind::Insert,
         body: bytes::Bytes::from_static(b"no batch"),
@@ -301,7 +301,7 @@ fn a_segment_can_be_told_as_text() {
     let vfs = SimVfs::new(1);
     let store = open(&vfs);
     insert(&store, 1, 1, 1, &many(1000)).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     let path = Path::new(DIR).join(SEGMENTS_DIR).join("1-1.parquet");
     let text = crate::dump_segment(&vfs, &path).unwrap();
     let lines = text.lines().collect::<Vec<_>>();

@@ -38,7 +38,7 @@ fn a_removal_hides_rows_from_later_snapshots_wherever_the_rows_are() {
     let vfs = SimVfs::new(1);
     let store = open(&vfs);
     insert(&store, 1, 1, 1, &rows(100)).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     insert(&store, 2, 2, 1, &[row(5, "x", 1.0, 1000), row(6, "x", 1.0, 1001)]).unwrap();
     let odd = |row: &Row| row.number.unwrap() % 2 == 1;
     assert_eq!(remove(&store, 3, 3, 1, odd).unwrap(), 51);
@@ -48,9 +48,9 @@ fn a_removal_hides_rows_from_later_snapshots_wherever_the_rows_are() {
         let counts = (0..5).map(|snapshot| read(&store, 1, snapshot).unwrap().len()).collect::<Vec<_>>();
         assert_eq!(counts, [0, 100, 102, 51, 51], "round {round}");
         assert!(read(&store, 1, 3).unwrap().iter().all(|row| !odd(row)));
-        assert_eq!(store.chunk_stats(&[ChunkId(1)]).unwrap()[0].rows, 51);
+        assert_eq!(store.chunk_stats(&[ReplicaId(1)]).unwrap()[0].rows, 51);
         match round {
-            2 | 3 => assert_eq!(store.seal(ChunkId(1)).unwrap(), round == 2),
+            2 | 3 => assert_eq!(store.seal(ReplicaId(1)).unwrap(), round == 2),
             4 | 5 => {
                 std::mem::forget(store);
                 vfs.restart();
@@ -68,7 +68,7 @@ fn removals_in_the_log_come_back_after_a_restart() {
     let vfs = SimVfs::new(1);
     let store = open(&vfs);
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     insert(&store, 2, 2, 1, &[row(5, "x", 1.0, 1000)]).unwrap();
     remove(&store, 3, 3, 1, |row| row.number == Some(1000) || row.number == Some(3)).unwrap();
     std::mem::forget(store);
@@ -95,7 +95,7 @@ fn a_transaction_sees_its_own_removals_and_can_remove_its_own_rows() {
     store.commit(txn(2), CommitSeq(2), CommitMode::OnePhase).unwrap();
     for _ in 0..2 {
         assert_eq!(numbers(read(&store, 1, 2).unwrap()), [0, 1, 2, 3, 5, 6, 7, 8, 9, 60]);
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
     }
 }
 
@@ -105,7 +105,7 @@ fn positions_are_right_when_pages_and_young_rows_are_skipped() {
     let store = open(&vfs);
     insert(&store, 1, 1, 1, &rows(90_000)).unwrap();
     insert(&store, 2, 2, 1, &rows(50_000)).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     let host = proto::PredicateKind::OneOf(vec![
         proto::Scalar::Text("host_07".to_owned()),
         proto::Scalar::Text("host_31".to_owned()),
@@ -147,7 +147,7 @@ fn who_comes_second_is_told_so() {
     store.stage(txn(4), SubTxn::FIRST, vec![removal(1, &[at])]).unwrap();
     store.commit(txn(4), CommitSeq(2), CommitMode::OnePhase).unwrap();
     assert_eq!(code(store.stage(txn(5), SubTxn::FIRST, vec![removal(1, &[at])])), SqlState::SERIALIZATION_FAILURE);
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     let moved = store.stage(txn(6), SubTxn::FIRST, vec![removal(1, &[at])]);
     assert_eq!(code(moved), SqlState::SERIALIZATION_FAILURE, "the batch is gone");
     let nowhere = [(at.0, 1000), (at.0, -1), (1, 1 << 40)];
@@ -190,9 +190,9 @@ fn rows_that_an_open_transaction_removes_are_not_moved() {
     insert(&store, 3, 3, 1, &[row(1, "c", 1.0, 200)]).unwrap();
     stage_removal(&store, 4, 1, |row| row.number == Some(100)).unwrap();
     store.prepare(txn(4)).unwrap();
-    assert!(store.seal(ChunkId(1)).unwrap(), "the batch before it is sealed");
-    assert!(!store.seal(ChunkId(1)).unwrap());
-    let stats = store.chunk_stats(&[ChunkId(1)]).unwrap()[0];
+    assert!(store.seal(ReplicaId(1)).unwrap(), "the batch before it is sealed");
+    assert!(!store.seal(ReplicaId(1)).unwrap());
+    let stats = store.chunk_stats(&[ReplicaId(1)]).unwrap()[0];
     assert_eq!((stats.rows, stats.segments), (12, 1));
     std::mem::forget(store);
     vfs.restart();
@@ -201,7 +201,7 @@ fn rows_that_an_open_transaction_removes_are_not_moved() {
     store.commit(txn(4), CommitSeq(4), CommitMode::Prepared).unwrap();
     for _ in 0..2 {
         assert_eq!(numbers(read(&store, 1, 4).unwrap()), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 200]);
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
     }
 }
 
@@ -242,10 +242,10 @@ fn a_dropped_chunk_takes_its_removals_along() {
     let store = open(&vfs);
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     remove(&store, 2, 2, 1, |row| row.number == Some(1)).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     remove(&store, 3, 3, 1, |row| row.number == Some(2)).unwrap();
     stage_removal(&store, 4, 1, |row| row.number == Some(3)).unwrap();
-    store.drop_chunks(&[ChunkId(1)]).unwrap();
+    store.drop_chunks(&[ReplicaId(1)]).unwrap();
     assert!(matches!(store.prepare(txn(4)), Err(StorageError::ChunkDropped(_))));
     store.abort(txn(4)).unwrap();
     assert_eq!(store.core.state.lock().bytes, 0);
@@ -318,7 +318,7 @@ fn locked_rows_stay_where_they_are_until_their_transaction_ends() {
     // Its own rows it sees, and may remove once it is alone.
     assert_eq!(rows_of(store.scan(ScanRequest { txn: Some(txn(2)), ..request(1, 1) }).unwrap()).unwrap().len(), 10);
     assert!(is_held(stage(&store, 2, removal(1, &[at]))));
-    assert!(!store.seal(ChunkId(1)).unwrap(), "the batch has a locked row");
+    assert!(!store.seal(ReplicaId(1)).unwrap(), "the batch has a locked row");
     store.discard(txn(3), SubTxn::FIRST..SubTxn(SubTxn::FIRST.0 + 1)).unwrap();
     stage(&store, 2, removal(1, &[at])).unwrap();
     store.commit(txn(2), CommitSeq(2), CommitMode::OnePhase).unwrap();
@@ -353,7 +353,7 @@ fn versions_that_nobody_reads_any_more_leave_memory_and_log() {
     let vfs = SimVfs::new(1);
     let mut store = open(&vfs);
     insert(&store, 1, 1, 1, &[row(0, "hot", 0.0, 1)]).unwrap();
-    let bytes = |store: &Store| store.chunk_stats(&[ChunkId(1)]).unwrap()[0].delta_bytes;
+    let bytes = |store: &Store| store.chunk_stats(&[ReplicaId(1)]).unwrap()[0].delta_bytes;
     let alone = bytes(&store);
     update_again(&store, 2, 200);
     assert!(bytes(&store) > 10 * alone, "{} {alone}", bytes(&store));
@@ -363,7 +363,7 @@ fn versions_that_nobody_reads_any_more_leave_memory_and_log() {
     assert_eq!(numbers(read(&store, 1, 201).unwrap()), [201]);
     assert_eq!(
         code(read(&store, 1, 50)),
-        code::<()>(Err(StorageError::SnapshotTooOld { chunk: ChunkId(1), snapshot: CommitSeq(50) }))
+        code::<()>(Err(StorageError::SnapshotTooOld { chunk: ReplicaId(1), snapshot: CommitSeq(50) }))
     );
     store.advance_horizon(CommitSeq(201)).unwrap();
     // The last version, and the removal of the one before it.
@@ -372,7 +372,7 @@ fn versions_that_nobody_reads_any_more_leave_memory_and_log() {
     insert(&store, 500, 500, 2, &rows(10)).unwrap();
     let log = || vfs.list(&Path::new(DIR).join(LOG_DIR)).unwrap().len();
     let before = log();
-    store.seal(ChunkId(2)).unwrap();
+    store.seal(ReplicaId(2)).unwrap();
     assert!(log() < before / 2, "{} files of {before}", log());
     for _ in 0..2 {
         std::mem::forget(store);

@@ -4,7 +4,7 @@ use super::merging::{batch, open_with_clock, remove, seal_many, stage_removal};
 use super::*;
 use crate::vfs::Fault;
 
-const CHUNK: ChunkId = ChunkId(1);
+const CHUNK: ReplicaId = ReplicaId(1);
 
 fn by_number() -> ChunkLayout {
     ChunkLayout { sort: vec![NUMBER, TIME], ..layout() }
@@ -34,7 +34,7 @@ fn segments_in_another_order_are_written_again_with_what_is_removed_of_them() {
     assert_eq!(rows_of(reading).unwrap().len(), 300, "who was reading goes on");
     store.seal_sorted(CHUNK, &by_number()).unwrap();
     assert_eq!(orders(&vfs, CHUNK), sorted, "nothing is left to do");
-    store.seal_sorted(ChunkId(9), &by_number()).unwrap();
+    store.seal_sorted(ReplicaId(9), &by_number()).unwrap();
 
     store.close().unwrap();
     drop(store);

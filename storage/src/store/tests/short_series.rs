@@ -16,10 +16,10 @@ fn a_short_time_of_everybody_reads_a_part_of_the_pages() {
     let rows = visits(160_000);
     for (seq, part) in (1..).zip(rows.chunks(40_000)) {
         insert(&store, seq, seq, 1, part).unwrap();
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
     }
     for segments in [4, 1] {
-        assert_eq!(orders(&vfs, ChunkId(1)).len(), segments);
+        assert_eq!(orders(&vfs, ReplicaId(1)).len(), segments);
         assert_eq!(crate::verify(&vfs, Path::new(DIR)), []);
         assert!(read(&store, 1, 4).unwrap() == rows);
         let (min, max) = (10_000, 11_000);
@@ -43,7 +43,7 @@ fn a_bound_leaves_out_what_it_excludes_by_then() {
     rows.iter_mut().step_by(100).for_each(|row| row.value = None);
     rows[7].value = Some(f64::NAN.to_bits());
     insert(&store, 1, 1, 1, &rows).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     for nulls in [false, true] {
         let bound = MovingBound::new(VALUE, nulls);
         let mut scan = store.scan(ScanRequest { bound: Some(bound.clone()), ..request(1, 1) }).unwrap();

@@ -83,7 +83,7 @@ fn a_commit_is_idempotent_and_remembered_over_seals_and_restarts() {
         assert!(store.abort(txn(1)).is_err());
         assert_eq!(store.outcome(txn(1)).unwrap(), TxnOutcome::Committed(CommitSeq(5)));
         assert_eq!(read(&store, 1, 5).unwrap().len(), 1);
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
         store.close().unwrap();
         drop(store);
         store = try_open(&vfs).unwrap();
@@ -175,7 +175,7 @@ fn memory_is_bounded_and_sealing_frees_it() {
         assert!(number < 100);
     };
     assert_eq!(error.code, SqlState::OUT_OF_MEMORY);
-    assert!(store.seal(ChunkId(1)).unwrap());
+    assert!(store.seal(ReplicaId(1)).unwrap());
     assert_eq!(store.core.state.lock().bytes, 0);
     insert(&store, number + 1, number + 1, 1, &[row(0, "a", 1.0, 1)]).unwrap();
     assert_eq!(read(&store, 1, u64::MAX).unwrap().len(), number as usize);
@@ -191,10 +191,10 @@ fn the_log_is_cut_when_its_rows_are_sealed_but_not_below_an_open_transaction() {
     for number in 2..20 {
         insert(&store, number, number, 2, &rows).unwrap();
     }
-    store.seal(ChunkId(2)).unwrap();
+    store.seal(ReplicaId(2)).unwrap();
     assert_eq!(store.core.log.start(), Lsn(0));
     store.commit(txn(1), CommitSeq(20), CommitMode::Prepared).unwrap();
-    store.seal(ChunkId(1)).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
     assert!(store.core.log.start() > Lsn(0));
     drop(store);
     let store = try_open(&vfs).unwrap();

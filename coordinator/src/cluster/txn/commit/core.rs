@@ -27,6 +27,8 @@ pub(in crate::cluster::txn) enum Input {
     /// All rows are on their nodes, or go there with the next call, or could not be brought there.
     Settled(Result<()>),
     Voted(NodeName, Result<()>),
+    /// It goes on without this participant, all of whose rows others have too: instead of its vote, or before `Placed`.
+    LeftOut(NodeName),
     /// The transaction has its place in the order of commits. An error: nothing was appended.
     Placed(Result<CommitSeq>),
     /// The record is durable. An error: that is not known.
@@ -159,6 +161,7 @@ impl Commit {
             (State::Settling, Input::Settled(Err(error))) => self.abort(error),
             (State::Settling, Input::Settled(Ok(()))) => self.ask_for_votes(),
             (State::Voting(votes), Input::Voted(node, vote)) => self.voted(votes, node, vote),
+            (state @ (State::Voting(_) | State::Placing), Input::LeftOut(node)) => self.left_out(state, &node),
             (State::Placing, Input::Placed(Err(error))) => self.abort(error),
             (State::Placing, Input::Placed(Ok(seq))) => self.placed(seq),
             (State::Recording(seq), Input::Recorded(Ok(()))) => self.recorded(seq),
@@ -219,6 +222,23 @@ impl Commit {
             false => Err(error),
         });
         votes.insert(node, vote);
+        self.count(votes)
+    }
+
+    fn left_out(&mut self, state: State, node: &NodeName) -> Vec<Output> {
+        self.participants.retain(|participant| participant != node);
+        // Its replicas are marked as behind.
+        self.has_changes = true;
+        match state {
+            State::Voting(votes) => self.count(votes),
+            state => {
+                self.state = state;
+                Vec::new()
+            }
+        }
+    }
+
+    fn count(&mut self, votes: BTreeMap<NodeName, Result<()>>) -> Vec<Output> {
         if votes.len() < self.participants.len() {
             self.state = State::Voting(votes);
             return Vec::new();

@@ -1,8 +1,10 @@
 //! How a transaction ends.
 //!
-//! 1. All rows are on their nodes, but for a few that the next call takes along (`Staging::arrived`).
+//! 1. All rows are on their nodes, but for a few that the next call takes along (`Staging::arrived`), and no
+//!    replica of its chunks gets in sync from here on (`Transaction::enter`).
 //! 2. One participant, no change of the catalog and no idempotency key: the participant decides alone.
-//! 3. Else every participant votes; one no, or no answer: abort everywhere, nothing was logged.
+//! 3. Else every participant votes; one no, or no answer: abort everywhere, nothing was logged. A node that fails is left
+//!    out instead if other replicas have its rows; the record then marks its own as behind.
 //! 4. Under the commit lock: the changes are checked against the newest catalog, a sequence is taken, `Commit` is
 //!    appended (`Cluster::decide`). Durable, it is the commit point.
 //! 5. The catalog is shown, participants are told; who cannot be told is down, and is told before it comes up.
@@ -36,7 +38,7 @@ const RESOLVE_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) async fn run(mut txn: Transaction) -> Result<CommitSeq> {
     txn.staging.close();
-    let settled = settle(&mut txn, Rows::Sent).await;
+    let settled = settle(&mut txn, Rows::ToCommit).await;
     let mut ending = Ending::new(&mut txn);
     let outputs = ending.commit.step(settled);
     let repeated = Arc::clone(&ending.repeated);
@@ -64,17 +66,19 @@ pub(super) async fn abort(txn: &mut Transaction) {
 
 enum Rows {
     Sent,
+    /// Those that were sent, on every replica that is to vote.
+    ToCommit,
     All,
 }
 
 /// Waits until its rows are on their nodes: not on a node that hangs when there is nothing more to commit here.
 async fn settle(txn: &mut Transaction, rows: Rows) -> Input {
     let cluster = Arc::clone(&txn.cluster);
-    let staging = &mut txn.staging;
-    let arrived = async move {
+    let arrived = async {
         match rows {
-            Rows::Sent => staging.arrived().await,
-            Rows::All => staging.flush().await,
+            Rows::Sent => txn.staging.arrived().await,
+            Rows::ToCommit => txn.enter().await,
+            Rows::All => txn.staging.flush().await,
         }
     };
     tokio::select! {
@@ -108,7 +112,7 @@ impl<'a> Ending<'a> {
         Ending {
             commit: Commit::begin(
                 links.keys().cloned().collect(),
-                !txn.changes.is_empty() || txn.key.is_some(),
+                !txn.changes.is_empty() || txn.key.is_some() || txn.entry.as_ref().is_some_and(|entry| entry.marks),
                 txn.asynchronous,
             ),
             cluster: Arc::clone(&txn.cluster),
@@ -145,8 +149,24 @@ impl<'a> Ending<'a> {
                     }
                 },
             };
+            let input = match input {
+                Input::Voted(node, no @ Err(_)) => self.failed_vote(node, no),
+                input => input,
+            };
             outputs = self.commit.step(input);
+            if outputs.contains(&Output::OutcomeLeft) {
+                // It may yet commit below later snapshots: no reader and no catch-up must meet it before a handshake.
+                self.links.iter().for_each(|(node, link)| take_down(link, self.txn.id, unknown(node)));
+            }
         }
+    }
+
+    fn failed_vote(&mut self, node: NodeName, no: Result<()>) -> Input {
+        if let no @ Err(_) = self.txn.staging.tolerate(&node, no) {
+            return Input::Voted(node, no);
+        }
+        self.links.remove(&node);
+        Input::LeftOut(node)
     }
 
     fn perform(&mut self, output: Output) {
@@ -176,19 +196,21 @@ impl<'a> Ending<'a> {
             }
             Output::Decide => {
                 failpoint::pass("c5");
-                let participants = self.links.keys().cloned().collect();
                 // From here on the log says how it ended, and nobody may abort it, not even a panic.
                 self.txn.ended = true;
-                let placed = cluster.decide(self.txn, participants, &self.repeated).map(|(seq, position, catalog)| {
+                let placed = cluster.decide(self.txn, &self.repeated).map(|(seq, position, catalog)| {
                     self.decided = Some((position, catalog));
                     seq
                 });
                 self.txn.ended = placed.is_ok();
+                let left_out = self.links.extract_if(.., |node, _| self.txn.staging.left_out().contains_key(node));
+                self.inputs.extend(left_out.map(|(node, _)| Input::LeftOut(node)));
                 self.inputs.push_back(Input::Placed(placed));
             }
             Output::TakeSequence => {
                 let tip = cluster.tip.lock();
-                let placed = cluster.check_commit(&tip, self.txn).map(|()| cluster.place(self.txn));
+                let checked = cluster.check_commit(&tip, self.txn).and_then(|()| self.txn.check_no_marks(&tip.catalog));
+                let placed = checked.map(|()| cluster.place(self.txn));
                 self.inputs.push_back(Input::Placed(placed));
             }
             Output::Sync => {
@@ -313,7 +335,7 @@ pub(super) async fn push(cluster: &Cluster, txn: TxnId, seq: CommitSeq, link: &L
 
 fn take_down(link: &Link, txn: TxnId, error: Error) {
     if link.is_up() {
-        tracing::error!(node = %link.name(), %txn, %error, "a prepared transaction was not committed");
+        tracing::error!(node = %link.name(), %txn, %error, "a data node has not confirmed a commit");
         link.set_down(error);
     }
 }
@@ -370,8 +392,7 @@ impl Cluster {
     /// has had is refused, and `repeated` says which that was.
     fn decide(
         &self,
-        txn: &Transaction,
-        participants: Vec<NodeName>,
+        txn: &mut Transaction,
         repeated: &OnceLock<CommitSeq>,
     ) -> Result<(CommitSeq, Position, Arc<CatalogState>)> {
         let mut tip = self.tip.lock();
@@ -381,8 +402,10 @@ impl Cluster {
             return Err(Error::new(SqlState::SERIALIZATION_FAILURE, text));
         }
         self.check_commit(&tip, txn)?;
+        let marks = txn.marks(&tip.catalog)?;
+        let participants = txn.staging.links().iter().map(|link| link.name().clone()).collect();
         let seq = self.place(txn);
-        let (changes, key) = (txn.changes.clone(), txn.key.clone());
+        let (changes, key) = ([txn.changes.clone(), marks].concat(), txn.key.clone());
         let record = Record::Commit { txn: txn.id, seq, participants, changes, key };
         let appended = tip.apply_once(&record, || self.log.append(&record));
         let position = appended.inspect_err(|_| self.sequence.close(seq))?;

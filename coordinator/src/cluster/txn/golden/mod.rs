@@ -183,6 +183,7 @@ impl Actor for OneHandshake {
                     epoch_max: self.epoch,
                     time_zones: 0,
                     flight_addr: String::new(),
+                    damaged: Vec::new(),
                 };
                 let leadership = (CLUSTER, self.epoch);
                 let mut recovery = Recovery::begin(&node, leadership, &status, &self.running, InjectedBugs::default());

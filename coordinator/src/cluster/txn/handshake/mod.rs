@@ -16,7 +16,7 @@ use super::owed::Running;
 use crate::cluster::catalog::{CatalogChange, NodeDef};
 use engine::types::{TimeZone, ZoneFiles};
 use futures::future::join_all;
-use proto::{ChunkId, ClusterId, CommitMode, DataNode, Error, NodeStatus, Reaction, Result, SqlState};
+use proto::{ClusterId, CommitMode, DataNode, Error, NodeStatus, Reaction, ReplicaId, Result, SqlState};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,11 +27,11 @@ const DROPS_MAX: usize = 1000;
 
 impl Cluster {
     /// Asks every node how it is; calls those that are down.
-    pub(super) async fn check_nodes(&self) {
+    pub(super) async fn check_nodes(self: &Arc<Self>) {
         join_all(self.nodes.all().into_iter().map(|link| self.check_node(link))).await;
     }
 
-    pub(super) async fn check_node(&self, link: Link) {
+    pub(super) async fn check_node(self: &Arc<Self>, link: Link) {
         let catalog = self.catalog();
         let Ok(node) = catalog.node(link.name()) else { return };
         if !node.available {
@@ -102,18 +102,23 @@ impl Cluster {
         }
     }
 
-    async fn bring_up(&self, link: &Link, def: &NodeDef) -> Result<()> {
+    async fn bring_up(self: &Arc<Self>, link: &Link, def: &NodeDef) -> Result<()> {
         let (name, timeouts) = (&def.name, self.nodes.timeouts());
         let before = self.running.lock().clone();
         let node = self.nodes.connector.connect(name, &def.address())?;
         let hello = within(timeouts.hello, node.hello()).await?;
-        check_identity(def, &hello, self.leadership())?;
+        let renewed = self.renew_if_empty(def, node.as_ref(), &hello).await?;
+        if !renewed {
+            check_identity(def, &hello, self.leadership())?;
+        }
         if has_other_time_zones(&hello) {
             within(timeouts.call, node.adopt_time_zones(ZoneFiles::encode().into())).await?;
         }
         // Whoever led before reaches nothing here from now on: what the node tells below stays true.
         within(timeouts.call, node.fence(self.id, self.epoch)).await?;
         let status = within(timeouts.hello, node.hello()).await?;
+        let incarnation = hello.incarnation;
+        check_identity(&NodeDef { incarnation, ..def.clone() }, &status, self.leadership())?;
         // A directory restored from a backup might be behind its nodes: never give a sequence twice.
         self.sequence.raise_to(status.commit_seq_max);
         let mut recovery = Recovery::begin(name, self.leadership(), &status, &before, InjectedBugs::default());
@@ -160,14 +165,14 @@ impl Cluster {
         (self.id, self.epoch)
     }
 
-    /// Has nodes remove dropped chunks that no reader can reach any more: no older catalog is held, and every commit
-    /// from before the drop is over.
+    /// Has nodes remove dropped chunks that no reader can reach any more: no snapshot from before the drop is held. Old
+    /// catalogs do not count: a prepared statement keeps one for as long as its session lives.
     pub(super) async fn drop_garbage(self: &Arc<Self>) {
         let catalog = self.catalog();
-        let reachable_from = self.catalog.oldest_in_use().min(self.sequence.snapshot());
+        let reachable_from = self.sequence.oldest();
         for (name, chunks) in catalog.garbage() {
             let droppable = chunks.iter().filter(|(_, dropped)| **dropped <= reachable_from);
-            let chunks = droppable.map(|(chunk, _)| *chunk).take(DROPS_MAX).collect::<Vec<ChunkId>>();
+            let chunks = droppable.map(|(chunk, _)| *chunk).take(DROPS_MAX).collect::<Vec<ReplicaId>>();
             if chunks.is_empty() || !self.nodes.is_up(name) || !self.owed.lock().commits_of(name).is_empty() {
                 continue;
             }

@@ -157,7 +157,8 @@ impl World<Transactions> {
         }
         let unavailable = leader.tip.catalog.nodes().find(|node| !node.available).map(|node| node.name.clone());
         let alter = |name, available| {
-            let alteration = NodeAlteration { host: None, port: None, database: None, available: Some(available) };
+            let alteration =
+                NodeAlteration { draining: None, host: None, port: None, database: None, available: Some(available) };
             CatalogChange::AlterNode { name, alteration }
         };
         match unavailable {
@@ -217,7 +218,7 @@ impl World<Transactions> {
                 let chunk = match known {
                     Some(chunk) => chunk,
                     None => {
-                        let site = Site { table: &table, catalog: &view, time, slot, now_us: 0 };
+                        let site = Site { table: &table, catalog: &view, time, slot, now_us: 0, is_up: &|_| true };
                         let chunk = leader.new_chunks.open(&site, || Arc::clone(&leader.tip.catalog))?;
                         open.shared.insert((TABLE, chunk.id));
                         let change = CatalogChange::AddChunk(Arc::clone(&chunk));
@@ -230,7 +231,7 @@ impl World<Transactions> {
                 Ok(chunk)
             };
             let routed = route(&table, rows, &mut chunk_at).expect("there are nodes");
-            for block in blocks(&table.layout(), routed).expect("rows are small") {
+            for block in blocks(&table.layout(), routed, false).expect("rows are small") {
                 open.lanes.entry(block.node).or_default().push_back(block.writes);
             }
         }

@@ -74,7 +74,7 @@ impl World<Transactions> {
             epoch,
             last: sequence.snapshot(),
             sequence,
-            new_chunks: NewChunks::new(catalog.next_chunk()),
+            new_chunks: NewChunks::new(&catalog),
             tip: machine,
             catalog,
             running: Running::default(),

@@ -6,7 +6,7 @@ use arrow::array::{ArrayRef, AsArray, Int32Array, Int64Array, RecordBatch, Times
 use arrow::datatypes::{DataType, Field, Int64Type};
 use engine::{ColumnDef, ColumnSource, Hypertable, KeyDef, KeyKind, PgType, SpaceDimension, TableDef};
 use proto::{
-    ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, SlotSet, TableId, TimeSlicing, TxnId, data_node::FIELD_ID,
+    ClusterId, ColumnId, CommitSeq, NodeName, ReplicaId, SlotSet, TableId, TimeSlicing, TxnId, data_node::FIELD_ID,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -47,6 +47,7 @@ pub(super) fn node_def(name: &NodeName, oid: u32, incarnation: u64) -> NodeDef {
         database: "postgres".to_owned(),
         incarnation,
         available: true,
+        draining: false,
         usage: BTreeSet::new(),
     }
 }
@@ -133,7 +134,7 @@ pub(super) fn batch(
 }
 
 /// What these chunks show at a snapshot.
-pub(super) fn rows_of(store: &Store, snapshot: CommitSeq, chunks: &[ChunkId]) -> Result<Vec<Row>, StorageError> {
+pub(super) fn rows_of(store: &Store, snapshot: CommitSeq, chunks: &[ReplicaId]) -> Result<Vec<Row>, StorageError> {
     let column = |id: ColumnId| {
         let field = Field::new(id.to_string(), DataType::Int64, false);
         let field = field.with_metadata([(FIELD_ID, id.to_string())]);
@@ -166,7 +167,7 @@ pub(super) fn rows_of(store: &Store, snapshot: CommitSeq, chunks: &[ChunkId]) ->
 }
 
 /// The chunks of the table, by node.
-pub(super) fn chunks_on(catalog: &CatalogState, node: &NodeName) -> Vec<ChunkId> {
+pub(super) fn chunks_on(catalog: &CatalogState, node: &NodeName) -> Vec<ReplicaId> {
     let chunks = catalog.chunks(TABLE);
-    chunks.iter().filter(|chunk| chunk.nodes.contains(node)).map(|chunk| chunk.id).collect()
+    chunks.iter().filter_map(|chunk| Some(chunk.replica_on(node)?.id)).collect()
 }

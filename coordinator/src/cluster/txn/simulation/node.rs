@@ -4,8 +4,8 @@
 use super::ledger::{CLUSTER, Row, rows_of};
 use crate::cluster::txn::injected::{InSimulation, InjectedBug, InjectedBugs};
 use proto::{
-    ChunkId, ChunkWrite, Clock, CommitMode, CommitSeq, NodeIdentity, NodeName, NodeStatus, Result, Rng, SubTxn, TxnId,
-    TxnOutcome,
+    ChunkWrite, Clock, CommitMode, CommitSeq, NodeIdentity, NodeName, NodeStatus, ReplicaId, Result, Rng, SubTxn,
+    TxnId, TxnOutcome,
 };
 use std::collections::VecDeque;
 use std::path::Path;
@@ -29,7 +29,7 @@ pub(super) enum Request {
     Commit(TxnId, CommitSeq, CommitMode),
     Abort(TxnId),
     Outcome(TxnId),
-    Scan { snapshot: CommitSeq, chunks: Vec<ChunkId> },
+    Scan { snapshot: CommitSeq, chunks: Vec<ReplicaId> },
 }
 
 #[derive(Debug, Clone)]

@@ -25,7 +25,7 @@ async fn the_tutorial_makes_twelve_chunks_one_per_node_and_slice() {
     assert_eq!(chunks.len(), 12);
     let mut by_slice = BTreeMap::<i64, Vec<NodeName>>::new();
     for chunk in chunks.iter() {
-        by_slice.entry(chunk.time.start()).or_default().extend(chunk.nodes.clone());
+        by_slice.entry(chunk.time.start()).or_default().extend(chunk.nodes().cloned());
         assert_eq!(chunk.time.end() - chunk.time.start(), WEEK_US);
     }
     // Thursdays 2018-12-27 to 2019-01-31, as TimescaleDB 2.13.1 prints them.

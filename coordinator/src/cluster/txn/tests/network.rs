@@ -5,8 +5,8 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use proto::ipc::decode_body;
 use proto::{
-    ChunkId, ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Error, FragmentRequest,
-    FragmentStream, NodeIdentity, NodeName, NodeStatus, PROTOCOL, Reaction, Result, SqlState, SubTxn, TxnId,
+    ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Error, FragmentRequest,
+    FragmentStream, NodeIdentity, NodeName, NodeStatus, PROTOCOL, Reaction, ReplicaId, Result, SqlState, SubTxn, TxnId,
     TxnOutcome,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,14 +79,14 @@ struct Disk {
     epoch_max: u64,
     prepared: BTreeMap<TxnId, Rows>,
     committed: BTreeMap<TxnId, (CommitSeq, Rows)>,
-    dropped: BTreeSet<ChunkId>,
+    dropped: BTreeSet<ReplicaId>,
 }
 
-type Rows = Vec<(ChunkId, usize)>;
+type Rows = Vec<(ReplicaId, usize)>;
 
 #[derive(Default)]
 struct Staged {
-    rows: Vec<(SubTxn, ChunkId, usize)>,
+    rows: Vec<(SubTxn, ReplicaId, usize)>,
     /// The first sub-transaction some rows of which were refused.
     broken: Option<SubTxn>,
 }
@@ -187,7 +187,7 @@ impl FakeNode {
         state.staged.is_empty() && state.disk.prepared.is_empty()
     }
 
-    pub(super) fn dropped(&self) -> BTreeSet<ChunkId> {
+    pub(super) fn dropped(&self) -> BTreeSet<ReplicaId> {
         self.state.lock().disk.dropped.clone()
     }
 
@@ -236,6 +236,7 @@ impl DataNode for FakeNode {
             epoch_max: state.disk.epoch_max,
             time_zones: 0,
             flight_addr: String::new(),
+            damaged: Vec::new(),
         })
     }
 
@@ -348,15 +349,15 @@ impl DataNode for FakeNode {
         Err(lost(Reaction::Retry))
     }
 
-    async fn chunk_stats(&self, _: Vec<ChunkId>) -> Result<Vec<ChunkStats>> {
+    async fn chunk_stats(&self, _: Vec<ReplicaId>) -> Result<Vec<ChunkStats>> {
         Ok(Vec::new())
     }
 
-    async fn seal_chunks(&self, _: Vec<ChunkId>, _: ChunkLayout) -> Result<()> {
+    async fn seal_chunks(&self, _: Vec<ReplicaId>, _: ChunkLayout) -> Result<()> {
         Ok(())
     }
 
-    async fn drop_chunks(&self, chunks: Vec<ChunkId>) -> Result<()> {
+    async fn drop_chunks(&self, chunks: Vec<ReplicaId>) -> Result<()> {
         self.state.lock().disk.dropped.extend(chunks);
         Ok(())
     }

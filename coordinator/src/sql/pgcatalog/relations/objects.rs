@@ -484,7 +484,7 @@ fn foreign_tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let servers = catalog.data_nodes();
     let rows = classes(catalog).into_iter().filter(|class| class.kind == 'f').filter_map(|class| {
         let What::Chunk(_, chunk) = &class.what else { return None };
-        let node = chunk.nodes.first()?;
+        let node = chunk.nodes().next()?;
         let server = servers.iter().find(|server| server.name == node.as_str())?;
         Some(fill.row([("ftrelid", int(class.oid)), ("ftserver", int(server.oid))]))
     });

@@ -24,6 +24,7 @@ pub(super) fn rows(schema: &str, name: &str, fill: &Filler, catalog: &dyn System
         ("timescaledb_information", "compression_settings") => compression_settings(fill, catalog),
         ("timescaledb_information", "jobs") => super::jobs::jobs(fill, catalog),
         ("timescaledb_information", "job_stats") => super::jobs::job_stats(fill, catalog),
+        ("seriatim_information", "replicas") => replicas(fill, catalog),
         ("seriatim_information", "transactions") => transactions(fill, catalog),
         ("timescaledb_experimental", "chunk_replication_status") => replication(fill, catalog),
         _ => return None,
@@ -123,7 +124,7 @@ fn data_nodes_beta(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         let tables = hypertables_of(catalog).into_iter().filter(|(_, hypertable)| holds(hypertable));
         let tables: Vec<_> = tables.collect();
         let chunks = tables.iter().flat_map(|(table, _)| catalog.chunks(table.id));
-        let chunks = chunks.filter(|chunk| chunk.nodes.iter().any(|node| node.as_str() == server.name));
+        let chunks = chunks.filter(|chunk| chunk.nodes().any(|node| node.as_str() == server.name));
         let (count, bytes) = chunks.fold((0i128, 0u64), |(count, bytes), chunk| {
             let Bytes { table, index } = catalog.chunk_bytes(&chunk);
             (count + 1, bytes + table + index)
@@ -163,7 +164,7 @@ fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 (true, false) => Value::Int(at),
             };
             let (start, end) = (chunk.time.start(), chunk.time.end());
-            let nodes = names(chunk.nodes.iter().map(|node| node.as_str()));
+            let nodes = names(chunk.nodes().map(|node| node.as_str()));
             rows.push(fill.row([
                 ("hypertable_schema", Value::text(&table.schema)),
                 ("hypertable_name", Value::text(&table.name)),
@@ -254,17 +255,46 @@ fn replication(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for (table, hypertable) in hypertables_of(catalog).into_iter().filter(|(_, hypertable)| hypertable.distributed) {
         for chunk in catalog.chunks(table.id) {
-            let without = hypertable.data_nodes.iter().filter(|node| !chunk.nodes.contains(node));
+            let without = hypertable.data_nodes.iter().filter(|node| chunk.nodes().all(|other| other != *node));
             rows.push(fill.row([
                 ("hypertable_schema", Value::text(&table.schema)),
                 ("hypertable_name", Value::text(&table.name)),
                 ("chunk_schema", Value::text(&hypertable.chunk_schema)),
                 ("chunk_name", Value::text(chunk.name(&hypertable))),
                 ("desired_num_replicas", Value::Int(hypertable.replication_factor as i64)),
-                ("num_replicas", Value::Int(chunk.nodes.len() as i64)),
-                ("replica_nodes", names(chunk.nodes.iter().map(|node| node.as_str()))),
+                ("num_replicas", Value::Int(chunk.nodes().count() as i64)),
+                ("replica_nodes", names(chunk.nodes().map(|node| node.as_str()))),
                 ("non_replica_nodes", names(without.map(|node| node.as_str()))),
             ]));
+        }
+    }
+    rows
+}
+
+/// Not TimescaleDB's: every replica, also of plain tables, and how far its copy has come.
+fn replicas(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let number = |number: Option<u64>| number.map_or(Value::Null, |number| Value::Int(number as i64));
+    let mut rows = Vec::new();
+    for table in catalog.tables() {
+        for chunk in catalog.chunks(table.id) {
+            let name = table.hypertable.as_ref().map_or(Value::Null, |hypertable| Value::text(chunk.name(hypertable)));
+            rows.extend(chunk.replicas.iter().map(|replica| {
+                let (listed, stats) = catalog.replica(&chunk, replica);
+                let replaced = replica.instead_of.and_then(|old| chunk.replica(old));
+                fill.row([
+                    ("table_schema", Value::text(&table.schema)),
+                    ("table_name", Value::text(&table.name)),
+                    ("chunk_name", name.clone()),
+                    ("node_name", Value::text(replica.node.as_str())),
+                    ("node_up", Value::Bool(listed.node_up)),
+                    ("state", Value::text(listed.state)),
+                    ("replaces", replaced.map_or(Value::Null, |old| Value::text(old.node.as_str()))),
+                    ("num_rows", number(stats.map(|stats| stats.rows))),
+                    ("total_bytes", number(stats.map(|stats| stats.disk_bytes + stats.delta_bytes))),
+                    ("copied_bytes", number(listed.copied_bytes)),
+                    ("last_error", listed.error.map_or(Value::Null, Value::text)),
+                ])
+            }));
         }
     }
     rows

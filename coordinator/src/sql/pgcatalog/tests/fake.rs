@@ -193,8 +193,7 @@ impl SystemCatalog for Tutorial {
                 table,
                 time: TimeRange::new(start, start + WEEK_US).unwrap(),
                 slots: SlotSet::partition(*partition, 2),
-                nodes: vec![NodeName::from(*node)],
-                epoch: 1,
+                replicas: vec![engine::Replica::new(NodeName::from(*node), proto::ReplicaId(*id))],
                 created_us: 0,
                 compressed: false,
             })

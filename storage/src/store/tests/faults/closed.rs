@@ -10,8 +10,8 @@ fn two_chunks() -> (SimVfs, Vec<Row>) {
         transact(&store, number).unwrap();
         insert(&store, 20 + number, 20 + number, 2, &rows(20 + number)).unwrap();
         if number == 2 || number == 4 {
-            store.seal(ChunkId(1)).unwrap();
-            store.seal(ChunkId(2)).unwrap();
+            store.seal(ReplicaId(1)).unwrap();
+            store.seal(ReplicaId(2)).unwrap();
         }
     }
     store.stage(txn(6), SubTxn::FIRST, vec![write(1, &rows(6))]).unwrap();
@@ -61,7 +61,7 @@ fn a_damaged_or_missing_file_closes_its_chunk_and_no_other() {
                 store.stage(txn(70), SubTxn::FIRST, vec![write(2, &rows(7)), write(1, &rows(7))]).err(),
                 store.stage(txn(71), SubTxn::FIRST, vec![removal(1, &[(1, 0)])]).err(),
                 store.stage(txn(72), SubTxn::FIRST, vec![keyed]).err(),
-                store.seal(ChunkId(1)).err(),
+                store.seal(ReplicaId(1)).err(),
             ];
             for error in refusals {
                 let error = proto::Error::from(error.unwrap_or_else(|| panic!("{context}: served")));
@@ -72,7 +72,7 @@ fn a_damaged_or_missing_file_closes_its_chunk_and_no_other() {
 
             let numbers = store.status().commit_seq_max.0.max(100) + 1;
             insert(&store, numbers, numbers, 2, &rows(40)).unwrap();
-            store.seal(ChunkId(2)).unwrap();
+            store.seal(ReplicaId(2)).unwrap();
             store.seal_due().unwrap();
             store.merge_due().unwrap();
             assert_eq!(read(&store, 2, 25).unwrap().len(), 200, "{context}");
@@ -93,12 +93,12 @@ fn a_damaged_or_missing_file_closes_its_chunk_and_no_other() {
             expected,
             "{context}: put back, nothing is lost and nothing is back"
         );
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
         store.merge_due().unwrap();
         assert_eq!(read(&store, 1, u64::MAX).unwrap(), expected, "{context}");
 
         let store = try_open(&vfs).unwrap();
-        store.drop_chunks(&[ChunkId(1)]).unwrap();
+        store.drop_chunks(&[ReplicaId(1)]).unwrap();
         assert!(matches!(read(&store, 1, u64::MAX), Err(StorageError::ChunkDropped(_))), "{context}");
         store.close().unwrap();
         assert!(files(&vfs).iter().all(|path| !name(path).starts_with("1-")), "{context}: its files are gone");

@@ -30,8 +30,8 @@ fn a_full_disk_at_every_write_is_53100_and_work_goes_on_when_space_returns() {
             assert_eq!(read(&store, 1, u64::MAX).unwrap().len(), left(&lived.acknowledged), "{context}: reads go on");
             vfs.heal();
             insert(&store, 90, 90, 2, &rows(90)).unwrap();
-            store.seal(ChunkId(1)).unwrap();
-            store.seal(ChunkId(2)).unwrap();
+            store.seal(ReplicaId(1)).unwrap();
+            store.seal(ReplicaId(2)).unwrap();
             check(&store, &lived, &context);
             vfs.restart();
             let store = try_open(&vfs).unwrap();
@@ -77,10 +77,10 @@ fn refuses_everything(store: &Store, context: &str) {
         store.prepare(txn(90)),
         store.commit(txn(10), CommitSeq(10), CommitMode::Prepared),
         store.abort(txn(90)),
-        store.seal(ChunkId(1)).map(drop),
+        store.seal(ReplicaId(1)).map(drop),
         store.seal_due().map(drop),
         store.merge_due().map(drop),
-        store.drop_chunks(&[ChunkId(2)]),
+        store.drop_chunks(&[ReplicaId(2)]),
         store.outcome(txn(1)).map(drop),
         store.close(),
     ];
@@ -137,7 +137,7 @@ fn half_sealed(seed: u64) -> (SimVfs, Vec<Row>) {
     for number in 1..=5 {
         transact(&store, number).unwrap();
         if number % 2 == 0 {
-            store.seal(ChunkId(1)).unwrap();
+            store.seal(ReplicaId(1)).unwrap();
         }
     }
     let expected = read(&store, 1, u64::MAX).unwrap();

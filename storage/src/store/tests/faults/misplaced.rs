@@ -15,7 +15,7 @@ fn blocks_of_rows(seed: u64) -> (SimVfs, Vec<Row>) {
         let row = |i| row(i, "host_1", f64::from_bits(dice.below(u64::MAX) >> 2), number as i64);
         let rows = (0..20_000).map(row).collect::<Vec<_>>();
         insert(&store, number, number, 1, &rows).unwrap();
-        store.seal(ChunkId(1)).unwrap();
+        store.seal(ReplicaId(1)).unwrap();
     }
     let expected = read(&store, 1, u64::MAX).unwrap();
     store.close().unwrap();
@@ -45,7 +45,7 @@ fn history(seed: u64) -> History {
         transact(&store, number).unwrap();
         note(&vfs);
         if number % 3 == 2 {
-            store.seal(ChunkId(1)).unwrap();
+            store.seal(ReplicaId(1)).unwrap();
             note(&vfs);
         }
         if number % 6 == 3 {
@@ -209,7 +209,7 @@ fn a_log_that_ends_before_the_manifest_says_is_refused() {
     // Chunk 1 is not sealed: nothing but the log's length tells that this row is missing.
     insert(&store, 2, 2, 1, &rows(2)).unwrap();
     insert(&store, 3, 3, 2, &rows(3)).unwrap();
-    store.seal(ChunkId(2)).unwrap();
+    store.seal(ReplicaId(2)).unwrap();
     std::mem::forget(store);
     vfs.kill_process();
     let now = vfs.contents(&log).unwrap();

@@ -74,7 +74,7 @@ fn work(store: &Store) -> Lived {
         }
         if outcome.is_ok() && number % 3 == 0 {
             lived.doing = "seal";
-            outcome = store.seal(ChunkId(1)).map(drop);
+            outcome = store.seal(ReplicaId(1)).map(drop);
         }
         if outcome.is_ok() && number % 6 == 0 {
             lived.doing = "merge";

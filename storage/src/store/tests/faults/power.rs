@@ -115,7 +115,7 @@ fn power_cut_at_every_step_of_work_and_of_recovery() {
             let store = try_open(vfs).unwrap();
             check(&store, lived, &context);
             insert(&store, 90, 90, 1, &rows(90)).unwrap();
-            store.seal(ChunkId(1)).unwrap();
+            store.seal(ReplicaId(1)).unwrap();
             assert_eq!(read(&store, 1, u64::MAX).unwrap().iter().filter(|row| row.number == Some(90)).count(), 40);
         });
     }

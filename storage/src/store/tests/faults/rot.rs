@@ -11,7 +11,7 @@ fn closed_store(seed: u64) -> (SimVfs, Vec<Row>) {
     for number in 1..=6 {
         transact(&store, number).unwrap();
         if number == 2 || number == 4 {
-            store.seal(ChunkId(1)).unwrap();
+            store.seal(ReplicaId(1)).unwrap();
         }
     }
     let expected = read(&store, 1, u64::MAX).unwrap();
@@ -36,8 +36,8 @@ fn regions(path: &Path, bytes: &[u8], manifest: &Manifest) -> Vec<(&'static str,
             regions
         }
         "segment" => {
-            let segments = manifest.chunks[&ChunkId(1)].segments.iter();
-            let record = segments.clone().find(|record| record.file_name(ChunkId(1)) == name(path)).unwrap();
+            let segments = manifest.chunks[&ReplicaId(1)].segments.iter();
+            let record = segments.clone().find(|record| record.file_name(ReplicaId(1)) == name(path)).unwrap();
             let (tail, footer) = (record.tail_offset as usize, bytes.len() - 8 - u32_at(bytes.len() - 8));
             vec![
                 ("segment body", 0..tail),

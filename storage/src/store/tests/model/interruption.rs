@@ -93,12 +93,12 @@ impl Life {
                 "discard"
             }
             5 => {
-                let _ = (0..CHUNKS as u32).try_for_each(|chunk| store.seal(ChunkId(chunk)).map(drop));
+                let _ = (0..CHUNKS as u32).try_for_each(|chunk| store.seal(ReplicaId(chunk)).map(drop));
                 "seal"
             }
             6 => {
                 let wanted = self.any_layout();
-                let _ = (0..CHUNKS as u32).try_for_each(|chunk| store.seal_sorted(ChunkId(chunk), &wanted));
+                let _ = (0..CHUNKS as u32).try_for_each(|chunk| store.seal_sorted(ReplicaId(chunk), &wanted));
                 "reorder"
             }
             _ => {

@@ -424,7 +424,7 @@ impl Life {
                 self.check_time_bounds(chunk, snapshot, Some(txn(id)), &found);
                 self.counts.add("read of one's own changes");
             }
-            let stats = self.store().chunk_stats(&[ChunkId(chunk)]).unwrap();
+            let stats = self.store().chunk_stats(&[ReplicaId(chunk)]).unwrap();
             let rows = self.twin.rows(chunk, self.seq).len() as u64;
             assert_eq!(stats.first().map_or(0, |stats| stats.rows), rows);
         }
@@ -432,7 +432,7 @@ impl Life {
 
     /// No row lies outside of where the store says that they lie.
     fn check_time_bounds(&mut self, chunk: u32, snapshot: u64, own: Option<TxnId>, rows: &[Row]) {
-        let bounds = self.store().time_bounds(ChunkId(chunk), TIME, CommitSeq(snapshot), own);
+        let bounds = self.store().time_bounds(ReplicaId(chunk), TIME, CommitSeq(snapshot), own);
         if let Some((min, max)) = bounds {
             assert!(rows.iter().all(|row| min <= row.time && row.time <= max), "{min} {max}: {rows:?}");
             self.counts.add("time bounds");

@@ -4,14 +4,14 @@ use super::*;
 
 impl Life {
     pub(super) fn seal(&mut self) {
-        let chunk = ChunkId(self.any_chunk());
+        let chunk = ReplicaId(self.any_chunk());
         if self.store().seal(chunk).unwrap() {
             self.counts.add("seal");
         }
     }
 
     pub(super) fn reorder(&mut self) {
-        let (chunk, wanted) = (ChunkId(self.any_chunk()), self.any_layout());
+        let (chunk, wanted) = (ReplicaId(self.any_chunk()), self.any_layout());
         let before = orders(&self.vfs, chunk);
         self.store().seal_sorted(chunk, &wanted).unwrap();
         let after = orders(&self.vfs, chunk);
@@ -31,7 +31,7 @@ impl Life {
 
     pub(super) fn drop_chunk(&mut self) {
         let chunk = self.any_chunk();
-        self.store().drop_chunks(&[ChunkId(chunk)]).unwrap();
+        self.store().drop_chunks(&[ReplicaId(chunk)]).unwrap();
         if self.twin.dropped.insert(chunk) {
             self.counts.add("drop");
         }
@@ -57,7 +57,7 @@ impl Life {
     /// Older snapshots are not read any more.
     pub(super) fn vacuum(&mut self) {
         let unsealed = |life: &Life| {
-            let stats = life.store().chunk_stats(&[0, 1, 2].map(ChunkId)).unwrap();
+            let stats = life.store().chunk_stats(&[0, 1, 2].map(ReplicaId)).unwrap();
             stats.iter().map(|stats| stats.delta_bytes).sum::<u64>()
         };
         let before = unsealed(self);

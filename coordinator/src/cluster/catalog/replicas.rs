@@ -1,0 +1,177 @@
+//! Where a table's replicas may be, and the life of one replica.
+//!
+//! ```text
+//!            Add                  InSync
+//! (absent) ───────▶  behind  ────────────────▶  in sync
+//!                      │     ◀────────────────     │
+//!                      │      Behind, Damaged      │
+//!                      └──────▶  garbage  ◀────────┘   Remove; Renew, which adds a new number
+//! ```
+//! This is also the list of what is to be done: there is no other record of copies and moves under way.
+
+use super::change::CatalogChange;
+use super::chunks::ChunkKey;
+use super::errors;
+use super::state::CatalogState;
+use engine::{ChunkDef, Replica, ReplicaState, TableDef};
+use proto::{CommitSeq, Error, NodeName, ReplicaId, Result, SqlState, TableId};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// Stored as JSON: a variant may be added, never changed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum ReplicaChange {
+    /// A new one, which needs a whole copy.
+    Add {
+        node: NodeName,
+        instead_of: Option<ReplicaId>,
+    },
+    /// This commit is the first that it lacks.
+    Behind,
+    /// It needs a whole copy.
+    Damaged,
+    /// It has caught up from this state.
+    InSync {
+        from: ReplicaState,
+    },
+    /// Its disk is lost: it begins again under a new number.
+    Renew(ReplicaId),
+    Remove,
+}
+
+impl ReplicaChange {
+    pub fn of(self, chunk: &ChunkDef, replica: ReplicaId) -> CatalogChange {
+        CatalogChange::ChangeReplica { chunk: ChunkKey::of(chunk), replica, change: self }
+    }
+}
+
+/// Where a table's chunks are to be.
+pub struct Placement {
+    /// Those that may get replicas, up or not.
+    pub nodes: Vec<NodeName>,
+    pub factor: usize,
+}
+
+impl Placement {
+    /// All nodes, going round from this position.
+    pub fn from(&self, position: i64) -> impl Iterator<Item = &NodeName> {
+        let first = position.checked_rem_euclid(self.nodes.len() as i64).unwrap_or(0);
+        let (before, behind) = self.nodes.split_at(first as usize);
+        behind.iter().chain(before)
+    }
+}
+
+impl CatalogState {
+    pub fn next_replica(&self) -> u32 {
+        self.next_replica.max(ReplicaId::FURTHER.0)
+    }
+
+    pub fn default_replication_factor(&self) -> u16 {
+        self.replication_factor.unwrap_or(1)
+    }
+
+    pub fn chunk(&self, key: ChunkKey) -> Option<&Arc<ChunkDef>> {
+        self.chunks(key.table).by_key(key)
+    }
+
+    /// Of all tables.
+    pub fn all_chunks(&self) -> impl Iterator<Item = &Arc<ChunkDef>> {
+        self.chunks.values().flat_map(|chunks| chunks.iter())
+    }
+
+    /// A distributed hypertable has its own nodes and factor. Other tables have the cluster's factor, and all nodes unless
+    /// enough were assigned to them.
+    pub fn placement(&self, table: &TableDef) -> Placement {
+        let takes = |name: &&NodeName| self.node(name).is_ok_and(|node| !node.draining);
+        let assigned = table.hypertable.iter().flat_map(|hypertable| &hypertable.data_nodes);
+        let mut nodes = assigned.filter(takes).cloned().collect::<Vec<_>>();
+        let own =
+            table.hypertable.as_ref().filter(|hypertable| hypertable.distributed && !hypertable.data_nodes.is_empty());
+        let factor = own.map_or(self.default_replication_factor(), |hypertable| hypertable.replication_factor).into();
+        if own.is_none() && nodes.len() < factor {
+            nodes = self.nodes.keys().filter(takes).cloned().collect();
+        }
+        Placement { nodes, factor }
+    }
+
+    pub(super) fn set_replication_factor(&mut self, table: Option<TableId>, factor: u16) -> Result<()> {
+        match table {
+            Some(table) => self.edit_hypertable(table)?.replication_factor = factor,
+            None => self.replication_factor = Some(factor),
+        }
+        Ok(())
+    }
+
+    pub(super) fn renew_node(&mut self, name: &NodeName, incarnation: u64) -> Result<()> {
+        if self
+            .all_chunks()
+            .filter_map(|chunk| chunk.replica_on(name))
+            .any(|replica| replica.state != ReplicaState::EMPTY)
+        {
+            return Err(errors::changed_meanwhile(&format!("data node \"{name}\"")));
+        }
+        self.edit_node(name)?.incarnation = incarnation;
+        Ok(())
+    }
+
+    pub(super) fn change_replica(&mut self, key: ChunkKey, id: ReplicaId, change: &ReplicaChange) -> Result<()> {
+        let changed = || errors::changed_meanwhile(&format!("chunk {}", key.id));
+        let chunk = Arc::clone(self.chunk(key).ok_or_else(changed)?);
+        let position = |id: ReplicaId| chunk.replicas.iter().position(|replica| replica.id == id);
+        let (mut replicas, mut gone) = (chunk.replicas.clone(), None);
+        match (change, position(id)) {
+            (ReplicaChange::Add { node, instead_of }, None) if chunk.replica_on(node).is_none() => {
+                self.node(node)?;
+                let staying = |old| position(old).filter(|at| !chunk.is_leaving(&chunk.replicas[*at]));
+                let at = instead_of.map_or(Some(replicas.len()), staying).ok_or_else(changed)?;
+                replicas.insert(
+                    at,
+                    Replica { node: node.clone(), id, state: ReplicaState::EMPTY, instead_of: *instead_of },
+                );
+            }
+            (ReplicaChange::Behind, Some(at)) if replicas[at].is_in_sync() => {
+                replicas[at].state = ReplicaState::Behind { after: CommitSeq(self.seq.0 - 1) };
+            }
+            (ReplicaChange::Behind, _) => {}
+            (ReplicaChange::Damaged, Some(at)) => replicas[at].state = ReplicaState::EMPTY,
+            (ReplicaChange::InSync { from }, Some(at)) if replicas[at].state == *from => {
+                replicas[at].state = ReplicaState::InSync { since: self.seq };
+            }
+            (ReplicaChange::Renew(new), Some(at)) => {
+                gone = Some(replicas[at].clone());
+                (replicas[at].id, replicas[at].state) = (*new, ReplicaState::EMPTY);
+                replicas
+                    .iter_mut()
+                    .filter(|other| other.instead_of == Some(id))
+                    .for_each(|other| other.instead_of = Some(*new));
+            }
+            (ReplicaChange::Remove, Some(at)) => {
+                gone = Some(replicas.remove(at));
+                replicas
+                    .iter_mut()
+                    .filter(|other| other.instead_of == Some(id))
+                    .for_each(|other| other.instead_of = None);
+            }
+            _ => return Err(changed()),
+        }
+        if !replicas.iter().any(Replica::is_in_sync) {
+            let detail = format!("Chunk {} would be left without a replica that has all its rows.", key.id);
+            return Err(
+                Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes").detail(detail)
+            );
+        }
+        self.add_garbage(gone.as_slice());
+        self.replica_ids_taken(&replicas);
+        self.replace_chunk(chunk.with(replicas));
+        Ok(())
+    }
+
+    pub(super) fn replica_ids_taken(&mut self, replicas: &[Replica]) {
+        self.next_replica = replicas.iter().map(|replica| replica.id.0 + 1).fold(self.next_replica, u32::max);
+    }
+
+    pub(super) fn replace_chunk(&mut self, chunk: ChunkDef) {
+        let chunks = Arc::make_mut(&mut self.chunks).get_mut(&chunk.table).expect("the table has this chunk");
+        Arc::make_mut(chunks).replace(chunk);
+    }
+}

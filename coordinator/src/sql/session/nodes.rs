@@ -1,0 +1,71 @@
+//! The data nodes as a query reaches them, and its failover to other replicas.
+
+use super::Session;
+use crate::cluster::ingest::is_node_failure;
+use crate::cluster::txn::{Cluster, Reads};
+use crate::service::RowStream;
+use datafusion::scalar::ScalarValue;
+use engine::plan::{Nodes, Prepared, QueryContext};
+use futures::{StreamExt, TryStreamExt, stream};
+use proto::{DataNode, Error, NodeAddress, NodeIdentity, NodeName, Result, SqlState};
+use std::sync::Arc;
+
+/// Each finds at least one more node down, or one more replica damaged.
+const FAILOVERS_MAX: usize = 4;
+
+/// The nodes as the engine asks for them.
+pub(super) struct ClusterNodes {
+    pub(super) cluster: Arc<Cluster>,
+    /// Of a SERIALIZABLE transaction.
+    pub(super) reads: Option<Arc<Reads>>,
+}
+
+impl Nodes for ClusterNodes {
+    fn node(&self, name: &NodeName) -> Result<Arc<dyn DataNode>> {
+        Ok(Arc::new(self.cluster.nodes().link(name)?.noting(self.reads.clone())))
+    }
+
+    fn addresses(&self, names: &[NodeName]) -> Option<Vec<NodeAddress>> {
+        if !self.cluster.nodes().are_connected(names) {
+            return None;
+        }
+        let catalog = self.cluster.catalog();
+        let address = |name: &NodeName| {
+            let identity = NodeIdentity { cluster: self.cluster.id(), name: name.clone() };
+            Some(NodeAddress { identity, address: catalog.node(name).ok()?.address() })
+        };
+        names.iter().map(address).collect()
+    }
+}
+
+/// The query's rows. When a node fails before the first of them, it is planned again at the same snapshot, and reads other
+/// replicas. Later it is too late: rows have gone out.
+pub(super) fn with_failover(
+    mut rows: RowStream,
+    session: &Session,
+    prepared: &Prepared,
+    params: &[ScalarValue],
+    mut context: QueryContext,
+) -> RowStream {
+    let (front, prepared, params) = (Arc::clone(&session.front), prepared.clone(), params.to_vec());
+    let begun = async move {
+        for _ in 0..FAILOVERS_MAX {
+            match rows.next().await {
+                None => return Ok(stream::empty().boxed()),
+                Some(Err(error)) if may_fail_over(&error) => tracing::debug!(%error, "a query runs again"),
+                Some(first) => return Ok(stream::iter([first]).chain(rows).boxed()),
+            }
+            drop(rows);
+            front.cluster.nodes().probe().await;
+            context.query = front.next_query();
+            rows = Box::pin(front.engine.run(&prepared, &params, &context)).await?.stream;
+        }
+        Ok::<_, Error>(rows)
+    };
+    stream::once(begun).try_flatten().boxed()
+}
+
+/// A query that has filled the room for spilled rows would do so again.
+fn may_fail_over(error: &Error) -> bool {
+    (is_node_failure(error) && error.code != SqlState::DISK_FULL) || error.code == SqlState::ADMIN_SHUTDOWN
+}

@@ -1,0 +1,241 @@
+//! Which tables use which data nodes: attaching, detaching, draining and deleting them. None of it loses a row.
+
+use super::host::Host;
+use super::signature::{Bound, Function, may, need, scalar, void};
+use crate::cluster::catalog::{CatalogChange, NodeAlteration, ReplicaChange};
+use crate::cluster::txn::ReplicaGoal;
+use crate::service::Notice;
+use crate::sql::pgcatalog::{Row, Value};
+use engine::{PgType, TableDef};
+use proto::{Error, NodeName, Result, SqlState};
+
+pub const FUNCTIONS: &[Function] = &[
+    scalar(
+        "attach_data_node",
+        &[
+            need("node_name", "name"),
+            need("hypertable", "regclass"),
+            may("if_not_attached", "boolean", "false"),
+            may("repartition", "boolean", "true"),
+        ],
+        &[("hypertable_id", PgType::Int4), ("node_hypertable_id", PgType::Int4), ("node_name", PgType::Name)],
+    ),
+    scalar(
+        "detach_data_node",
+        &[
+            need("node_name", "name"),
+            may("hypertable", "regclass", "NULL::regclass"),
+            may("if_attached", "boolean", "false"),
+            may("force", "boolean", "false"),
+            may("repartition", "boolean", "true"),
+            may("drop_remote_data", "boolean", "false"),
+        ],
+        &[("detach_data_node", PgType::Int4)],
+    ),
+    scalar(
+        "alter_data_node",
+        &[
+            need("node_name", "name"),
+            may("host", "text", "NULL::text"),
+            may("database", "name", "NULL::name"),
+            may("port", "integer", "NULL::integer"),
+            may("available", "boolean", "NULL::boolean"),
+        ],
+        &[
+            ("node_name", PgType::Name),
+            ("host", PgType::Text),
+            ("port", PgType::Int4),
+            ("database", PgType::Name),
+            ("available", PgType::Bool),
+        ],
+    ),
+    scalar(
+        "drain_data_node",
+        &[need("node_name", "name"), may("drain", "boolean", "true")],
+        &[("drain_data_node", PgType::Void)],
+    ),
+];
+
+/// How a node leaves a table, in the words of messages.
+struct Leaving {
+    participle: &'static str,
+    gerund: &'static str,
+}
+
+const DETACHING: Leaving = Leaving { participle: "detached", gerund: "detaching" };
+const DELETING: Leaving = Leaving { participle: "deleted", gerund: "deleting" };
+
+pub fn attach(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    let (table, hypertable) = host.own_distributed(args.text("hypertable"))?;
+    let node = host.node(args.text("node_name"))?;
+    let (name, id) = (&node.name, Value::Int(hypertable.id.into()));
+    if !host.catalog().may_use_node(host.session.current_user(), &node) {
+        return Err(Error::new(
+            SqlState::INSUFFICIENT_PRIVILEGE,
+            format!("permission denied for foreign server {name}"),
+        ));
+    }
+    let attached = vec![vec![id.clone(), id, Value::text(name.as_str())]];
+    if hypertable.data_nodes.contains(name) {
+        let message = format!("data node \"{name}\" is already attached to hypertable \"{}\"", table.name);
+        skip(host, args.bool("if_not_attached", false), Error::new(SqlState::DATA_NODE_ALREADY_ATTACHED, message))?;
+        return Ok(attached);
+    }
+    let nodes = [hypertable.data_nodes, vec![name.clone()]].concat();
+    let partitions = nodes.len() as u16;
+    host.change(CatalogChange::SetDataNodes { table: table.id, nodes })?;
+    if let Some((column, _)) = space(&table).filter(|(_, now)| *now < partitions && args.bool("repartition", true)) {
+        let message = format!("the number of partitions in dimension \"{column}\" was increased to {partitions}");
+        host.notice(Notice::notice(message).detail(
+            "To make use of all attached data nodes, a distributed hypertable needs at least as many partitions in the \
+             first closed (space) dimension as there are attached data nodes.",
+        ));
+        host.change(CatalogChange::SetPartitions { table: table.id, partitions })?;
+    }
+    Ok(attached)
+}
+
+/// The space column and its partitions.
+fn space(table: &TableDef) -> Option<(&str, u16)> {
+    let space = table.hypertable.as_ref()?.space.as_ref()?;
+    Some((&table.column_by_id(space.column)?.name, space.partitions))
+}
+
+fn skip(host: &mut Host<'_>, may_skip: bool, error: Error) -> Result<()> {
+    if !may_skip {
+        return Err(error);
+    }
+    host.notice(Notice::notice(format!("{}, skipping", error.message)));
+    Ok(())
+}
+
+pub fn detach(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    let name = host.node(args.text("node_name"))?.name.clone();
+    let is_attached = |table: &TableDef| {
+        table.hypertable.iter().any(|hypertable| hypertable.distributed && hypertable.data_nodes.contains(&name))
+    };
+    let catalog = host.catalog();
+    let mut tables = catalog
+        .tables()
+        .filter(|table| table.database == host.session.database() && is_attached(table))
+        .collect::<Vec<_>>();
+    if let Some(named) = args.text("hypertable") {
+        let (table, _) = host.own_distributed(Some(named))?;
+        tables.retain(|other| other.id == table.id);
+        if tables.is_empty() {
+            let message = format!("data node \"{name}\" is not attached to hypertable \"{}\"", table.name);
+            skip(host, args.bool("if_attached", false), Error::new(SqlState::DATA_NODE_NOT_ATTACHED, message))?;
+        }
+    }
+    for table in &tables {
+        host.check_owner(table)?;
+        leave(host, args, table, &name, &DETACHING)?;
+        let left = table.hypertable.iter().map(|hypertable| hypertable.data_nodes.len() - 1).sum::<usize>();
+        if left == 0 {
+            return Err(too_few_nodes(table).detail("A distributed hypertable needs a data node."));
+        }
+    }
+    Ok(vec![vec![Value::Int(tables.len() as i64)]])
+}
+
+pub fn delete(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    host.check_superuser("add or remove data nodes")?;
+    let name = NodeName(args.text("node_name").unwrap_or_default().to_owned());
+    let catalog = host.catalog();
+    if let Err(missing) = catalog.node(&name) {
+        if !args.bool("if_exists", false) {
+            return Err(missing);
+        }
+        host.notice(Notice::notice(format!("data node \"{name}\" does not exist, skipping")));
+        return Ok(vec![vec![Value::Bool(false)]]);
+    }
+    catalog.tables().try_for_each(|table| leave(host, args, table, &name, &DELETING))?;
+    host.change(CatalogChange::DropNode(name))?;
+    Ok(vec![vec![Value::Bool(true)]])
+}
+
+/// `force` accepts fewer replicas than the factor, never the loss of the last one.
+fn leave(host: &mut Host<'_>, args: &Bound<'_>, table: &TableDef, node: &NodeName, how: &Leaving) -> Result<()> {
+    let (catalog, name, force) = (host.catalog(), &table.name, args.bool("force", false));
+    let Leaving { participle, gerund } = how;
+    let held =
+        catalog.chunks(table.id).iter().filter_map(|chunk| Some((chunk, chunk.replica_on(node)?))).collect::<Vec<_>>();
+    if held.iter().any(|(chunk, _)| chunk.nodes().all(|other| other == node)) {
+        return Err(Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes")
+            .detail(format!(
+                "Distributed hypertable \"{name}\" would lose data if data node \"{node}\" is {participle}."
+            ))
+            .hint(format!("Ensure all chunks on the data node are fully replicated before {gerund} it.")));
+    }
+    if !held.is_empty() {
+        if !force {
+            let message = format!("data node \"{node}\" still holds data for distributed hypertable \"{name}\"");
+            return Err(Error::new(SqlState::DATA_NODE_IN_USE, message)
+                .hint("seriatim.drain_data_node() moves it to the others."));
+        }
+        let warning = Notice::warning(
+            SqlState::INSUFFICIENT_DATA_NODES,
+            format!("distributed hypertable \"{name}\" is under-replicated"),
+        );
+        host.notice(
+            warning.detail(format!(
+                "Some chunks no longer meet the replication target after {gerund} data node \"{node}\"."
+            )),
+        );
+        held.into_iter().try_for_each(|(chunk, replica)| host.change(ReplicaChange::Remove.of(chunk, replica.id)))?;
+    }
+    let Some(hypertable) = table.hypertable.as_ref().filter(|hypertable| hypertable.data_nodes.contains(node)) else {
+        return Ok(());
+    };
+    let nodes = hypertable.data_nodes.iter().filter(|other| *other != node).cloned().collect::<Vec<_>>();
+    let partitions = nodes.len() as u16;
+    if partitions.max(1) < hypertable.replication_factor {
+        let error = too_few_nodes(table);
+        if !force {
+            return Err(error.hint("Use force => true to force this operation."));
+        }
+        host.notice(Notice::warning(error.code, error.message));
+    }
+    host.change(CatalogChange::SetDataNodes { table: table.id, nodes })?;
+    if let Some((column, _)) =
+        space(table).filter(|(_, now)| (1..*now).contains(&partitions) && args.bool("repartition", true))
+    {
+        let dimension = format!("dimension \"{column}\" of hypertable \"{name}\"");
+        host.notice(Notice::notice(format!("the number of partitions in {dimension} was decreased to {partitions}")));
+        host.change(CatalogChange::SetPartitions { table: table.id, partitions })?;
+    }
+    Ok(())
+}
+
+fn too_few_nodes(table: &TableDef) -> Error {
+    let kind = if table.hypertable.is_some() { "distributed hypertable" } else { "table" };
+    Error::new(
+        SqlState::INSUFFICIENT_DATA_NODES,
+        format!("insufficient number of data nodes for {kind} \"{}\"", table.name),
+    )
+}
+
+/// Returns when the node is empty. A drain whose statement was cancelled goes on; `drain => false` ends it.
+pub fn drain(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    host.session.check_no_block("drain_data_node()")?;
+    host.session.check_writable("drain_data_node()")?;
+    host.check_superuser("drain data nodes")?;
+    let (name, draining) = (host.node(args.text("node_name"))?.name.clone(), args.bool("drain", true));
+    let alteration = NodeAlteration { draining: Some(draining), ..NodeAlteration::default() };
+    let change = CatalogChange::AlterNode { name: name.clone(), alteration };
+    if draining {
+        let mut after = host.catalog().as_ref().clone();
+        after.apply(&change)?;
+        let is_short = |table: &TableDef| {
+            let placement = after.placement(table);
+            let holds = after.chunks(table.id).iter().any(|chunk| chunk.replica_on(&name).is_some());
+            placement.nodes.len() < if holds { placement.factor } else { 1 }
+        };
+        if let Some(table) = after.tables().find(|table| is_short(table)) {
+            return Err(too_few_nodes(table).hint("Attach another data node, or lower the replication factor."));
+        }
+        host.goals.push(ReplicaGoal::Drained(name));
+    }
+    host.wait(host.session.cluster().change(vec![change]))?;
+    Ok(vec![void()])
+}

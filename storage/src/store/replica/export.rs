@@ -1,0 +1,123 @@
+//! A range of a replica's commits as frames, read as they are taken. A segment that lies within the range goes as the file it
+//! is; of other segments and of the delta go the rows within it; of older rows, which were removed.
+
+use super::frame::{self, ExportHead, Head};
+use super::history::{Run, Versions, overlaps};
+use super::identity::{self, Group};
+use crate::deletes::PartDeletes;
+use crate::error::{Result, StorageError};
+use crate::segment::OpenSegment;
+use crate::store::Store;
+use arrow::array::{ArrayRef, Int64Array, RecordBatch};
+use arrow::datatypes::{DataType, Field, Schema};
+use bytes::{BufMut, Bytes};
+use proto::{CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
+use roaring::RoaringBitmap;
+use std::collections::HashMap;
+use std::iter::once;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+/// Of a file, in one frame.
+const PIECE_BYTES: usize = 1 << 20;
+/// An import keeps the identities of removed rows in memory and searches for each. Beyond this, files are cheaper.
+const REMOVALS_MAX: u64 = 1 << 20;
+
+pub type Frames = Box<dyn Iterator<Item = Result<Bytes>> + Send>;
+
+type Seqs = RangeInclusive<CommitSeq>;
+
+impl Store {
+    /// The commits behind `after`, up to and with `until`. All from the beginning, when rows that were removed in between
+    /// cannot be named any more, or are very many: the first frame tells (`ExportHead`).
+    ///
+    /// # Errors
+    /// As `scan` at the snapshot `until`, here or from the frames.
+    pub fn export(&self, id: ReplicaId, after: CommitSeq, until: CommitSeq) -> Result<Frames, StorageError> {
+        let seqs = CommitSeq(after.0 + 1)..=until;
+        let history = self.core.history(id, None, |segment, deletes| {
+            overlaps(segment, &seqs) || within(deletes, &seqs).next().is_some()
+        })?;
+        history.check_snapshot(until)?;
+        let removals =
+            history.runs.iter().flat_map(|run| within(run.deletes(), &seqs)).map(|(_, rows)| rows.len()).sum::<u64>();
+        if after > CommitSeq::ZERO && (history.horizon > after || removals > REMOVALS_MAX) {
+            return self.export(id, CommitSeq::ZERO, until);
+        }
+        // What this node could still lose must not be found on another.
+        self.core.sync_committed()?;
+        let begin = Head::Begin(ExportHead { after, until, horizon: history.horizon, layout: history.layout });
+        let runs = history.runs.into_iter().flat_map(move |run| or_error(frames_of(&run, seqs.clone())));
+        let core = Arc::downgrade(&self.core);
+        let runs = runs.inspect(move |frame| {
+            if let (Err(error), Some(core)) = (frame, core.upgrade()) {
+                core.note_damage(id, error);
+            }
+        });
+        Ok(Box::new(once(Ok(frame::encode(&begin, &[]))).chain(runs).chain(once(Ok(frame::encode(&Head::End, &[]))))))
+    }
+}
+
+fn within<'a>(deletes: &'a PartDeletes, seqs: &'a Seqs) -> impl Iterator<Item = (CommitSeq, &'a RoaringBitmap)> {
+    deletes.by_seq().filter(|(seq, _)| seqs.contains(seq))
+}
+
+fn or_error(frames: Result<Frames>) -> Frames {
+    frames.unwrap_or_else(|error| Box::new(once(Err(error))))
+}
+
+fn frames_of(run: &Run, seqs: Seqs) -> Result<Frames> {
+    if let Run::Segment(_, segment, deletes) = run
+        && [segment.record.seq_min, segment.record.seq_max].iter().all(|seq| seqs.contains(&CommitSeq(*seq)))
+    {
+        return Ok(file(segment, deletes, &seqs));
+    }
+    let removed = within(run.deletes(), &seqs).flat_map(|(seq, rows)| rows.iter().map(move |row| (row, seq)));
+    let removed = removed.collect::<HashMap<_, _>>();
+    let batches = if run.may_have(&seqs) { run.matching(&[])? } else { run.at(&removed.keys().collect())? };
+    let changes = move |versions: Versions| -> Result<Frames> {
+        let mut frames = Vec::new();
+        rows(&versions.filtered(|seq, _| seqs.contains(&seq))?, &removed, &mut frames)?;
+        let older = versions.filtered(|seq, position| seq < *seqs.start() && removed.contains_key(&position))?;
+        if let Some(group) = Group::of(&older)? {
+            let by = older.positions.iter().map(|position| removed[position]).collect();
+            frames.push(frame::encode(&Head::Removals { by }, &identity::encode(&[group])));
+        }
+        Ok(Box::new(frames.into_iter().map(Ok)))
+    };
+    Ok(Box::new(batches.flat_map(move |versions| or_error(versions.and_then(&changes)))))
+}
+
+fn file(segment: &Arc<OpenSegment>, deletes: &PartDeletes, seqs: &Seqs) -> Frames {
+    let mut payloads = Vec::<Vec<u8>>::new();
+    for (seq, rows) in within(deletes, seqs) {
+        let mut payload = payloads.pop_if(|last| last.len() < PIECE_BYTES).unwrap_or_default();
+        payload.put_u64_le(seq.0);
+        rows.serialize_into(&mut payload).expect("memory takes every write");
+        payloads.push(payload);
+    }
+    let head = frame::encode(&Head::Segment(segment.record.clone()), &[]);
+    let bytes =
+        Arc::clone(segment).file_bytes(PIECE_BYTES as u64).map(|piece| Ok(frame::encode(&Head::FileBytes, &piece?)));
+    let deletes = payloads.into_iter().map(|payload| Ok(frame::encode(&Head::SegmentDeletes, &payload)));
+    Box::new(once(Ok(head)).chain(bytes).chain(deletes))
+}
+
+/// Adds as many frames as it takes for each to fit into a message.
+fn rows(versions: &Versions, removed: &HashMap<u32, CommitSeq>, frames: &mut Vec<Bytes>) -> Result<()> {
+    let Some(middle) = versions.positions.get(versions.positions.len() / 2) else { return Ok(()) };
+    let added = Int64Array::from_iter_values(versions.seqs.iter().map(|seq| seq.0 as i64));
+    let removed_by = versions.positions.iter().map(|position| removed.get(position).map_or(0, |seq| seq.0 as i64));
+    let commits = [added, Int64Array::from_iter_values(removed_by)].map(|seqs| Arc::new(seqs) as ArrayRef);
+    let fields = ["added", "removed"].map(|name| Arc::new(Field::new(name, DataType::Int64, false)));
+    let schema = Schema::new([&versions.batch.schema().fields()[..], &fields].concat());
+    let batch = RecordBatch::try_new(Arc::new(schema), [versions.batch.columns(), &commits].concat())?;
+    let body = proto::ipc::encode_body(&batch).map_err(|error| StorageError::BadWrite(error.message))?;
+    if body.len() > MESSAGE_BYTES_MAX / 2 && batch.num_rows() > 1 {
+        rows(&versions.filtered(|_, position| position < *middle)?, removed, frames)?;
+        return rows(&versions.filtered(|_, position| position >= *middle)?, removed, frames);
+    }
+    let packed = zstd::bulk::compress(&body, 1).expect("any bytes can be packed");
+    frames.push(frame::encode(&Head::Rows { ids: versions.ids.clone() }, &packed));
+    Ok(())
+}

@@ -1,0 +1,215 @@
+//! All versions of a replica's rows at one moment, removed ones too, with all the columns that they were written with.
+
+use crate::deletes::{Part, PartDeletes, PartView, Removal};
+use crate::delta::{DeltaBlock, compact};
+use crate::error::{Result, StorageError};
+use crate::projection::{Projection, ScanColumn};
+use crate::segment::{OpenSegment, PAGE_ROWS, SEQ, SegmentRecord, SegmentScan, Selection, matches, selected};
+use crate::store::Core;
+use crate::store::state::StagedWrite;
+use arrow::array::{AsArray, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::compute::take;
+use arrow::datatypes::{DataType, Field, Int64Type};
+use proto::{ChunkLayout, ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally, TxnId};
+use roaring::RoaringBitmap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+/// Holds what it reads: seals and compactions do not disturb it.
+pub(super) struct History {
+    replica: ReplicaId,
+    /// `None`: nothing committed is here.
+    pub(super) layout: Option<ChunkLayout>,
+    /// Rows removed up to here may be gone for good.
+    pub(super) horizon: CommitSeq,
+    pub(super) runs: Vec<Run>,
+}
+
+/// Rows that lie together.
+pub(super) enum Run {
+    Segment(ReplicaId, Arc<OpenSegment>, Arc<PartDeletes>),
+    Block(DeltaBlock),
+}
+
+/// Some rows of a run.
+pub(super) struct Versions {
+    pub(super) batch: RecordBatch,
+    /// One for each column.
+    pub(super) ids: Vec<ColumnId>,
+    /// The commit of each row; 0 for those of an open transaction.
+    pub(super) seqs: Vec<CommitSeq>,
+    /// Where each is in the run.
+    pub(super) positions: Vec<u32>,
+}
+
+pub(super) type Batches = Box<dyn Iterator<Item = Result<Versions>> + Send>;
+
+impl Core {
+    /// With the rows that `txn` has staged, and without segments that are not `wanted`.
+    pub(super) fn history(
+        &self,
+        replica: ReplicaId,
+        txn: Option<TxnId>,
+        wanted: impl Fn(&SegmentRecord, &PartDeletes) -> bool,
+    ) -> Result<History> {
+        self.check()?;
+        loop {
+            let state = self.state.lock();
+            state.check_readable(replica, txn)?;
+            let own = txn.and_then(|txn| state.txns.get(&txn)).into_iter().flat_map(|txn| &txn.writes);
+            let own = own.filter(|write| write.chunk == replica).filter_map(StagedWrite::block);
+            let mut runs = own.map(Run::Block).collect::<Vec<_>>();
+            let Some(chunk) = state.chunks.get(&replica) else {
+                return Ok(History { replica, layout: None, horizon: state.vacuumed_at_start, runs });
+            };
+            runs.extend(chunk.delta.blocks().iter().cloned().map(Run::Block));
+            let (layout, horizon) = (Some(chunk.layout.clone()), chunk.horizon);
+            let (segments, deletes) = (Arc::clone(&chunk.segments), Arc::clone(&chunk.deletes));
+            drop(state);
+            let deletes_of =
+                |record: &SegmentRecord| deletes.get(&Part::segment(record.number)).cloned().unwrap_or_default();
+            let chosen = segments.iter().filter(|segment| wanted(&segment.record, &deletes_of(&segment.record)));
+            let opened = self.open_segments(replica, &segments, chosen, &ScanTally::default());
+            if let Some(opened) = opened.inspect_err(|error| self.note_damage(replica, error))? {
+                runs.extend(
+                    opened.iter().map(|open| Run::Segment(replica, Arc::clone(open), deletes_of(&open.record))),
+                );
+                return Ok(History { replica, layout, horizon, runs });
+            }
+        }
+    }
+}
+
+impl History {
+    /// # Errors
+    /// `SnapshotTooOld` when rows that it shows may be gone.
+    pub(super) fn check_snapshot(&self, snapshot: CommitSeq) -> Result<()> {
+        match snapshot < self.horizon {
+            true => Err(StorageError::SnapshotTooOld { chunk: self.replica, snapshot }),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Run {
+    /// By position in the run.
+    pub(super) fn deletes(&self) -> &PartDeletes {
+        match self {
+            Run::Segment(_, _, deletes) => deletes,
+            Run::Block(block) => block.deletes(),
+        }
+    }
+
+    pub(super) fn address(&self, position: u32) -> (Part, u32) {
+        match self {
+            Run::Segment(_, segment, _) => (Part::segment(segment.record.number), position),
+            Run::Block(block) => block.address(position),
+        }
+    }
+
+    /// Of the rows that lie here, among those at these addresses.
+    pub(super) fn positions(&self, rows: &Removal) -> RoaringBitmap {
+        let (mut positions, count) = match self {
+            Run::Segment(_, segment, _) => {
+                (rows.of(Part::segment(segment.record.number)).cloned().unwrap_or_default(), segment.record.rows as u32)
+            }
+            Run::Block(block) => (block.positions(rows), block.len()),
+        };
+        positions.remove_range(count..);
+        positions
+    }
+
+    /// Whether rows of one of these commits may be here.
+    pub(super) fn may_have(&self, seqs: &RangeInclusive<CommitSeq>) -> bool {
+        match self {
+            Run::Segment(_, segment, _) => overlaps(&segment.record, seqs),
+            Run::Block(block) => block.writes().any(|write| seqs.contains(&write.seq)),
+        }
+    }
+
+    pub(super) fn at(&self, positions: &RoaringBitmap) -> Result<Batches> {
+        match self {
+            _ if positions.is_empty() => Ok(Box::new(std::iter::empty())),
+            Run::Segment(replica, segment, _) => of_segment(*replica, segment, &[], Selection::at(positions.iter())),
+            Run::Block(block) => Ok(of_block(block, positions.iter().collect())),
+        }
+    }
+
+    /// At least the rows that satisfy the predicates.
+    pub(super) fn matching(&self, predicates: &[ColumnPredicate]) -> Result<Batches> {
+        match self {
+            Run::Segment(replica, segment, _) => {
+                of_segment(*replica, segment, predicates, selected(segment, predicates, &Arc::default())?)
+            }
+            Run::Block(block) if !block.rows.may_match(predicates) => Ok(Box::new(std::iter::empty())),
+            Run::Block(block) => {
+                let found = predicates.iter().filter_map(|predicate| {
+                    let at = block.rows.ids.iter().position(|id| *id == predicate.column)?;
+                    Some(matches(&predicate.kind, block.rows.batch.column(at))?.values().clone())
+                });
+                let positions = match found.reduce(|all, more| &all & &more) {
+                    Some(found) => found.set_indices_u32().collect(),
+                    None => (0..block.len()).collect(),
+                };
+                Ok(of_block(block, positions))
+            }
+        }
+    }
+}
+
+pub(super) fn overlaps(segment: &SegmentRecord, seqs: &RangeInclusive<CommitSeq>) -> bool {
+    segment.seq_min <= seqs.end().0 && seqs.start().0 <= segment.seq_max
+}
+
+fn of_block(block: &DeltaBlock, positions: Vec<u32>) -> Batches {
+    let block = block.clone();
+    Box::new((0..positions.len()).step_by(PAGE_ROWS).map(move |start| {
+        let positions = positions[start..positions.len().min(start + PAGE_ROWS)].to_vec();
+        let seqs = positions.iter().map(|position| block.write_at(*position).1.seq).collect();
+        Ok(Versions { batch: taken(&block.rows.batch, &positions)?, ids: block.rows.ids.clone(), seqs, positions })
+    }))
+}
+
+fn of_segment(
+    replica: ReplicaId,
+    segment: &Arc<OpenSegment>,
+    predicates: &[ColumnPredicate],
+    rows: Selection,
+) -> Result<Batches> {
+    let ids = segment.shape().into_iter().map(|(id, _)| id).collect::<Vec<_>>();
+    let stored =
+        |id: &ColumnId| ScanColumn { id: *id, field: segment.field(*id).expect("it is in its shape"), missing: None };
+    let number = |id| ScanColumn { id, field: Field::new("", DataType::Int64, false), missing: None };
+    let projection = Projection::new(ids.iter().map(stored).chain([SEQ, ColumnId::ROW].map(number)).collect());
+    let (view, segment) = (PartView::whole(replica, Part::segment(segment.record.number)), Arc::clone(segment));
+    let scan = SegmentScan::of(segment, view, projection, predicates, rows, CommitSeq::MAX, PAGE_ROWS, Arc::default())?;
+    Ok(Box::new(scan.map(move |batch| {
+        let mut batch = batch?;
+        let mut numbers = || batch.remove_column(ids.len()).as_primitive::<Int64Type>().values().clone();
+        let seqs = numbers().iter().map(|seq| CommitSeq(*seq as u64)).collect();
+        let positions = numbers().iter().map(|position| *position as u32).collect();
+        Ok(Versions { batch, ids: ids.clone(), seqs, positions })
+    })))
+}
+
+/// Some rows, in memory of their own.
+pub(super) fn taken(batch: &RecordBatch, rows: &[u32]) -> Result<RecordBatch> {
+    let indices = UInt32Array::from(rows.to_vec());
+    let columns = batch.columns().iter().map(|column| take(column, &indices, None).map(compact));
+    let options = RecordBatchOptions::new().with_row_count(Some(rows.len()));
+    Ok(RecordBatch::try_new_with_options(batch.schema(), columns.collect::<Result<_, _>>()?, &options)?)
+}
+
+impl Versions {
+    /// The rows that are wanted, by their commit and their position.
+    pub(super) fn filtered(&self, wanted: impl Fn(CommitSeq, u32) -> bool) -> Result<Versions> {
+        let rows = (0..self.seqs.len()).filter(|row| wanted(self.seqs[*row], self.positions[*row]));
+        let rows = rows.map(|row| row as u32).collect::<Vec<_>>();
+        Ok(Versions {
+            batch: if rows.len() == self.seqs.len() { self.batch.clone() } else { taken(&self.batch, &rows)? },
+            ids: self.ids.clone(),
+            seqs: rows.iter().map(|row| self.seqs[*row as usize]).collect(),
+            positions: rows.iter().map(|row| self.positions[*row as usize]).collect(),
+        })
+    }
+}

@@ -1,0 +1,219 @@
+//! Replica identity: what names a row on every replica. It is a hash of 128 bits over the row's commit and its values. Rows
+//! that are equal in all of it are interchangeable.
+//!
+//! Backups keep identities, so that neither the hash nor these bytes may change. Integers are little-endian.
+//!
+//! ```text
+//! hashed (XXH3)  commit u64, then for each column that is not NULL, by id:  id u32, value
+//! value          floats: as f64, NaN all ones · boolean: 0 | 1 · other fixed widths: as in Arrow
+//!                text, bytes: length u32, bytes · list: length u32, (0 | 1, value)…
+//! sent           "SERIROWS", then groups:  length u32, JSON of `Bounds`, count u32, hashes u128…
+//! ```
+
+use super::history::{History, Versions};
+use crate::deletes::Part;
+use crate::error::{Result, StorageError};
+use crate::keys::bounds;
+use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Float32Type, Float64Type};
+use bytes::{Buf, BufMut, Bytes};
+use proto::{ColumnPredicate, CommitSeq};
+use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
+use std::ops::RangeInclusive;
+use xxhash_rust::xxh3::xxh3_128;
+
+pub(super) const MAGIC: &[u8; 8] = b"SERIROWS";
+
+/// Columns whose bounds travel along. More of them seldom narrow a search further.
+const PREDICATES_MAX: usize = 8;
+/// A column with a longer text has no bounds.
+const TEXT_BYTES_MAX: usize = 256;
+
+pub(super) type Identity = u128;
+
+/// Rows that were read together, and where to look for them.
+pub(super) struct Group {
+    pub(super) bounds: Bounds,
+    pub(super) rows: Vec<Identity>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Bounds {
+    pub(super) seqs: RangeInclusive<CommitSeq>,
+    predicates: Vec<ColumnPredicate>,
+}
+
+impl Group {
+    /// `None` for no rows.
+    pub(super) fn of(versions: &Versions) -> Result<Option<Group>> {
+        let Some((first, last)) = versions.seqs.iter().min().zip(versions.seqs.iter().max()) else { return Ok(None) };
+        let is_short = |values: &ArrayRef| {
+            values
+                .as_string_opt::<i32>()
+                .is_none_or(|texts| texts.iter().flatten().all(|text| text.len() <= TEXT_BYTES_MAX))
+        };
+        let columns = versions.ids.iter().zip(versions.batch.columns());
+        let columns = columns.filter(|(_, values)| values.null_count() == 0 && is_short(values));
+        let predicates = columns.filter_map(|(id, values)| {
+            Some(bounds(values).transpose()?.map(|kind| ColumnPredicate { column: *id, kind }))
+        });
+        let predicates = predicates.take(PREDICATES_MAX).collect::<Result<_>>()?;
+        Ok(Some(Group { bounds: Bounds { seqs: *first..=*last, predicates }, rows: identities(versions)? }))
+    }
+}
+
+pub(super) fn encode(groups: &[Group]) -> Bytes {
+    let mut bytes = MAGIC.to_vec();
+    for group in groups {
+        put_counted(&mut bytes, &serde_json::to_vec(&group.bounds).expect("bounds are plain data"));
+        bytes.put_u32_le(group.rows.len() as u32);
+        group.rows.iter().for_each(|row| bytes.put_u128_le(*row));
+    }
+    bytes.into()
+}
+
+/// # Errors
+/// `BadWrite` for other bytes than `encode` makes.
+pub(super) fn decode(bytes: &[u8]) -> Result<Vec<Group>> {
+    let read = || {
+        let (mut bytes, mut groups) = (bytes.strip_prefix(MAGIC)?, Vec::new());
+        while !bytes.is_empty() {
+            let length = bytes.try_get_u32_le().ok()? as usize;
+            let bounds = serde_json::from_slice(bytes.split_off(..length)?).ok()?;
+            let count = bytes.try_get_u32_le().ok()?;
+            let rows = (0..count).map(|_| bytes.try_get_u128_le().ok()).collect::<Option<_>>()?;
+            groups.push(Group { bounds, rows });
+        }
+        Some(groups)
+    };
+    read().ok_or_else(|| StorageError::BadWrite("these are no identities of rows".to_owned()))
+}
+
+impl History {
+    /// For each identity, the addresses of all rows that have it and that no commit has removed, in order.
+    pub(super) fn find(&self, groups: &[Group]) -> Result<HashMap<Identity, Vec<(Part, u32)>>> {
+        let all = groups.iter().flat_map(|group| &group.rows);
+        let mut found = all.map(|row| (*row, Vec::new())).collect::<HashMap<_, _>>();
+        for Bounds { seqs, predicates } in groups.iter().map(|group| &group.bounds) {
+            for run in self.runs.iter().filter(|run| run.may_have(seqs)) {
+                for versions in run.matching(predicates)? {
+                    let removed = run.deletes().all();
+                    let versions =
+                        versions?.filtered(|seq, position| seqs.contains(&seq) && !removed.contains(position))?;
+                    for (row, position) in identities(&versions)?.into_iter().zip(&versions.positions) {
+                        found.entry(row).and_modify(|addresses| addresses.push(run.address(*position)));
+                    }
+                }
+            }
+        }
+        // The bounds of groups may overlap.
+        for addresses in found.values_mut() {
+            addresses.sort_unstable();
+            addresses.dedup();
+        }
+        Ok(found)
+    }
+}
+
+pub(super) fn identities(versions: &Versions) -> Result<Vec<Identity>> {
+    let columns = versions.ids.iter().zip(versions.batch.columns());
+    let columns = columns.map(|(id, values)| Ok((*id, values.logical_nulls(), writer(values)?)));
+    let mut columns = columns.collect::<Result<Vec<_>>>()?;
+    columns.sort_by_key(|(id, ..)| *id);
+    let mut bytes = Vec::new();
+    let hashes = versions.seqs.iter().enumerate().map(|(row, seq)| {
+        bytes.clear();
+        bytes.put_u64_le(seq.0);
+        for (id, _, write) in
+            columns.iter().filter(|(_, nulls, _)| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)))
+        {
+            bytes.put_u32_le(id.0);
+            write(row, &mut bytes);
+        }
+        xxh3_128(&bytes)
+    });
+    Ok(hashes.collect())
+}
+
+/// Appends the bytes of a row's value, which is not NULL.
+type Writer = Box<dyn Fn(usize, &mut Vec<u8>)>;
+
+fn writer(values: &ArrayRef) -> Result<Writer> {
+    Ok(match (values.data_type(), values.data_type().primitive_width()) {
+        (DataType::Boolean, _) => {
+            let values = values.as_boolean().clone();
+            Box::new(move |row, bytes| bytes.put_u8(values.value(row).into()))
+        }
+        (DataType::Float32 | DataType::Float64, _) => {
+            let values = match values.as_primitive_opt::<Float32Type>() {
+                Some(narrow) => narrow.unary(f64::from),
+                None => values.as_primitive::<Float64Type>().clone(),
+            };
+            let bits = |value: f64| if value.is_nan() { u64::MAX } else { value.to_bits() };
+            Box::new(move |row, bytes| bytes.put_u64_le(bits(values.value(row))))
+        }
+        (DataType::List(_), _) => {
+            let lists = values.as_list::<i32>().clone();
+            let write = writer(lists.values())?;
+            Box::new(move |row, bytes| {
+                let items = lists.value_offsets()[row] as usize..lists.value_offsets()[row + 1] as usize;
+                bytes.put_u32_le(items.len() as u32);
+                for item in items {
+                    let is_valid = lists.values().is_valid(item);
+                    bytes.put_u8(is_valid.into());
+                    if is_valid {
+                        write(item, bytes);
+                    }
+                }
+            })
+        }
+        (_, Some(width)) => {
+            let values = values.to_data();
+            Box::new(move |row, bytes| {
+                bytes.put_slice(&values.buffers()[0][(values.offset() + row) * width..][..width])
+            })
+        }
+        (_, None) => {
+            let values = cast(values, &DataType::LargeBinary)?.as_binary::<i64>().clone();
+            Box::new(move |row, bytes| put_counted(bytes, values.value(row)))
+        }
+    })
+}
+
+fn put_counted(bytes: &mut Vec<u8>, value: &[u8]) {
+    bytes.put_u32_le(value.len() as u32);
+    bytes.put_slice(value);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use arrow::array::{Float32Array, Int16Array, ListArray, RecordBatch, StringArray};
+    use arrow::datatypes::Int16Type;
+    use proto::ColumnId;
+    use std::sync::Arc;
+
+    #[test]
+    fn the_hashed_bytes_are_those_that_backups_count_on() {
+        let columns: [ArrayRef; 5] = [
+            Arc::new(StringArray::from(vec!["ab"])),
+            Arc::new(Int16Array::from(vec![9, 258]).slice(1, 1)),
+            Arc::new(Int16Array::from(vec![None])),
+            Arc::new(Float32Array::from(vec![-f32::NAN])),
+            Arc::new(ListArray::from_iter_primitive::<Int16Type, _, _>([Some([None, Some(3)])])),
+        ];
+        let batch = RecordBatch::try_from_iter(columns.map(|column| ("", column))).unwrap();
+        let ids = [2, 1, 3, 4, 5].map(ColumnId).to_vec();
+        let versions = Versions { batch, ids, seqs: vec![CommitSeq(7)], positions: vec![0] };
+        let bytes: [&[u8]; 5] = [
+            &[7, 0, 0, 0, 0, 0, 0, 0],
+            &[1, 0, 0, 0, 2, 1],
+            &[2, 0, 0, 0, 2, 0, 0, 0, b'a', b'b'],
+            &[4, 0, 0, 0, 255, 255, 255, 255, 255, 255, 255, 255],
+            &[5, 0, 0, 0, 2, 0, 0, 0, 0, 1, 3, 0],
+        ];
+        assert_eq!(identities(&versions).unwrap(), [xxh3_128(&bytes.concat())]);
+    }
+}

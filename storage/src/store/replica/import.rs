@@ -1,0 +1,356 @@
+//! Taking an export in. Frames become segments that nobody lists; at the end one replacement of the manifest lists them all,
+//! with the removals and how far the replica has caught up. So a crash leaves what was before or what came after.
+//!
+//! Invariants
+//! - An import that comes late, or twice, changes nothing: the replica must have no commit that the export does not count on.
+//! - No transaction that was judged against the rows from before commits afterwards.
+
+use super::frame::{self, ExportHead, Head, bad};
+use super::identity::{self, Group};
+use crate::deletes::{self, ChunkDeletes, Part, PartDeletes};
+use crate::delta::bounds;
+use crate::error::{Result, SYNC, StorageError};
+use crate::manifest::ChunkRecord;
+use crate::segment::{self, OpenSegment, Segment, SegmentRecord, SegmentRows, Shape, comparable};
+use crate::store::state::{Chunk, Phase, State};
+use crate::store::{Core, Store};
+use crate::vfs::VfsFile;
+use arrow::array::{AsArray, Int64Array, RecordBatch};
+use arrow::datatypes::Int64Type;
+use bytes::{Buf, Bytes};
+use proto::{ColumnId, CommitSeq, MESSAGE_BYTES_MAX, ReplicaId};
+use roaring::RoaringBitmap;
+use std::io::Read;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+/// Dropped before `finish`, it removes what it wrote.
+pub struct Import {
+    core: Arc<Core>,
+    id: ReplicaId,
+    head: ExportHead,
+    segments: Vec<SegmentRecord>,
+    /// Of these segments.
+    deletes: ChunkDeletes,
+    /// The last of them, while its bytes are coming.
+    file: Option<Arc<dyn VfsFile>>,
+    gathered: Option<Gathered>,
+    /// Rows that the replica had before, and the commit that removed each.
+    removed: Vec<Group>,
+    removed_by: Vec<CommitSeq>,
+    /// Files that nobody lists.
+    unlisted: Vec<PathBuf>,
+    is_complete: bool,
+}
+
+/// Rows for one segment.
+struct Gathered {
+    shape: Shape,
+    rows: SegmentRows,
+    deletes: PartDeletes,
+    count: u32,
+    bytes: usize,
+}
+
+impl Store {
+    /// Begins with the first frame of an export.
+    ///
+    /// # Errors
+    /// `BadWrite` for other bytes.
+    pub fn import(&self, id: ReplicaId, first: &Bytes) -> Result<Import, StorageError> {
+        self.core.check()?;
+        Ok(Import {
+            core: Arc::clone(&self.core),
+            id,
+            head: ExportHead::of(first)?,
+            segments: Vec::new(),
+            deletes: ChunkDeletes::new(),
+            file: None,
+            gathered: None,
+            removed: Vec::new(),
+            removed_by: Vec::new(),
+            unlisted: Vec::new(),
+            is_complete: false,
+        })
+    }
+}
+
+impl Import {
+    /// # Errors
+    /// `BadWrite` for a frame that is damaged or out of order; the disk's. The import is over then.
+    pub fn push(&mut self, frame: &Bytes) -> Result<(), StorageError> {
+        self.core.check()?;
+        let (head, payload) = frame::decode(frame)?;
+        if self.is_complete || self.file.is_some() != matches!(head, Head::FileBytes) {
+            return Err(bad("is out of order"));
+        }
+        match head {
+            Head::Begin(_) => return Err(bad("is out of order")),
+            Head::Segment(record) => self.begin_file(record)?,
+            Head::FileBytes => self.append(&payload)?,
+            Head::SegmentDeletes => self.add_deletes(&payload).ok_or_else(|| bad("has no positions of rows"))?,
+            Head::Rows { ids } => self.gather(ids, &payload)?,
+            Head::Removals { by } => {
+                self.removed.extend(identity::decode(&payload)?);
+                self.removed_by.extend(by);
+            }
+            Head::End => {
+                self.write_gathered()?;
+                self.is_complete = true;
+            }
+        }
+        Ok(())
+    }
+
+    fn path(&self, number: u64) -> PathBuf {
+        self.core.segments_dir().join(segment::file_name(self.id, number))
+    }
+
+    fn begin_file(&mut self, record: SegmentRecord) -> Result<()> {
+        let number = self.core.next_number();
+        let (vfs, path) = (&self.core.vfs, self.path(number));
+        // A crash may have left one of this number.
+        if vfs.exists(&path).map_err(StorageError::io("look for", &path))? {
+            vfs.remove(&path).map_err(StorageError::io("remove", &path))?;
+        }
+        self.file = Some(vfs.create(&path).map_err(StorageError::io("create", &path))?);
+        self.unlisted.push(path);
+        self.segments.push(SegmentRecord { number, ..record });
+        Ok(())
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> Result<()> {
+        let (file, record) = self.file.as_ref().zip(self.segments.last()).expect("a file was begun");
+        let path = self.path(record.number);
+        file.append(&[bytes]).map_err(StorageError::io("write", &path))?;
+        if file.len().map_err(StorageError::io("measure", &path))? >= record.bytes {
+            file.sync().map_err(StorageError::io(SYNC, &path))?;
+            OpenSegment::open(self.core.vfs.as_ref(), &path, record)?.verify_blocks()?;
+            self.file = None;
+        }
+        Ok(())
+    }
+
+    fn add_deletes(&mut self, mut bytes: &[u8]) -> Option<()> {
+        let deletes = Arc::make_mut(self.deletes.entry(Part::segment(self.segments.last()?.number)).or_default());
+        while !bytes.is_empty() {
+            deletes.add(CommitSeq(bytes.try_get_u64_le().ok()?), &RoaringBitmap::deserialize_from(&mut bytes).ok()?);
+        }
+        Some(())
+    }
+
+    fn gather(&mut self, ids: Vec<ColumnId>, packed: &[u8]) -> Result<()> {
+        let (batch, added, removed, bytes) = unpacked(packed, ids.len()).ok_or_else(|| bad("has no rows"))?;
+        let shape =
+            ids.iter().zip(batch.columns()).map(|(id, values)| (*id, values.data_type().clone())).collect::<Shape>();
+        let bytes_max = self.core.options.seal_bytes;
+        if self.gathered.as_ref().is_some_and(|gathered| gathered.shape != shape || gathered.bytes > bytes_max) {
+            self.write_gathered()?;
+        }
+        let time = self.head.layout.as_ref().and_then(|layout| ids.iter().position(|id| Some(*id) == layout.time));
+        let times = time.map(|at| batch.column(at)).filter(|times| comparable(times.data_type()));
+        let times = times.map(bounds).transpose()?.flatten();
+        let gathered = self.gathered.get_or_insert_with(|| {
+            let rows = SegmentRows { batches: Vec::new(), ids, time: None };
+            Gathered { shape, rows, deletes: PartDeletes::default(), count: 0, bytes: 0 }
+        });
+        for (seq, position) in removed.values().iter().zip(gathered.count..).filter(|(seq, _)| **seq != 0) {
+            gathered.deletes.add(CommitSeq(*seq as u64), &RoaringBitmap::from([position]));
+        }
+        gathered.count += batch.num_rows() as u32;
+        gathered.bytes += bytes;
+        gathered.rows.include_times(times);
+        gathered.rows.batches.push((added, batch));
+        Ok(())
+    }
+
+    fn write_gathered(&mut self) -> Result<()> {
+        let Some(Gathered { rows, deletes, count, .. }) = self.gathered.take() else { return Ok(()) };
+        let layout = self.head.layout.as_ref().ok_or_else(|| bad("has rows without a layout"))?;
+        let (core, number) = (&self.core, self.core.next_number());
+        self.unlisted.push(self.path(number));
+        let (record, order) = segment::write(core.vfs.as_ref(), &core.segments_dir(), self.id, number, layout, rows)?;
+        let order = order.as_ref().map(|order| &order.values()[..]);
+        let deletes = deletes::carried([(count as usize, Some(&deletes))].into_iter(), order);
+        if !deletes.all().is_empty() {
+            self.deletes.insert(Part::segment(number), Arc::new(deletes));
+        }
+        self.segments.push(record);
+        Ok(())
+    }
+
+    /// Makes it all part of the replica; an export from the beginning takes the place of what was there, damaged or not.
+    /// Durable on return.
+    ///
+    /// # Errors
+    /// `CatchUp` when frames are missing, or the replica is not where the export begins; `Fenced`; the disk's.
+    pub fn finish(mut self) -> Result<(), StorageError> {
+        let core = Arc::clone(&self.core);
+        core.check()?;
+        {
+            let mut state = core.state.lock();
+            self.check(&state)?;
+            if !self.is_whole() && self.segments.is_empty() && self.removed.is_empty() {
+                state.chunks.entry(self.id).and_modify(|chunk| chunk.caught_up = self.head.until);
+                return Ok(());
+            }
+            writers(&state, self.id).into_iter().for_each(|(txn, _)| state.forget(txn));
+            state.importing.insert(self.id);
+        }
+        let listed = self.merge_with_replica();
+        core.state.lock().importing.remove(&self.id);
+        core.changed.notify_all();
+        listed
+    }
+
+    fn is_whole(&self) -> bool {
+        self.head.after == CommitSeq::ZERO
+    }
+
+    fn refused(&self, reason: &'static str) -> StorageError {
+        StorageError::CatchUp { replica: self.id, reason }
+    }
+
+    fn check(&self, state: &State) -> Result<()> {
+        let ExportHead { after, until, .. } = self.head;
+        state.check_epoch(until.epoch())?;
+        let is_ahead = |chunk: &Chunk| match self.is_whole() {
+            true => chunk.caught_up >= until || last_commit(chunk) > until,
+            false => chunk.caught_up > after || last_commit(chunk) > after,
+        };
+        if !self.is_complete {
+            Err(self.refused("the export was cut short"))
+        } else if state.chunks.get(&self.id).is_some_and(is_ahead) {
+            Err(self.refused("it has later commits than the export counts on"))
+        } else if writers(state, self.id).iter().any(|(_, phase)| *phase != Phase::Staged) {
+            Err(self.refused("it has voted for a transaction that is not decided"))
+        } else if state.importing.contains(&self.id) {
+            Err(self.refused("another import is under way"))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Nobody writes to the replica meanwhile.
+    fn merge_with_replica(&mut self) -> Result<()> {
+        let core = Arc::clone(&self.core);
+        if !self.is_whole() {
+            core.seal(self.id, false)?;
+        }
+        // Neither seals nor compactions change its segments from here on.
+        let _sealing = core.sealing.lock();
+        let mut kept = Vec::new();
+        if let Some(chunk) = core.state.lock().chunks.get(&self.id) {
+            self.head.layout.get_or_insert_with(|| chunk.layout.clone());
+            self.head.horizon = self.head.horizon.max(chunk.horizon);
+            if !self.is_whole() {
+                if chunk.unsealed() {
+                    return Err(self.refused("its rows cannot be sealed yet"));
+                }
+                kept = chunk.segments.to_vec();
+                self.deletes.extend(ChunkDeletes::clone(&chunk.deletes));
+            }
+        }
+        self.remove_older_rows()?;
+        self.list(kept)
+    }
+
+    fn remove_older_rows(&mut self) -> Result<()> {
+        if self.removed.is_empty() {
+            return Ok(());
+        }
+        let found = self.core.history(self.id, None, |_, _| true)?.find(&self.removed);
+        let mut found = found.inspect_err(|error| self.core.note_damage(self.id, error))?;
+        for (row, seq) in self.removed.iter().flat_map(|group| &group.rows).zip(&self.removed_by) {
+            let Some((part, position)) = found.get_mut(row).and_then(Vec::pop) else {
+                tracing::error!(replica = %self.id, "a replica lacks a row that another has removed; it needs a whole copy");
+                self.core.state.lock().damaged.insert(self.id);
+                return Err(self.refused("it lacks a row that was removed"));
+            };
+            Arc::make_mut(self.deletes.entry(part).or_default()).add(*seq, &RoaringBitmap::from([position]));
+        }
+        Ok(())
+    }
+
+    /// From now on the replica is the segments that are `kept`, and the new ones.
+    fn list(&mut self, mut kept: Vec<Arc<Segment>>) -> Result<()> {
+        let (core, id, dir) = (Arc::clone(&self.core), self.id, self.core.segments_dir());
+        let ExportHead { layout: Some(layout), horizon, until: caught_up, .. } = self.head.clone() else {
+            return Ok(());
+        };
+        kept.extend(self.segments.drain(..).map(|record| Segment::new(record, &dir, id)));
+        let segments = kept.iter().map(|segment| segment.record.clone()).collect::<Vec<_>>();
+        deletes::check(&self.deletes, &segments).map_err(StorageError::BadWrite)?;
+        let deletes = (!self.deletes.is_empty()).then(|| core.write_deletes(id, &self.deletes)).transpose()?;
+        self.unlisted.extend(deletes.iter().map(|file| dir.join(file.file_name(id))));
+        core.vfs
+            .sync_dir(&dir)
+            .map_err(StorageError::io(SYNC, &dir))
+            .inspect_err(|error| core.poison(error.to_string()))?;
+
+        let mut durable = core.durable.lock();
+        if durable.dropped.contains(id) {
+            return Err(StorageError::ChunkDropped(id));
+        }
+        let sealed_before = core.log.end();
+        let record = ChunkRecord { layout, sealed_before, segments, deletes, horizon, caught_up };
+        let former = durable.chunks.get(&id).into_iter().flat_map(|former| former.file_names(id));
+        let former = former.filter(|name| record.file_names(id).all(|kept| kept != *name)).collect::<Vec<_>>();
+        let listing = |manifest: &mut crate::manifest::Manifest| drop(manifest.chunks.insert(id, record.clone()));
+        if let Err(error) = core.replace_manifest(&mut durable, Some((id, sealed_before)), listing) {
+            // After any other failure the manifest on the disk may list the new files.
+            self.unlisted.retain(|_| error.is_disk_full());
+            return Err(error);
+        }
+        self.unlisted = former.iter().map(|name| dir.join(name)).collect();
+        let chunk = Chunk {
+            segments: Arc::new(kept),
+            deletes: Arc::new(std::mem::take(&mut self.deletes)),
+            deletes_file: record.deletes,
+            sealed_before,
+            horizon,
+            caught_up,
+            ..Chunk::new(record.layout)
+        };
+        let mut state = core.state.lock();
+        let freed = state.chunks.insert(id, chunk).map_or(0, |former| former.delta_bytes());
+        state.bytes -= freed;
+        if self.is_whole() {
+            state.damaged.remove(&id);
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Import {
+    fn drop(&mut self) {
+        // What stays behind is removed at the next start.
+        self.unlisted.iter().for_each(|path| drop(self.core.vfs.remove(path)));
+    }
+}
+
+/// Rows of so many columns, the commits that added and removed them, and their bytes.
+fn unpacked(packed: &[u8], columns: usize) -> Option<(RecordBatch, Int64Array, Int64Array, usize)> {
+    let mut body = Vec::new();
+    zstd::Decoder::new(packed).ok()?.take(2 * MESSAGE_BYTES_MAX as u64).read_to_end(&mut body).ok()?;
+    let bytes = body.len();
+    let mut batch = proto::ipc::decode_body(body.into()).ok().filter(|batch| batch.num_columns() == columns + 2)?;
+    let mut commits = || batch.remove_column(columns).as_primitive_opt::<Int64Type>().cloned();
+    let (added, removed) = (commits()?, commits()?);
+    Some((batch, added, removed, bytes))
+}
+
+/// Open transactions that add, remove or lock rows of the replica.
+fn writers(state: &State, id: ReplicaId) -> Vec<(proto::TxnId, Phase)> {
+    let writers =
+        state.txns.iter().filter(|(_, txn)| txn.chunks().any(|chunk| chunk == id) || txn.claims(id).next().is_some());
+    writers.map(|(id, txn)| (*id, txn.phase)).collect()
+}
+
+/// The youngest commit of which something is there.
+fn last_commit(chunk: &Chunk) -> CommitSeq {
+    let added = chunk.segments.iter().map(|segment| CommitSeq(segment.record.seq_max));
+    let added = added.chain(chunk.delta.writes().map(|write| write.seq));
+    let removed = chunk.deletes.values().flat_map(|deletes| deletes.by_seq().map(|(seq, _)| seq));
+    added.chain(removed).chain(chunk.removals.iter().map(|removal| removal.seq)).max().unwrap_or_default()
+}

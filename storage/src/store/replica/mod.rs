@@ -1,0 +1,22 @@
+//! What replicas of a chunk exchange. Each seals and compacts alone, so that files and addresses differ between them; what they
+//! have in common are rows, each with the commit that added it and the one that removed it. The files are that history:
+//! there is no other log of it.
+//!
+//! `history` reads it from segments and delta alike · `identity` names a row on every replica · `claims` turns addresses into
+//! identities and back, for open transactions · `export` and `import` move a range of commits, as `frame`s · `scrub` checks
+//! files and sums rows up.
+//!
+//! Who is to exchange what with whom, the coordinator knows.
+
+mod claims;
+mod export;
+mod frame;
+mod history;
+mod identity;
+mod import;
+mod scrub;
+
+pub(super) use claims::names_identities;
+pub use export::Frames;
+pub use frame::ExportHead;
+pub use import::Import;

@@ -1,0 +1,192 @@
+//! Two stores with one history, each sealing, compacting and restarting by itself, against a list of versions.
+
+use super::*;
+use crate::vfs::Fault;
+
+/// A store, and the number of its replica.
+struct Replica {
+    vfs: SimVfs,
+    store: Option<Store>,
+    id: u32,
+}
+
+impl Replica {
+    fn new(seed: u64, id: u32) -> Replica {
+        let mut replica = Replica { vfs: SimVfs::new(seed), store: None, id };
+        replica.restart();
+        replica
+    }
+
+    fn store(&self) -> &Store {
+        self.store.as_ref().unwrap()
+    }
+
+    fn restart(&mut self) {
+        self.store = None;
+        self.vfs.restart();
+        let options = StoreOptions { address_pin: Duration::ZERO, merge_segments_min: 2, ..options() };
+        self.store = Some(try_open_with(&self.vfs, options).unwrap());
+        self.store().attach(identity()).unwrap();
+    }
+
+    fn stage(&self, number: u64, write: ChunkWrite) -> Result<()> {
+        self.store().stage(txn(number), SubTxn::FIRST, vec![ChunkWrite { chunk: ReplicaId(self.id), ..write }])
+    }
+
+    fn export(&self, after: u64, until: u64) -> Vec<bytes::Bytes> {
+        let frames = self.store().export(ReplicaId(self.id), CommitSeq(after), CommitSeq(until));
+        frames.unwrap().map(Result::unwrap).collect()
+    }
+
+    fn import(&self, frames: &[bytes::Bytes]) -> Result<()> {
+        let mut import = self.store().import(ReplicaId(self.id), &frames[0])?;
+        frames[1..].iter().try_for_each(|frame| import.push(frame))?;
+        import.finish()
+    }
+
+    fn caught_up(&self) -> u64 {
+        self.store().chunk_stats(&[ReplicaId(self.id)]).unwrap().first().map_or(0, |stats| stats.caught_up.0)
+    }
+}
+
+/// Adds and removes rows, equal ones and its own among them. `other` gets each write, or reads all back at the end.
+fn transaction(dice: &mut Dice, seq: u64, one: &Replica, other: Option<&Replica>, rows: &mut Vec<Row>) {
+    let at_once = other.filter(|_| dice.below(3) > 0);
+    for step in 0..1 + dice.below(4) {
+        if step == 0 || dice.below(2) == 0 {
+            let new =
+                (0..1 + dice.below(3)).flat_map(|_| vec![dice.row(0); 1 + dice.below(3) as usize]).collect::<Vec<_>>();
+            [one].into_iter().chain(at_once).for_each(|replica| replica.stage(seq, write(0, &new)).unwrap());
+            rows.extend(new);
+            continue;
+        }
+        let mut seen = addressed(one.store(), ScanRequest { txn: Some(txn(seq)), ..request(one.id, seq) }).unwrap();
+        let share = 1 + dice.below(6);
+        seen.retain(|_| dice.below(share) == 0);
+        let claim = removal(one.id, &seen.iter().map(|(_, address)| *address).collect::<Vec<_>>());
+        let body = one.store().identify(txn(seq), &claim).unwrap();
+        at_once.inspect(|other| other.stage(seq, ChunkWrite { body, ..claim.clone() }).unwrap());
+        one.stage(seq, claim).unwrap();
+        for (row, _) in seen {
+            rows.swap_remove(rows.iter().position(|other| *other == row).unwrap());
+        }
+    }
+    if let Some(other) = other.filter(|_| at_once.is_none()) {
+        other.store().stage(txn(seq), SubTxn::FIRST, Vec::new()).unwrap();
+        let staged = one.store().staged(txn(seq), ReplicaId(one.id)).unwrap();
+        staged.for_each(|write| other.stage(seq, write.unwrap()).unwrap());
+    }
+    for replica in [one].into_iter().chain(other) {
+        replica.store().commit(txn(seq), CommitSeq(seq), CommitMode::OnePhase).unwrap();
+    }
+    rows.sort();
+}
+
+#[test]
+fn replicas_show_the_same_rows_at_every_snapshot_whatever_one_has_missed() {
+    let mut counts = Counts::new("catch-ups");
+    for seed in 0..60 * rounds() {
+        println!("seed {seed}");
+        let mut dice = Dice(seed);
+        let (mut one, mut other) = (Replica::new(seed, 1), Replica::new(seed, 2));
+        let first = CommitSeq::before(1).0;
+        let (mut seq, mut horizon, mut behind) = (first, first, Some(0));
+        let mut snapshots = BTreeMap::from([(first, Vec::new())]);
+        for _ in 0..70 {
+            let either = if dice.below(2) == 0 { &mut one } else { &mut other };
+            match (dice.below(14), behind) {
+                (0 | 1, _) => drop(either.store().seal(ReplicaId(either.id)).unwrap()),
+                (2, _) => drop(either.store().merge_due().unwrap()),
+                (3, _) => either.restart(),
+                (4, _) => {
+                    horizon += dice.below(seq - horizon + 1);
+                    either.store().advance_horizon(CommitSeq(horizon)).unwrap();
+                }
+                (5, None) => std::mem::swap(&mut one, &mut other),
+                (6, None) => behind = Some(seq),
+                (5..=7, Some(since)) if since.max(other.caught_up()) < seq => {
+                    let after = since.max(other.caught_up());
+                    let until = (seq - dice.below(2)).max(after + 1).max(horizon);
+                    let frames = one.export(after, until);
+                    let crashes = dice.below(4) == 0;
+                    if crashes {
+                        other.vfs.set_fault(Fault::Crash(dice.below(25)));
+                    }
+                    let imported = other.import(&frames);
+                    if crashes {
+                        other.restart();
+                    }
+                    counts.add(match (&imported, ExportHead::of(&frames[0]).unwrap().after.0) {
+                        (Err(error), _) if !crashes => panic!("{error}"),
+                        (Err(_), _) => "cut short",
+                        (Ok(()), 0) if after > 0 => "whole, as removed rows are gone",
+                        (Ok(()), 0) => "whole",
+                        (Ok(()), _) => "only what changed",
+                    });
+                    if imported.is_ok() {
+                        assert!(frames.len() == 2 || other.import(&frames).is_err(), "the same rows again");
+                        behind = behind.filter(|_| until < seq);
+                    }
+                }
+                _ => {
+                    let mut rows = snapshots[&seq].clone();
+                    seq += 1;
+                    transaction(&mut dice, seq, &one, behind.is_none().then_some(&other), &mut rows);
+                    snapshots.insert(seq, rows);
+                }
+            }
+            let snapshot = horizon + dice.below(seq - horizon + 1);
+            assert_eq!(read(one.store(), one.id, snapshot).unwrap(), snapshots[&snapshot]);
+            if behind.is_none() {
+                assert_eq!(read(other.store(), other.id, snapshot).unwrap(), snapshots[&snapshot]);
+                let digest =
+                    |replica: &Replica| replica.store().digest(ReplicaId(replica.id), CommitSeq(snapshot)).unwrap();
+                assert_eq!(digest(&one), digest(&other));
+                assert_eq!(digest(&one).rows, snapshots[&snapshot].len() as u64);
+            }
+        }
+    }
+    assert_eq!(counts.kinds(), 4);
+    counts.each_at_least(1);
+}
+
+#[test]
+fn an_import_ends_open_writers_waits_for_votes_and_takes_no_broken_export() {
+    let (one, other) = (Replica::new(1, 1), Replica::new(1, 2));
+    let (seq, rows) = (CommitSeq::before(1).0 + 1, [row(1, "a", 1.0, 1)]);
+    insert(one.store(), 1, seq, 1, &rows).unwrap();
+    let frames = one.export(0, seq);
+    assert!(matches!(other.import(&frames[..frames.len() - 1]), Err(StorageError::CatchUp { .. })));
+    let mut flipped = frames.clone();
+    flipped[1] = frames[1].iter().enumerate().map(|(at, byte)| byte ^ u8::from(at == 60)).collect();
+    assert!(matches!(other.import(&flipped), Err(StorageError::BadWrite(_))));
+
+    [2, 3].into_iter().for_each(|number| other.stage(number, write(0, &rows)).unwrap());
+    other.store().prepare(txn(2)).unwrap();
+    assert!(matches!(other.import(&frames), Err(StorageError::CatchUp { .. })));
+    assert_eq!(other.vfs.list(&Path::new(DIR).join(SEGMENTS_DIR)).unwrap(), Vec::<String>::new());
+    other.store().abort(txn(2)).unwrap();
+    other.import(&frames).unwrap();
+    assert!(matches!(other.store().prepare(txn(3)), Err(StorageError::TxnLost(_))));
+    let own = other.store().scan(ScanRequest { txn: Some(txn(3)), ..request(2, seq) });
+    assert!(matches!(own, Err(StorageError::TxnLost(_))), "it would not see its own rows");
+    assert_eq!(read(other.store(), 2, seq).unwrap(), rows);
+}
+
+#[test]
+fn removals_of_a_chunk_that_left_no_trace_still_reach_the_other_replica() {
+    let (mut one, other) = (Replica::new(1, 1), Replica::new(1, 2));
+    let (seq, old, new) = (CommitSeq::before(1).0 + 1, [row(1, "a", 1.0, 1)], [row(2, "b", 2.0, 2)]);
+    [&one, &other].into_iter().for_each(|replica| insert(replica.store(), 1, seq, replica.id, &old).unwrap());
+    one.stage(2, removal(1, &[addressed(one.store(), request(1, seq)).unwrap()[0].1])).unwrap();
+    one.store().commit(txn(2), CommitSeq(seq + 1), CommitMode::OnePhase).unwrap();
+    one.store().advance_horizon(CommitSeq(seq + 1)).unwrap();
+    // Rows of another chunk push the two commits out of the log.
+    (3..30).for_each(|number| insert(one.store(), number, seq + number, 9, &old).unwrap());
+    one.store().seal(ReplicaId(9)).unwrap();
+    one.restart();
+    assert_eq!(one.store().chunks(), [ReplicaId(9)]);
+    insert(one.store(), 30, seq + 30, 1, &new).unwrap();
+    other.import(&one.export(seq, seq + 30)).unwrap();
+    assert_eq!(read(other.store(), 2, seq + 30).unwrap(), new);
+}
