@@ -2,23 +2,20 @@
 //! `--config`; a flag wins over the environment, the environment over the file.
 
 use crate::client::{Import, SqlClient};
+use crate::group::GroupArgs;
 use crate::memory::{QueryMemory, WriteMemory};
 use crate::replication::Replication;
 use crate::security::{self, CertCommand, MemberTls, SqlTls};
 use anyhow::{Context, bail};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use coordinator::cluster::txn;
-use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// Of every interval and timeout.
 const TIMEOUT_MIN: Duration = Duration::from_millis(50);
-
-/// More make every commit slower and hardly anything safer.
-const GROUP_MAX: usize = 5;
 
 /// A distributed time-series database: hypertables over several plain machines, SQL through Postgres clients.
 #[derive(Parser)]
@@ -56,6 +53,8 @@ pub enum Command {
     Demo(Demo),
     /// Coordinator and two data nodes in one process, durable: the default for one machine
     Embedded(Embedded),
+    /// Coordinator and data node in one process: three of them, one on each machine, survive the loss of any one
+    Server(Server),
     /// SQL, catalog, planner and transactions; rows live on the data nodes added with add_data_node()
     Coordinator(Coordinator),
     /// A data node: stores chunks and runs its part of each query
@@ -104,7 +103,7 @@ pub struct Demo {
 
 #[derive(clap::Args)]
 pub struct Sql {
-    /// Where the catalog and the two-phase log live (with `embedded`, the chunks too); made if it does not exist
+    /// Where the catalog and the two-phase log live (with `embedded` and `server`, the chunks too); made if it does not exist
     #[arg(long, env = "SERIATIM_DATA_DIR", value_name = "DIR")]
     pub data_dir: PathBuf,
 
@@ -230,64 +229,20 @@ pub struct Coordinator {
     pub group: GroupArgs,
 }
 
-/// Several coordinators that keep one log, so that any of them may be lost.
 #[derive(clap::Args)]
-pub struct GroupArgs {
-    /// Where the coordinators of a group reach each other, three addresses in the same order for all of them; without it
-    /// the coordinator is alone. Decided when the directory is made
-    #[arg(long, env = "SERIATIM_PEERS", value_name = "HOST:PORT,…", value_delimiter = ',', requires = "member")]
-    peers: Vec<String>,
+pub struct Server {
+    #[command(flatten)]
+    pub sql: Sql,
 
-    /// Which of the peers this coordinator is, from 1
-    #[arg(long, env = "SERIATIM_MEMBER", value_name = "NUMBER", requires = "peers")]
-    member: Option<usize>,
+    #[command(flatten)]
+    pub group: GroupArgs,
 
-    /// Where this coordinator listens to the others [default: its own address among the peers]
-    #[arg(long, env = "SERIATIM_RAFT_ADDR", value_name = "HOST:PORT", requires = "peers")]
-    raft_addr: Option<SocketAddr>,
-}
+    /// Where the other servers reach this one's data node [default: port 5435 on the address of --raft-addr]
+    #[arg(long, env = "SERIATIM_NODE_ADDR", value_name = "HOST:PORT")]
+    pub node_addr: Option<SocketAddr>,
 
-impl GroupArgs {
-    /// # Errors
-    /// A group that cannot be one.
-    pub fn group(self) -> anyhow::Result<Option<Group>> {
-        let Some(member) = self.member.filter(|_| !self.peers.is_empty()) else { return Ok(None) };
-        let count = self.peers.len();
-        if count.is_multiple_of(2) || count > GROUP_MAX {
-            bail!("--peers names {count} coordinators; a group has 3 or 5, so that a majority can outlive the rest");
-        }
-        let own = member.checked_sub(1).and_then(|index| self.peers.get(index));
-        let own = own.with_context(|| format!("--member {member} is none of the {count} coordinators of --peers"))?;
-        let raft_addr = match self.raft_addr {
-            Some(address) => address,
-            None => resolve(own).with_context(|| format!("cannot listen on {own}; --raft-addr chooses an address"))?,
-        };
-        Ok(Some(Group { member: member as u64, peers: self.peers, raft_addr }))
-    }
-}
-
-fn resolve(address: &str) -> anyhow::Result<SocketAddr> {
-    address.to_socket_addrs()?.next().context("the name has no address")
-}
-
-/// A group of several coordinators, as one of them sees it.
-#[derive(Debug)]
-pub struct Group {
-    member: u64,
-    peers: Vec<String>,
-    pub raft_addr: SocketAddr,
-}
-
-impl Group {
-    pub fn group(&self) -> txn::Group {
-        txn::Group { member: self.member, voters: (1..=self.peers.len() as u64).collect() }
-    }
-
-    /// The addresses of the others.
-    pub fn others(&self) -> BTreeMap<u64, String> {
-        let all = (1..).zip(self.peers.iter().cloned());
-        all.filter(|(member, _)| *member != self.member).collect()
-    }
+    #[command(flatten)]
+    pub write_memory: WriteMemory,
 }
 
 #[derive(clap::Args)]
@@ -349,7 +304,7 @@ fn with_postgres_settings(given: Vec<OsString>) -> anyhow::Result<Vec<OsString>>
     let Ok(matches) = command.args_override_self(true).try_get_matches_from(&given) else { return Ok(given) };
     let Some((name, matches)) = matches.subcommand() else { return Ok(given) };
     let (address, default) = match name {
-        "embedded" | "coordinator" => ("sql-addr", "127.0.0.1:5433"),
+        "embedded" | "server" | "coordinator" => ("sql-addr", "127.0.0.1:5433"),
         "node" => ("node-addr", "127.0.0.1:5435"),
         _ => return Ok(given),
     };
@@ -382,7 +337,7 @@ fn given_or_help(mut given: Vec<OsString>) -> Vec<OsString> {
 /// The file's keys as flags right behind the subcommand, so that later flags win; keys that the environment sets are
 /// left out, so that it wins too.
 fn with_file(given: &[OsString], table: &toml::Table) -> anyhow::Result<Vec<OsString>> {
-    let names = ["demo", "embedded", "coordinator", "node", "verify", "dump-segment"];
+    let names = ["demo", "embedded", "server", "coordinator", "node", "verify", "dump-segment"];
     let at = given.iter().position(|arg| names.iter().any(|name| arg == name)).context("which command?")?;
     let mut merged = given[..=at].to_vec();
     for (key, value) in table {

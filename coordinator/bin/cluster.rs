@@ -4,28 +4,26 @@
 use crate::args;
 use crate::health::Standing;
 use crate::http;
+use crate::local_nodes::LocalNodes;
 use crate::options::ClusterOptions;
 use crate::security::{self, TlsFiles};
 use crate::serve::{Stop, World, announce, bind, guard_address, notify};
+use crate::server::Members;
 use anyhow::{Context, bail};
-use coordinator::cluster::txn::{self, Connector, Coordinator, NewNode, Peers, Seat};
+use coordinator::cluster::txn::{self, Coordinator, Peers, Seat};
 use coordinator::frontend::flight::Flight;
-use coordinator::frontend::pg::{self, ServeOptions};
+use coordinator::frontend::pg::{self, Relay, ServeOptions};
 use coordinator::service::Cancels;
 use coordinator::sql::session::{Front, FrontOptions, Gate};
 use engine::exec::EngineOptions;
 use engine::plan::Engine;
 use engine::resources::{Spill, Workers};
-use node::{Node, NodeOptions};
-use proto::tls::Encryption;
-use proto::wire::{FlightConnection, GrpcNode, serve_flight, serve_peer};
-use proto::{DataNode, NodeAddress, NodeName, Publisher, Publishers, SqlState};
-use std::collections::BTreeMap;
+use proto::SqlState;
+use proto::wire::{FlightConnection, Tunneled, serve_flight, serve_peer};
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
 use std::time::Duration;
-use storage::StoreOptions;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 use tracing::{info, warn};
@@ -39,8 +37,8 @@ const SPILL_READERS: usize = 16;
 /// Between attempts to open the door of a new leadership.
 const OPEN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Connections that wait to be taken by the Flight server.
-const FLIGHT_BACKLOG: usize = 64;
+/// Connections that wait to be taken by the Flight server, or out of a tunnel.
+const BACKLOG: usize = 64;
 
 /// How long Flight clients may go on reading after a stop.
 const FLIGHT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,45 +46,11 @@ const FLIGHT_TIMEOUT: Duration = Duration::from_secs(10);
 /// What commits under way may take at a clean stop. Then whoever starts next finds out how they ended.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Reaches built-in nodes directly and all others over gRPC.
-struct Nodes {
-    local: BTreeMap<NodeName, Arc<Node>>,
-    encryption: Encryption,
-}
-
-impl Connector for Nodes {
-    fn connect(&self, name: &NodeName, address: &str) -> proto::Result<Arc<dyn DataNode>> {
-        match self.local.get(name) {
-            Some(node) => Ok(node.clone()),
-            None => Ok(Arc::new(GrpcNode::new(address, &self.encryption)?)),
-        }
-    }
-
-    /// Built-in nodes listen nowhere.
-    fn are_connected(&self, names: &[NodeName]) -> bool {
-        let local = names.iter().filter(|name| self.local.contains_key(name)).count();
-        local == 0 || local == names.len()
-    }
-}
-
-/// Built-in nodes as they find each other, once all are open.
-#[derive(Default)]
-struct Neighbours(OnceLock<BTreeMap<NodeName, Weak<Node>>>);
-
-impl Publishers for Neighbours {
-    fn publisher(&self, node: &NodeAddress) -> proto::Result<Arc<dyn Publisher>> {
-        let name = &node.identity.name;
-        let neighbour = self.0.get().and_then(|nodes| nodes.get(name)?.upgrade());
-        let gone = || proto::Error::internal(format!("data node \"{name}\" is not in this process"));
-        Ok(neighbour.ok_or_else(gone)?)
-    }
-}
-
 /// A coordinator with the nodes that live in its process.
 pub struct Cluster {
     sql_addr: SocketAddr,
     coordinator: Arc<Coordinator>,
-    local: BTreeMap<NodeName, Arc<Node>>,
+    local: Arc<LocalNodes>,
     serving: JoinHandle<()>,
     flight: JoinHandle<()>,
     http: Option<JoinHandle<()>>,
@@ -95,7 +59,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// On return who is alone serves clients; a member of a group turns them away while it does not lead.
+    /// On return who is alone serves clients; a member of a group turns them away while it does not lead, or passes them on.
     pub async fn start(options: ClusterOptions, stop: Stop) -> anyhow::Result<Cluster> {
         let protected = options.insecure || options.tls.is_some();
         guard_address(options.sql_addr, "--sql-addr", protected)?;
@@ -109,8 +73,9 @@ impl Cluster {
         let world = World::real();
         let listener = bind(options.sql_addr, "--sql-addr").await?;
         let sql_addr = listener.local_addr()?;
-        let local = open_local(&world, &options)?;
-        let (coordinator, group) = open_coordinator(&world, &options, local.clone()).await?;
+        let local = Arc::new(LocalNodes::open(&world, &options).await?);
+        let (tunnels, tunneled) = mpsc::channel(BACKLOG);
+        let (coordinator, group) = open_coordinator(&world, &options, local.clone(), tunnels).await?;
         // Only now the directory is ours alone.
         let spill = match options.spill_bytes_max {
             0 => None,
@@ -127,6 +92,16 @@ impl Cluster {
         }
         options.tls.iter().for_each(|files| files.watch(&stop));
         let gate = Arc::new(Gate::new(Arc::clone(&coordinator)));
+        serve_options.relay = options.servers().map(|group| {
+            Arc::new(Relay {
+                coordinator: Arc::clone(&coordinator),
+                gate: Arc::clone(&gate),
+                peers: group.others(),
+                encryption: options.encryption(),
+                arriving: tunneled.into(),
+                loopback_only: options.trust,
+            })
+        });
         let (opened, first_open) = oneshot::channel();
         let alone = options.group.is_none();
         let leader_loop = LeaderLoop {
@@ -158,7 +133,7 @@ impl Cluster {
         }
         let condition = Arc::new(Standing { coordinator: Arc::clone(&coordinator), gate: Arc::clone(&gate) });
         let http = http::serve(http_addr, insecure, condition, stop.clone()).await?;
-        let (connections, arriving) = mpsc::channel(FLIGHT_BACKLOG);
+        let (connections, arriving) = mpsc::channel(BACKLOG);
         serve_options.flight = Some(connections);
         let (cancels, rng) = (serve_options.cancels.clone(), serve_options.rng.clone());
         let flight = Arc::new(Flight::new(gate.clone(), cancels, rng, flight_clock, connections_max));
@@ -202,9 +177,7 @@ impl Cluster {
             lines.request();
             group.await.context("the lines to other coordinators ended badly")?;
         }
-        for node in self.local.values() {
-            node.close().await.context("closing a node")?;
-        }
+        self.local.close().await?;
         info!("stopped");
         led.map(drop)
     }
@@ -229,7 +202,7 @@ async fn serve_flight_clients(flight: Arc<Flight>, arriving: mpsc::Receiver<Flig
 struct LeaderLoop {
     coordinator: Arc<Coordinator>,
     gate: Arc<Gate>,
-    local: BTreeMap<NodeName, Arc<Node>>,
+    local: Arc<LocalNodes>,
     cancels: Arc<Cancels>,
     front_options: FrontOptions,
     world: World,
@@ -262,6 +235,9 @@ impl LeaderLoop {
             };
             let over = self.stop.0.child_token();
             let jobs = tokio::spawn(front.scheduler().run(over.clone()));
+            if let Some(members) = self.members(&core) {
+                closing.spawn(members.watch(over.clone()));
+            }
             self.gate.open(front);
             opened.take().map(|opened| opened.send(()));
             let stopped = tokio::select! {
@@ -301,10 +277,19 @@ impl LeaderLoop {
         }
     }
 
+    /// `None` unless this is a server.
+    fn members(&self, core: &Arc<txn::Cluster>) -> Option<Members> {
+        let group = self.options.servers()?.clone();
+        Some(Members { coordinator: Arc::clone(&self.coordinator), cluster: Arc::clone(core), group })
+    }
+
     /// The door of a new leadership.
     async fn front(&self, core: &Arc<txn::Cluster>) -> anyhow::Result<Front> {
         if self.options.attach {
-            attach_local(core, &self.local).await?;
+            self.local.attach(core).await?;
+        }
+        if let Some(members) = self.members(core) {
+            members.found().await?;
         }
         let World { clock, rng, .. } = &self.world;
         let engine_options = EngineOptions { memory_bytes: self.options.query_memory_bytes, spill: self.spill.clone() };
@@ -330,13 +315,14 @@ fn is_final(error: &anyhow::Error) -> bool {
 async fn open_coordinator(
     world: &World,
     options: &ClusterOptions,
-    local: BTreeMap<NodeName, Arc<Node>>,
+    local: Arc<LocalNodes>,
+    tunnels: mpsc::Sender<Tunneled>,
 ) -> anyhow::Result<(Arc<Coordinator>, Option<(JoinHandle<()>, Stop)>)> {
     let dir = options.data_dir.join("coordinator");
-    let encryption = Encryption::new(options.tls.as_ref().map(TlsFiles::tls), options.insecure);
+    let encryption = options.encryption();
     let peers = options.group.as_ref().map(|group| Arc::new(Peers::new(group.others(), encryption.clone())));
     let seat = match (&options.group, &peers) {
-        (Some(group), Some(peers)) => Seat { group: group.group(), outbox: peers.clone() },
+        (Some(group), Some(peers)) => Seat { group: group.group(), outbox: peers.clone(), node_port: local.port() },
         _ => Seat::alone(),
     };
     let raft = match &options.group {
@@ -347,8 +333,7 @@ async fn open_coordinator(
         None => None,
     };
     let (vfs, clock, rng) = (world.vfs.clone(), world.clock.clone(), world.rng.clone());
-    let nodes = Arc::new(Nodes { local, encryption: encryption.clone() });
-    let coordinator = Coordinator::open(vfs, clock, rng, &dir, seat, nodes, options.core.clone())
+    let coordinator = Coordinator::open(vfs, clock, rng, &dir, seat, local, options.core.clone())
         .with_context(|| format!("cannot open {}", dir.display()))?;
     let coordinator = Arc::new(coordinator);
     let (Some(peers), Some(listener)) = (peers, raft) else { return Ok((coordinator, None)) };
@@ -356,56 +341,12 @@ async fn open_coordinator(
     let stop = lines.clone();
     let group = tokio::spawn(async move {
         let speaking = peers.run(Arc::clone(&ours), stop.0.clone());
-        let hearing = serve_peer(ours, listener, encryption, stop.requested());
+        let hearing = serve_peer(ours, tunnels, listener, encryption, stop.requested());
         if let ((), Err(error)) = tokio::join!(speaking, hearing) {
             warn!(%error, "this coordinator does not hear the others any more");
         }
     });
     Ok((coordinator, Some((group, lines))))
-}
-
-fn open_local(world: &World, options: &ClusterOptions) -> anyhow::Result<BTreeMap<NodeName, Arc<Node>>> {
-    let share = options.local_nodes.len().max(1);
-    let neighbours = Arc::new(Neighbours::default());
-    let open = |name: &NodeName| {
-        let dir = options.data_dir.join(name.as_str());
-        let node_options = NodeOptions {
-            engine: EngineOptions { memory_bytes: options.query_memory_bytes / share, spill: None },
-            spill_bytes_max: options.spill_bytes_max / share as u64,
-            store: StoreOptions { delta_bytes_max: options.write_memory_bytes / share, ..StoreOptions::default() },
-            ..NodeOptions::default()
-        };
-        let node = Node::open(
-            world.vfs.clone(),
-            world.clock.clone(),
-            world.rng.clone(),
-            &dir,
-            neighbours.clone(),
-            node_options,
-        )
-        .with_context(|| format!("cannot open {}", dir.display()))?;
-        Ok((name.clone(), Arc::new(node)))
-    };
-    let nodes = options.local_nodes.iter().map(open).collect::<anyhow::Result<BTreeMap<_, _>>>()?;
-    let known = nodes.iter().map(|(name, node)| (name.clone(), Arc::downgrade(node))).collect();
-    neighbours.0.set(known).expect("it is set here only");
-    Ok(nodes)
-}
-
-async fn attach_local(core: &Arc<txn::Cluster>, local: &BTreeMap<NodeName, Arc<Node>>) -> anyhow::Result<()> {
-    for name in local.keys() {
-        if core.catalog().node(name).is_err() {
-            let new = NewNode {
-                name: name.clone(),
-                host: "localhost".to_owned(),
-                port: None,
-                database: "postgres".to_owned(),
-                owner: "postgres".to_owned(),
-            };
-            core.add_node(new).await.with_context(|| format!("cannot add built-in node {name}"))?;
-        }
-    }
-    Ok(())
 }
 
 pub async fn embedded(args: args::Embedded) -> anyhow::Result<()> {
@@ -423,7 +364,7 @@ pub async fn coordinator(args: args::Coordinator) -> anyhow::Result<()> {
     serve_sql(options).await
 }
 
-async fn serve_sql(options: ClusterOptions) -> anyhow::Result<()> {
+pub async fn serve_sql(options: ClusterOptions) -> anyhow::Result<()> {
     let stop = Stop::on_signals()?;
     let cluster = Cluster::start(options, stop.clone()).await?;
     announce("sql", cluster.sql_addr());

@@ -1,8 +1,11 @@
 //! `seriatim`: the one binary. It reads arguments, builds the parts and joins them; it is the only place that sees node
 //! and coordinator together.
 //!
-//! `args` what can be said on the command line, `client` to clients, `client_tls` how they encrypt · `memory` its flags for memory · `machine` what the machine has · `zones` its
-//! time zone rules · `serve` a data node, and what all processes share · `cluster` processes with SQL · `security` certificates and files that say who may come in · `http` and `health` what monitoring asks · `sql` a small client · `import` files for it · `demo` the tutorial
+//! `args` what can be said on the command line, `client` to clients, `client_tls` how they encrypt · `memory`,
+//! `group` and `replication` more of its flags · `machine` what the machine has · `zones` its
+//! time zone rules · `serve` a data node, and what all processes share · `cluster` processes with SQL, `local_nodes` the
+//! data nodes in them, `server` one on each of several machines ·
+//! `security` certificates and files that say who may come in · `http` and `health` what monitoring asks · `sql` a small client · `import` files for it · `demo` the tutorial
 //! before your eyes · `inspect` files at rest.
 
 mod args;
@@ -10,16 +13,19 @@ mod client;
 mod client_tls;
 mod cluster;
 mod demo;
+mod group;
 mod health;
 mod http;
 mod import;
 mod inspect;
+mod local_nodes;
 mod machine;
 mod memory;
 mod options;
 mod replication;
 mod security;
 mod serve;
+mod server;
 mod sql;
 mod zones;
 
@@ -104,6 +110,7 @@ fn run(args: Args) -> anyhow::Result<()> {
         match args.command {
             Command::Demo(demo) => demo::run(demo).await,
             Command::Embedded(embedded) => cluster::embedded(embedded).await,
+            Command::Server(server) => server::run(server).await,
             Command::Coordinator(coordinator) => cluster::coordinator(coordinator).await,
             Command::Node(node) => serve::node(node).await,
             Command::Sql(client) => sql::run(client).await,

@@ -1,10 +1,12 @@
 //! What a process with SQL is told on its command line and in its environment.
 
+use crate::group::Group;
 use crate::security::TlsFiles;
 use crate::{args, machine, memory};
 use anyhow::Context;
 use coordinator::cluster::txn;
 use proto::NodeName;
+use proto::tls::Encryption;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -14,7 +16,7 @@ pub struct ClusterOptions {
     pub data_dir: PathBuf,
     pub sql_addr: SocketAddr,
     /// `None`: this coordinator is alone.
-    pub group: Option<args::Group>,
+    pub group: Option<Group>,
     /// Add the built-in nodes at once.
     pub attach: bool,
     pub trust: bool,
@@ -28,6 +30,8 @@ pub struct ClusterOptions {
     pub write_memory_bytes: usize,
     /// Names of the nodes that live in this process.
     pub local_nodes: Vec<NodeName>,
+    /// Where the only one of them listens; `None`: they do not, and this is no `server`.
+    pub node_addr: Option<SocketAddr>,
     pub http_addr: Option<SocketAddr>,
     pub tls: Option<TlsFiles>,
     pub core: txn::ClusterOptions,
@@ -50,9 +54,20 @@ impl ClusterOptions {
             write_memory_bytes: memory::default_write_memory_bytes(machine::memory_bytes()),
             local_nodes: vec![NodeName::from("dn1"), NodeName::from("dn2")],
             http_addr: None,
+            node_addr: None,
             tls: None,
             core: txn::ClusterOptions::default(),
         }
+    }
+
+    /// The group, if it is one of servers.
+    pub fn servers(&self) -> Option<&Group> {
+        self.node_addr.and(self.group.as_ref())
+    }
+
+    /// Between the members of the cluster.
+    pub fn encryption(&self) -> Encryption {
+        Encryption::new(self.tls.as_ref().map(TlsFiles::tls), self.insecure)
     }
 
     /// # Errors

@@ -15,10 +15,15 @@ pub struct PeerIdentity {
     pub incarnation: u64,
     /// All numbers of the group.
     pub voters: Vec<u64>,
+    /// Where the data node in its process listens, on the same host; `None` when it has none.
+    pub node_port: Option<u16>,
 }
 
 pub trait Peer: Send + Sync + 'static {
     fn introduce(&self) -> PeerIdentity;
+
+    /// This one answers at its member's address, whether it will be admitted or not.
+    fn found(&self, peer: &PeerIdentity);
 
     /// # Errors
     /// Why nothing may be shared with who introduces itself so.

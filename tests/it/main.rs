@@ -10,7 +10,7 @@
 //!   server answered into `tests/slt`.
 //! - `SERIATIM_SLT`: only the scripts whose name contains it.
 //! - `SERIATIM_COMPAT`: the commit whose data directories `compat::record` writes.
-//! - `SERIATIM_LOAD_SECONDS`: how long `mixed_load` runs.
+//! - `SERIATIM_LOAD_SECONDS`: how long `mixed_load` runs. `SERIATIM_FAULTS`: how many machines die in `replicas::servers`.
 //! - `SERIATIM_CLIENTS=1`: also the tests that need psql, and Python with the packages that `.ci/run` installs
 //!   (`SERIATIM_PYTHON`); it sets both.
 //!

@@ -15,7 +15,7 @@ pub mod runtime {
     /// They take many minutes as a whole.
     const KILLPOINTS_MAX: Duration = Duration::from_secs(1500);
     /// As long as it is told to.
-    const MIXED_LOAD_MAX: Duration = Duration::from_secs(7200);
+    const LONG_RUN_MAX: Duration = Duration::from_hours(6);
     /// One that blocks its thread cannot be left: after so much more the process ends.
     const BLOCKED_MAX: Duration = Duration::from_secs(60);
 
@@ -51,7 +51,8 @@ pub mod runtime {
             let test_max = match name.split("::").next() {
                 Some("killpoints") => KILLPOINTS_MAX,
                 Some("slt") => SCRIPTS_MAX,
-                Some("mixed_load") => MIXED_LOAD_MAX,
+                Some("mixed_load") => LONG_RUN_MAX,
+                Some("replicas") if std::env::var_os("SERIATIM_FAULTS").is_some() => LONG_RUN_MAX,
                 _ => TEST_MAX,
             };
             let blocked_max = test_max + BLOCKED_MAX;

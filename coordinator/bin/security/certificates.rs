@@ -76,7 +76,11 @@ pub struct Machines {
     #[command(flatten)]
     dir: Dir,
 
-    /// A machine with a coordinator: its name, and all names and addresses that clients use, parted by commas
+    /// A machine that runs `seriatim server`: its name, and all names and addresses that clients use, parted by commas
+    #[arg(long, value_name = "HOST,…")]
+    server: Vec<String>,
+
+    /// A machine with a coordinator, in the same way
     #[arg(long, value_name = "HOST,…")]
     coordinator: Vec<String>,
 
@@ -134,7 +138,7 @@ impl Machines {
     fn names(&self) -> anyhow::Result<BTreeMap<String, Vec<String>>> {
         let mut machines = BTreeMap::<_, Vec<String>>::new();
         for (member, given) in [(Member::Coordinator, &self.coordinator), (Member::Node, &self.node)] {
-            for machine in given {
+            for machine in given.iter().chain(&self.server) {
                 let names = machine.split(',').map(str::trim).filter(|name| !name.is_empty());
                 let names = names.map(str::to_owned).collect::<Vec<_>>();
                 let host = names.first().context("a machine needs a name")?.clone();
@@ -150,7 +154,7 @@ impl Machines {
             }
         }
         match machines.is_empty() {
-            true => bail!("name the machines: --coordinator HOST, --node HOST"),
+            true => bail!("name the machines: --server HOST, --coordinator HOST, --node HOST"),
             false => Ok(machines),
         }
     }

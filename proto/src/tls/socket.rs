@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 use tokio_rustls::rustls::{CommonState, ProtocolVersion};
@@ -16,6 +16,8 @@ pub enum Socket {
     Plain(TcpStream),
     /// With what passwords can be bound to.
     Tls(Box<TlsStream<TcpStream>>, Option<Binding>),
+    /// Of a client that came to another coordinator.
+    Tunnel(DuplexStream, Origin),
 }
 
 /// Where a client comes from, and what protects its connection.
@@ -30,7 +32,7 @@ pub struct Origin {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Protection {
     /// `TLSv1.3`.
-    pub version: &'static str,
+    pub version: String,
     /// As OpenSSL names it.
     pub cipher: String,
     pub bits: i32,
@@ -47,33 +49,27 @@ impl fmt::Debug for Protection {
 }
 
 impl Socket {
-    fn tcp(&self) -> &TcpStream {
-        match self {
-            Socket::Plain(socket) => socket,
-            Socket::Tls(stream, _) => stream.get_ref().0,
-        }
-    }
-
     fn session(&self) -> Option<&CommonState> {
         match self {
-            Socket::Plain(_) => None,
+            Socket::Plain(_) | Socket::Tunnel(..) => None,
             Socket::Tls(stream, _) => Some(stream.get_ref().1),
         }
     }
 
     pub fn origin(&self) -> Origin {
-        let binding = match self {
-            Socket::Tls(_, binding) => binding.clone(),
-            Socket::Plain(_) => None,
+        let (tcp, binding) = match self {
+            Socket::Tls(stream, binding) => (stream.get_ref().0, binding.clone()),
+            Socket::Plain(socket) => (socket, None),
+            Socket::Tunnel(_, origin) => return origin.clone(),
         };
         let tls = self.session().map(|session| {
             let name = session.negotiated_cipher_suite().and_then(|suite| suite.suite().as_str()).unwrap_or_default();
             let certificate = session.peer_certificates().and_then(<[_]>::first);
             Arc::new(Protection {
                 version: if session.protocol_version() == Some(ProtocolVersion::TLSv1_2) {
-                    "TLSv1.2"
+                    "TLSv1.2".to_owned()
                 } else {
-                    "TLSv1.3"
+                    "TLSv1.3".to_owned()
                 },
                 cipher: name.replace("TLS13_", "TLS_"),
                 bits: if name.contains("_128_") { 128 } else { 256 },
@@ -81,7 +77,7 @@ impl Socket {
                 binding,
             })
         });
-        Origin { peer: self.tcp().peer_addr().ok(), tls }
+        Origin { peer: tcp.peer_addr().ok(), tls }
     }
 
     /// Whether a client said that it speaks gRPC.
@@ -106,6 +102,7 @@ macro_rules! on_either {
         match &mut *$self {
             Socket::Plain($socket) => $call,
             Socket::Tls($socket, _) => $call,
+            Socket::Tunnel($socket, _) => $call,
         }
     };
 }
@@ -133,6 +130,7 @@ impl AsyncWrite for Socket {
         match self {
             Socket::Plain(socket) => socket.is_write_vectored(),
             Socket::Tls(socket, _) => socket.is_write_vectored(),
+            Socket::Tunnel(socket, _) => socket.is_write_vectored(),
         }
     }
 

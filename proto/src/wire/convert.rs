@@ -163,6 +163,7 @@ fn key_from(key: v1::UniqueKey) -> UniqueKey {
 pub(super) fn peer_to(peer: PeerIdentity) -> v1::PeerIdentity {
     v1::PeerIdentity {
         protocol: peer.protocol,
+        node_port: peer.node_port.map(u32::from),
         cluster: peer.cluster.map(|cluster| cluster.0.to_vec().into()).unwrap_or_default(),
         member: peer.member,
         incarnation: peer.incarnation,
@@ -177,6 +178,7 @@ pub(super) fn peer_from(peer: v1::PeerIdentity) -> Result<PeerIdentity> {
         cluster,
         member: peer.member,
         incarnation: peer.incarnation,
+        node_port: peer.node_port.and_then(|port| port.try_into().ok()),
         voters: peer.voters,
     })
 }

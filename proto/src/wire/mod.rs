@@ -11,11 +11,13 @@ mod group_commit;
 mod members;
 mod peers;
 mod server;
+mod tunnel;
 
 pub use client::{GrpcNode, GrpcPublisher};
 pub use flight::{FlightConnection, serve_flight, serve_tickets};
 pub use peers::{serve_peer, share};
 pub use server::serve_node;
+pub use tunnel::{Tunnel, Tunneled};
 
 /// What `build.rs` made of `seriatim.proto`.
 #[allow(clippy::unwrap_used, clippy::doc_markdown)]

@@ -2,6 +2,7 @@
 //! connections that others opened. Both sides introduce themselves first, and either may refuse the other.
 
 use super::members::{Connector, members, only};
+use super::tunnel::{self, Tunneled};
 use super::v1::coordinator_client::CoordinatorClient;
 use super::v1::coordinator_server::{Coordinator as Service, CoordinatorServer};
 use super::{convert, error, v1};
@@ -19,13 +20,14 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::InterceptedService;
-use tonic::transport::Endpoint;
+use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status, Streaming};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pings find a peer that is gone without a word.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(2);
-const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(500);
+/// Till then the clients of a dead machine keep their locks.
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
 /// A snapshot of megabytes must not wait for an answer now and then.
 const WINDOW_BYTES: u32 = 4 << 20;
 /// Longer messages are sent in parts of it.
@@ -33,16 +35,18 @@ const PART_BYTES: usize = 2 << 20;
 /// Parts between the sender and the connection.
 const PARTS_AHEAD: usize = 16;
 
-/// Hears what other coordinators say on `listener`, until `shutdown` completes.
+/// Hears what other coordinators say on `listener`, until `shutdown` completes. Clients that they pass on go to `clients`.
 pub async fn serve_peer(
     peer: Arc<dyn Peer>,
+    clients: mpsc::Sender<Tunneled>,
     listener: TcpListener,
     encryption: Encryption,
     shutdown: impl Future<Output = ()> + Send,
 ) -> io::Result<()> {
-    let service = CoordinatorServer::new(Ear { peer }).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let service = CoordinatorServer::new(Ear { peer, clients }).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let serving = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
+        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)
         .add_service(InterceptedService::new(service, only(Member::Coordinator)))
@@ -55,11 +59,21 @@ pub async fn serve_peer(
 }
 
 struct Ear {
+    clients: mpsc::Sender<Tunneled>,
     peer: Arc<dyn Peer>,
 }
 
 #[tonic::async_trait]
 impl Service for Ear {
+    type TunnelStream = BoxStream<'static, Result<v1::TunnelMessage, Status>>;
+
+    async fn tunnel(
+        &self,
+        request: Request<Streaming<v1::TunnelMessage>>,
+    ) -> Result<Response<Self::TunnelStream>, Status> {
+        tunnel::accept(request.into_inner(), &self.clients).await.map(Response::new)
+    }
+
     type ShareStream = BoxStream<'static, Result<v1::PeerIdentity, Status>>;
 
     async fn share(&self, request: Request<Streaming<v1::PeerMessage>>) -> Result<Response<Self::ShareStream>, Status> {
@@ -139,23 +153,11 @@ pub async fn share(
     }
 }
 
-async fn try_share(
-    address: &str,
-    member: u64,
-    encryption: &Encryption,
-    peer: &dyn Peer,
-    messages: &mut (impl Stream<Item = Bytes> + Unpin),
-) -> Result<()> {
+/// A connection of its own.
+pub(super) async fn connect(address: &str, encryption: &Encryption) -> Result<CoordinatorClient<Channel>> {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|e| {
         Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid coordinator address \"{address}\": {e}"))
     })?;
-    let lost = |status: Status| match status.details().is_empty() {
-        // It broke; a refusal has details.
-        true => Error::new(SqlState::CONNECTION_FAILURE, "the connection was lost")
-            .detail(status.message().to_owned())
-            .reaction(Reaction::Retry),
-        false => error::from_status(status, Reaction::Retry),
-    };
     let mut connector = HttpConnector::new();
     connector.set_nodelay(true);
     connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
@@ -165,7 +167,24 @@ async fn try_share(
         .connect_with_connector(Connector::new(connector, encryption, Member::Coordinator))
         .await
         .map_err(|e| Error::new(SqlState::CANNOT_CONNECT, error::causes(&e)).reaction(Reaction::Retry))?;
-    let mut client = CoordinatorClient::new(channel).max_encoding_message_size(MESSAGE_BYTES_MAX);
+    Ok(CoordinatorClient::new(channel).max_encoding_message_size(MESSAGE_BYTES_MAX))
+}
+
+async fn try_share(
+    address: &str,
+    member: u64,
+    encryption: &Encryption,
+    peer: &dyn Peer,
+    messages: &mut (impl Stream<Item = Bytes> + Unpin),
+) -> Result<()> {
+    let lost = |status: Status| match status.details().is_empty() {
+        // It broke; a refusal has details.
+        true => Error::new(SqlState::CONNECTION_FAILURE, "the connection was lost")
+            .detail(status.message().to_owned())
+            .reaction(Reaction::Retry),
+        false => error::from_status(status, Reaction::Retry),
+    };
+    let mut client = connect(address, encryption).await?;
     let (outgoing, queue) = mpsc::channel(PARTS_AHEAD);
     let hello =
         v1::PeerMessage { identity: Some(convert::peer_to(peer.introduce())), log: Bytes::new(), continues: false };
@@ -178,6 +197,7 @@ async fn try_share(
         let text = format!("{address} is coordinator {}, not {member}", other.member);
         return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
     }
+    peer.found(&other);
     peer.admit(&other)?;
     loop {
         tokio::select! {

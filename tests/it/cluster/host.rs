@@ -3,6 +3,43 @@
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+/// Hosts that reach each other, and this machine, over a bridge.
+pub struct Network {
+    pub hosts: Vec<Host>,
+    bridge: String,
+}
+
+impl Network {
+    /// Of up to five. `None` where a test may not make one.
+    pub fn start(count: u32) -> Option<Network> {
+        let id = next_id() % 8000;
+        let address = |last: u32| format!("10.214.{}.{}", id / 32, id % 32 * 8 + last);
+        let mut network = Network { hosts: Vec::new(), bridge: format!("bridge{id}") };
+        let bridge = &network.bridge;
+        // Else it takes the address of one of its links, and changes it with them.
+        let made = ip(&["link", "add", bridge, "address", "02:00:00:00:00:01", "up", "type", "bridge"])
+            && ip(&["address", "add", &format!("{}/29", address(1)), "dev", bridge]);
+        made.then_some(())?;
+        for number in 0..count {
+            let host = Host::at(next_id(), address(1), address(2 + number), 29)?;
+            ip(&["link", "set", &format!("near{}", host.id), "master", bridge]).then_some(())?;
+            network.hosts.push(host);
+        }
+        Some(network)
+    }
+}
+
+impl Drop for Network {
+    fn drop(&mut self) {
+        ip(&["link", "delete", &self.bridge]);
+    }
+}
+
+fn next_id() -> u32 {
+    static TAKEN: AtomicU32 = AtomicU32::new(0);
+    (std::process::id() * 16 + TAKEN.fetch_add(1, Ordering::Relaxed)) % 16_000
+}
+
 pub struct Host {
     namespace: String,
     id: u32,
@@ -15,16 +52,19 @@ pub struct Host {
 impl Host {
     /// `None` where a test may not make one.
     pub fn start() -> Option<Host> {
-        static HOSTS: AtomicU32 = AtomicU32::new(0);
-        let id = (std::process::id() * 4 + HOSTS.fetch_add(1, Ordering::Relaxed)) % 16_000;
+        let id = next_id();
         let address = |last: u32| format!("10.213.{}.{}", id / 64, id % 64 * 4 + last);
-        let host = Host { namespace: format!("seriatim-{id}"), id, here: address(1), there: address(2) };
+        let host = Host::at(id, address(1), address(2), 30)?;
+        ip(&["address", "add", &format!("{}/30", host.here), "dev", &format!("near{id}")]).then_some(host)
+    }
+
+    fn at(id: u32, here: String, there: String, prefix_bits: u32) -> Option<Host> {
+        let host = Host { namespace: format!("seriatim-{id}"), id, here, there };
         let (near, far) = (format!("near{id}"), format!("far{id}"));
         let made = ip(&["netns", "add", &host.namespace])
             && ip(&["link", "add", &near, "type", "veth", "peer", "name", &far, "netns", &host.namespace])
-            && ip(&["address", "add", &format!("{}/30", host.here), "dev", &near])
             && ip(&["link", "set", &near, "up"])
-            && host.ip(&["address", "add", &format!("{}/30", host.there), "dev", &far])
+            && host.ip(&["address", "add", &format!("{}/{prefix_bits}", host.there), "dev", &far])
             && host.ip(&["link", "set", &far, "up"]);
         made.then_some(host)
     }
@@ -39,6 +79,10 @@ impl Host {
     /// From now on every packet is lost.
     pub fn cut_off(&self) {
         assert!(self.ip(&["link", "set", &format!("far{}", self.id), "down"]));
+    }
+
+    pub fn reconnect(&self) {
+        assert!(self.ip(&["link", "set", &format!("far{}", self.id), "up"]));
     }
 
     fn ip(&self, args: &[&str]) -> bool {

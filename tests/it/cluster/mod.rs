@@ -8,12 +8,14 @@
 #[cfg(feature = "failpoints")]
 mod failpoints;
 mod host;
+mod machines;
 mod process;
 mod raw;
 mod server;
 mod session;
 
-pub use host::Host;
+pub use host::{Host, Network};
+pub use machines::Machines;
 pub use process::Process;
 pub use raw::{Message, RawClient};
 pub use server::{Server, reference, scratch_database};

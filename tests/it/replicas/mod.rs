@@ -1,9 +1,11 @@
-//! Chunks on more than one node: `failures` of nodes, `moves` while people write, `repair` of files, the SQL `functions`.
+//! Chunks on more than one node: `failures` of nodes, `moves` while people write, `repair` of files, the SQL `functions`,
+//! three `servers` of which any one dies.
 
 mod failures;
 mod functions;
 mod moves;
 mod repair;
+mod servers;
 
 use crate::bank::{Bank, Clients, Fate};
 use crate::cluster::{Cluster, Session, Shape};

@@ -4,9 +4,9 @@
 use super::cluster::{Cluster, ClusterOptions};
 use super::log::RaftLog;
 use super::nodes::Connector;
-use super::record::Machine;
+use super::record::{Machine, Record};
 use crate::cluster::catalog::CatalogState;
-use crate::cluster::raft::{Driver, DriverOptions, Genesis, Outbox, Standing, StateMachine};
+use crate::cluster::raft::{Driver, DriverOptions, ELECTION_TICKS, Genesis, Outbox, Standing, StateMachine};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::{Clock, ClusterId, Error, PROTOCOL, PeerIdentity, Result, Rng, SqlState};
@@ -28,12 +28,14 @@ pub struct Group {
 pub struct Seat {
     pub group: Group,
     pub outbox: Arc<dyn Outbox>,
+    /// Of the data node that listens in its process.
+    pub node_port: Option<u16>,
 }
 
 impl Seat {
     /// Of the only coordinator.
     pub fn alone() -> Seat {
-        Seat { group: Group { member: 1, voters: vec![1] }, outbox: Arc::new(Nobody) }
+        Seat { group: Group { member: 1, voters: vec![1] }, outbox: Arc::new(Nobody), node_port: None }
     }
 }
 
@@ -43,6 +45,11 @@ pub(super) type Met = Arc<Mutex<BTreeMap<u64, u64>>>;
 pub struct Coordinator {
     driver: Arc<Driver<Machine>>,
     met: Met,
+    node_port: Option<u16>,
+    /// Who last answered at the address of each other member.
+    found: Mutex<BTreeMap<u64, PeerIdentity>>,
+    /// A member whose lost directory this coordinator may still count on.
+    replacing: Mutex<Option<u64>>,
     clock: Arc<dyn Clock>,
     rng: Arc<dyn Rng>,
     connector: Arc<dyn Connector>,
@@ -83,7 +90,7 @@ impl Coordinator {
         };
         // The same on all members: the first who leads gives the cluster its identity.
         let state = StateMachine::encode(&Machine::new(CatalogState::new(ClusterId::NONE)))?.into();
-        let Seat { group, outbox } = seat;
+        let Seat { group, outbox, node_port } = seat;
         let Group { member, voters } = group.clone();
         let genesis = || Genesis { member, incarnation: rng.next_u64(), voters, state };
         let driver = Driver::<Machine>::open(vfs, Arc::clone(&clock), dir, driver_options, outbox, genesis)?;
@@ -99,7 +106,17 @@ impl Coordinator {
             );
             return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
         }
-        Ok(Coordinator { driver: Arc::new(driver), met: Met::default(), clock, rng, connector, options })
+        Ok(Coordinator {
+            driver: Arc::new(driver),
+            met: Met::default(),
+            node_port,
+            found: Mutex::default(),
+            replacing: Mutex::default(),
+            clock,
+            rng,
+            connector,
+            options,
+        })
     }
 
     /// Waits until this coordinator leads, and opens the cluster: nodes that answer are up.
@@ -158,7 +175,60 @@ impl Coordinator {
             member: self.driver.member(),
             incarnation: self.driver.incarnation(),
             voters: self.driver.voters().to_vec(),
+            node_port: self.node_port,
         }
+    }
+
+    /// Waits until another member than this one is known to lead.
+    pub async fn succeeded(&self, leader: u64) {
+        let mut standing = self.driver.standing();
+        while self.leader().is_none_or(|now| now == leader) && standing.changed().await.is_ok() {}
+    }
+
+    /// This one answers at its member's address.
+    pub fn found(&self, peer: &PeerIdentity) {
+        self.found.lock().insert(peer.member, peer.clone());
+    }
+
+    /// Of the members that were admitted and have a data node in their process, this one among them.
+    pub fn node_ports(&self) -> BTreeMap<u64, u16> {
+        let (found, met) = (self.found.lock().clone(), self.met.lock().clone());
+        let admitted = found.into_values().filter(|peer| met.get(&peer.member) == Some(&peer.incarnation));
+        admitted.chain([self.introduce()]).filter_map(|peer| Some((peer.member, peer.node_port?))).collect()
+    }
+
+    /// Lets a member back in that answers at its address with a new directory, if there is one. That ends the leadership.
+    ///
+    /// The record is committed without the member, and only who has applied it admits the new directory. So every majority
+    /// from then on has a member with all that the lost directory had acknowledged. The leader remembers how far the lost one
+    /// had come, and forgets it only by an election.
+    ///
+    /// # Errors
+    /// The log's.
+    pub async fn replace_lost_member(&self, cluster: &Cluster) -> Result<()> {
+        let is_new = |peer: &PeerIdentity| {
+            (peer.protocol, peer.cluster, &peer.voters[..]) == (PROTOCOL, None, self.driver.voters())
+                && self.incarnation_of(peer.member).is_some_and(|known| known != peer.incarnation)
+        };
+        let found = self.found.lock().clone();
+        let Some(PeerIdentity { member, incarnation, .. }) = found.into_values().find(is_new) else { return Ok(()) };
+        tracing::warn!(member, "a member has a new data directory: it takes the place of the lost one");
+        *self.replacing.lock() = Some(member);
+        let replaced =
+            async { cluster.log.sync(cluster.log.append(&Record::Replace { member, incarnation })?).await }.await;
+        cluster
+            .log
+            .resign(&Error::new(SqlState::ADMIN_SHUTDOWN, "a leader is elected anew, as a machine was replaced"));
+        // Messages of this leadership may still be waiting for a connection.
+        tokio::time::sleep(self.options.raft_tick * ELECTION_TICKS).await;
+        *self.replacing.lock() = None;
+        replaced
+    }
+
+    /// What was not recorded yet may have voted all the same.
+    fn incarnation_of(&self, member: u64) -> Option<u64> {
+        let recorded = self.driver.look(|machine| machine.members.get(&member).copied());
+        recorded.or_else(|| self.met.lock().get(&member).copied())
     }
 
     /// Whether the log may be shared with who introduces itself so.
@@ -180,16 +250,13 @@ impl Coordinator {
         {
             return refuse(format!("coordinator {member} belongs to cluster {theirs}, this one to {ours}"));
         }
-        let recorded = self.driver.look(|machine| machine.members.get(&member).copied());
-        let mut met = self.met.lock();
-        // What was not recorded yet may have voted all the same.
-        let known = recorded.or_else(|| met.get(&member).copied());
-        if known.is_some_and(|known| known != peer.incarnation) {
+        let is_another = self.incarnation_of(member).is_some_and(|known| known != peer.incarnation);
+        if is_another || *self.replacing.lock() == Some(member) {
             return refuse(format!(
                 "coordinator {member} has another data directory than the one that joined: what it voted for is lost"
             ));
         }
-        met.insert(member, peer.incarnation);
+        self.met.lock().insert(member, peer.incarnation);
         Ok(())
     }
 

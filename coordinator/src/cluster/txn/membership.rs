@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use super::handshake::core::check_protocol;
 use super::handshake::within;
-use crate::cluster::catalog::{CatalogChange, CatalogState, NodeDef};
+use crate::cluster::catalog::{CatalogChange, CatalogState, Grantee, NodeAlteration, NodeDef};
 use proto::{DataNode, Error, NodeIdentity, NodeName, NodeStatus, Result, SqlState};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,6 +29,10 @@ impl Cluster {
     /// 42710 for a name that is taken (with `IF NOT EXISTS` the caller looks first), 08001 for a node that does not
     /// answer, TS171 for one that belongs elsewhere, TS174 for one of another version.
     pub async fn add_node(self: &Arc<Self>, new: NewNode) -> Result<Arc<NodeDef>> {
+        self.add_node_and(new, Vec::new()).await
+    }
+
+    async fn add_node_and(self: &Arc<Self>, new: NewNode, changes: Vec<CatalogChange>) -> Result<Arc<NodeDef>> {
         let port = check_address(&new)?;
         let _joining = Joining::enter(self, &new.name)?;
         let mut def = NodeDef {
@@ -52,12 +56,36 @@ impl Cluster {
         def.incarnation = status.incarnation;
         def.oid = self.new_oid();
         let def = Arc::new(def);
-        let mut txn = self.begin();
-        txn.change(CatalogChange::AddNode(NodeDef::clone(&def)))?;
-        txn.commit().await?;
+        self.change([vec![CatalogChange::AddNode(NodeDef::clone(&def))], changes].concat()).await?;
         self.nodes.follow(&self.catalog());
         self.check_node(self.nodes.link(&def.name)?).await;
         Ok(def)
+    }
+
+    /// Has the catalog know the data node of a member of the group, at this address. A new one is for everybody's tables, as
+    /// the others are.
+    ///
+    /// # Errors
+    /// As `add_node`.
+    pub async fn enlist(self: &Arc<Self>, new: NewNode) -> Result<()> {
+        let (catalog, port) = (self.catalog(), check_address(&new)?);
+        let name = new.name.clone();
+        let Ok(known) = catalog.node(&name) else {
+            let on_all = catalog.tables().filter_map(|table| {
+                let hypertable = table.hypertable.as_ref().filter(|hypertable| hypertable.distributed)?;
+                let nodes = [&hypertable.data_nodes[..], std::slice::from_ref(&name)].concat();
+                (nodes.len() > catalog.nodes().count())
+                    .then_some(CatalogChange::SetDataNodes { table: table.id, nodes })
+            });
+            let changes =
+                on_all.chain([CatalogChange::GrantNode { name: name.clone(), grantee: Grantee::Public }]).collect();
+            return self.add_node_and(new, changes).await.map(drop);
+        };
+        if (&known.host, known.port) == (&new.host, port) {
+            return Ok(());
+        }
+        let alteration = NodeAlteration { host: Some(new.host), port: Some(port), ..NodeAlteration::default() };
+        self.change(vec![CatalogChange::AlterNode { name, alteration }]).await
     }
 
     async fn bind(&self, def: &NodeDef, node: &dyn DataNode, status: &NodeStatus) -> Result<()> {

@@ -105,6 +105,10 @@ impl Peer for Coordinator {
         Coordinator::introduce(self)
     }
 
+    fn found(&self, peer: &PeerIdentity) {
+        Coordinator::found(self, peer);
+    }
+
     fn admit(&self, peer: &PeerIdentity) -> Result<()> {
         Coordinator::admit(self, peer)
     }

@@ -27,6 +27,8 @@ pub enum Record {
     },
     /// All participants have acknowledged the commit.
     Done { txn: TxnId },
+    /// The member has lost its data directory, and has this one from now on.
+    Replace { member: u64, incarnation: u64 },
 }
 
 impl Record {
@@ -111,6 +113,7 @@ impl Machine {
             Record::Member { member, incarnation } => {
                 self.members.entry(*member).or_insert(*incarnation);
             }
+            Record::Replace { member, incarnation } => drop(self.members.insert(*member, *incarnation)),
             Record::Commit { seq, .. } if *seq <= self.seq => {}
             Record::Commit { txn, seq, participants, key, .. } => {
                 if !participants.is_empty() {

@@ -8,7 +8,8 @@
 //!
 //! A query, seen from here: [`serve()`] accepts, `negotiation` agrees on TLS, `startup` greets and authenticates → `connection` reads a message
 //! through `wire` and `decoder` → `Conversation` runs it → `rows` (values by `encode`) or `copy` send what comes
-//! → `Conversation::sync` → ReadyForQuery. `attention` ends any of it when the client cancels or leaves.
+//! → `Conversation::sync` → ReadyForQuery. `attention` ends any of it when the client cancels or leaves. On a server that does not lead, `relay`
+//! passes the connection on.
 //!
 //! Invariants
 //! - Results are never collected: the stream is polled when the client has taken what was written.
@@ -23,6 +24,7 @@ mod encode;
 mod extended;
 mod failure;
 mod negotiation;
+mod relay;
 mod report;
 mod rows;
 mod serve;
@@ -31,4 +33,5 @@ mod startup;
 pub(crate) mod tests;
 mod wire;
 
+pub use relay::Relay;
 pub use serve::{ServeOptions, serve};

@@ -4,6 +4,7 @@
 use super::connection::Connection;
 use super::failure::End;
 use super::negotiation::{self, Met};
+use super::relay::Relay;
 use super::report::{Gravity, error_response};
 use super::startup::{self, Greeting, Opening};
 use super::wire::{Inlet, Outlet};
@@ -11,7 +12,7 @@ use crate::service::cancel::{Cancels, Registration};
 use crate::service::{Conversation, Frontdoor};
 use bytes::BytesMut;
 use proto::tls::{Arrivals, Origin, Socket, Tls};
-use proto::wire::FlightConnection;
+use proto::wire::{FlightConnection, Tunneled};
 use proto::{Error, Rng, SqlState};
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -47,6 +48,8 @@ pub struct ServeOptions {
     pub flight: Option<mpsc::Sender<FlightConnection>>,
     /// `None`: connections are not encrypted.
     pub tls: Option<Arc<Tls>>,
+    /// `None`: a coordinator that does not lead turns clients away.
+    pub relay: Option<Arc<Relay>>,
 }
 
 impl ServeOptions {
@@ -60,6 +63,7 @@ impl ServeOptions {
             rng,
             flight: None,
             tls: None,
+            relay: None,
         }
     }
 }
@@ -84,6 +88,9 @@ pub async fn serve(
             biased;
             () = shutdown.cancelled() => break,
             Some(ended) = clients.join_next() => report_panic(ended),
+            Some(client) = async { server.options.relay.as_ref()?.next_client().await } => {
+                clients.spawn(Arc::clone(&server).tunneled(client, shutdown.child_token()));
+            }
             accepted = listener.accept() => match accepted {
                 Ok((socket, peer)) => {
                     clients.spawn(Arc::clone(&server).client(socket, peer, shutdown.child_token()));
@@ -132,7 +139,43 @@ impl Server {
         if let Err(error) = socket.set_nodelay(true) {
             tracing::debug!(%peer, %error, "cannot set TCP_NODELAY");
         }
-        let Some((socket, opened)) = self.meet(socket, peer, &shutdown).await else { return };
+        let Some(met) = self.meet(socket, &shutdown).await else { return };
+        let (relay, socket, read) = match (&self.options.relay, met) {
+            (Some(relay), Met::Postgres(socket, Ok(read))) => (relay, socket, Some(read)),
+            (Some(relay), Met::Http2(socket)) => (relay, socket, None),
+            (_, met) => return self.answer(met, admission, shutdown).await,
+        };
+        let tunnel = shutdown.run_until_cancelled(relay.tunnel(&socket.origin(), read.is_none())).await;
+        let Some((tunnel, leader)) = tunnel.flatten() else {
+            return self.answer(Met::new(socket, read), admission, shutdown).await;
+        };
+        // The leader's limits hold for it from here on.
+        drop(admission);
+        tokio::select! {
+            () = tunnel.carry(socket, read.as_deref().unwrap_or_default()) => {}
+            () = relay.coordinator.succeeded(leader) => {}
+            () = shutdown.cancelled() => {}
+        }
+    }
+
+    async fn tunneled(self: Arc<Self>, client: Tunneled, shutdown: CancellationToken) {
+        let Some((relay, peer)) = self.options.relay.as_ref().zip(client.socket.origin().peer) else { return };
+        if relay.loopback_only && !peer.ip().is_loopback() {
+            return tracing::warn!(%peer, "a client of another machine is turned away: this server has --trust");
+        }
+        let Some(admission) = self.arrivals.enter(peer.ip()) else {
+            return tracing::warn!(%peer, "too many clients are connecting: one is turned away");
+        };
+        shutdown.run_until_cancelled(relay.wait_until_open()).await;
+        self.answer(Met::new(client.socket, (!client.http2).then(BytesMut::new)), admission, shutdown).await;
+    }
+
+    /// Serves a client here, to its end. Its `admission` is given back when it has logged in.
+    async fn answer(&self, met: Met, admission: impl Send, shutdown: CancellationToken) {
+        let (socket, opened) = match met {
+            Met::Postgres(socket, opened) => (socket, opened),
+            Met::Http2(socket) => return self.give_to_flight(socket).await,
+        };
         let origin = socket.origin();
         let (mut inlet, mut outlet, opened) = split(socket, opened);
         if let Err(end) = opened {
@@ -173,32 +216,25 @@ impl Server {
         say_goodbye(outlet, end).await;
     }
 
-    /// Finds out what a client speaks, and gives one that speaks HTTP/2 to the Flight server. `None`: it is gone from here.
-    async fn meet(
-        &self,
-        socket: TcpStream,
-        peer: SocketAddr,
-        shutdown: &CancellationToken,
-    ) -> Option<(Socket, Result<BytesMut, End>)> {
+    /// Finds out what a client speaks. `None`: it is gone.
+    async fn meet(&self, socket: TcpStream, shutdown: &CancellationToken) -> Option<Met> {
         let mut first = [0];
         let peeked = tokio::select! {
             biased;
             // It is told so in its own protocol.
-            () = shutdown.cancelled() => return Some((Socket::Plain(socket), Ok(BytesMut::new()))),
+            () = shutdown.cancelled() => return Some(Met::Postgres(Socket::Plain(socket), Ok(BytesMut::new()))),
             peeked = tokio::time::timeout(self.options.auth_timeout, socket.peek(&mut first)) => peeked.ok()?.ok()?,
         };
         let first = (peeked == 1).then_some(first[0]);
         let meeting = negotiation::meet(socket, first, self.options.tls.as_deref());
-        match tokio::time::timeout(self.options.auth_timeout, meeting).await.ok()?? {
-            Met::Postgres(socket, opened) => Some((socket, opened)),
-            Met::Http2(socket) => {
-                let flight = self.options.flight.as_ref()?;
-                match Arc::clone(&self.flight_seats).try_acquire_owned() {
-                    Ok(seat) => drop(flight.send(FlightConnection::new(socket, seat)).await),
-                    Err(_) => tracing::warn!(%peer, "too many Flight clients: one is turned away"),
-                }
-                None
-            }
+        tokio::time::timeout(self.options.auth_timeout, meeting).await.ok()?
+    }
+
+    async fn give_to_flight(&self, socket: Socket) {
+        let Some(flight) = &self.options.flight else { return };
+        match Arc::clone(&self.flight_seats).try_acquire_owned() {
+            Ok(seat) => drop(flight.send(FlightConnection::new(socket, seat)).await),
+            Err(_) => tracing::warn!(peer = ?socket.origin().peer, "too many Flight clients: one is turned away"),
         }
     }
 
@@ -261,7 +297,7 @@ fn split(socket: Socket, opened: Result<BytesMut, End>) -> (Inlet, Outlet, Resul
             let (reading, writing) = socket.into_split();
             (Inlet::new(reading, read), Outlet::new(writing))
         }
-        socket @ Socket::Tls(..) => {
+        socket => {
             let (reading, writing) = tokio::io::split(socket);
             (Inlet::new(reading, read), Outlet::new(writing))
         }

@@ -76,7 +76,13 @@ fn clients_are_let_in_and_refused_as_by_postgres() {
         for ((address, user, database, tls), theirs) in CLIENTS.into_iter().zip(decisions) {
             let protection = |client: Option<&str>| {
                 let client = client.map(str::to_owned);
-                Arc::new(Protection { version: "TLSv1.3", cipher: String::new(), bits: 256, client, binding: None })
+                Arc::new(Protection {
+                    version: "TLSv1.3".to_owned(),
+                    cipher: String::new(),
+                    bits: 256,
+                    client,
+                    binding: None,
+                })
             };
             let peer = Some(SocketAddr::new(address.parse().unwrap(), 1));
             let origin = Origin { peer, tls: tls.map(protection) };

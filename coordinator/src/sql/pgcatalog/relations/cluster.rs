@@ -302,7 +302,7 @@ fn encryption(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         if let Some(tls) = tls {
             let name = tls.client.as_ref().map(|name| format!("/CN={name}"));
             let known = [
-                ("version", Value::text(tls.version)),
+                ("version", Value::text(&tls.version)),
                 ("cipher", Value::text(tls.cipher.clone())),
                 ("bits", int(tls.bits)),
                 ("client_dn", Value::opt_text(name)),

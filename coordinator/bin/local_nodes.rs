@@ -1,0 +1,117 @@
+//! The data nodes that live in a coordinator's process, and how it reaches them and all others.
+
+use crate::options::ClusterOptions;
+use crate::serve::{World, bind, guard_address};
+use anyhow::Context;
+use coordinator::cluster::txn::{self, Connector, NewNode};
+use engine::exec::EngineOptions;
+use node::{Node, NodeOptions, OverGrpc};
+use proto::tls::Encryption;
+use proto::wire::{GrpcNode, serve_node};
+use proto::{DataNode, NodeAddress, NodeName, Publisher, Publishers};
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock, Weak};
+use storage::StoreOptions;
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+
+pub struct LocalNodes {
+    nodes: BTreeMap<NodeName, Arc<Node>>,
+    encryption: Encryption,
+    /// The port of a server's node, and who serves it.
+    listening: Option<(u16, JoinHandle<()>)>,
+}
+
+impl LocalNodes {
+    pub async fn open(world: &World, options: &ClusterOptions) -> anyhow::Result<LocalNodes> {
+        let (share, encryption) = (options.local_nodes.len().max(1), options.encryption());
+        let neighbours = Arc::new(Neighbours::default());
+        let publishers: Arc<dyn Publishers> = match options.node_addr {
+            Some(_) => Arc::new(OverGrpc::on(Handle::current(), encryption.clone())),
+            None => neighbours.clone(),
+        };
+        let open = |name: &NodeName| {
+            let dir = options.data_dir.join(name.as_str());
+            let node_options = NodeOptions {
+                engine: EngineOptions { memory_bytes: options.query_memory_bytes / share, spill: None },
+                spill_bytes_max: options.spill_bytes_max / share as u64,
+                store: StoreOptions { delta_bytes_max: options.write_memory_bytes / share, ..StoreOptions::default() },
+                ..NodeOptions::default()
+            };
+            let (vfs, clock, rng) = (world.vfs.clone(), world.clock.clone(), world.rng.clone());
+            let node = Node::open(vfs, clock, rng, &dir, publishers.clone(), node_options);
+            Ok((name.clone(), Arc::new(node.with_context(|| format!("cannot open {}", dir.display()))?)))
+        };
+        let nodes = options.local_nodes.iter().map(open).collect::<anyhow::Result<BTreeMap<_, _>>>()?;
+        let known = nodes.iter().map(|(name, node)| (name.clone(), Arc::downgrade(node))).collect();
+        neighbours.0.set(known).expect("it is set here only");
+        let mut listening = None;
+        if let Some((address, node)) = options.node_addr.zip(nodes.values().next()) {
+            guard_address(address, "--node-addr", options.insecure || encryption.is_on())?;
+            let listener = bind(address, "--node-addr").await?;
+            let port = listener.local_addr()?.port();
+            let serving = serve_node(Arc::clone(node), listener, encryption.clone(), std::future::pending());
+            let serving =
+                async { serving.await.unwrap_or_else(|error| tracing::error!(%error, "the data node's port failed")) };
+            listening = Some((port, tokio::spawn(serving)));
+        }
+        Ok(LocalNodes { nodes, encryption, listening })
+    }
+
+    pub fn port(&self) -> Option<u16> {
+        self.listening.as_ref().map(|(port, _)| *port)
+    }
+
+    /// Adds those that the cluster does not have yet.
+    pub async fn attach(&self, core: &Arc<txn::Cluster>) -> anyhow::Result<()> {
+        for name in self.nodes.keys() {
+            if core.catalog().node(name).is_err() {
+                let new = NewNode {
+                    name: name.clone(),
+                    host: "localhost".to_owned(),
+                    port: None,
+                    database: "postgres".to_owned(),
+                    owner: "postgres".to_owned(),
+                };
+                core.add_node(new).await.with_context(|| format!("cannot add built-in node {name}"))?;
+            }
+        }
+        Ok(())
+    }
+
+    pub async fn close(&self) -> anyhow::Result<()> {
+        self.listening.iter().for_each(|(_, serving)| serving.abort());
+        for node in self.nodes.values() {
+            node.close().await.context("closing a node")?;
+        }
+        Ok(())
+    }
+}
+
+/// Built-in nodes directly, all others over gRPC.
+impl Connector for LocalNodes {
+    fn connect(&self, name: &NodeName, address: &str) -> proto::Result<Arc<dyn DataNode>> {
+        match self.nodes.get(name) {
+            Some(node) => Ok(node.clone()),
+            None => Ok(Arc::new(GrpcNode::new(address, &self.encryption)?)),
+        }
+    }
+
+    fn are_connected(&self, names: &[NodeName]) -> bool {
+        let local = names.iter().filter(|name| self.nodes.contains_key(name)).count();
+        self.listening.is_some() || local == 0 || local == names.len()
+    }
+}
+
+/// Built-in nodes as they find each other, once all are open.
+#[derive(Default)]
+struct Neighbours(OnceLock<BTreeMap<NodeName, Weak<Node>>>);
+
+impl Publishers for Neighbours {
+    fn publisher(&self, node: &NodeAddress) -> proto::Result<Arc<dyn Publisher>> {
+        let name = &node.identity.name;
+        let neighbour = self.0.get().and_then(|nodes| nodes.get(name)?.upgrade());
+        let gone = || proto::Error::internal(format!("data node \"{name}\" is not in this process"));
+        Ok(neighbour.ok_or_else(gone)?)
+    }
+}

@@ -1,0 +1,68 @@
+//! Any server takes clients: one that does not lead passes their connections on to the one that does, holds new ones while
+//! nobody leads, and cuts them when another takes over.
+
+use crate::cluster::txn::Coordinator;
+use crate::sql::session::Gate;
+use proto::tls::{Encryption, Origin};
+use proto::wire::{Tunnel, Tunneled};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Mutex, mpsc};
+
+/// Longer than a failover takes. Then the client is told that nobody leads.
+const HOLD_MAX: Duration = Duration::from_secs(5);
+const HOLD_INTERVAL: Duration = Duration::from_millis(50);
+
+pub struct Relay {
+    pub coordinator: Arc<Coordinator>,
+    pub gate: Arc<Gate>,
+    /// Where the other members listen to each other.
+    pub peers: BTreeMap<u64, String>,
+    pub encryption: Encryption,
+    /// Clients that they pass on.
+    pub arriving: Mutex<mpsc::Receiver<Tunneled>>,
+    /// This server asks for no passwords, which it may only because strangers cannot reach it: nor may they through another.
+    pub loopback_only: bool,
+}
+
+impl Relay {
+    /// To the leader, and its number. `None`: the client is answered here.
+    pub(super) async fn tunnel(&self, origin: &Origin, http2: bool) -> Option<(Tunnel, u64)> {
+        let found = async {
+            while !self.gate.is_open() {
+                if let Some((leader, address)) =
+                    self.coordinator.leader().and_then(|leader| self.peers.get_key_value(&leader))
+                {
+                    tokio::select! {
+                        opened = Tunnel::open(address, &self.encryption, origin, http2) => match opened {
+                            Ok(tunnel) => return Some((tunnel, *leader)),
+                            Err(error) => tracing::debug!(leader, %error, "a client cannot be passed on yet"),
+                        },
+                        () = self.coordinator.succeeded(*leader) => {}
+                    }
+                }
+                tokio::time::sleep(HOLD_INTERVAL).await;
+            }
+            None
+        };
+        tokio::time::timeout(HOLD_MAX, found).await.ok()?
+    }
+
+    pub(super) async fn next_client(&self) -> Option<Tunneled> {
+        self.arriving.lock().await.recv().await
+    }
+
+    /// Others know of a new leader a moment before it takes clients.
+    pub(super) async fn wait_until_open(&self) {
+        let opened = async {
+            while !self.gate.is_open()
+                && self.coordinator.leader().is_none_or(|leader| !self.peers.contains_key(&leader))
+            {
+                tokio::time::sleep(HOLD_INTERVAL).await;
+            }
+        };
+        // The gate says why it is closed.
+        let _ = tokio::time::timeout(HOLD_MAX, opened).await;
+    }
+}

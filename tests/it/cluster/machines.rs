@@ -1,0 +1,132 @@
+//! Three processes of `seriatim server`: each on a host of its own with the usual ports where a test may make hosts, else on
+//! loopback.
+
+use super::{
+    ASK_INTERVAL, ASKS_MAX, Host, Network, Process, Session, binary, connect, free_addrs, scratch_dir, started,
+};
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::path::PathBuf;
+use tempfile::TempDir;
+use tokio_postgres::Config;
+
+const COUNT: usize = 3;
+
+pub struct Machines {
+    processes: [Option<Process>; COUNT],
+    network: Option<Network>,
+    /// Of each: where it serves SQL, its peers, its node and HTTP.
+    addrs: Vec<Vec<SocketAddr>>,
+    flags: Vec<String>,
+    pub dir: TempDir,
+}
+
+impl Machines {
+    pub const PASSWORD: &str = "secret";
+
+    /// Not started yet. `{}` in a flag stands for the member's number.
+    pub fn on_loopback(flags: &[&str]) -> Machines {
+        let (addrs, flags) =
+            ((0..COUNT).map(|_| free_addrs(4)).collect(), flags.iter().map(ToString::to_string).collect());
+        Machines { processes: Default::default(), network: None, addrs, flags, dir: scratch_dir() }
+    }
+
+    pub fn on_hosts(flags: &[&str]) -> Machines {
+        let mut machines = Machines::on_loopback(flags);
+        machines.network = Network::start(COUNT as u32);
+        if let Some(network) = &machines.network {
+            let addrs =
+                |host: &Host| (5433..5437).map(|port| SocketAddr::new(host.there.parse().unwrap(), port)).collect();
+            machines.addrs = network.hosts.iter().map(addrs).collect();
+        }
+        machines
+    }
+
+    /// `None` on loopback.
+    pub fn host(&self, machine: usize) -> Option<&Host> {
+        self.network.as_ref().map(|network| &network.hosts[machine])
+    }
+
+    pub fn data_dir(&self, machine: usize) -> PathBuf {
+        self.dir.path().join(format!("server{}", machine + 1))
+    }
+
+    pub fn sql_addr(&self, machine: usize) -> SocketAddr {
+        self.addrs[machine][0]
+    }
+
+    pub fn start(&mut self, machine: usize) {
+        let (member, own) = ((machine + 1).to_string(), |at: usize| self.addrs[machine][at].to_string());
+        let host = self.host(machine);
+        let mut command = host.map_or_else(binary, |host| host.command(env!("CARGO_BIN_EXE_seriatim")));
+        let peer =
+            |addrs: &Vec<SocketAddr>| if host.is_some() { addrs[1].ip().to_string() } else { addrs[1].to_string() };
+        command.current_dir(self.dir.path()).env("SERIATIM_SUPERUSER_PASSWORD", Machines::PASSWORD);
+        command.args([
+            "server",
+            "--member",
+            &member,
+            "--peers",
+            &self.addrs.iter().map(peer).collect::<Vec<_>>().join(","),
+        ]);
+        command.args(["--sql-addr", &own(0), "--http-addr", &own(3), "--data-dir"]).arg(self.data_dir(machine));
+        command.args(self.flags.iter().map(|flag| flag.replace("{}", &member)));
+        if host.is_none() {
+            command.args(["--node-addr", &own(2)]);
+        }
+        let process = Process::try_start(command, "sql listening on ", &self.data_dir(machine).with_extension("log"));
+        self.processes[machine] = Some(started(process));
+    }
+
+    pub fn process(&self, machine: usize) -> &Process {
+        self.processes[machine].as_ref().expect("it runs")
+    }
+
+    /// To kill or to terminate it.
+    pub fn take(&mut self, machine: usize) -> Process {
+        self.processes[machine].take().expect("it runs")
+    }
+
+    pub fn config(&self, machine: usize) -> Config {
+        let (mut config, addr) = (Config::new(), self.sql_addr(machine));
+        config.host(addr.ip().to_string()).port(addr.port()).user("postgres").password(Machines::PASSWORD);
+        config
+    }
+
+    pub fn leads(&self, machine: usize) -> bool {
+        let (mut socket, mut status) = (TcpStream::connect(self.addrs[machine][3]).unwrap(), [0; 12]);
+        socket.write_all(b"GET /leader HTTP/1.0\r\n\r\n").unwrap();
+        socket.read_exact(&mut status).unwrap();
+        status.ends_with(b"200")
+    }
+
+    /// A session at this machine in which the statements have just ended well, and the last has given `t`. Asks until then,
+    /// whoever leads.
+    pub async fn until(&self, machine: usize, statements: &str) -> Session {
+        let (mut ticks, mut last) = (tokio::time::interval(ASK_INTERVAL), String::new());
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut session = None;
+        for _ in 0..ASKS_MAX {
+            ticks.tick().await;
+            let asked = async {
+                let session =
+                    if let Some(session) = session.take() { session } else { connect(&self.config(machine)).await? };
+                session.try_rows(statements).await.map(|rows| (session, rows))
+            };
+            match asked.await {
+                Ok((session, rows)) if rows.last() == Some(&vec![Some("t".to_owned())]) => return session,
+                Ok((kept, rows)) => (session, last) = (Some(kept), format!("{rows:?}")),
+                Err(error) => last = format!("{error:?}"),
+            }
+        }
+        panic!("{statements}: {last}");
+    }
+}
+
+impl Drop for Machines {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.processes.iter().flatten().for_each(|process| println!("{}\n", process.log_tail()));
+        }
+    }
+}
