@@ -1,6 +1,7 @@
 //! The command line. Each flag is also an environment variable `SERIATIM_<FLAG>` and a key of the TOML file given by
 //! `--config`; a flag wins over the environment, the environment over the file.
 
+use crate::backup::{Backup, Restore};
 use crate::client::{Import, SqlClient};
 use crate::group::GroupArgs;
 use crate::memory::{QueryMemory, WriteMemory};
@@ -63,6 +64,10 @@ pub enum Command {
     Sql(SqlClient),
     /// Brings tables of text, as people and spreadsheets save them, into a table
     Import(Import),
+    /// Writes the whole cluster, as of one moment, to a folder or to S3: what has changed since the last backup there
+    Backup(Backup),
+    /// Fills a new cluster, of any number of nodes, from a backup
+    Restore(Restore),
     /// Makes the certificates by which the machines of a cluster know each other
     #[command(subcommand)]
     Cert(CertCommand),
@@ -132,6 +137,11 @@ pub struct Sql {
     /// Where monitoring asks over HTTP: /livez, /readyz, /leader and /metrics [default: nowhere]
     #[arg(long, env = "SERIATIM_HTTP_ADDR", value_name = "HOST:PORT")]
     pub http_addr: Option<SocketAddr>,
+
+    /// How far back BEGIN AS OF SYSTEM TIME and `backup --as-of` can read, up to 12h. Removed rows and dropped chunks stay for
+    /// so long
+    #[arg(long, default_value = "0s", env = "SERIATIM_HISTORY", value_name = "TIME", value_parser = history)]
+    pub history: Duration,
 
     #[command(flatten)]
     pub tls: SqlTls,
@@ -205,6 +215,14 @@ pub fn duration(text: &str) -> anyhow::Result<Duration> {
         bail!("shorter than {TIMEOUT_MIN:?}");
     }
     Ok(duration)
+}
+
+/// # Errors
+/// What is no time, or longer than nodes keep removed rows for a backup that begins then.
+fn history(text: &str) -> anyhow::Result<Duration> {
+    Some(humantime::parse_duration(text)?)
+        .filter(|length| *length <= Duration::from_hours(12))
+        .context("longer than 12h")
 }
 
 #[derive(clap::Args)]
@@ -337,7 +355,7 @@ fn given_or_help(mut given: Vec<OsString>) -> Vec<OsString> {
 /// The file's keys as flags right behind the subcommand, so that later flags win; keys that the environment sets are
 /// left out, so that it wins too.
 fn with_file(given: &[OsString], table: &toml::Table) -> anyhow::Result<Vec<OsString>> {
-    let names = ["demo", "embedded", "server", "coordinator", "node", "verify", "dump-segment"];
+    let names = ["demo", "embedded", "server", "coordinator", "node", "backup", "restore", "verify", "dump-segment"];
     let at = given.iter().position(|arg| names.iter().any(|name| arg == name)).context("which command?")?;
     let mut merged = given[..=at].to_vec();
     for (key, value) in table {

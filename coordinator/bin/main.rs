@@ -6,9 +6,10 @@
 //! time zone rules · `serve` a data node, and what all processes share · `cluster` processes with SQL, `local_nodes` the
 //! data nodes in them, `server` one on each of several machines ·
 //! `security` certificates and files that say who may come in · `http` and `health` what monitoring asks · `sql` a small client · `import` files for it · `demo` the tutorial
-//! before your eyes · `inspect` files at rest.
+//! before your eyes · `backup` a cluster to a folder or S3, and back · `inspect` files at rest.
 
 mod args;
+mod backup;
 mod client;
 mod client_tls;
 mod cluster;
@@ -97,7 +98,7 @@ fn run(args: Args) -> anyhow::Result<()> {
         Command::Cert(cert) => return security::certificates(cert),
         _ => {}
     }
-    if !matches!(args.command, Command::Sql(_) | Command::Import(_)) {
+    if !matches!(args.command, Command::Sql(_) | Command::Import(_) | Command::Backup(_) | Command::Restore(_)) {
         machine::allow_open_files();
         zones::install();
     }
@@ -113,6 +114,8 @@ fn run(args: Args) -> anyhow::Result<()> {
             Command::Server(server) => server::run(server).await,
             Command::Coordinator(coordinator) => cluster::coordinator(coordinator).await,
             Command::Node(node) => serve::node(node).await,
+            Command::Backup(backup) => backup::write(backup).await,
+            Command::Restore(restore) => backup::restore(restore).await,
             Command::Sql(client) => sql::run(client).await,
             Command::Import(import) => import::run(import).await,
             Command::Verify(_) | Command::DumpSegment(_) | Command::Cert(_) => Ok(()),

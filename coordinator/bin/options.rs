@@ -89,7 +89,11 @@ impl ClusterOptions {
             spill_bytes_max: args.query_memory.spill_bytes_max(),
             http_addr: args.http_addr,
             tls: args.tls.open()?,
-            core: txn::ClusterOptions { replicas: args.replication.options(), ..args.timeouts.options() },
+            core: txn::ClusterOptions {
+                replicas: args.replication.options(),
+                history: args.history,
+                ..args.timeouts.options()
+            },
             ..ClusterOptions::new(args.data_dir, args.sql_addr)
         })
     }

@@ -1,8 +1,9 @@
 //! Tables as the planner, the catalog and the ingest path see them: columns and partitioning. Plain descriptions;
 //! who may change them is the catalog's business.
 
-use crate::types::PgType;
+use crate::types::{PgType, TimeContext, parse_scalar};
 use arrow::datatypes::{Field, Schema, SchemaRef};
+use datafusion::common::ScalarValue;
 use proto::data_node::{FIELD_ID, UniqueKey};
 use proto::{ChunkLayout, ColumnId, NodeName, TableId, TimeSlicing};
 use serde::{Deserialize, Serialize};
@@ -37,6 +38,17 @@ pub enum ColumnSource {
 }
 
 impl ColumnDef {
+    /// `missing` as a value.
+    ///
+    /// # Errors
+    /// For a text that is none of the column's type.
+    pub fn missing_value(&self) -> proto::Result<ScalarValue> {
+        match &self.missing {
+            Some(text) => parse_scalar(&self.ty, text, &TimeContext::UTC),
+            None => ScalarValue::try_from(&self.ty.arrow()).map_err(|error| proto::Error::internal(error.to_string())),
+        }
+    }
+
     /// The Arrow field under which the column is stored and scanned: carries the column's id and Postgres type.
     pub fn field(&self) -> Field {
         let field = self.ty.field(&self.name, self.nullable);

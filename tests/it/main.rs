@@ -18,6 +18,7 @@
 
 #![allow(clippy::unwrap_used, reason = "all of this is test code, helpers included")]
 
+mod backup;
 mod bad_input;
 mod bank;
 mod clients;

@@ -69,7 +69,7 @@ impl Scheduler {
         let catalog = self.cluster.catalog();
         self.histories.retain(|job| catalog.job(job).is_some());
         let starts = catalog.jobs().filter_map(|job| Some((self.histories.due_us(job)?, Arc::clone(job))));
-        let mut due = starts.filter(|(start, _)| *start <= now_us).collect::<Vec<_>>();
+        let mut due = starts.filter(|(start, _)| *start <= now_us && !catalog.is_restoring()).collect::<Vec<_>>();
         due.sort_by_key(|(start, job)| (*start, job.id));
         for (_, job) in due {
             // As it is now: the jobs before may have taken long.

@@ -12,7 +12,6 @@ use crate::fragment::scan::{ChunkScan, ScanSource, ScannedColumn};
 use crate::plan::bounds;
 use crate::plan::context::{Relation, Scope};
 use crate::plan::target::{ADDRESS, address_fields};
-use crate::types::{TimeContext, parse_scalar};
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::memory::MemorySourceConfig;
@@ -59,11 +58,7 @@ impl HypertableProvider {
             let (_, id) = ADDRESS[index - self.table.columns.len()];
             return Ok(ScannedColumn { id, missing: ScalarValue::Int64(None) });
         };
-        let missing = match &column.missing {
-            Some(text) => parse_scalar(&column.ty, text, &TimeContext::UTC).map_err(hide)?,
-            None => ScalarValue::try_from(&column.ty.arrow())?,
-        };
-        Ok(ScannedColumn { id: column.id, missing })
+        Ok(ScannedColumn { id: column.id, missing: column.missing_value().map_err(hide)? })
     }
 }
 

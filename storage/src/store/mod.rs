@@ -108,7 +108,7 @@ impl Default for StoreOptions {
             seal_age: Duration::from_secs(300),
             segment_bytes_max: 256 << 20,
             merge_segments_min: 4,
-            snapshot_age_max: Duration::from_secs(600),
+            snapshot_age_max: Duration::from_hours(24),
             log_segment_bytes_max: 64 << 20,
             reserve_bytes: RESERVE_BYTES,
             open_files_max: 1000,

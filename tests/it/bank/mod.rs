@@ -109,7 +109,12 @@ impl Bank {
         std::mem::take(&mut self.errors.lock().unwrap())
     }
 
-    fn acknowledged(&self) -> BTreeSet<Number> {
+    /// A backup is a snapshot like any other. `acknowledged`: before it was taken.
+    pub async fn check_copy(&self, session: &Session, acknowledged: &BTreeSet<Number>) {
+        self.check(&snapshot(session).await.unwrap(), acknowledged, "in a restored backup");
+    }
+
+    pub fn acknowledged(&self) -> BTreeSet<Number> {
         let entries = self.entries.lock().unwrap();
         entries.iter().filter(|(_, entry)| entry.fate == Fate::Committed).map(|(number, _)| *number).collect()
     }

@@ -96,6 +96,8 @@ impl CatalogState {
             C::ChangeReplica { chunk, replica, change } => self.change_replica(*chunk, *replica, change),
             C::SetReplicationFactor { table, factor } => self.set_replication_factor(*table, *factor),
             C::RenewNode { name, incarnation } => self.renew_node(name, *incarnation),
+            C::BeginRestore(backup) => self.begin_restore(backup),
+            C::EndRestore => self.check_restoring().map(|()| self.restoring = false),
             C::AddJob(job) => self.add_job(job),
             C::AlterJob(job) => self.alter_job(job),
             C::DropJob(id) => self.drop_job(*id),

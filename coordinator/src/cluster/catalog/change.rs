@@ -9,6 +9,7 @@ use super::objects::{Database, Extension, Grantee, NodeDef, Privilege, Role, Sch
 use super::replicas::ReplicaChange;
 use super::rights::{DefaultGrant, Right};
 use super::sequences::{SequenceDef, SequencePosition};
+use super::state::CatalogState;
 use engine::{
     CheckDef, ChunkDef, ColumnDef, ColumnSource, Compression, ForeignKeyDef, Hypertable, IndexDef, KeyDef, PgType,
     TableDef, TriggerDef,
@@ -308,6 +309,9 @@ pub enum CatalogChange {
         name: NodeName,
         incarnation: u64,
     },
+    /// All definitions become those of a backup, as `CatalogState::fitted` made them.
+    BeginRestore(Box<CatalogState>),
+    EndRestore,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -26,6 +26,7 @@ mod jobs;
 mod objects;
 mod publish;
 mod replicas;
+mod restore;
 mod rights;
 mod sequences;
 mod state;

@@ -37,6 +37,8 @@ pub enum ReplicaChange {
     /// Its disk is lost: it begins again under a new number.
     Renew(ReplicaId),
     Remove,
+    /// It counts as in sync although it is not, and the others go: what it lacks is lost.
+    Rewind,
 }
 
 impl ReplicaChange {
@@ -68,6 +70,11 @@ impl CatalogState {
 
     pub fn default_replication_factor(&self) -> u16 {
         self.replication_factor.unwrap_or(1)
+    }
+
+    /// A backup from before it may have commits that the cluster has lost.
+    pub fn rewound(&self) -> CommitSeq {
+        self.rewound
     }
 
     pub fn chunk(&self, key: ChunkKey) -> Option<&Arc<ChunkDef>> {
@@ -118,7 +125,7 @@ impl CatalogState {
         let changed = || errors::changed_meanwhile(&format!("chunk {}", key.id));
         let chunk = Arc::clone(self.chunk(key).ok_or_else(changed)?);
         let position = |id: ReplicaId| chunk.replicas.iter().position(|replica| replica.id == id);
-        let (mut replicas, mut gone) = (chunk.replicas.clone(), None);
+        let (mut replicas, mut gone) = (chunk.replicas.clone(), Vec::new());
         match (change, position(id)) {
             (ReplicaChange::Add { node, instead_of }, None) if chunk.replica_on(node).is_none() => {
                 self.node(node)?;
@@ -138,7 +145,7 @@ impl CatalogState {
                 replicas[at].state = ReplicaState::InSync { since: self.seq };
             }
             (ReplicaChange::Renew(new), Some(at)) => {
-                gone = Some(replicas[at].clone());
+                gone.push(replicas[at].clone());
                 (replicas[at].id, replicas[at].state) = (*new, ReplicaState::EMPTY);
                 replicas
                     .iter_mut()
@@ -146,11 +153,20 @@ impl CatalogState {
                     .for_each(|other| other.instead_of = Some(*new));
             }
             (ReplicaChange::Remove, Some(at)) => {
-                gone = Some(replicas.remove(at));
+                gone.push(replicas.remove(at));
                 replicas
                     .iter_mut()
                     .filter(|other| other.instead_of == Some(id))
                     .for_each(|other| other.instead_of = None);
+            }
+            (ReplicaChange::Rewind, Some(at)) if replicas[at].state > ReplicaState::EMPTY => {
+                let only = Replica {
+                    state: ReplicaState::InSync { since: self.seq },
+                    instead_of: None,
+                    ..replicas.remove(at)
+                };
+                gone = std::mem::replace(&mut replicas, vec![only]);
+                self.rewound = self.seq;
             }
             _ => return Err(changed()),
         }
@@ -160,7 +176,7 @@ impl CatalogState {
                 Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes").detail(detail)
             );
         }
-        self.add_garbage(gone.as_slice());
+        self.add_garbage(&gone);
         self.replica_ids_taken(&replicas);
         self.replace_chunk(chunk.with(replicas));
         Ok(())

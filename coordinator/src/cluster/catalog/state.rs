@@ -30,6 +30,12 @@ pub struct CatalogState {
     /// Of tables that have none of their own, and of new hypertables; `None`: 1.
     #[serde(default)]
     pub(super) replication_factor: Option<u16>,
+    /// It is that of a backup whose rows are not all there yet.
+    #[serde(default)]
+    pub(super) restoring: bool,
+    /// When a chunk last lost commits, by `ReplicaChange::Rewind`.
+    #[serde(default)]
+    pub(super) rewound: CommitSeq,
     /// `ALTER SYSTEM SET`.
     pub(super) settings: Arc<Settings>,
     pub(super) databases: Arc<BTreeMap<String, Arc<Database>>>,
@@ -145,6 +151,8 @@ impl CatalogState {
             next_chunk: 1,
             next_replica: 0,
             replication_factor: None,
+            restoring: false,
+            rewound: CommitSeq::ZERO,
             settings: Arc::default(),
             databases: Arc::new(databases.into_iter().map(|database| (database.name.clone(), database)).collect()),
             roles: Arc::new([("postgres".to_owned(), Arc::new(superuser))].into()),

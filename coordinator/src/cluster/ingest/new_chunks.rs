@@ -47,6 +47,12 @@ impl NewChunks {
         NewChunks { state, next_replica: AtomicU32::new(catalog.next_replica()) }
     }
 
+    /// No number below this one is given from now on.
+    pub(crate) fn skip_to(&self, next: u32) {
+        let mut state = self.state.lock();
+        state.next = state.next.max(next);
+    }
+
     /// For a replica that is not the first of its chunk.
     pub(crate) fn replica_id(&self) -> ReplicaId {
         ReplicaId(self.next_replica.fetch_add(1, Ordering::Relaxed))

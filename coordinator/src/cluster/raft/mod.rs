@@ -30,6 +30,6 @@ pub(crate) mod simulation;
 pub use self::core::{
     After, Apply, Core, Decided, ELECTION_TICKS, Input, Options, Persist, Proposal, Refusal, Role, Step,
 };
-pub use disk::{Disk, Durable, Genesis, SNAPSHOT_FILE, read_only};
+pub use disk::{Disk, Durable, FORMAT, Genesis, SNAPSHOT_FILE, read_only};
 pub use driver::{Driver, DriverOptions, Leadership, Outbox, Standing, StateMachine, explained};
 pub use entries::Entries;

@@ -1,6 +1,7 @@
 //! The coordinator's core: catalog, log, sequence and nodes, opened together and closed together.
 
 use super::coordinator::{Coordinator, Met, Seat};
+use super::history::History;
 use super::link::Timeouts;
 use super::listing::Progress;
 use super::locks::{Locks, Owner};
@@ -53,6 +54,8 @@ pub struct ClusterOptions {
     /// Room kept on the disk of a coordinator without others for when it is full.
     pub reserve_bytes: usize,
     pub replicas: ReplicaOptions,
+    /// How far back transactions can read.
+    pub history: Duration,
 }
 
 impl Default for ClusterOptions {
@@ -66,6 +69,7 @@ impl Default for ClusterOptions {
             raft_tick: Duration::from_millis(100),
             reserve_bytes: RESERVE_BYTES,
             replicas: ReplicaOptions::default(),
+            history: Duration::ZERO,
         }
     }
 }
@@ -123,6 +127,7 @@ pub struct Cluster {
     pub(super) nodes: Nodes,
     pub(super) new_chunks: NewChunks,
     pub(super) numbers: Numbers,
+    pub(super) history: Mutex<History>,
     pub(super) replication: Replication,
     next_oid: AtomicU32,
     next_hypertable: AtomicU32,
@@ -196,14 +201,16 @@ impl Cluster {
         }
         let nodes = Nodes::new(connector, options.timeouts.clone());
         nodes.follow(&catalog);
+        let sequence = Sequence::new(epoch);
         Cluster {
+            history: Mutex::new(History::new(options.history, clock.now_us(), &sequence, &catalog)),
             replication: Replication::new(clock.elapsed()),
             clock,
             id: catalog.cluster(),
             epoch,
             log,
             newest: RwLock::new(Arc::clone(&catalog)),
-            sequence: Sequence::new(epoch),
+            sequence,
             changes: Mutex::default(),
             running: Mutex::default(),
             locks: Arc::default(),
@@ -280,6 +287,14 @@ impl Cluster {
 
     pub fn new_hypertable_id(&self) -> u32 {
         self.next_hypertable.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// No number that this catalog has is given from now on.
+    pub(super) fn skip_ids_of(&self, catalog: &CatalogState) {
+        self.next_oid.fetch_max(catalog.next_oid(), Ordering::Relaxed);
+        self.next_hypertable.fetch_max(catalog.next_hypertable(), Ordering::Relaxed);
+        self.next_job.fetch_max(catalog.next_job(), Ordering::Relaxed);
+        self.new_chunks.skip_to(catalog.next_chunk());
     }
 
     pub fn new_job_id(&self) -> u32 {
@@ -437,6 +452,7 @@ impl Cluster {
     fn advance_horizon(self: &Arc<Self>) {
         let mut told = CommitSeq::ZERO;
         self.repeat(self.options.horizon_interval, move |cluster| {
+            cluster.note_moment();
             let horizon = cluster.sequence.oldest();
             let is_news = std::mem::replace(&mut told, horizon) < horizon;
             async move {

@@ -7,7 +7,8 @@
 //! be told is `owed`, and is told by `handshake`, the one way by which a node becomes available (`link`, `nodes`), on a
 //! watch that `cluster` owns.
 //!
-//! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them.
+//! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them. `history` keeps the recent past readable;
+//! `backup` gives one snapshot away, and takes the catalog of another cluster.
 //!
 //! `numbers` are what sequences give, which no transaction takes back.
 //!
@@ -27,12 +28,14 @@
 //! - Snapshots lie below every commit that a node which is up does not know yet.
 //! - Lock order: `tip`, `new_chunks`, `newest`; `owed`, a link. Never across an await.
 
+mod backup;
 mod cluster;
 mod commit;
 mod coordinator;
 #[cfg(test)]
 mod golden;
 mod handshake;
+mod history;
 mod injected;
 mod link;
 mod listing;
@@ -56,6 +59,7 @@ pub(crate) mod tests;
 mod transaction;
 mod writes;
 
+pub use backup::CatalogBackup;
 pub use cluster::{Cluster, ClusterOptions};
 pub use coordinator::{Coordinator, Group, Seat};
 pub use link::{Link, Timeouts};

@@ -38,6 +38,11 @@ impl Counter {
 }
 
 impl Numbers {
+    /// Sequences go on where the catalog says.
+    pub(super) fn reset(&self) {
+        self.counters.lock().clear();
+    }
+
     fn counter(&self, sequence: &SequenceDef) -> Arc<AsyncMutex<Counter>> {
         let fresh = || Counter { position: sequence.position, reserved: 0, reserves_next: RESERVED_MIN };
         let mut counters = self.counters.lock();

@@ -28,6 +28,13 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    /// A younger one. What it shows is still there, because this one is held.
+    pub(super) fn later(&self, seq: CommitSeq) -> Arc<Snapshot> {
+        assert!(seq >= self.seq, "what an older snapshot showed may be gone");
+        *self.readers.lock().entry(seq).or_default() += 1;
+        Arc::new(Snapshot { seq, readers: Arc::clone(&self.readers) })
+    }
+
     pub fn seq(&self) -> CommitSeq {
         self.seq
     }

@@ -1,6 +1,7 @@
 //! A transaction as a session holds it: a snapshot, the catalog with its own changes, rows staged on nodes.
 
 use super::cluster::Cluster;
+use super::history::Moment;
 use super::listing::Phase;
 use super::locks::{Owner, Waiter};
 use super::log::unknown_outcome;
@@ -38,6 +39,8 @@ pub struct Transaction {
     pub(super) first_snapshot: Option<Arc<Snapshot>>,
     /// `touched` may not agree with `followed`.
     pub(super) must_follow: bool,
+    /// The time that it has gone back to.
+    pub(super) as_of_us: Option<i64>,
     /// While it commits.
     pub(super) entry: Option<Entry>,
     /// The keys that rows were checked against, of tables that others know.
@@ -88,6 +91,7 @@ impl Transaction {
             first_snapshot: None,
             must_follow: false,
             entry: None,
+            as_of_us: None,
             keys: BTreeMap::new(),
             private: BTreeSet::new(),
             shared: BTreeSet::new(),
@@ -159,6 +163,16 @@ impl Transaction {
             self.base = base;
         }
         self.snapshot = snapshot;
+        Ok(())
+    }
+
+    /// From now on it reads rows and definitions as they were at this time, and must neither write nor `refresh`.
+    ///
+    /// # Errors
+    /// As `Cluster::moment`.
+    pub fn go_back(&mut self, time_us: Option<i64>) -> Result<()> {
+        let Moment { time_us, snapshot, catalog } = self.cluster.moment(time_us)?;
+        (self.as_of_us, self.snapshot, self.view, self.base) = (Some(time_us), snapshot, Arc::clone(&catalog), catalog);
         Ok(())
     }
 
@@ -291,6 +305,7 @@ impl Drop for Transaction {
             first_snapshot: None,
             must_follow: false,
             entry: None,
+            as_of_us: None,
             keys: BTreeMap::new(),
             private: BTreeSet::new(),
             shared: std::mem::take(&mut self.shared),

@@ -1,13 +1,13 @@
 //! Which statements `log_statement` is about, and those that change what others may do: the audit's file has these always.
 
 use super::Session;
-use super::parse::Command;
+use super::parse::{BackupCommand, Command};
 use crate::service::audit;
 use datafusion::sql::sqlparser::ast::{ObjectType, Statement};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
-    /// Of roles and their rights.
+    /// Of roles and their rights, or of everything at once.
     Rights,
     Definition,
     Change,
@@ -20,6 +20,7 @@ fn kind(command: &Command) -> Kind {
         Command::ServerUsage { .. }
         | Command::Membership { .. }
         | Command::DefaultPrivileges(_)
+        | Command::Backup(BackupCommand::AsOf { .. } | BackupCommand::Catalog | BackupCommand::BeginRestore)
         | Command::Owned { .. } => return Kind::Rights,
         Command::Copy { statement: Statement::Copy { to: false, .. }, .. } => return Kind::Change,
         Command::Copy { .. } | Command::Fetch { .. } | Command::Channel(_) | Command::Do { .. } => return Kind::Other,

@@ -6,8 +6,8 @@ use super::parse::{Command, Parsed};
 use super::query::QueryPlan;
 use super::shape::{Shape, SharedPlan};
 use super::{
-    Session, control, copy, cursor, define, explain, label, locking, notifications, own_functions, prepared, procedure,
-    query, savepoint, settings, write,
+    Session, backup, control, copy, cursor, define, explain, label, locking, notifications, own_functions, prepared,
+    procedure, query, savepoint, settings, write,
 };
 use crate::cluster::catalog::Relation;
 use crate::service::{Outcome, OutputColumn, Prepared};
@@ -197,6 +197,7 @@ pub(super) async fn execute(
             Box::pin(define::check_columns(session, table, *if_exists, columns)).await?;
             done("ALTER TABLE")
         }
+        (Command::Backup(command), _) => Box::pin(backup::run(session, command)).await,
         (Command::Channel(command), _) => notifications::run(session, command),
         (Command::Maintenance { tag, relations }, _) => {
             Box::pin(define::check_exist(session, relations)).await?;

@@ -4,7 +4,8 @@
 //! block, `ending` its end · `dispatch` a statement to whoever runs it: `query` (SELECT; `nodes` is how it reaches them), `explain`, `write/` (INSERT, UPDATE, DELETE),
 //! `copy` (`filter` is its WHERE), `locking` (SELECT … FOR UPDATE), `cursor`, `control` (BEGIN, COMMIT), `savepoint`, `sequences`,
 //! `notifications` (LISTEN, NOTIFY), `settings` (SET, SHOW), `prepared` (PREPARE, EXECUTE), `procedure/` (DO), `label` (what a dump says of hypertables), and the
-//! definitions in `define/` (tables, roles, databases, grants); `temporary` tables; `table_rewrite` all rows of a table anew.
+//! definitions in `define/` (tables, roles, databases, grants); `temporary` tables; `table_rewrite` all rows of a table anew;
+//! `backup` the past, backups and restores.
 //!
 //! It is not where SQL is understood (`engine`), rows are routed (`ingest`) or transactions decided (`txn`).
 //!
@@ -15,6 +16,7 @@
 //! - A session is in the list of open ones as long as its `Presence` lives.
 
 mod audited;
+mod backup;
 mod block;
 mod control;
 mod conversation;

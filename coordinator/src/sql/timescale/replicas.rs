@@ -213,10 +213,7 @@ pub fn restore_stale(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> 
     host.notice(
         Notice::warning(SqlState::new("01000"), format!("chunk \"{name}\" loses committed changes")).detail(detail),
     );
-    host.change(ReplicaChange::InSync { from: stale.state }.of(&chunk, stale.id))?;
-    // The others have another history from now on.
-    let mut others = chunk.replicas.iter().filter(|other| other.id != stale.id);
-    others.try_for_each(|other| host.change(ReplicaChange::Remove.of(&chunk, other.id)))?;
+    host.change(ReplicaChange::Rewind.of(&chunk, stale.id))?;
     Ok(vec![vec![Value::text(stale.node.as_str())]])
 }
 

@@ -44,6 +44,7 @@ pub(super) async fn run(mut txn: Transaction) -> Result<CommitSeq> {
     let repeated = Arc::clone(&ending.repeated);
     let cluster = Arc::clone(&ending.cluster);
     let ended = ending.carry_out(outputs).await;
+    cluster.note_moment();
     match repeated.get() {
         Some(former) => cluster.happened_before(*former).await,
         None => ended,
@@ -410,6 +411,7 @@ impl Cluster {
         let appended = tip.apply_once(&record, || self.log.append(&record));
         let position = appended.inspect_err(|_| self.sequence.close(seq))?;
         *self.newest.write() = Arc::clone(&tip.catalog);
+        self.history.lock().note_catalog(&tip.catalog);
         self.new_chunks.published(added_chunks(&txn.changes));
         Ok((seq, position, Arc::clone(&tip.catalog)))
     }

@@ -73,6 +73,7 @@ impl World {
             log_bytes_max: self.log_bytes_max,
             raft_tick: Duration::from_millis(100),
             reserve_bytes: 0,
+            history: Duration::ZERO,
             replicas: super::ReplicaOptions::default(),
         };
         let (vfs, rng) = (Arc::new(self.vfs.clone()), Arc::new(SeededRng(AtomicU64::new(7))));

@@ -1,11 +1,12 @@
 //! SQL text to statements. The PostgreSQL grammar is sqlparser's; the few statements it refuses (a `GRANT` on a foreign
 //! server, one role to another, …) are read from the same tokens by `own`, and the few spellings by `spelling`. `into` makes
 //! `CREATE TABLE AS` of `SELECT … INTO`. `sequence` and `like` read definitions whose options come in any order,
-//! `relation` what changes names and owners. `frames`, `merge`, `trigger`, `domain`, `comment` and `element` (`SET a[1] = x`) turn
+//! `backup` what reads the past, `relation` what changes names and owners. `frames`, `merge`, `trigger`, `domain`, `comment` and `element` (`SET a[1] = x`) turn
 //! what sqlparser does not read into what it does. `position` points errors at their place.
 //! `secret` takes passwords out of texts that others may see. `values` reads long lists of
 //! constants.
 
+mod backup;
 mod comment;
 mod domain;
 mod element;
@@ -27,6 +28,7 @@ mod trigger;
 mod values;
 mod words;
 
+pub use backup::BackupCommand;
 pub use comment::Commented;
 pub use element::PUT;
 pub use frames::shown_frames;
@@ -165,6 +167,7 @@ pub enum Command {
         relations: Vec<RelationName>,
     },
     DefaultPrivileges(DefaultPrivileges),
+    Backup(BackupCommand),
     /// REASSIGN OWNED; without `to` DROP OWNED.
     Owned {
         roles: Vec<String>,
@@ -260,7 +263,7 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     let significant = significant.collect::<Vec<_>>();
     let text = slice(sql, &significant);
     let offset = significant.first().map_or(0, |first| position(sql, first.span.start) - 1);
-    if let Some(command) = own::command(&significant) {
+    if let Some(command) = own::command(&significant).or_else(|| backup::command(&significant).map(Command::Backup)) {
         return Ok(Parsed { command, text, offset, only: Vec::new(), sighting: None });
     }
     if let Some(clause) = comment::clause(&significant) {

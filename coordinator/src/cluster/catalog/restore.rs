@@ -1,0 +1,90 @@
+//! The catalog of a backup in another cluster: its databases, roles, definitions and chunks on this cluster's nodes.
+
+use super::chunks::ChunkIndex;
+use super::state::CatalogState;
+use engine::Replica;
+use proto::{Error, ReplicaId, Result, SqlState};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+impl CatalogState {
+    /// Tables cannot be read meanwhile, and no job runs.
+    pub fn is_restoring(&self) -> bool {
+        self.restoring
+    }
+
+    /// # Errors
+    /// 55000 unless it is.
+    pub fn check_restoring(&self) -> Result<()> {
+        let none = || Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "no restore is under way");
+        self.restoring.then_some(()).ok_or_else(none)
+    }
+
+    /// The backup's catalog with this cluster's nodes, and with empty replicas there. Chunks keep their numbers, hence their
+    /// names. No table gets a lower replication factor than this cluster's default, or a higher one than it has nodes.
+    ///
+    /// # Errors
+    /// TS170 without data nodes.
+    pub fn fitted(&self, mut backup: CatalogState, replica_id: impl Fn() -> ReplicaId) -> Result<CatalogState> {
+        let nodes = self.nodes().filter(|node| !node.draining).map(|node| node.name.clone()).collect::<Vec<_>>();
+        if nodes.is_empty() {
+            let error = Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes");
+            return Err(error.hint("Add data nodes before the restore."));
+        }
+        let fitting = |factor: u16| factor.max(self.default_replication_factor()).min(nodes.len() as u16);
+        backup.replication_factor = Some(fitting(backup.default_replication_factor()));
+        // Who might use every node there may use every node here.
+        let usage = backup.nodes().map(|node| node.usage.clone()).reduce(|all, more| &all & &more).unwrap_or_default();
+        backup.nodes = Arc::clone(&self.nodes);
+        Arc::make_mut(&mut backup.nodes).values_mut().for_each(|node| Arc::make_mut(node).usage.extend(usage.clone()));
+        for id in backup.tables.keys().copied().collect::<Vec<_>>() {
+            if let Some(hypertable) = &mut backup.edit_table(id)?.hypertable {
+                hypertable.data_nodes = if hypertable.distributed { nodes.clone() } else { nodes[..1].to_vec() };
+                hypertable.replication_factor =
+                    if hypertable.distributed { fitting(hypertable.replication_factor) } else { 1 };
+            }
+            let (placement, chunks) = (backup.placement(&backup.tables[&id]), backup.chunks(id));
+            // As new chunks are placed: by their hash slice, else round the nodes.
+            let groups = chunks.iter().map(|chunk| chunk.slots.iter().next()).collect::<BTreeSet<_>>();
+            let placed =
+                chunks.iter().map(|chunk| {
+                    let group = groups.range(..chunk.slots.iter().next()).count();
+                    let nodes = placement.from(if groups.len() > 1 { group as i64 } else { chunk.id.0.into() });
+                    Arc::new(chunk.with(
+                        nodes.take(placement.factor).map(|node| Replica::new(node.clone(), replica_id())).collect(),
+                    ))
+                });
+            let placed = ChunkIndex::from(placed.collect::<Vec<_>>());
+            Arc::make_mut(&mut backup.chunks).insert(id, Arc::new(placed));
+        }
+        // Who restores must be able to come in again.
+        if let (Ok(here), Ok(there)) = (self.role("postgres"), backup.edit_role("postgres")) {
+            there.verifier.clone_from(&here.verifier);
+        }
+        Ok(backup)
+    }
+
+    /// A restore that was cut short gives way to the next.
+    pub(super) fn begin_restore(&mut self, backup: &CatalogState) -> Result<()> {
+        let new = CatalogState::new(self.cluster);
+        let is_new = self.next_chunk == new.next_chunk
+            && self.tables.len() + self.views.len() + self.sequences.len() + self.functions.len() == 0
+            && self.roles.keys().eq(new.roles.keys())
+            && self.databases.keys().eq(new.databases.keys());
+        if !is_new && !self.restoring {
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "this cluster is in use")
+                .hint("A backup is restored into a new cluster, without tables, databases and roles of its own."));
+        }
+        if !backup.nodes().map(|node| node.incarnation).eq(self.nodes().map(|node| node.incarnation)) {
+            return Err(super::errors::changed_meanwhile("the list of data nodes"));
+        }
+        let former = std::mem::replace(self, backup.clone());
+        (self.cluster, self.seq, self.rewound, self.restoring) = (former.cluster, former.seq, former.seq, true);
+        (self.garbage, self.next_replica) = (Arc::clone(&former.garbage), former.next_replica);
+        self.next_oid = self.next_oid.max(former.next_oid);
+        self.next_chunk = self.next_chunk.max(former.next_chunk);
+        former.all_chunks().for_each(|chunk| self.add_garbage(&chunk.replicas));
+        backup.all_chunks().for_each(|chunk| self.replica_ids_taken(&chunk.replicas));
+        Ok(())
+    }
+}

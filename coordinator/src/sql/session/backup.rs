@@ -1,0 +1,143 @@
+//! Transactions in the past, and the statements of `seriatim backup` and `seriatim restore`, whose bytes travel as those of a
+//! binary COPY. For superusers: the past has the rights of the past.
+
+use super::block::Isolation;
+use super::dispatch::done;
+use super::parse::BackupCommand;
+use super::{Session, SharedTransaction, control, temporary};
+use crate::cluster::catalog::{CatalogChange, errors};
+use crate::cluster::txn::{CatalogBackup, Cluster};
+use crate::service::{CopyBlock, CopyFormat, CopySink, Outcome};
+use bytes::{Bytes, BytesMut};
+use datafusion::scalar::ScalarValue;
+use engine::types::{TimeContext, parse_scalar};
+use engine::{PgType, TableDef};
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
+use proto::{BATCH_BYTES_MAX, Error, FrameStream, Result, SqlState};
+use std::sync::Arc;
+
+const DAY_US: i64 = 86_400_000_000;
+
+pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Result<Outcome> {
+    let cluster = Arc::clone(session.cluster());
+    if !cluster.catalog().role(session.current_user()).is_ok_and(|role| role.superuser) {
+        return Err(Error::new(
+            SqlState::INSUFFICIENT_PRIVILEGE,
+            "must be superuser to read the past, to back up or to restore",
+        ));
+    }
+    let transaction = session.transaction();
+    let sink = |target| Ok(Outcome::CopyIn(Box::new(Sink { target, bytes: BytesMut::new() })));
+    if matches!(command, BackupCommand::BeginRestore | BackupCommand::Rows(_) | BackupCommand::EndRestore) {
+        session.check_writable("RESTORE")?;
+    }
+    match command {
+        BackupCommand::AsOf { begins, time } => go_back(session, *begins, time).await,
+        BackupCommand::Catalog => {
+            let catalog = transaction.lock().await.catalog_backup()?.encode();
+            Ok(copy_out(stream::iter([Ok(catalog.into())]).boxed()))
+        }
+        BackupCommand::Chunk { chunk, table, after } => {
+            transaction.lock().await.chunk_backup(*table, *chunk, *after).await.map(copy_out)
+        }
+        BackupCommand::BeginRestore => sink(Target::Catalog(cluster)),
+        BackupCommand::Rows(table) => {
+            let catalog = session.catalog().await;
+            catalog.check_restoring()?;
+            let table = catalog.table_by_id(*table).ok_or_else(|| errors::changed_meanwhile("the table"))?;
+            sink(Target::Rows(transaction, Arc::clone(table)))
+        }
+        BackupCommand::EndRestore => {
+            cluster.catalog().check_restoring()?;
+            temporary::sweep(&cluster).await?;
+            cluster.change(vec![CatalogChange::EndRestore]).await?;
+            done("RESTORE")
+        }
+    }
+}
+
+async fn go_back(session: &mut Session, begins: bool, time: &str) -> Result<Outcome> {
+    let time_us = instant(time, session.front.clock.now_us(), &session.times()?);
+    // Also when the time is refused: what follows must fail, not read the present.
+    let outcome = if begins { control::begin(session, &[], "BEGIN") } else { done("SET") };
+    session.block.check_open("AS OF SYSTEM TIME")?;
+    let transaction = session.transaction();
+    let mut transaction = transaction.lock().await;
+    if session.block.queried || session.block.has_savepoints() || transaction.has_changes() {
+        return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, "AS OF SYSTEM TIME must be set before any query"));
+    }
+    transaction.go_back(time_us?)?;
+    session.block.set_isolation(Isolation::RepeatableRead)?;
+    session.block.set_read_only(true)?;
+    session.block.queried = true;
+    outcome
+}
+
+/// A timestamp, or a negative interval from now; `None` for `now`.
+fn instant(text: &str, now_us: i64, times: &TimeContext) -> Result<Option<i64>> {
+    if text.eq_ignore_ascii_case("now") {
+        return Ok(None);
+    }
+    let ty = if text.starts_with('-') || text.ends_with("ago") { PgType::Interval } else { PgType::Timestamptz };
+    match parse_scalar(&ty, text, times)? {
+        ScalarValue::TimestampMicrosecond(time_us, _) => Ok(time_us),
+        ScalarValue::IntervalMonthDayNano(Some(interval)) => {
+            let days = i64::from(interval.months) * 30 + i64::from(interval.days);
+            Ok(Some(days.saturating_mul(DAY_US).saturating_add(now_us + interval.nanoseconds / 1000)))
+        }
+        other => Err(Error::internal(format!("{other} is no time"))),
+    }
+}
+
+/// A message for each frame.
+fn copy_out(frames: FrameStream) -> Outcome {
+    let stream = frames.map_ok(|bytes| CopyBlock { message_ends: vec![bytes.len()], bytes, rows_count: 1 }).boxed();
+    Outcome::CopyOut { columns_count: 1, format: CopyFormat::Binary, stream }
+}
+
+struct Sink {
+    target: Target,
+    bytes: BytesMut,
+}
+
+enum Target {
+    /// The bytes are a `CatalogBackup`.
+    Catalog(Arc<Cluster>),
+    /// They are an Arrow IPC body with all columns of the table, as they are stored. No trigger fires.
+    Rows(SharedTransaction, Arc<TableDef>),
+}
+
+impl CopySink for Sink {
+    fn columns_count(&self) -> usize {
+        1
+    }
+
+    fn format(&self) -> CopyFormat {
+        CopyFormat::Binary
+    }
+
+    fn write(&mut self, bytes: Bytes) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            if self.bytes.len() + bytes.len() > BATCH_BYTES_MAX {
+                let text = format!("RESTORE takes at most {BATCH_BYTES_MAX} bytes at a time");
+                return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
+            }
+            self.bytes.extend_from_slice(&bytes);
+            Ok(())
+        })
+    }
+
+    fn finish(self: Box<Self>) -> BoxFuture<'static, Result<u64>> {
+        Box::pin(async move {
+            match self.target {
+                Target::Catalog(cluster) => {
+                    cluster.begin_restore(CatalogBackup::decode(&self.bytes)?).await.map(|()| 0)
+                }
+                Target::Rows(transaction, table) => {
+                    transaction.lock().await.write(&table, proto::ipc::decode_body(self.bytes.freeze())?).await
+                }
+            }
+        })
+    }
+}

@@ -1,0 +1,228 @@
+//! `seriatim backup` and `seriatim restore`, and transactions in the past.
+
+use crate::bank::{Bank, Clients};
+use crate::cluster::{Cluster, Member, Process, Session, Shape, binary, connect, scratch_dir};
+use rand::SeedableRng;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+
+/// What it printed, or why it failed.
+fn run(cluster: &Cluster, variables: &[(&str, &str)], arguments: &[&str]) -> Result<String, String> {
+    let mut command = binary();
+    command.envs(variables.iter().copied()).args(arguments).args(["--sql-addr", &cluster.sql_addr().to_string()]);
+    let output = tokio::task::block_in_place(|| command.output().unwrap());
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+}
+
+fn layers(repository: &str) -> Vec<PathBuf> {
+    let paths = |dir: PathBuf| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths(Path::new(repository).join("chunks")).flat_map(paths).collect()
+}
+
+/// 20,000 rows in six chunks.
+async fn fill(session: &Session) {
+    for statement in [
+        "CREATE TABLE t (time timestamptz NOT NULL, device integer, v bigint, pad text, UNIQUE (device, time))",
+        "SELECT create_distributed_hypertable('t', 'time', 'device'); ALTER TABLE t SET (timescaledb.compress)",
+        "INSERT INTO t SELECT timestamptz '2024-01-01' + n * interval '1 minute', n % 10, n, md5(n::text) FROM generate_series(1, 20000) n",
+        "SELECT compress_chunk(c) FROM show_chunks('t') c",
+    ] {
+        session.run(statement).await;
+    }
+}
+
+const SUM: &str = "SELECT count(*), sum(v) FROM t";
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_cluster_comes_back_on_other_nodes_as_it_was_at_any_backup() {
+    let (dir, source) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let (place, session) = (dir.path().to_str().unwrap(), source.connect().await);
+    fill(&session).await;
+    for statement in [
+        "CREATE ROLE reader LOGIN; GRANT SELECT ON t TO reader",
+        "CREATE TYPE mood AS ENUM ('low', 'high'); CREATE TEMPORARY TABLE scratch AS SELECT 1",
+        "CREATE TABLE notes (id serial PRIMARY KEY, mood mood, price numeric, gone text, twice integer GENERATED ALWAYS AS (id * 2) STORED)",
+        "INSERT INTO notes (mood, price) VALUES ('low', 1.50), ('high', NULL)",
+        "ALTER TABLE notes DROP gone; ALTER TABLE notes ADD later text NOT NULL DEFAULT 'x'",
+        "CREATE VIEW total AS SELECT sum(v) FROM t; SELECT add_retention_policy('t', interval '100 years')",
+        "CREATE DATABASE other",
+    ] {
+        session.run(statement).await;
+    }
+    connect(&source.config("other")).await.unwrap().run("CREATE TABLE there AS SELECT 42 AS n").await;
+    let first = run(&source, &[], &["backup", place]).unwrap();
+    assert!(first.contains("9 of 9 chunks written"), "{first}");
+    assert!(run(&source, &[], &["backup", place]).unwrap().contains("0 of 9 chunks written, 0 bytes"));
+    session
+        .run("DELETE FROM t WHERE v = 10; UPDATE t SET v = 0 WHERE v = 20; UPDATE notes SET later = 'y' WHERE id = 2")
+        .await;
+    let second = run(&source, &[], &["backup", place]).unwrap();
+    let bytes = |said: &str| said.rsplit(' ').nth(1).unwrap().parse::<u64>().unwrap();
+    assert!(second.contains("2 of 9 chunks") && bytes(&second) * 20 < bytes(&first), "{first}{second}");
+    assert!(run(&source, &[], &["restore", place]).unwrap_err().contains("this cluster is in use"));
+
+    let earlier = Cluster::start(Shape::Embedded).await;
+    let names = run(&earlier, &[], &["restore", place, "--list"]).unwrap();
+    assert!(run(&earlier, &[], &["restore", place, "--at", "2001-01-01"]).unwrap_err().contains("no backup that old"));
+    run(&earlier, &[], &["restore", place, "--at", names.lines().next().unwrap()]).unwrap();
+    assert_eq!(earlier.connect().await.lines(SUM).await, ["20000|200010000"]);
+
+    session.run("CREATE TABLE brief AS SELECT 1").await;
+    run(&source, &[], &["backup", place]).unwrap();
+    session.run("DROP TABLE brief").await;
+    let before = layers(place).len();
+    assert_eq!(run(&source, &[], &["backup", place, "--keep", "1"]).unwrap().matches("removed").count(), 4);
+    assert!(layers(place).len() < before);
+
+    let mut target = Cluster::start(Shape::Processes).await;
+    target.add_node().await;
+    target.connect().await.run("SELECT seriatim.set_default_replication_factor(2)").await;
+    run(&target, &[], &["restore", place]).unwrap();
+    // Its own counters must not give the backup's numbers again.
+    target.connect().await.run("CREATE TABLE newer AS SELECT 7 AS n").await;
+    [Member::Coordinator(0), Member::Node(0)].into_iter().for_each(|member| target.kill(member));
+    target.restart(Member::Coordinator(0));
+    let restored = target.settled().await;
+    assert_eq!(restored.lines(SUM).await, ["19999|200009970"]);
+    assert_eq!(
+        restored.lines("SELECT * FROM notes ORDER BY id").await,
+        session.lines("SELECT * FROM notes ORDER BY id").await
+    );
+    for query in [
+        "SELECT * FROM total",
+        "SELECT chunk_name, range_start, is_compressed FROM timescaledb_information.chunks ORDER BY 1",
+        "SELECT job_id, proc_name, config FROM timescaledb_information.jobs",
+        "SELECT has_table_privilege('reader', 't', 'SELECT'), has_table_privilege('reader', 'notes', 'SELECT')",
+    ] {
+        assert_eq!(restored.lines(query).await, session.lines(query).await, "{query}");
+    }
+    assert!(restored.number("INSERT INTO notes (mood) VALUES ('low') RETURNING id::bigint").await > 2);
+    assert_eq!(restored.code("INSERT INTO t VALUES ('2024-01-01 00:01', 1)").await, "23505");
+    assert_eq!(restored.number("SELECT n::bigint FROM newer").await, 7);
+    assert_eq!(connect(&target.config("other")).await.unwrap().number("SELECT n::bigint FROM there").await, 42);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn backups_under_load_add_up_to_whole_transactions() {
+    let (dir, source) = (scratch_dir(), Cluster::start(Shape::Processes).await);
+    let (place, session) = (dir.path().to_str().unwrap(), source.connect().await);
+    let bank = Arc::new(Bank::open(&session).await);
+    let clients = Clients::start(&bank, &source.configs(), 3, 0, &mut rand::rngs::StdRng::seed_from_u64(1));
+    let mut acknowledged = bank.acknowledged();
+    while acknowledged.len() < 300 && !clients.has_failed() {
+        session.run("SELECT compress_chunk(c) FROM show_chunks('ledger') c").await;
+        acknowledged = bank.acknowledged();
+        run(&source, &[], &["backup", place]).unwrap();
+    }
+    clients.stop().await;
+    let target = Cluster::start(Shape::Embedded).await;
+    run(&target, &[], &["restore", place]).unwrap();
+    bank.check_copy(&target.connect().await, &acknowledged).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_damaged_backup_leaves_nothing_that_looks_whole() {
+    let (dir, source, target) =
+        (scratch_dir(), Cluster::start(Shape::Embedded).await, Cluster::start(Shape::Embedded).await);
+    let place = dir.path().to_str().unwrap();
+    fill(&source.connect().await).await;
+    run(&source, &[], &["backup", place]).unwrap();
+    let layer = layers(place).into_iter().max().unwrap();
+    let whole = std::fs::read(&layer).unwrap();
+    let mut flipped = whole.clone();
+    flipped[whole.len() / 2] ^= 1;
+    // The last frame has 17 bytes with its length.
+    for damaged in [&flipped[..], &whole[..whole.len() / 2], &whole[..whole.len() - 17], &[]] {
+        std::fs::write(&layer, damaged).unwrap();
+        let said = run(&target, &[], &["restore", place]).unwrap_err();
+        assert!(said.contains(layer.file_name().unwrap().to_str().unwrap()), "{said}");
+        assert_eq!(target.connect().await.code(SUM).await, "55000");
+    }
+    std::fs::remove_file(&layer).unwrap();
+    assert!(run(&target, &[], &["restore", place]).unwrap_err().contains("is missing"));
+    assert!(run(&source, &[], &["backup", place]).unwrap().contains("1 of 6 chunks written"));
+    run(&target, &[], &["restore", place]).unwrap();
+    assert_eq!(target.connect().await.lines(SUM).await, ["20000|200010000"]);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_past_can_be_read_and_backed_up() {
+    let cluster = Cluster::start_with(Shape::Embedded, &["--history", "1h", "--node-check-interval", "50ms"]).await;
+    let session = cluster.connect().await;
+    fill(&session).await;
+    let mut moments = Vec::new();
+    for (statement, sum) in [
+        ("INSERT INTO t VALUES ('2024-01-01', 1, 5)", "20001|200010005"),
+        ("DELETE FROM t WHERE v > 4", "4|10"),
+        ("TRUNCATE t; INSERT INTO t VALUES ('2024-01-01', 1, 7)", "1|7"),
+    ] {
+        session.run(statement).await;
+        moments.push((session.value("SELECT now()").await, sum));
+    }
+    session.run("DROP TABLE t").await;
+    // Time for vacuum, compaction and the removal of files.
+    session.run("SELECT pg_sleep(1.5)").await;
+    for (time, sum) in &moments {
+        assert_eq!(session.lines(&format!("BEGIN AS OF SYSTEM TIME '{time}'; {SUM}")).await, [*sum]);
+        assert_eq!(session.code("DELETE FROM t").await, "25006");
+        session.run("ROLLBACK").await;
+    }
+    for (statement, code) in [
+        ("BEGIN AS OF SYSTEM TIME '-2 hours'", "72000"),
+        ("BEGIN AS OF SYSTEM TIME '2999-01-01'", "22023"),
+        ("BEGIN AS OF SYSTEM TIME 'then'", "22007"),
+        ("BEGIN; SET TRANSACTION AS OF SYSTEM TIME '-1 second'; SELECT * FROM t", "42P01"),
+        ("BEGIN; SELECT 1; SET TRANSACTION AS OF SYSTEM TIME 'now'", "25001"),
+        ("BEGIN AS OF SYSTEM TIME 'now'; SET TRANSACTION READ WRITE", "25001"),
+        ("SET TRANSACTION AS OF SYSTEM TIME 'now'", "25P01"),
+        ("BACKUP CATALOG", "55000"),
+        ("RESTORE ROWS OF 16384", "55000"),
+    ] {
+        assert_eq!(session.code(statement).await, code, "{statement}");
+        session.run("ROLLBACK").await;
+    }
+    let (dir, target) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let place = dir.path().to_str().unwrap();
+    session.run("CREATE ROLE visitor LOGIN").await;
+    assert!(
+        run(&cluster, &[], &["backup", place, "-U", "visitor", "-d", "postgres"]).unwrap_err().contains("superuser")
+    );
+    run(&cluster, &[], &["backup", place, "--as-of", &moments[0].0]).unwrap();
+    run(&target, &[], &["restore", place]).unwrap();
+    assert_eq!(target.connect().await.lines(SUM).await, [moments[0].1]);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_bucket_serves_as_a_folder_does() {
+    let (Ok(python), Ok(_)) = (std::env::var("SERIATIM_PYTHON"), std::env::var("SERIATIM_CLIENTS")) else {
+        return println!("skipped: SERIATIM_CLIENTS and SERIATIM_PYTHON are not set");
+    };
+    let (dir, mut command) = (scratch_dir(), Command::new(python));
+    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients/s3_server.py"));
+    let server = Process::try_start(command, "s3 listening on ", &dir.path().join("log")).unwrap();
+    let endpoint = format!("http://{}", server.address());
+    let variables = [
+        ("AWS_ENDPOINT", &endpoint[..]),
+        ("AWS_ALLOW_HTTP", "true"),
+        ("AWS_ACCESS_KEY_ID", "test"),
+        ("AWS_SECRET_ACCESS_KEY", "test"),
+        ("NO_PROXY", "*"),
+    ];
+    let (source, target) = (Cluster::start(Shape::Embedded).await, Cluster::start(Shape::Embedded).await);
+    let session = source.connect().await;
+    fill(&session).await;
+    // More than is sent in one part.
+    let noise = (0..12 << 20).map(|_| rand::random()).collect::<Vec<u8>>();
+    session.run("CREATE TABLE large (noise bytea)").await;
+    session.client.execute("INSERT INTO large VALUES ($1)", &[&noise]).await.unwrap();
+    assert!(run(&source, &variables, &["backup", "s3://nowhere/db"]).unwrap_err().contains("NoSuchBucket"));
+    run(&source, &variables, &["backup", "s3://backups/db"]).unwrap();
+    session.run("DELETE FROM t WHERE v = 10").await;
+    assert!(run(&source, &variables, &["backup", "s3://backups/db", "--keep", "1"]).unwrap().contains("1 of 7 chunks"));
+    run(&target, &variables, &["restore", "s3://backups/db"]).unwrap();
+    let session = target.connect().await;
+    assert_eq!(session.lines(SUM).await, ["19999|200009990"]);
+    assert!(session.client.query_one("SELECT * FROM large", &[]).await.unwrap().get::<_, Vec<u8>>(0) == noise);
+}
