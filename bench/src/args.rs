@@ -22,6 +22,35 @@ pub enum Command {
     Scale(ScaleArgs),
     /// Commits per second and their latency, with one coordinator and with three.
     Commits(CommitsArgs),
+    /// Writes with one replica and with two, catch-up, a move under load, backup and restore.
+    Replicas(ReplicasArgs),
+}
+
+#[derive(Parser)]
+pub struct ReplicasArgs {
+    /// Hours of TSBS data that are loaded, and that a node then misses.
+    #[arg(long, default_value_t = 17, value_parser = clap::value_parser!(u32).range(1..))]
+    pub hours: u32,
+    /// How often that is done with each replication factor.
+    #[arg(long, default_value_t = 3)]
+    pub rounds: usize,
+    /// Size of the table that is backed up, moved and restored; the disk needs four times as much.
+    #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u64).range(1..))]
+    pub mib: u64,
+    /// The seriatim to start; else the one beside this program.
+    #[arg(long)]
+    pub seriatim: Option<PathBuf>,
+    /// Directory for data and clusters; it should be on the disk to be measured.
+    #[arg(long, default_value_os_t = std::env::temp_dir())]
+    pub scratch: PathBuf,
+}
+
+impl ReplicasArgs {
+    /// # Errors
+    /// When it was not built.
+    pub fn binary(&self) -> Result<PathBuf> {
+        binary(self.seriatim.as_ref())
+    }
 }
 
 #[derive(Parser)]

@@ -181,12 +181,38 @@ impl Cluster {
         tokio::spawn(connection);
         let port: String = client.query_one("SELECT current_setting('port')", &[]).await?.get(0);
         let leader = self.sql_addrs.iter().position(|addr| addr.port().to_string() == port).context("not ours")?;
-        let name = coordinator_name(leader);
+        self.kill_process(&coordinator_name(leader))?;
+        Ok(leader)
+    }
+
+    /// # Errors
+    /// When none of this name runs.
+    pub fn kill_process(&mut self, name: &str) -> Result<()> {
         let place = self.processes.iter().position(|(process, _)| *process == name).context("not running")?;
         let (_, mut process) = self.processes.remove(place);
         process.kill()?;
         process.wait()?;
-        Ok(leader)
+        Ok(())
+    }
+
+    /// A data node, on its directory and its address.
+    ///
+    /// # Errors
+    /// When it does not get ready.
+    pub fn start_node_again(&mut self, node: usize) -> Result<()> {
+        let (dir, addr) = (self.scratch.join(format!("dn{}", node + 1)), self.node_addrs[node].to_string());
+        self.spawn("node", &dir, &["--node-addr", &addr]).map(drop)
+    }
+
+    /// Runs a command of the binary that is a client of this cluster.
+    ///
+    /// # Errors
+    /// When it fails; its stderr is shown.
+    pub fn time_command(&self, name: &str, path: &Path) -> Result<Duration> {
+        let (mut command, started) = (Command::new(&self.binary), Instant::now());
+        command.arg(name).arg(path).args(["--sql-addr", &self.sql_addr().to_string()]).stdout(Stdio::null());
+        ensure!(command.status()?.success(), "{name} failed");
+        Ok(started.elapsed())
     }
 
     /// As soon as somebody leads.

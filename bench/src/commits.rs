@@ -116,6 +116,14 @@ async fn measure(url: &str, args: &CommitsArgs, hypertable: [&str; 3]) -> Result
     Ok(cells)
 }
 
+/// Into the table `a`, which is there.
+///
+/// # Errors
+/// The server's.
+pub async fn of_one_row_per_s(url: &str, clients: u32, length: Duration) -> Result<f64> {
+    Ok(cell(url, WORKLOADS[0], clients, length).await?.commits_per_s)
+}
+
 async fn cell(url: &str, workload: Workload, clients: u32, length: Duration) -> Result<Cell> {
     let over = Arc::new(AtomicBool::new(false));
     let mut tasks = JoinSet::new();

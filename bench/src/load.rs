@@ -122,7 +122,8 @@ async fn load_parts(url: String, table: &'static str, parts: Arc<Mutex<VecDeque<
     }
 }
 
-async fn copy_file(client: &Client, table: &str, path: &std::path::Path) -> Result<u64> {
+/// Returns how many rows the server took.
+pub async fn copy_file(client: &Client, table: &str, path: &std::path::Path) -> Result<u64> {
     let copy = format!("COPY {table} FROM STDIN WITH (FORMAT csv)");
     let mut sink = pin!(client.copy_in::<_, Bytes>(&copy).await?);
     let mut file = tokio::fs::File::open(path).await?;
@@ -144,7 +145,8 @@ pub async fn connect(url: &str) -> Result<Client> {
     Ok(client)
 }
 
-async fn value(client: &Client, sql: &str) -> Result<String> {
+/// The first value of the first row.
+pub async fn value(client: &Client, sql: &str) -> Result<String> {
     let messages = client.simple_query(sql).await.with_context(|| sql.to_owned())?;
     let row = messages.iter().find_map(|m| if let SimpleQueryMessage::Row(row) = m { Some(row) } else { None });
     Ok(row.and_then(|row| row.get(0)).with_context(|| format!("{sql}: no value"))?.to_owned())

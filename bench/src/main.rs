@@ -1,6 +1,7 @@
 //! Measures Seriatim from outside: `cargo run --release -p bench -- tsbs` generates the TSBS devops data, loads it and
 //! times the 15 queries, `events` does the same with visits of a web shop; `--peers` adds DuckDB and ClickHouse on the same
-//! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs.
+//! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs,
+//! `replicas` what copies, moves and backups cost.
 //!
 //! It is not a test and depends on none of our crates: it speaks the Postgres wire and nothing else.
 //!
@@ -15,6 +16,7 @@ mod flamegraph;
 mod load;
 mod peers;
 mod profile;
+mod replicas;
 mod report;
 mod timing;
 mod workload;
@@ -36,6 +38,7 @@ fn main() -> Result<()> {
         Command::Events(args) => runtime.block_on(web_events(args)),
         Command::Scale(args) => runtime.block_on(scale(args)),
         Command::Commits(args) => runtime.block_on(commits(args)),
+        Command::Replicas(args) => runtime.block_on(replicas::run(&args)),
     }
 }
 
