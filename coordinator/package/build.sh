@@ -12,7 +12,7 @@ root="$out/$name"
 rm -rf "$root"
 install -D -m 755 "$target/release/seriatim" "$root/usr/bin/seriatim"
 install -D -m 644 "coordinator/package/seriatim@.service" "$root/usr/lib/systemd/system/seriatim@.service"
-for command in embedded coordinator node; do
+for command in embedded server coordinator node; do
     install -D -m 644 "coordinator/package/$command.toml" "$root/etc/seriatim/$command.toml"
 done
 install -D -m 644 LICENSE "$root/usr/share/doc/seriatim/copyright"
@@ -31,7 +31,7 @@ Priority: optional
 Description: Distributed time-series database
  Hypertables over several plain machines, SQL through PostgreSQL and Arrow Flight clients.
 END
-    printf '/etc/seriatim/%s.toml\n' embedded coordinator node >"$root/DEBIAN/conffiles"
+    printf '/etc/seriatim/%s.toml\n' embedded server coordinator node >"$root/DEBIAN/conffiles"
     dpkg-deb --root-owner-group --build "$root" "$out/$name.deb" >/dev/null
     echo "$out/$name.deb"
 fi
