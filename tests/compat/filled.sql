@@ -92,3 +92,16 @@ CREATE SCHEMA closed;
 GRANT USAGE ON SCHEMA closed TO auditor;
 ALTER DEFAULT PRIVILEGES IN SCHEMA closed GRANT SELECT ON TABLES TO auditor;
 CREATE TABLE closed.entries (a integer);
+-- Chunks with two replicas: written to both, and copied after rows were sealed and removed.
+-- > SELECT count(*), sum(v) FROM mirrored
+-- > SELECT node_name, state, count(*) FROM seriatim_information.replicas WHERE table_name = 'mirrored' GROUP BY 1, 2 ORDER BY 1, 2
+CREATE TABLE mirrored (time timestamptz NOT NULL, v integer);
+SELECT create_distributed_hypertable('mirrored', 'time', data_nodes => '{dn1}');
+ALTER TABLE mirrored SET (timescaledb.compress);
+INSERT INTO mirrored SELECT '2024-01-05', n FROM generate_series(1, 100) n;
+SELECT compress_chunk(c) FROM show_chunks('mirrored') c;
+DELETE FROM mirrored WHERE v > 90;
+SELECT attach_data_node('dn2', 'mirrored');
+SELECT set_replication_factor('mirrored', 2);
+SELECT pg_sleep(5);
+INSERT INTO mirrored VALUES ('2024-01-05', 1000), ('2024-02-05', 2000);

@@ -8,7 +8,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 /// What it printed, or why it failed.
-fn run(cluster: &Cluster, variables: &[(&str, &str)], arguments: &[&str]) -> Result<String, String> {
+pub fn run(cluster: &Cluster, variables: &[(&str, &str)], arguments: &[&str]) -> Result<String, String> {
     let mut command = binary();
     command.envs(variables.iter().copied()).args(arguments).args(["--sql-addr", &cluster.sql_addr().to_string()]);
     let output = tokio::task::block_in_place(|| command.output().unwrap());

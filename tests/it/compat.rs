@@ -19,19 +19,26 @@
 //! | `c07ed91` | the catalog has triggers |
 //! | `57d6938` | triggers run statements, jobs run procedures of users, functions give rows |
 //! | `5535502` | privileges on databases and schemas |
+//! | `84afa75` | chunks have replicas; `backup.tar.gz` is a backup |
 //!
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
 
-use crate::cluster::{Cluster, Session, Shape, scratch_dir};
+use crate::backup;
+use crate::cluster::{Cluster, Member, Session, Shape, scratch_dir};
+use crate::replicas::until_whole;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use std::fmt::Write;
 use std::fs::{File, create_dir_all, read_to_string};
 use std::path::{Path, PathBuf};
+use tempfile::TempDir;
 
-const RELEASES: [&str; 8] = ["81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502"];
+const RELEASES: [&str; 9] =
+    ["81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502", "84afa75"];
+
+const FIRST_WITH_BACKUP: usize = 8;
 
 /// Of the superuser in these directories.
 const PASSWORD: &str = "compat";
@@ -49,6 +56,24 @@ fn folder(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat").join(release)
 }
 
+fn unpack(release: &str, name: &str) -> TempDir {
+    let (dir, archive) = (scratch_dir(), File::open(folder(release).join(name).with_extension("tar.gz")).unwrap());
+    tar::Archive::new(GzDecoder::new(archive)).unpack(dir.path()).unwrap();
+    dir
+}
+
+/// The folders in `dir`.
+fn pack(release: &str, name: &str, dir: &Path) {
+    let file = File::create(folder(release).join(name).with_extension("tar.gz")).unwrap();
+    let mut archive = tar::Builder::new(GzEncoder::new(file, Compression::best()));
+    for entry in std::fs::read_dir(dir).unwrap().map(Result::unwrap) {
+        if entry.path().is_dir() {
+            archive.append_dir_all(entry.file_name(), entry.path()).unwrap();
+        }
+    }
+    archive.into_inner().unwrap().finish().unwrap();
+}
+
 /// Values parted by `|`, NULL as `∅`.
 async fn answers<'a>(session: &Session, queries: impl Iterator<Item = &'a str>) -> String {
     let mut text = String::new();
@@ -60,6 +85,15 @@ async fn answers<'a>(session: &Session, queries: impl Iterator<Item = &'a str>) 
         }
     }
     text
+}
+
+async fn check_answers(session: &Session, release: &str) {
+    let expected = read_to_string(folder(release).join("expected.txt")).unwrap();
+    let found = answers(session, expected.lines().filter_map(|line| line.strip_prefix("> "))).await;
+    for (found, expected) in found.lines().zip(expected.lines()) {
+        assert_eq!(found, expected, "{release}");
+    }
+    assert_eq!(found, expected, "{release}");
 }
 
 /// Into a chunk that is sealed, into a new one, over rows of segments and of logs.
@@ -88,18 +122,9 @@ const WRITTEN: [(&str, &[&str]); 5] = [
 async fn opens_whole(shape: Shape) {
     let (name, ports) = place(shape);
     for release in RELEASES {
-        let dir = scratch_dir();
-        let archive = File::open(folder(release).join(name).with_extension("tar.gz")).unwrap();
-        tar::Archive::new(GzDecoder::new(archive)).unpack(dir.path()).unwrap();
-        let mut cluster = Cluster::adopt(shape, dir, ports, &[], PASSWORD).await;
+        let mut cluster = Cluster::adopt(shape, unpack(release, name), ports, &[], PASSWORD).await;
         let session = cluster.settled().await;
-        let expected = read_to_string(folder(release).join("expected.txt")).unwrap();
-        let queries = expected.lines().filter_map(|line| line.strip_prefix("> "));
-        let found = answers(&session, queries).await;
-        for (found, expected) in found.lines().zip(expected.lines()) {
-            assert_eq!(found, expected, "{release}");
-        }
-        assert_eq!(found, expected, "{release}");
+        check_answers(&session, release).await;
         let taken = session.error("INSERT INTO last_seen VALUES ('2024-03-01 00:01+00', 'dev1', 1)").await;
         assert_eq!(taken.code().code(), "23505", "{release}");
         for write in WRITES {
@@ -116,6 +141,25 @@ async fn opens_whole(shape: Shape) {
         for (query, expected) in WRITTEN {
             assert_eq!(session.lines(query).await, expected, "{release}: {query}");
         }
+        if release == RELEASES[0] && matches!(shape, Shape::Processes) {
+            takes_replicas(&mut cluster, &session).await;
+        }
+    }
+}
+
+/// Either node alone has all rows afterwards.
+async fn takes_replicas(cluster: &mut Cluster, session: &Session) {
+    let tables = "SELECT DISTINCT table_schema, table_name FROM seriatim_information.replicas";
+    session
+        .run(&format!("SELECT set_replication_factor(format('%I.%I', table_schema, table_name), 2) FROM ({tables}) t"))
+        .await;
+    for node in [Member::Node(0), Member::Node(1)] {
+        until_whole(session).await;
+        cluster.kill(node);
+        for (query, expected) in WRITTEN {
+            assert_eq!(session.lines(query).await, expected, "{query}");
+        }
+        cluster.restart(node);
     }
 }
 
@@ -132,6 +176,15 @@ async fn a_cluster_opens_what_released_ones_left() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_group_opens_what_released_ones_left() {
     opens_whole(Shape::Group).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn backups_of_released_ones_are_restored() {
+    for release in &RELEASES[FIRST_WITH_BACKUP..] {
+        let (place, cluster) = (unpack(release, "backup"), Cluster::start(Shape::Embedded).await);
+        backup::run(&cluster, &[], &["restore", place.path().to_str().unwrap()]).unwrap();
+        check_answers(&cluster.connect().await, release).await;
+    }
 }
 
 /// Checks nothing: writes the directories of a release.
@@ -165,16 +218,14 @@ async fn record() {
         let added = added.filter(|query| !newest.contains(query));
         let found = answers(&session, queries.chain(added)).await;
         std::fs::write(folder.join("expected.txt"), found).unwrap();
+        if matches!(shape, Shape::Embedded) {
+            let place = scratch_dir();
+            backup::run(&cluster, &[("PGPASSWORD", PASSWORD)], &["backup", place.path().to_str().unwrap()]).unwrap();
+            pack(&release, "backup", place.path());
+        }
         for member in cluster.members() {
             cluster.kill(member);
         }
-        let file = File::create(folder.join(name).with_extension("tar.gz")).unwrap();
-        let mut archive = tar::Builder::new(GzEncoder::new(file, Compression::best()));
-        for entry in std::fs::read_dir(path).unwrap().map(Result::unwrap) {
-            if entry.path().is_dir() {
-                archive.append_dir_all(entry.file_name(), entry.path()).unwrap();
-            }
-        }
-        archive.into_inner().unwrap().finish().unwrap();
+        pack(&release, name, &path);
     }
 }

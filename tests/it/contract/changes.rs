@@ -154,5 +154,5 @@ async fn a_node_that_does_not_know_a_transaction_cannot_discard_of_it(over_grpc:
     subject.vfs.restart();
     let subject = Subject::open_on(subject.vfs.clone(), subject.over_grpc).await;
     let refused = subject.node.discard(txn(2), SubTxn(1)..SubTxn(2)).await.expect_err("its beginning is lost");
-    assert_eq!((refused.code, refused.reaction), (SqlState::SERIALIZATION_FAILURE, Reaction::Abort));
+    assert_eq!((refused.code, refused.reaction), (SqlState::SERIALIZATION_FAILURE, Reaction::GiveUp));
 }

@@ -65,7 +65,7 @@ async fn until(session: &Session, query: &str, expected: &[&str]) {
 }
 
 /// Until every chunk has at least two replicas, all in sync.
-async fn until_whole(session: &Session) {
+pub async fn until_whole(session: &Session) {
     let short = "SELECT table_name, chunk_name FROM seriatim_information.replicas GROUP BY 1, 2 \
                  HAVING count(*) < 2 OR min(state) <> 'in sync' OR max(state) <> 'in sync' OR NOT bool_and(node_up)";
     until(session, UNSETTLED, &[]).await;

@@ -215,7 +215,11 @@ fn what_is_not_known_cannot_be_taken_back() {
     let store = try_open(&vfs).unwrap();
     assert!(store.discard(txn(8), LATER..LATEST).is_err(), "its beginning was lost");
     assert!(store.stage(txn(8), LATEST, vec![write(1, &[])]).is_err());
-    assert_eq!((seen_by(&store, 8), store.status().in_doubt), (vec![1, 2, 3], vec![]));
+    assert!(
+        store.scan(ScanRequest { txn: Some(txn(8)), ..request(1, u64::MAX) }).is_err(),
+        "it would miss its own rows"
+    );
+    assert_eq!((seen_by(&store, 9), store.status().in_doubt), (vec![1, 2, 3], vec![]));
     check_memory(&store);
 }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::vfs::Fault;
 use proto::SqlState;
 
-const AGE: u64 = 600;
+const AGE: u64 = 24 * 3600;
 
 pub(super) fn batch(number: u64) -> Vec<Row> {
     (0..100).map(|i| row(i * 7 % 100, &format!("host_{}", i % 5), number as f64, (number * 1000) as i64 + i)).collect()

@@ -16,6 +16,7 @@ use tokio::sync::Semaphore;
 #[tokio::test]
 async fn a_node_that_does_not_answer_does_not_keep_the_others_clients_waiting() {
     let (world, cluster, table) = World::with_table(1).await;
+    insert(&cluster, &table, &DEVICES).await.1.unwrap();
     cluster.close().await;
     drop(cluster);
     world.dn2.set_silent(true);

@@ -29,6 +29,7 @@ async fn a_node_is_refused_for_the_right_reason() {
 #[tokio::test]
 async fn a_dead_node_fails_calls_at_once_and_comes_back() {
     let (world, cluster, table) = World::with_table(2).await;
+    insert(&cluster, &table, &DEVICES).await.1.unwrap();
     world.dn2.kill();
     cluster.tick().await;
     assert!(cluster.node_up(&"dn1".into()) && !cluster.node_up(&"dn2".into()));
@@ -70,6 +71,7 @@ async fn a_query_that_is_lost_takes_no_node_down_that_still_answers() {
 #[tokio::test]
 async fn a_node_that_lost_its_directory_stays_down() {
     let (world, cluster, table) = World::with_table(3).await;
+    insert(&cluster, &table, &DEVICES).await.1.unwrap();
     world.dn2.kill();
     cluster.tick().await;
     world.dn2.set_incarnation(99);
