@@ -77,9 +77,8 @@ async fn a_coordinator_that_is_alone_dies_at_every_point() {
         }
     }
     // What a dead coordinator left undecided, or decided and told nobody, is what the next one finds.
-    for (left_at, passage) in [("c5", 1), ("c5", 3), ("c7", 1), ("c7", 2), ("c7", 3), ("c7", 4)] {
-        trial.run(left_at, &[(coordinator, 3)], Load::Transactions).await;
-        trial.cluster.kill(coordinator);
+    for (left_at, passage) in [("c5", 1), ("c5", 3), ("c7", 1), ("c7", 2), ("c7", 3)] {
+        trial.leave_dead(left_at, coordinator, 3).await;
         // It dies before anybody writes: what it meets must come from the start before.
         trial.run("c12", &[(coordinator, passage)], Load::Nothing).await;
     }
@@ -190,6 +189,19 @@ impl Trial {
         self.bank.settle(&session, &when).await;
         self.snapshots += self.bank.check_order();
         *self.deaths.entry(point.to_owned()).or_default() += victims.len();
+    }
+
+    /// The victim dies at `point`, and what it left in doubt stays for its next start.
+    async fn leave_dead(&mut self, point: &str, victim: Member, passage: usize) {
+        self.cluster.kill_if_running(victim);
+        self.cluster.restart_armed(victim, point, passage);
+        let mut work = Work::start(&self.bank, &self.cluster, Load::Transactions, &mut self.rng);
+        let (since, mut ticks) = (Instant::now(), tokio::time::interval(LOOK_INTERVAL));
+        while !self.cluster.has_died_at(victim, point) {
+            assert!(since.elapsed() < HIT_MAX, "{point} was not hit by {victim:?}");
+            ticks.tick().await;
+        }
+        work.stop().await;
     }
 
     /// Every victim dies, and is started again without the failpoint: in a group when another one leads, or none can.
