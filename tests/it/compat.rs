@@ -149,10 +149,8 @@ async fn opens_whole(shape: Shape) {
 
 /// Either node alone has all rows afterwards.
 async fn takes_replicas(cluster: &mut Cluster, session: &Session) {
-    let tables = "SELECT DISTINCT table_schema, table_name FROM seriatim_information.replicas";
-    session
-        .run(&format!("SELECT set_replication_factor(format('%I.%I', table_schema, table_name), 2) FROM ({tables}) t"))
-        .await;
+    session.run("SELECT seriatim.set_default_replication_factor(2)").await;
+    session.run("SELECT set_replication_factor(hypertable_name::text, 2) FROM timescaledb_information.hypertables WHERE is_distributed").await;
     for node in [Member::Node(0), Member::Node(1)] {
         until_whole(session).await;
         cluster.kill(node);

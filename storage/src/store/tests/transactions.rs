@@ -66,7 +66,7 @@ fn staged_rows_lost_in_a_restart_cannot_come_back_in_part() {
     assert_eq!(store.outcome(txn(1)).unwrap(), TxnOutcome::Unknown);
     let error =
         proto::Error::from(store.stage(txn(1), SubTxn::FIRST, vec![write(1, &[row(2, "a", 2.0, 2)])]).unwrap_err());
-    assert_eq!(error.reaction, Reaction::Abort);
+    assert_eq!(error.reaction, Reaction::GiveUp);
     assert!(store.prepare(txn(1)).is_err());
     assert!(store.commit(txn(1), CommitSeq(9), CommitMode::OnePhase).is_err());
     store.abort(txn(1)).unwrap();
