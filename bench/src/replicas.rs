@@ -104,7 +104,8 @@ async fn bulk(binary: &Path, scratch: &Path, mib: u64) -> Result<()> {
     };
     let resting_ms = p99_ms(&url, grown << 10, rest).await?;
     let drain = async {
-        client.batch_execute("SELECT attach_data_node('dn2', 'bulk'); SELECT seriatim.drain_data_node('dn1')").await?;
+        client.batch_execute("SELECT attach_data_node('dn2', 'bulk')").await?;
+        client.batch_execute("SELECT seriatim.drain_data_node('dn1')").await?;
         until_no_replica(&client, "node_name = 'dn1'").await
     };
     let started = Instant::now();
