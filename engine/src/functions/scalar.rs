@@ -252,7 +252,15 @@ impl ScalarUDFImpl for Function {
         Ok(self.resolved(arg_types)?.args)
     }
 
-    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+    fn invoke_with_args(&self, mut args: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        // Calls that take the place of casts are made after coercion, and some of DataFusion's functions give views of texts.
+        if args.args.iter().any(|arg| arg.data_type() == DataType::Utf8View)
+            && let Ok(overload) = self.resolved(&args.args.iter().map(ColumnarValue::data_type).collect::<Vec<_>>())
+        {
+            for (arg, ty) in args.args.iter_mut().zip(&overload.args).filter(|(_, ty)| **ty == DataType::Utf8) {
+                *arg = arg.cast_to(ty, None)?;
+            }
+        }
         let constant = args.args.iter().all(|arg| matches!(arg, ColumnarValue::Scalar(_)))
             && self.signature.volatility != Volatility::Volatile;
         let rows = if constant { 1 } else { args.number_rows };
