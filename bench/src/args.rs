@@ -24,6 +24,29 @@ pub enum Command {
     Commits(CommitsArgs),
     /// Writes with one replica and with two, catch-up, a move under load, backup and restore.
     Replicas(ReplicasArgs),
+    /// Continuous aggregates: refreshes, queries, the panels of a dashboard, and what they cost a COPY.
+    Aggregates(AggregatesArgs),
+}
+
+#[derive(Parser)]
+pub struct AggregatesArgs {
+    /// Days of data: each has 288 rows of each of 1,000 hosts.
+    #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(5..))]
+    pub days: u32,
+    /// The seriatim to start; else the one beside this program.
+    #[arg(long)]
+    pub seriatim: Option<PathBuf>,
+    /// Directory for the cluster; it should be on the disk to be measured.
+    #[arg(long, default_value_os_t = std::env::temp_dir())]
+    pub scratch: PathBuf,
+}
+
+impl AggregatesArgs {
+    /// # Errors
+    /// When it was not built.
+    pub fn binary(&self) -> Result<PathBuf> {
+        binary(self.seriatim.as_ref())
+    }
 }
 
 #[derive(Parser)]

@@ -1,7 +1,7 @@
 //! Measures Seriatim from outside: `cargo run --release -p bench -- tsbs` generates the TSBS devops data, loads it and
 //! times the 15 queries, `events` does the same with visits of a web shop; `--peers` adds DuckDB and ClickHouse on the same
 //! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs,
-//! `replicas` what copies, moves and backups cost.
+//! `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save.
 //!
 //! It is not a test and depends on none of our crates: it speaks the Postgres wire and nothing else.
 //!
@@ -9,6 +9,7 @@
 //! binary → `load` copies the files → `timing` runs the statements → `profile` looks where their time goes and `flamegraph`
 //! draws it → `peers` → `report`.
 
+mod aggregates;
 mod args;
 mod cluster;
 mod commits;
@@ -39,6 +40,7 @@ fn main() -> Result<()> {
         Command::Scale(args) => runtime.block_on(scale(args)),
         Command::Commits(args) => runtime.block_on(commits(args)),
         Command::Replicas(args) => runtime.block_on(replicas::run(&args)),
+        Command::Aggregates(args) => runtime.block_on(aggregates::run(&args)),
     }
 }
 

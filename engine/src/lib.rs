@@ -7,7 +7,7 @@
 //! Folders: `types` (Postgres types and their text and binary forms) · `functions` (what DataFusion lacks) · `bind` (names
 //! in a query) · `semantics` (where DataFusion and PostgreSQL differ, PostgreSQL wins) · `gapfill` (rows for empty
 //! buckets) · `subquery` (sub-queries with PostgreSQL's meaning) · `client` (results as Arrow clients get them). `ast` walks
-//! over syntax trees.
+//! over syntax trees. `continuous` has what continuous aggregates store, `hyperfunctions` the summaries and their accessors.
 //!
 //! A query is planned by `plan` on the coordinator and cut into a `fragment` for each node, which runs it by `exec`. Both use
 //! `resources` (memory, spill, admission control). Each of these four imports only those named after it.
@@ -21,11 +21,13 @@ pub mod ast;
 mod bind;
 pub mod chunk;
 pub mod client;
+pub mod continuous;
 mod error;
 pub mod exec;
 mod fragment;
 pub mod functions;
 mod gapfill;
+mod hyperfunctions;
 pub mod placement;
 pub mod plan;
 pub mod resources;
@@ -36,7 +38,8 @@ pub mod table;
 pub mod types;
 
 pub use chunk::{ChunkDef, Replica, ReplicaState};
-pub use settings::{Settings, Shuffling};
+pub use hyperfunctions::is_hyperfunction;
+pub use settings::{AggregateUse, Settings, Shuffling};
 pub use table::{
     CheckDef, ColumnDef, ColumnSource, Compression, ForeignKeyDef, Hypertable, IndexDef, IndexItem, KeyDef, KeyKind,
     Ordering, ReferenceAction, SpaceDimension, StoredQuery, TableDef, TriggerDef,

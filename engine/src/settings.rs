@@ -13,6 +13,16 @@ pub enum Shuffling {
     Off,
 }
 
+/// Which queries of a hypertable are answered from its continuous aggregates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum AggregateUse {
+    #[default]
+    On,
+    /// Not those whose result depends on the order of rows, as the last digits of a sum of floats do.
+    Exact,
+    Off,
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct Settings {
     /// As the setting `TimeZone` has it; timestamps are shown and text without an offset is read in it.
@@ -30,6 +40,8 @@ pub struct Settings {
     pub shuffle: Shuffling,
     /// `seriatim.unnest`: whether sub-queries may become joins. Off, for tests: each is run for the rows that ask it.
     pub unnest: bool,
+    /// `seriatim.use_continuous_aggregates`.
+    pub aggregates: AggregateUse,
     /// Parallel streams per process.
     pub partitions: usize,
 }
@@ -46,6 +58,7 @@ impl Default for Settings {
             push_down: true,
             shuffle: Shuffling::default(),
             unnest: true,
+            aggregates: AggregateUse::default(),
             partitions: 2,
         }
     }

@@ -78,6 +78,9 @@ pub struct Hypertable {
     /// `None`: not asked for. Rows are columnar all the same; it decides their order.
     #[serde(default)]
     pub compression: Option<Compression>,
+    /// Schema and name of the function that tells what time it is, for a time column of integers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub integer_now: Option<(String, String)>,
 }
 
 /// `timescaledb.compress_segmentby` and `timescaledb.compress_orderby`. No column is in both or twice in one, and the
@@ -293,6 +296,12 @@ impl TableDef {
 
     pub fn column_by_id(&self, id: ColumnId) -> Option<&ColumnDef> {
         self.columns.iter().find(|column| column.id == id)
+    }
+
+    /// Of a hypertable: its position, and itself.
+    pub fn time_column(&self) -> Option<(usize, &ColumnDef)> {
+        let id = self.hypertable.as_ref()?.time_column;
+        self.columns.iter().enumerate().find(|(_, column)| column.id == id)
     }
 
     pub fn schema(&self) -> SchemaRef {

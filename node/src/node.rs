@@ -268,6 +268,10 @@ impl DataNode for Node {
         self.stored(move |store| store.chunk_stats(&chunks)).await
     }
 
+    async fn last_commits(&self, chunks: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {
+        self.stored(move |store| store.last_commits(&chunks)).await
+    }
+
     async fn seal_chunks(&self, chunks: Vec<ReplicaId>, layout: ChunkLayout) -> Result<()> {
         self.stored(move |store| chunks.into_iter().try_for_each(|chunk| store.seal_sorted(chunk, &layout))).await
     }

@@ -347,6 +347,12 @@ pub trait DataNode: Send + Sync + 'static {
     /// Chunks the node does not have are left out.
     async fn chunk_stats(&self, chunks: Vec<ReplicaId>) -> Result<Vec<ChunkStats>>;
 
+    /// For each chunk, a commit after which none has added or removed a row. On return all commits so far are durable,
+    /// asynchronous ones too.
+    async fn last_commits(&self, _chunks: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {
+        Err(Error::unsupported("continuous aggregates on this data node"))
+    }
+
     /// Brings all committed rows of the chunks, which belong to one table, into segments of the layout's order now, and
     /// rewrites those of another order. Chunks the node does not have are left out.
     async fn seal_chunks(&self, chunks: Vec<ReplicaId>, layout: ChunkLayout) -> Result<()>;

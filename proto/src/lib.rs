@@ -31,6 +31,7 @@ pub mod shuffle;
 pub mod slots;
 pub mod tally;
 pub mod time;
+pub mod time_ranges;
 pub mod tls;
 pub mod wire;
 
@@ -48,9 +49,10 @@ pub use shuffle::{FetchRequest, NodeAddress, Publisher, Publishers, Shuffle, Shu
 pub use slots::{SLOTS_COUNT, Slot, SlotSet};
 pub use tally::{ScanTally, ScanTotals};
 pub use time::{TimeRange, TimeSlicing};
+pub use time_ranges::TimeRanges;
 
 /// Version of the wire between coordinator and node. Both sides must be equal.
-pub const PROTOCOL: u32 = 15;
+pub const PROTOCOL: u32 = 16;
 
 /// Largest gRPC message either side accepts. Writers cut their blocks well below it.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;

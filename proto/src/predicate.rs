@@ -18,6 +18,8 @@ pub enum PredicateKind {
     Range { min: Option<Scalar>, max: Option<Scalar> },
     /// `value = ANY (…)`; NULL never qualifies.
     OneOf(Vec<Scalar>),
+    /// Of values that are compared as `Scalar::Int`; NULL never qualifies.
+    Within(crate::TimeRanges),
 }
 
 /// What the first rows of an order leave of a column: once they are found, others must come before the last of them. It gets

@@ -26,6 +26,10 @@ impl TimeRange {
         self.end
     }
 
+    pub fn length(&self) -> u64 {
+        self.end.abs_diff(self.start)
+    }
+
     /// An unbounded end includes `i64::MAX` itself, so that `ALL` contains every time.
     pub fn contains(&self, time: i64) -> bool {
         self.start <= time && (time < self.end || self.end == i64::MAX)

@@ -80,7 +80,9 @@ async fn a_dump_brings_everything_back() {
     let script = format!(
         "CREATE EXTENSION IF NOT EXISTS timescaledb;\n{TABLES}
         SELECT create_hypertable('\"Plant\".readings', 'time', 'device', 4, chunk_time_interval => interval '10 days', migrate_data => true);
-        ALTER TABLE \"Plant\".readings SET (timescaledb.compress, timescaledb.compress_segmentby = 'device', timescaledb.compress_orderby = 'time DESC');"
+        ALTER TABLE \"Plant\".readings SET (timescaledb.compress, timescaledb.compress_segmentby = 'device', timescaledb.compress_orderby = 'time DESC');
+        CREATE MATERIALIZED VIEW weekly WITH (timescaledb.continuous) AS
+        SELECT time_bucket('1 week', time), count(*) AS n FROM \"Plant\".readings GROUP BY 1;"
     );
     let output = psql(&cluster, "before", &["-v", "ON_ERROR_STOP=1"], &script).await;
     assert!(output.status.success(), "{}", text(&output.stderr));
@@ -90,7 +92,10 @@ async fn a_dump_brings_everything_back() {
     let hypertables = "SELECT hypertable_schema, hypertable_name, num_dimensions, num_chunks, compression_enabled FROM \
                        timescaledb_information.hypertables";
     let (before, after) = (connect(&cluster.config("before")).await, connect(&cluster.config("after")).await);
-    let found = after.unwrap().rows(hypertables).await;
+    let after = after.unwrap();
+    after.run("CALL refresh_continuous_aggregate('weekly', NULL, NULL)").await;
+    assert_eq!(after.value("SELECT count(*), sum(n) FROM weekly").await, "6|41");
+    let found = after.rows(hypertables).await;
     assert_eq!(found, before.unwrap().rows(hypertables).await);
     assert_eq!((found.len(), found[0][2].as_deref(), found[0][4].as_deref()), (1, Some("2"), Some("t")));
     restored(&cluster, "again", &dumped(&host, port, "after").await).await;

@@ -1,28 +1,34 @@
 //! What became of a job's runs, and when the next one is due. No clock: whoever asks says what time it is.
 
-use crate::cluster::catalog::{CatalogState, Job, JobRuns, Span};
+use crate::cluster::catalog::{CatalogChange, CatalogState, Job, JobRun, JobRuns, Span};
 use engine::types::TimeZone;
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use proto::Error;
+use std::sync::Arc;
 
 /// A failing job waits at most so many schedule intervals.
 const BACKOFF_INTERVALS_MAX: i64 = 5;
 const BACKOFF_DOUBLINGS_MAX: u32 = 20;
+/// Of an error's message, so much is kept.
+const MESSAGE_BYTES_MAX: usize = 1024;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct History {
-    /// `None`: it does not run.
-    running_since_us: Option<i64>,
     pub ended: JobRuns,
+    pub log: Arc<Vec<JobRun>>,
 }
 
 impl History {
+    /// `None`: it never started.
+    pub fn of(catalog: &CatalogState, job: u32) -> Option<History> {
+        catalog.job_runs().get(&job).map(|runs| History { ended: runs.clone(), log: catalog.job_log(job) })
+    }
+
     pub fn running(&self) -> bool {
-        self.running_since_us.is_some()
+        self.ended.running_since_us.is_some()
     }
 
     pub fn last_start_us(&self) -> Option<i64> {
-        self.running_since_us.or(self.ended.last_start_us)
+        self.ended.running_since_us.or(self.ended.last_start_us)
     }
 
     pub fn runs_count(&self) -> u64 {
@@ -34,13 +40,33 @@ impl History {
         if self.ended.follows_us == job.next_start_us { self.ended.next_start_us } else { job.next_start_us }
     }
 
-    fn start(&mut self, now_us: i64) {
-        self.running_since_us = Some(now_us);
+    /// When the scheduler is to look after it; `None` while it is paused.
+    pub(super) fn due_us(&self, job: &Job) -> Option<i64> {
+        if self.running() { Some(i64::MIN) } else { job.scheduled.then(|| self.next_start_us(job).unwrap_or(i64::MIN)) }
+    }
+
+    /// The record of the run's end, and whether the job has failed too often to be tried again.
+    pub(super) fn end(mut self, job: &Job, now_us: i64, error: Option<&Error>) -> (CatalogChange, bool) {
+        let given_up = self.finish(job, now_us, error.is_none());
+        let error = error.map(|error| {
+            (error.code.to_string(), error.message[..error.message.floor_char_boundary(MESSAGE_BYTES_MAX)].to_owned())
+        });
+        let run = JobRun {
+            number: self.ended.count(),
+            start_us: self.last_start_us().unwrap_or(now_us),
+            finish_us: now_us,
+            error,
+        };
+        (CatalogChange::EndRun { job: job.id, run, runs: self.ended }, given_up)
+    }
+
+    pub(super) fn start(&mut self, now_us: i64) {
+        self.ended.running_since_us = Some(now_us);
     }
 
     /// Whether it has failed too often to be tried again.
     fn finish(&mut self, job: &Job, now_us: i64, succeeded: bool) -> bool {
-        let started_us = self.running_since_us.take();
+        let started_us = self.ended.running_since_us.take();
         let ended = &mut self.ended;
         ended.follows_us = job.next_start_us;
         ended.last_start_us = started_us;
@@ -93,81 +119,6 @@ fn slot_after(first: i64, interval: Span, now_us: i64, zone: &TimeZone) -> i64 {
     let early = (estimate - estimate / 25 - 2).max(0);
     let from = if interval.months == 0 && interval.days == 0 { estimate } else { early };
     (from..).map(slot).find(|at| at.is_none_or(|at| at > now_us)).flatten().unwrap_or(i64::MAX)
-}
-
-/// Of all jobs that ran: in this process, or in an earlier one as far as that was recorded.
-#[derive(Default)]
-pub struct Histories(Mutex<BTreeMap<u32, Entry>>);
-
-#[derive(Default)]
-struct Entry {
-    history: History,
-    /// What the catalog has of it.
-    recorded: JobRuns,
-    /// When this process last tried to record it.
-    tried_us: Option<i64>,
-}
-
-impl Histories {
-    pub fn recorded_in(catalog: &CatalogState) -> Histories {
-        let entry = |runs: &JobRuns| {
-            let history = History { running_since_us: None, ended: runs.clone() };
-            Entry { history, recorded: runs.clone(), tried_us: None }
-        };
-        Histories(Mutex::new(catalog.job_runs().iter().map(|(job, runs)| (*job, entry(runs))).collect()))
-    }
-
-    pub fn of(&self, job: u32) -> Option<History> {
-        self.0.lock().get(&job).map(|entry| entry.history.clone())
-    }
-
-    /// When it is to start; `None` for one that is paused or running.
-    pub fn due_us(&self, job: &Job) -> Option<i64> {
-        let entries = self.0.lock();
-        let history = entries.get(&job.id).map(|entry| &entry.history);
-        let idle = job.scheduled && history.is_none_or(|history| !history.running());
-        let next = history.map_or(job.next_start_us, |history| history.next_start_us(job));
-        idle.then(|| next.unwrap_or(i64::MIN))
-    }
-
-    pub(super) fn start(&self, job: &Job, now_us: i64) {
-        self.0.lock().entry(job.id).or_default().history.start(now_us);
-    }
-
-    /// Whether the job has failed too often to be tried again.
-    pub(super) fn finish(&self, job: &Job, now_us: i64, succeeded: bool) -> bool {
-        self.0.lock().entry(job.id).or_default().history.finish(job, now_us, succeeded)
-    }
-
-    /// What the catalog does not have yet, of jobs that nobody tried to record in the last `apart_us`. The caller tries
-    /// now, and says by `recorded` that it worked.
-    pub(super) fn unrecorded(&self, now_us: i64, apart_us: i64) -> Vec<(u32, JobRuns)> {
-        let mut entries = self.0.lock();
-        // A clock that was set back does not count.
-        let waited = |tried_us: i64| now_us < tried_us || now_us - tried_us >= apart_us;
-        let due = entries
-            .iter_mut()
-            .filter(|(_, entry)| entry.history.ended != entry.recorded && entry.tried_us.is_none_or(waited));
-        let tried = due.map(|(job, entry)| {
-            entry.tried_us = Some(now_us);
-            (*job, entry.history.ended.clone())
-        });
-        tried.collect()
-    }
-
-    pub(super) fn recorded(&self, records: Vec<(u32, JobRuns)>) {
-        let mut entries = self.0.lock();
-        for (job, runs) in records {
-            if let Some(entry) = entries.get_mut(&job) {
-                entry.recorded = runs;
-            }
-        }
-    }
-
-    /// Forgets jobs that are gone.
-    pub(super) fn retain(&self, exists: impl Fn(u32) -> bool) {
-        self.0.lock().retain(|job, _| exists(*job));
-    }
 }
 
 #[cfg(test)]
@@ -265,10 +216,8 @@ mod tests {
     #[test]
     fn retries_end_when_the_job_says_so() {
         let job = Job { max_retries: 1, ..job(Span::of_micros(HOUR_US), MINUTE_US) };
-        let histories = Histories::default();
-        histories.start(&job, START_US);
-        assert!(!histories.finish(&job, START_US, false));
-        histories.start(&job, START_US);
-        assert!(histories.finish(&job, START_US, false));
+        let mut history = History::default();
+        assert!(!history.finish(&job, START_US, false));
+        assert!(history.finish(&job, START_US, false));
     }
 }

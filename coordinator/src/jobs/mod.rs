@@ -1,18 +1,21 @@
 //! Jobs at work: when each runs, what it does, and what became of it. Which jobs there are is the catalog's knowledge.
 //!
-//! `history` a job's runs and when the next one is due · `policy` which chunks a job is about · `scheduler` the one task
-//! that runs jobs, one after the other, each in transactions of its own and with the rights of its owner. What users have
-//! written is run by sessions, which are above (`Procedures`).
+//! `history` a job's runs and when the next one is due · `policy` which chunks a job is about · `scheduler` the task that runs
+//! jobs, a few at a time, each in transactions of its own. What needs SQL is run by a session of the job's owner, which is above
+//! (`JobRunner`).
 //!
 //! Invariants
-//! - What became of runs is in the catalog after a clean stop; while the process lives, it is written there once a minute
-//!   for each job at most. After a crash a job may therefore run again before its time, which does no harm.
+//! - The start of a run is in the catalog before it does anything, and its success commits with its last transaction. A run that is
+//!   one transaction therefore happens once, whoever leads; the next leader records one that was cut short as failed.
+//! - A job has one run at a time.
 //! - A job that fails is tried again later and later; it never stops the scheduler.
 
 mod history;
 mod policy;
 mod scheduler;
+#[cfg(test)]
+mod tests;
 
-pub use history::{Histories, History};
+pub use history::History;
 pub(crate) use policy::due_chunks;
-pub use scheduler::{Procedures, Scheduler};
+pub use scheduler::{JobRunner, Scheduler, Success};

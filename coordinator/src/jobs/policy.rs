@@ -1,18 +1,17 @@
 //! Which chunks a job is about.
 
 use crate::cluster::catalog::{Action, Age, CatalogState, Job};
-use engine::types::TimeZone;
-use engine::{ChunkDef, Hypertable, TableDef};
+use engine::{ChunkDef, TableDef};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
-pub(crate) type Due = (Arc<TableDef>, Hypertable, Vec<Arc<ChunkDef>>);
+pub(crate) type Due = (Arc<TableDef>, Vec<Arc<ChunkDef>>);
 
 /// The chunks the job would work on now, oldest first: those to drop, or those old enough and not compressed yet.
 ///
 /// # Errors
 /// `TS001` when the table is no hypertable any more, `0A000` when its compression was switched off.
-pub(crate) fn due_chunks(catalog: &CatalogState, job: &Job, now_us: i64) -> Result<Due> {
+pub(crate) fn due_chunks(catalog: &CatalogState, job: &Job, now: i64) -> Result<Due> {
     let Some(age) = job.action.age() else { return Err(Error::internal("a job that is about no chunks")) };
     let table = job.table.and_then(|table| catalog.table_by_id(table)).cloned();
     let found = table.and_then(|table| table.hypertable.clone().map(|hypertable| (table, hypertable)));
@@ -20,18 +19,18 @@ pub(crate) fn due_chunks(catalog: &CatalogState, job: &Job, now_us: i64) -> Resu
         return Err(Error::new(SqlState::HYPERTABLE_NOT_EXIST, "configuration hypertable id not found"));
     };
     let is_old = |chunk: &ChunkDef| match age {
-        Age::OfRows(age) => chunk.time.end() <= age.before(now_us, &TimeZone::UTC),
-        Age::SinceMade(age) => chunk.created_us < age.before(now_us, &TimeZone::UTC),
+        Age::OfRows(_) | Age::Units(_) => chunk.time.end() <= age.before(now),
+        Age::SinceMade(_) => chunk.created_us < age.before(now),
     };
     let wanted = |chunk: &ChunkDef| match job.action {
         Action::Retention(_) => is_old(chunk),
         Action::Compression(_) => is_old(chunk) && !chunk.compressed,
-        Action::Call(_) => false,
+        Action::Call(_) | Action::Refresh { .. } => false,
     };
     if matches!(job.action, Action::Compression(_)) && hypertable.compression.is_none() {
         let message = format!("compression not enabled on hypertable \"{}\"", table.name);
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
     }
     let chunks = catalog.chunks(table.id).iter().filter(|chunk| wanted(chunk)).cloned().collect();
-    Ok((table, hypertable, chunks))
+    Ok((table, chunks))
 }

@@ -5,8 +5,9 @@
 //! A leaf on the wire: `u32` length (little-endian) of a JSON header, the header, then an Arrow IPC body with one
 //! row, whose fields are the leaf's (made nullable) and whose values are the columns' `missing` values for `ChunkScan`, NULL
 //! for `ShuffledRows`.
-//! `GapFillExec` on the wire: its `Filling` as JSON.
+//! `GapFillExec` on the wire: its `Filling` as JSON. The functions of continuous aggregates: their constants as JSON.
 
+use crate::continuous::{PartialsScalar, StateAggregate};
 use crate::error::{hide, reveal};
 use crate::fragment::parameter::Slot;
 use crate::fragment::resort::resorted;
@@ -19,6 +20,7 @@ use arrow::datatypes::{Field, Schema};
 use bytes::Bytes;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
+use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::{
     proto_decode::PhysicalExprDecodeCtx, proto_encode::PhysicalExprEncodeCtx,
@@ -213,6 +215,22 @@ impl PhysicalExtensionCodec for ScanCodec {
         let Header { scan, limit, last_point, time_limit, partitions, .. } = header;
         let scan = ChunkScan::new(scan, schema, columns, Vec::new(), limit, partitions, None);
         Ok(Arc::new(scan.with_last_point(last_point).with_time_limit(time_limit)))
+    }
+
+    fn try_encode_udf(&self, function: &ScalarUDF, buffer: &mut Vec<u8>) -> Result<()> {
+        PartialsScalar::of(function).map_or(Ok(()), |own| serde_json::to_writer(buffer, own).map_err(damaged))
+    }
+
+    fn try_decode_udf(&self, _: &str, buffer: &[u8]) -> Result<Arc<ScalarUDF>> {
+        Ok(Arc::new(serde_json::from_slice::<PartialsScalar>(buffer).map_err(damaged)?.into()))
+    }
+
+    fn try_encode_udaf(&self, function: &AggregateUDF, buffer: &mut Vec<u8>) -> Result<()> {
+        StateAggregate::of(function).map_or(Ok(()), |own| serde_json::to_writer(buffer, own).map_err(damaged))
+    }
+
+    fn try_decode_udaf(&self, _: &str, buffer: &[u8]) -> Result<Arc<AggregateUDF>> {
+        Ok(Arc::new(serde_json::from_slice::<StateAggregate>(buffer).map_err(damaged)?.into()))
     }
 
     fn try_encode_expr(

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// Monday 2000-01-03 00:00, microseconds since 1970.
-pub(super) const ORIGIN_US: i64 = 946_857_600_000_000;
+pub(crate) const ORIGIN_US: i64 = 946_857_600_000_000;
 /// January 2000, in months since year 0.
 const ORIGIN_MONTH: i64 = 2000 * 12;
 
@@ -96,7 +96,7 @@ fn mixed_error() -> Error {
 }
 
 /// A bucket width that has been checked.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Width {
     Months(i64),
     Us(i64),

@@ -1,13 +1,14 @@
 //! What filters say about single columns: a conservative extraction of ranges and value lists from logical
 //! expressions, and the chunks they exclude. Whatever is not understood says nothing.
 
+use crate::continuous::{Bucket, compared_times, ranges_of};
 use crate::fragment::parameter;
 use crate::placement::slot_of_value;
 use crate::{ChunkDef, Hypertable, TableDef};
 use arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator, expr::InList};
-use proto::{ColumnPredicate, PredicateKind, Scalar, SlotSet, TimeRange};
+use proto::{ColumnPredicate, PredicateKind, Scalar, SlotSet, TimeRange, TimeRanges};
 use std::sync::Arc;
 
 const DAY_US: i64 = 86_400_000_000;
@@ -40,8 +41,24 @@ fn collect(table: &TableDef, filter: &Expr, found: &mut Vec<ColumnPredicate>) {
         Expr::InList(InList { expr, list, negated: false }) if list.len() <= LIST_MAX => {
             found.extend(in_list(table, expr, list));
         }
-        _ => {}
+        _ => found.extend(ranges_of(filter).and_then(|(time, ranges)| within(table, time, ranges))),
     }
+}
+
+/// A time, or its bucket, lies in these ranges.
+fn within(table: &TableDef, expr: &Expr, ranges: &TimeRanges) -> Option<ColumnPredicate> {
+    if let Some((bucket, time)) = Bucket::of(expr) {
+        // Of a bucket's bucket it is the same column.
+        let column = table.column(&time.column_refs().into_iter().next()?.name)?;
+        return bucket.suits(&column.ty.arrow()).then(|| within(table, time, &bucket.times_of(ranges)))?;
+    }
+    let column = table.column(&expr.try_as_col()?.name)?;
+    let stored = |us: i64| match column.ty.arrow() {
+        DataType::Date32 if crate::semantics::is_finite(us) => (us - 1).div_euclid(DAY_US) + 1,
+        _ => us,
+    };
+    let ranges = ranges.iter().filter_map(|range| TimeRange::new(stored(range.start()), stored(range.end())));
+    Some(ColumnPredicate { column: column.id, kind: PredicateKind::Within(ranges.collect()) })
 }
 
 fn literal(expr: &Expr) -> Option<&ScalarValue> {
@@ -79,6 +96,9 @@ enum Exactness {
 }
 
 fn comparison(table: &TableDef, expr: &Expr, op: Operator, value: &ScalarValue) -> Option<ColumnPredicate> {
+    if Bucket::of(expr).is_some() {
+        return within(table, expr, &compared_times(op, value)?);
+    }
     let (column, exactness) = column(table, expr)?;
     let kind = match exactness {
         Exactness::AsIs => compared(op, scalar(value, &column.ty.arrow())?)?,
@@ -179,18 +199,15 @@ pub(crate) fn surviving(
     let times = time_bounds(table, hypertable, predicates);
     let slots = slot_bounds(hypertable, predicates);
     let survives = |chunk: &&Arc<ChunkDef>| {
-        times.iter().all(|bound| overlaps(*bound, &chunk.time)) && slots.iter().all(|set| set.overlaps(&chunk.slots))
+        times.iter().all(|times| times.has_any_of(chunk.time.start(), chunk.time.end() - 1))
+            && slots.iter().all(|set| set.overlaps(&chunk.slots))
     };
     chunks.iter().filter(survives).cloned().collect()
 }
 
-/// Both ends included.
-fn overlaps((min, max): (i64, i64), range: &TimeRange) -> bool {
-    min <= max && (min < range.end() || range.end() == i64::MAX) && max >= range.start()
-}
-
-/// Inclusive bounds on the time dimension, in the units of chunk ranges.
-fn time_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPredicate]) -> Vec<(i64, i64)> {
+/// Bounds on the time dimension, in the units of chunk ranges.
+fn time_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPredicate]) -> Vec<TimeRanges> {
+    let inclusive = |min: i64, max: i64| TimeRanges::between(min.min(i64::MAX - 1), max.saturating_add(1));
     let days = table.column_by_id(hypertable.time_column).is_some_and(|c| c.ty.arrow() == DataType::Date32);
     let units = |value: &Scalar| match value {
         Scalar::Int(v) if days => Some(v.saturating_mul(DAY_US)),
@@ -199,12 +216,16 @@ fn time_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPr
     };
     let bound = |predicate: &ColumnPredicate| match &predicate.kind {
         PredicateKind::Range { min, max } => {
-            Some((min.as_ref().map_or(Some(i64::MIN), units)?, max.as_ref().map_or(Some(i64::MAX), units)?))
+            Some(inclusive(min.as_ref().map_or(Some(i64::MIN), units)?, max.as_ref().map_or(Some(i64::MAX), units)?))
         }
         PredicateKind::OneOf(values) => {
             let values = values.iter().map(units).collect::<Option<Vec<_>>>()?;
             // An empty list is satisfied by nothing: an empty bound.
-            Some((values.iter().min().copied().unwrap_or(1), values.iter().max().copied().unwrap_or(0)))
+            Some(inclusive(values.iter().min().copied().unwrap_or(1), values.iter().max().copied().unwrap_or(0)))
+        }
+        PredicateKind::Within(ranges) => {
+            let units = |time| units(&Scalar::Int(time));
+            ranges.iter().map(|range| TimeRange::new(units(range.start())?, units(range.end())?)).collect()
         }
     };
     predicates.iter().filter(|p| p.column == hypertable.time_column).filter_map(bound).collect()
@@ -214,7 +235,7 @@ fn slot_bounds(hypertable: &Hypertable, predicates: &[ColumnPredicate]) -> Vec<S
     let Some(space) = &hypertable.space else { return Vec::new() };
     let slots = |predicate: &ColumnPredicate| match &predicate.kind {
         PredicateKind::OneOf(values) => Some(values.iter().map(slot_of_value).collect()),
-        PredicateKind::Range { .. } => None,
+        PredicateKind::Range { .. } | PredicateKind::Within(_) => None,
     };
     predicates.iter().filter(|p| p.column == space.column).filter_map(slots).collect()
 }

@@ -34,17 +34,20 @@ pub trait Relations: Send + Sync {
     fn sequences(&self) -> Option<Arc<dyn Sequences>> {
         None
     }
+
+    fn aggregates(&self) -> Option<&dyn super::Aggregates> {
+        None
+    }
 }
 
 #[derive(Clone)]
 pub enum Relation {
     /// `chunks` must hold every chunk with rows visible at the statement's snapshot.
-    Table {
-        def: Arc<TableDef>,
-        chunks: Arc<Vec<Arc<ChunkDef>>>,
-    },
+    Table { def: Arc<TableDef>, chunks: Arc<Vec<Arc<ChunkDef>>> },
     View {
         sql: String,
+        /// How its constants are read; `None`: as the session reads them.
+        reading: Option<crate::semantics::Reading>,
     },
     /// A catalog view, materialised by the caller.
     Rows(RecordBatch),
@@ -56,11 +59,7 @@ pub enum Relation {
         only: Arc<Vec<Narrowing>>,
     },
     /// Rows of `def` that were changed, for RETURNING (`target::CHANGED`). Columns with a column id are the table's.
-    Changed {
-        def: Arc<TableDef>,
-        schema: SchemaRef,
-        batches: Arc<Vec<RecordBatch>>,
-    },
+    Changed { def: Arc<TableDef>, schema: SchemaRef, batches: Arc<Vec<RecordBatch>> },
 }
 
 impl Relation {
@@ -90,11 +89,18 @@ pub(crate) struct Scope {
     pub context: QueryContext,
     relations: Mutex<HashMap<RelationName, Option<Relation>>>,
     next_scan: AtomicU32,
+    /// What EXPLAIN says of continuous aggregates.
+    notes: Mutex<Vec<String>>,
 }
 
 impl Scope {
     pub fn new(context: &QueryContext) -> Scope {
-        Scope { context: context.clone(), relations: Mutex::default(), next_scan: AtomicU32::new(0) }
+        Scope {
+            context: context.clone(),
+            relations: Mutex::default(),
+            next_scan: AtomicU32::new(0),
+            notes: Mutex::default(),
+        }
     }
 
     /// What was looked up already stays so; everything else is the new context's.
@@ -107,6 +113,27 @@ impl Scope {
         let mut relations = self.relations.lock();
         let found = relations.entry(name.clone());
         found.or_insert_with(|| self.context.relations.relation(name.0.as_deref(), &name.1)).clone()
+    }
+
+    /// A relation that the planner itself has named.
+    pub fn bring(&self, name: RelationName, relation: Relation) {
+        self.relations.lock().insert(name, Some(relation));
+    }
+
+    /// Whether the statement has asked for the table so far.
+    pub fn reads(&self, table: proto::TableId) -> bool {
+        self.relations
+            .lock()
+            .values()
+            .any(|found| matches!(found, Some(Relation::Table { def, .. }) if def.id == table))
+    }
+
+    pub fn note(&self, text: String) {
+        self.notes.lock().push(text);
+    }
+
+    pub fn notes(&self) -> Vec<String> {
+        self.notes.lock().clone()
     }
 
     /// Names and meanings of all relations the statement asked for so far.

@@ -12,7 +12,7 @@ pub(super) enum Used {
     Table(Arc<TableDef>),
     Target(Arc<TableDef>),
     Changed(SchemaRef),
-    View(String),
+    View(String, Option<crate::semantics::Reading>),
     Rows(SchemaRef),
 }
 
@@ -21,7 +21,7 @@ pub(super) fn used((name, relation): (RelationName, Relation)) -> (RelationName,
         Relation::Table { def, .. } => Used::Table(def),
         Relation::Target { def, .. } => Used::Target(def),
         Relation::Changed { schema, .. } => Used::Changed(schema),
-        Relation::View { sql } => Used::View(sql),
+        Relation::View { sql, reading } => Used::View(sql, reading),
         Relation::Rows(rows) => Used::Rows(rows.schema()),
     };
     (name, used)
@@ -34,7 +34,7 @@ pub(super) fn is_unchanged((name, before): &(RelationName, Used), scope: &Scope)
         (Used::Table(a), Some(Relation::Table { def: b, .. })) => same_table(a, &b),
         (Used::Target(a), Some(Relation::Target { def: b, .. })) => same_table(a, &b),
         (Used::Changed(a), Some(Relation::Changed { schema: b, .. })) => *a == b,
-        (Used::View(a), Some(Relation::View { sql: b })) => *a == b,
+        (Used::View(a, read), Some(Relation::View { sql: b, reading })) => *a == b && *read == reading,
         (Used::Rows(a), Some(Relation::Rows(b))) => *a == b.schema(),
         _ => false,
     }

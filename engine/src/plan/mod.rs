@@ -17,6 +17,8 @@
 //!    which values a scan can skip (`runtime_filter`): `runtime_inputs` puts them in.
 //! 5. There, `exec` runs the fragment, and batches stream back; or to a client, where nothing is left to do here (`direct`).
 //!
+//! A GROUP BY may be answered from a `continuous` aggregate.
+//!
 //! A hash join that finds no memory is planned again as a merge join, which spills (`join_fallback`).
 //!
 //! UPDATE, DELETE and ON CONFLICT are SELECTs too, which yield the addresses of rows ([`target`]).
@@ -28,6 +30,7 @@ mod broadcast;
 mod build_side;
 mod check;
 mod context;
+mod continuous;
 mod cut;
 mod dependencies;
 mod direct;
@@ -56,6 +59,7 @@ mod time_limit;
 mod tests;
 
 pub use context::{Nodes, QueryContext, Relation, Relations};
+pub use continuous::{Aggregates, KnownLayout, Layout, Maintenance};
 pub use direct::Direct;
 pub use engine::{Engine, Memory, Prepared, QueryResult};
 pub use explain::{ExplainOptions, Explained, PlanNode, Title, Value};

@@ -4,6 +4,7 @@
 use crate::bind::{StoredRelations, bind};
 use crate::error::{hide, reveal};
 use crate::fragment::scan::RelationName;
+use crate::hyperfunctions::SummaryNames;
 use crate::plan::context::{Relation, Scope};
 use crate::plan::provider::{HypertableProvider, RowsProvider};
 use crate::plan::target::{CHANGED, ChangedRows};
@@ -69,14 +70,42 @@ impl<'a> Planner<'a> {
 
     /// # Errors
     /// `INDETERMINATE_DATATYPE` for a parameter that appears with a hole in the numbering.
-    pub fn plan(&self, statement: Statement, param_types: &[Option<PgType>]) -> proto::Result<Planned> {
+    pub fn plan(&self, statement: &Statement, param_types: &[Option<PgType>]) -> proto::Result<Planned> {
         let plan = self.logical(statement, param_types).map_err(reveal)?;
         let params = parameters(&plan, param_types).map_err(reveal)??;
         let plan = typed(plan, &params).map_err(reveal)?;
         Ok(Planned { plan, params })
     }
 
-    fn logical(&self, mut statement: Statement, param_types: &[Option<PgType>]) -> Result<LogicalPlan> {
+    /// `stddev(stats)` is an aggregate, unless `stats` is a summary. Types are not known before planning, so that is the second try.
+    fn logical(&self, statement: &Statement, param_types: &[Option<PgType>]) -> Result<LogicalPlan> {
+        self.logical_with(statement.clone(), param_types, &SummaryNames::default()).or_else(|error| {
+            let mut names = SummaryNames::default();
+            for (_, relation) in self.scope.used() {
+                match relation {
+                    Relation::View { sql, .. } => Parser::parse_sql(&PostgreSqlDialect {}, &sql)
+                        .iter()
+                        .flatten()
+                        .for_each(|view| names.add_statement(view)),
+                    other => other.table().into_iter().for_each(|table| names.add_table(table)),
+                }
+            }
+            names.add_statement(statement);
+            if names.matter_in(statement) {
+                self.logical_with(statement.clone(), param_types, &names)
+            } else {
+                Err(error)
+            }
+        })
+    }
+
+    fn logical_with(
+        &self,
+        mut statement: Statement,
+        param_types: &[Option<PgType>],
+        summaries: &SummaryNames,
+    ) -> Result<LogicalPlan> {
+        summaries.resolve(&mut statement);
         bind(&mut statement, self).map_err(hide)?;
         rewrite(&mut statement, &self.scope.context.settings).map_err(hide)?;
         let options = ParserOptions::from(&self.state.config_options().sql_parser);
@@ -85,7 +114,12 @@ impl<'a> Planner<'a> {
         SqlToRel::new_with_options(self, options).sql_statement_to_plan_with_context(statement, &mut context)
     }
 
-    fn view(&self, name: &RelationName, sql: &str) -> Result<LogicalPlan> {
+    pub fn view(
+        &self,
+        name: &RelationName,
+        sql: &str,
+        reading: Option<&crate::semantics::Reading>,
+    ) -> Result<LogicalPlan> {
         if self.depth.fetch_add(1, Ordering::Relaxed) >= VIEW_DEPTH_MAX {
             let message = format!("view \"{}\" is nested more than {VIEW_DEPTH_MAX} deep", name.1);
             return Err(hide(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message)));
@@ -94,9 +128,12 @@ impl<'a> Planner<'a> {
         let (Some(statement), true) = (statements.pop(), statements.is_empty()) else {
             return Err(hide(Error::internal(format!("view \"{}\" is not one query", name.1))));
         };
-        let plan = roomy(|| self.logical(statement, &[]));
+        let plan = roomy(|| self.logical(&statement, &[]));
         self.depth.fetch_sub(1, Ordering::Relaxed);
-        plan
+        match reading {
+            Some(reading) => reading.read(plan?, self.state.config_options(), self.scope.context.settings.now_us),
+            None => plan,
+        }
     }
 
     fn source(&self, relation: RelationName) -> Result<Arc<dyn TableSource>> {
@@ -111,8 +148,8 @@ impl<'a> Planner<'a> {
                 Ok(provider_as_source(Arc::new(RowsProvider::new(relation, schema))))
             }
             Some(Relation::Rows(rows)) => Ok(provider_as_source(Arc::new(RowsProvider::new(relation, rows.schema())))),
-            Some(Relation::View { sql }) => {
-                let plan = self.view(&relation, &sql)?;
+            Some(Relation::View { sql, reading }) => {
+                let plan = self.view(&relation, &sql, reading.as_ref())?;
                 Ok(provider_as_source(Arc::new(datafusion::datasource::ViewTable::new(plan, Some(sql)))))
             }
             None => {

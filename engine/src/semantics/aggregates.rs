@@ -54,7 +54,7 @@ pub fn plan(mut raw: RawAggregateExpr) -> Result<PlannerResult<RawAggregateExpr>
         }
     }
     // DataFusion gives the sorted values to accumulators that know nothing of them.
-    if IN_ANY_ORDER.contains(&raw.func.name()) {
+    if IN_ANY_ORDER.contains(&raw.func.name()) || crate::is_hyperfunction(raw.func.name()) {
         raw.order_by.clear();
     }
     Ok(PlannerResult::Original(raw))

@@ -16,19 +16,20 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::AnalyzerRule;
 
 /// What of a session decides how such texts are read.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Reading {
     time_zone: String,
-    styles: Styles,
+    /// As `Styles::code`.
+    styles: u32,
 }
 
 impl Reading {
     pub fn of(settings: &Settings) -> Reading {
-        Reading { time_zone: settings.time_zone.clone(), styles: settings.styles }
+        Reading { time_zone: settings.time_zone.clone(), styles: settings.styles.code() }
     }
 
     pub fn is_of(&self, settings: &Settings) -> bool {
-        self.time_zone == settings.time_zone && self.styles == settings.styles
+        self.time_zone == settings.time_zone && self.styles == settings.styles.code()
     }
 
     /// Reads the constants of a plan that is not analyzed yet. `now()` is that of the run.
@@ -36,7 +37,8 @@ impl Reading {
     /// # Errors
     /// For texts that are no times, and as the analysis of types does.
     pub fn read(&self, plan: LogicalPlan, config: &ConfigOptions, now_us: i64) -> Result<LogicalPlan> {
-        let zone = Zone::of(TimeZone::of_session(&self.time_zone).map_err(raise)?).with_styles(self.styles);
+        let zone =
+            Zone::of(TimeZone::of_session(&self.time_zone).map_err(raise)?).with_styles(Styles::from_code(self.styles));
         // Literals without a type get theirs first.
         let plan = UntypedLiterals.analyze(plan, config)?;
         let read = |expr: Expr| -> Result<Transformed<Expr>> {

@@ -245,6 +245,12 @@ impl DataNode for GrpcNode {
         Ok(reply.chunks.into_iter().map(convert::stats_from).collect())
     }
 
+    async fn last_commits(&self, chunks: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {
+        let request = v1::ChunksRequest { chunks: convert::chunks_to(chunks) };
+        let reply = self.client().last_commits(request).await.map_err(retry)?.into_inner();
+        Ok(reply.seqs.into_iter().map(CommitSeq).collect())
+    }
+
     async fn seal_chunks(&self, chunks: Vec<ReplicaId>, layout: ChunkLayout) -> Result<()> {
         let layout = Some(convert::layout_to(layout));
         let request = v1::SealRequest { chunks: convert::chunks_to(chunks), layout };

@@ -165,6 +165,12 @@ impl Service for Adapter<dyn DataNode> {
         Ok(Response::new(v1::ChunkStatsReply { chunks: stats.into_iter().map(convert::stats_to).collect() }))
     }
 
+    async fn last_commits(&self, request: Request<v1::ChunksRequest>) -> Reply<v1::LastCommitsReply> {
+        let chunks = convert::chunks_from(request.into_inner().chunks);
+        let seqs = self.node.last_commits(chunks).await.map_err(error::to_status)?;
+        Ok(Response::new(v1::LastCommitsReply { seqs: seqs.into_iter().map(|seq| seq.0).collect() }))
+    }
+
     async fn seal_chunks(&self, request: Request<v1::SealRequest>) -> Reply<v1::Empty> {
         let v1::SealRequest { chunks, layout } = request.into_inner();
         let layout = convert::layout_from(layout).map_err(error::to_status)?;

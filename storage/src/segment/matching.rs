@@ -48,6 +48,7 @@ fn integers<T: ArrowPrimitiveType<Native: Into<i64>>>(
             let (min, max) = (bound(min, i64::MIN)?, bound(max, i64::MAX)?);
             Some(each(values, |value| (min..=max).contains(&value.into())))
         }
+        PredicateKind::Within(ranges) => Some(each(values, |value| ranges.contains(value.into()))),
         PredicateKind::OneOf(wanted) => {
             let mut wanted = wanted.iter().map(integer).collect::<Option<Vec<_>>>()?;
             wanted.sort_unstable();
@@ -79,6 +80,7 @@ fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(
                 !(value < min || value > max)
             }))
         }
+        PredicateKind::Within(_) => None,
         PredicateKind::OneOf(wanted) => {
             let wanted = wanted.iter().map(float).collect::<Option<Vec<_>>>()?;
             Some(each(values, |value| {
@@ -108,6 +110,7 @@ fn texts(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
             };
             BooleanBuffer::collect_bool(values.len(), |at| within(bytes(at)))
         }
+        PredicateKind::Within(_) => return None,
         PredicateKind::OneOf(wanted) => {
             let mut wanted = wanted.iter().map(text).collect::<Option<Vec<_>>>()?;
             wanted.sort_unstable();

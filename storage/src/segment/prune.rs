@@ -290,6 +290,9 @@ fn may_match(kind: &PredicateKind, bounds: &Bounds) -> bool {
     let not_above = |value: &Scalar| compare(value, high) != Some(Ordering::Greater);
     match kind {
         PredicateKind::Range { min, max } => min.as_ref().is_none_or(not_above) && max.as_ref().is_none_or(not_below),
+        PredicateKind::Within(ranges) => {
+            !matches!((low, high), (Scalar::Int(low), Scalar::Int(high)) if !ranges.has_any_of(*low, *high))
+        }
         PredicateKind::OneOf(values) => values.iter().any(|value| not_below(value) && not_above(value)),
     }
 }
@@ -304,6 +307,9 @@ fn must_match(kind: &PredicateKind, bounds: &Bounds) -> bool {
         PredicateKind::Range { min, max } => {
             min.as_ref().is_none_or(|min| reaches(min, low, Ordering::Less))
                 && max.as_ref().is_none_or(|max| reaches(max, high, Ordering::Greater))
+        }
+        PredicateKind::Within(ranges) => {
+            matches!((low, high), (Scalar::Int(low), Scalar::Int(high)) if ranges.has_all_of(*low, *high))
         }
         PredicateKind::OneOf(values) => values.iter().any(|value| {
             let equals = |bound| compare(value, bound) == Some(Ordering::Equal);

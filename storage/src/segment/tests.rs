@@ -93,6 +93,9 @@ fn holds(kind: &PredicateKind, value: Option<&Scalar>) -> bool {
             min.as_ref().is_none_or(|min| min <= value) && max.as_ref().is_none_or(|max| value <= max)
         }
         PredicateKind::OneOf(values) => values.contains(value),
+        PredicateKind::Within(ranges) => ranges.iter().any(|range| {
+            Scalar::Int(range.start()) <= *value && (*value < Scalar::Int(range.end()) || range.end() == i64::MAX)
+        }),
     }
 }
 
@@ -100,6 +103,11 @@ fn predicate(dice: &mut Dice, rows: &RecordBatch) -> Option<ColumnPredicate> {
     let id = 1 + dice.below(10) as u32;
     let mut some = || scalar(rows, id, dice.below(rows.num_rows() as u64) as usize);
     let (a, b) = (some()?, some()?);
+    if let (Scalar::Int(a), Scalar::Int(b), 0) = (&a, &b, dice.below(4)) {
+        let around = |at: i64| proto::TimeRanges::between(at.saturating_sub(2), at.saturating_add(1_000));
+        let kind = PredicateKind::Within(around(*a).union(&around(*b)));
+        return Some(ColumnPredicate { column: ColumnId(id), kind });
+    }
     let kind = match dice.below(4) {
         0 => PredicateKind::OneOf(vec![a, b]),
         1 => PredicateKind::OneOf(vec![a]),

@@ -3,7 +3,7 @@
 use super::Store;
 use crate::deletes;
 use crate::error::{Result, StorageError};
-use proto::{ChunkStats, ReplicaId};
+use proto::{ChunkStats, CommitSeq, ReplicaId};
 use std::collections::HashSet;
 
 impl Store {
@@ -28,6 +28,25 @@ impl Store {
             })
         });
         Ok(stats.collect())
+    }
+
+    /// For each chunk, a commit after which none has added or removed a row. All commits so far are durable on return.
+    pub fn last_commits(&self, chunks: &[ReplicaId]) -> Result<Vec<CommitSeq>, StorageError> {
+        self.core.check()?;
+        self.core.sync_committed()?;
+        let state = self.core.state.lock();
+        let last = |id: &ReplicaId| {
+            let Some(chunk) = state.chunks.get(id).filter(|chunk| chunk.damage.is_none()) else {
+                return state.commit_seq_max;
+            };
+            let sealed = chunk.segments.iter().map(|segment| CommitSeq(segment.record.seq_max));
+            let added = sealed.chain(chunk.delta.writes().map(|write| write.seq));
+            let removed = chunk.deletes.values().flat_map(|deletes| deletes.by_seq().map(|(seq, _)| seq));
+            let removed = removed.chain(chunk.removals.iter().map(|removal| removal.seq));
+            // The horizon stands for removals that went with their rows.
+            added.chain(removed).fold(chunk.horizon, CommitSeq::max)
+        };
+        Ok(chunks.iter().map(last).collect())
     }
 
     /// All chunks that hold rows here.

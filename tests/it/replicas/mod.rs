@@ -52,7 +52,7 @@ fn insert(first: usize, last: usize) -> String {
 const COMPRESS: &str = "SELECT compress_chunk(c) FROM show_chunks('t') c";
 
 /// Asks until the query gives these lines.
-async fn until(session: &Session, query: &str, expected: &[&str]) {
+pub async fn until(session: &Session, query: &str, expected: &[&str]) {
     let mut ticks = tokio::time::interval(ASK_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     for _ in 0..ASKS_MAX {

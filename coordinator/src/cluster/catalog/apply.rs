@@ -26,6 +26,11 @@ impl CatalogState {
     /// # Errors
     /// PostgreSQL's error for what the change runs into; the state is then as it was.
     pub fn apply(&mut self, change: &CatalogChange) -> Result<()> {
+        self.apply_alone(change)?;
+        self.follow_in_partials(change)
+    }
+
+    fn apply_alone(&mut self, change: &CatalogChange) -> Result<()> {
         use CatalogChange as C;
         match change {
             C::CreateDatabase(database) => self.create_database(database),
@@ -98,6 +103,12 @@ impl CatalogState {
             C::RenewNode { name, incarnation } => self.renew_node(name, *incarnation),
             C::BeginRestore(backup) => self.begin_restore(backup),
             C::EndRestore => self.check_restoring().map(|()| self.restoring = false),
+            C::PutAggregate { aggregate, partials, chunks } => self.put_aggregate(aggregate, partials, chunks),
+            C::SetCoverage { view, coverage } => self.set_coverage(*view, coverage),
+            C::SetIntegerNow { table, function } => {
+                self.edit_hypertable(*table).map(|own| own.integer_now = Some(function.clone()))
+            }
+            C::EndRun { job, run, runs } => self.end_run(*job, run, runs),
             C::AddJob(job) => self.add_job(job),
             C::AlterJob(job) => self.alter_job(job),
             C::DropJob(id) => self.drop_job(*id),

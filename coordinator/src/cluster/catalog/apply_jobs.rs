@@ -6,6 +6,9 @@ use super::state::CatalogState;
 use proto::{Result, TableId};
 use std::sync::Arc;
 
+/// Of each job, so many of the runs that succeeded are kept, and so many of those that failed.
+const RUNS_KEPT: usize = 20;
+
 impl CatalogState {
     pub(super) fn add_job(&mut self, job: &Job) -> Result<()> {
         if let Some(table) = job.table {
@@ -49,6 +52,23 @@ impl CatalogState {
     fn forget_runs(&mut self) {
         let jobs = Arc::clone(&self.jobs);
         Arc::make_mut(&mut self.job_runs).retain(|job, _| jobs.contains_key(job));
+        Arc::make_mut(&mut self.job_logs).retain(|job, _| jobs.contains_key(job));
+    }
+
+    pub(super) fn end_run(&mut self, job: u32, run: &super::JobRun, runs: &JobRuns) -> Result<()> {
+        let Some(known) = self.job_runs.get(&job) else { return Ok(()) };
+        if known.running_since_us != Some(run.start_us) {
+            return Err(errors::changed_meanwhile("the run of the job"));
+        }
+        self.record_runs(job, runs);
+        let log = Arc::make_mut(Arc::make_mut(&mut self.job_logs).entry(job).or_default());
+        log.push(run.clone());
+        if let Some(oldest) =
+            (0..log.len()).rev().filter(|at| log[*at].error.is_some() == run.error.is_some()).nth(RUNS_KEPT)
+        {
+            log.remove(oldest);
+        }
+        Ok(())
     }
 
     pub(super) fn record_runs(&mut self, job: u32, runs: &JobRuns) {

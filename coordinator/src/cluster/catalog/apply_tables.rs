@@ -31,6 +31,7 @@ impl CatalogState {
             C::Truncate(id) => {
                 self.existing_table(*id)?;
                 self.discard_chunks(*id);
+                self.rewritten = self.seq;
                 Ok(())
             }
             C::AddColumn { table, column } => self.add_column(*table, column),
@@ -221,6 +222,7 @@ impl CatalogState {
     }
 
     pub(super) fn forget_view(&mut self, id: TableId) {
+        self.forget_aggregate(id);
         Arc::make_mut(&mut self.grants).remove(&id);
         if let Some(view) = Arc::make_mut(&mut self.views).remove(&id) {
             self.remove_relation(&view.database, &view.schema, &view.name);
@@ -425,6 +427,7 @@ impl CatalogState {
         let chunks = Arc::make_mut(&mut self.chunks).get_mut(&table);
         let chunk = chunks.and_then(|chunks| Arc::make_mut(chunks).remove(id));
         let chunk = chunk.ok_or_else(|| errors::changed_meanwhile(&format!("chunk {id}")))?;
+        self.follow_dropped_chunk(&chunk);
         self.add_garbage(&chunk.replicas);
         Ok(())
     }

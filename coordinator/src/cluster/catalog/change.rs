@@ -10,6 +10,7 @@ use super::replicas::ReplicaChange;
 use super::rights::{DefaultGrant, Right};
 use super::sequences::{SequenceDef, SequencePosition};
 use super::state::CatalogState;
+use engine::continuous::{ContinuousDef, Coverage};
 use engine::{
     CheckDef, ChunkDef, ColumnDef, ColumnSource, Compression, ForeignKeyDef, Hypertable, IndexDef, KeyDef, PgType,
     TableDef, TriggerDef,
@@ -19,7 +20,6 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[expect(clippy::large_enum_variant, reason = "a commit has few of them, and tables are what most are about")]
 pub enum CatalogChange {
     CreateDatabase(Database),
     /// Its tables go with it.
@@ -312,6 +312,28 @@ pub enum CatalogChange {
     /// All definitions become those of a backup, as `CatalogState::fitted` made them.
     BeginRestore(Box<CatalogState>),
     EndRestore,
+    /// Makes a view a continuous aggregate, with version 0 of its coverage; or defines one anew, with the next version.
+    PutAggregate {
+        aggregate: Box<ContinuousDef>,
+        partials: TableDef,
+        /// Of its hypertable: they must still be there.
+        chunks: Vec<ChunkKey>,
+    },
+    /// Refused unless the aggregate has its version. It gets the next.
+    SetCoverage {
+        view: TableId,
+        coverage: Coverage,
+    },
+    SetIntegerNow {
+        table: TableId,
+        function: (String, String),
+    },
+    /// Refused when that run has ended already. Does nothing when the job is gone.
+    EndRun {
+        job: u32,
+        run: super::JobRun,
+        runs: JobRuns,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -1,5 +1,4 @@
-//! Jobs: what is done again and again, to hypertables or as users have written it, and when; and what became of their runs, as
-//! `jobs` records it now and then.
+//! Jobs: what is done again and again, to hypertables or as users have written it, and when; and what became of their runs.
 
 use engine::types::{TimeZone, format_interval};
 use proto::TableId;
@@ -38,13 +37,18 @@ impl Job {
     pub fn config(&self, hypertable: u32) -> Option<String> {
         let (key, age) = match &self.action {
             Action::Call(call) => return call.config.clone(),
-            Action::Retention(age @ Age::OfRows(_)) => ("drop_after", age),
+            Action::Refresh { start, end } => {
+                let [start, end] = [start, end].map(|age| age.map_or_else(|| "null".to_owned(), |age| age.json()));
+                return Some(format!(
+                    "{{\"end_offset\": {end}, \"start_offset\": {start}, \"mat_hypertable_id\": {hypertable}}}"
+                ));
+            }
             Action::Retention(age @ Age::SinceMade(_)) => ("drop_created_before", age),
-            Action::Compression(age @ Age::OfRows(_)) => ("compress_after", age),
+            Action::Retention(age) => ("drop_after", age),
             Action::Compression(age @ Age::SinceMade(_)) => ("compress_created_before", age),
+            Action::Compression(age) => ("compress_after", age),
         };
-        let span = age.span();
-        let age = format!("\"{key}\": \"{}\"", format_interval(span.months, span.days, span.micros));
+        let age = format!("\"{key}\": {}", age.json());
         let hypertable = format!("\"hypertable_id\": {hypertable}");
         Some(match key {
             "drop_after" => format!("{{{age}, {hypertable}}}"),
@@ -56,6 +60,7 @@ impl Job {
         match self.action {
             Action::Retention(_) => format!("Retention Policy [{}]", self.id),
             Action::Compression(_) => format!("Compression Policy [{}]", self.id),
+            Action::Refresh { .. } => format!("Refresh Continuous Aggregate Policy [{}]", self.id),
             Action::Call(_) => format!("User-Defined Action [{}]", self.id),
         }
     }
@@ -65,6 +70,7 @@ impl Job {
         match &self.action {
             Action::Retention(_) => (FUNCTIONS, "policy_retention"),
             Action::Compression(_) => (FUNCTIONS, "policy_compression"),
+            Action::Refresh { .. } => (FUNCTIONS, "policy_refresh_continuous_aggregate"),
             Action::Call(call) => (&call.schema, &call.name),
         }
     }
@@ -72,7 +78,10 @@ impl Job {
     /// What looks at its configuration.
     pub fn check(&self) -> Option<(&str, String)> {
         let (schema, name) = self.procedure();
-        (!matches!(self.action, Action::Call(_))).then(|| (schema, format!("{name}_check")))
+        match &self.action {
+            Action::Call(call) => call.check.as_ref().map(|(schema, name)| (schema.as_str(), name.clone())),
+            _ => Some((schema, format!("{name}_check"))),
+        }
     }
 }
 
@@ -86,11 +95,27 @@ pub struct Call {
     pub name: String,
     /// As `jsonb` writes it.
     pub config: Option<String>,
+    /// Schema and name of what looks at a new configuration.
+    #[serde(default)]
+    pub check: Option<(String, String)>,
 }
 
-/// What became of a job's runs that ended.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct JobRun {
+    /// Counts the job's runs.
+    pub number: u64,
+    pub start_us: i64,
+    pub finish_us: i64,
+    /// SQLSTATE and message.
+    pub error: Option<(String, String)>,
+}
+
+/// What became of a job's runs.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct JobRuns {
+    /// Of the run under way. All else is about those that ended.
+    #[serde(default)]
+    pub running_since_us: Option<i64>,
     pub last_start_us: Option<i64>,
     pub last_success_us: Option<i64>,
     /// Whether the last run was one.
@@ -118,6 +143,11 @@ pub enum Action {
     /// Seals the chunks that are older and marks them as compressed.
     Compression(Age),
     Call(Call),
+    /// Refreshes the aggregate whose partials the job's table holds, between these ages. `None`: without a bound.
+    Refresh {
+        start: Option<Age>,
+        end: Option<Age>,
+    },
 }
 
 impl Action {
@@ -125,7 +155,7 @@ impl Action {
     pub fn age(&self) -> Option<Age> {
         match self {
             Action::Retention(age) | Action::Compression(age) => Some(*age),
-            Action::Call(_) => None,
+            Action::Call(_) | Action::Refresh { .. } => None,
         }
     }
 
@@ -141,12 +171,25 @@ pub enum Age {
     OfRows(Span),
     /// It was made that long ago, whatever its rows say.
     SinceMade(Span),
+    /// Its rows are, by a time column of integers.
+    Units(i64),
 }
 
 impl Age {
-    pub fn span(&self) -> Span {
+    fn json(&self) -> String {
         match self {
-            Age::OfRows(span) | Age::SinceMade(span) => *span,
+            Age::OfRows(span) | Age::SinceMade(span) => {
+                format!("\"{}\"", format_interval(span.months, span.days, span.micros))
+            }
+            Age::Units(units) => units.to_string(),
+        }
+    }
+
+    /// The time that is so old at `now`.
+    pub fn before(&self, now: i64) -> i64 {
+        match self {
+            Age::OfRows(span) | Age::SinceMade(span) => span.before(now, &TimeZone::UTC),
+            Age::Units(units) => now.saturating_sub(*units),
         }
     }
 }

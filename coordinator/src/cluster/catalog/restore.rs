@@ -81,6 +81,8 @@ impl CatalogState {
         let former = std::mem::replace(self, backup.clone());
         (self.cluster, self.seq, self.rewound, self.restoring) = (former.cluster, former.seq, former.seq, true);
         (self.garbage, self.next_replica) = (Arc::clone(&former.garbage), former.next_replica);
+        self.rewritten = former.seq;
+        self.forget_refresh_points();
         self.next_oid = self.next_oid.max(former.next_oid);
         self.next_chunk = self.next_chunk.max(former.next_chunk);
         former.all_chunks().for_each(|chunk| self.add_garbage(&chunk.replicas));

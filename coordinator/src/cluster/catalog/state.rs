@@ -65,6 +65,13 @@ pub struct CatalogState {
     /// Of the jobs that ran.
     #[serde(default)]
     pub(super) job_runs: Arc<BTreeMap<u32, JobRuns>>,
+    /// Their last runs, the oldest first.
+    #[serde(default)]
+    pub(super) job_logs: Arc<BTreeMap<u32, Arc<Vec<super::JobRun>>>>,
+    #[serde(default)]
+    pub(super) aggregates: Arc<BTreeMap<TableId, Arc<engine::continuous::ContinuousDef>>>,
+    #[serde(default)]
+    pub(super) rewritten: CommitSeq,
 }
 
 /// What a relation's name stands for.
@@ -170,6 +177,9 @@ impl CatalogState {
             jobs: Arc::default(),
             next_job: FIRST_USER_JOB,
             job_runs: Arc::default(),
+            job_logs: Arc::default(),
+            aggregates: Arc::default(),
+            rewritten: CommitSeq::ZERO,
         }
     }
 
@@ -357,9 +367,21 @@ impl CatalogState {
         self.jobs.get(&id)
     }
 
-    /// By the job's number, as last recorded.
+    /// In which database it runs, and as whom.
+    pub fn job_owner<'a>(&'a self, job: &'a Job) -> Option<(&'a String, &'a String)> {
+        match &job.action {
+            super::Action::Call(call) => Some((&call.database, &call.owner)),
+            _ => self.table_by_id(job.table?).map(|table| (&table.database, &table.owner)),
+        }
+    }
+
+    /// By the job's number.
     pub fn job_runs(&self) -> &BTreeMap<u32, JobRuns> {
         &self.job_runs
+    }
+
+    pub fn job_log(&self, job: u32) -> Arc<Vec<super::JobRun>> {
+        self.job_logs.get(&job).cloned().unwrap_or_default()
     }
 
     /// Per node: chunks to remove, each with the commit that dropped it.

@@ -36,6 +36,7 @@ pub(crate) fn conditions(oid: u32, nodes: &[&str]) -> TableDef {
         ],
         next_column: ColumnId(4),
         hypertable: Some(Hypertable {
+            integer_now: None,
             id: 1,
             time_column: ColumnId(1),
             slicing: TimeSlicing::new(WEEK_US).unwrap(),
@@ -176,6 +177,7 @@ fn runs(count: u64) -> JobRuns {
         failures_in_a_row: 0,
         next_start_us: Some(190),
         follows_us: Some(7),
+        running_since_us: None,
     }
 }
 

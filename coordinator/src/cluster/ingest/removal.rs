@@ -16,6 +16,8 @@ pub(crate) struct Addresses {
     chunks: Int64Array,
     parts: Int64Array,
     rows: Int64Array,
+    /// Of each row, where the statement knows them.
+    times: Option<Int64Array>,
 }
 
 impl Addresses {
@@ -26,17 +28,34 @@ impl Addresses {
             let column = column.filter(|column| column.null_count() == 0);
             column.cloned().ok_or_else(|| Error::internal("rows to be changed came without their addresses"))
         };
-        Ok(Addresses { chunks: column(0)?, parts: column(1)?, rows: column(2)? })
+        Ok(Addresses { chunks: column(0)?, parts: column(1)?, rows: column(2)?, times: None })
+    }
+
+    /// With the time column of their rows, so that continuous aggregates need not take the whole chunk for changed.
+    pub(crate) fn at_times(self, times: &dyn Array) -> Result<Addresses> {
+        Ok(Addresses { times: Some(engine::continuous::times_of(times)?), ..self })
+    }
+
+    /// Empty when they are not known.
+    pub(crate) fn times_by_replica(&self) -> BTreeMap<ReplicaId, Vec<i64>> {
+        let mut found = BTreeMap::<_, Vec<_>>::new();
+        for (chunk, time) in self.chunks.values().iter().zip(self.times.iter().flat_map(|times| times.values())) {
+            found.entry(ReplicaId(*chunk as u32)).or_default().push(*time);
+        }
+        found
     }
 
     pub(crate) fn all<'a>(parts: impl IntoIterator<Item = &'a Addresses>) -> Addresses {
         let (mut chunks, mut places, mut rows) = (Vec::new(), Vec::new(), Vec::new());
+        let mut times = Vec::<i64>::new();
         for part in parts {
+            times.extend(part.times.iter().flat_map(|times| times.values()));
             chunks.extend_from_slice(part.chunks.values());
             places.extend_from_slice(part.parts.values());
             rows.extend_from_slice(part.rows.values());
         }
-        Addresses { chunks: chunks.into(), parts: places.into(), rows: rows.into() }
+        let times = (times.len() == chunks.len()).then(|| times.into());
+        Addresses { times, chunks: chunks.into(), parts: places.into(), rows: rows.into() }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -53,7 +72,12 @@ impl Addresses {
             let taken = take(array, indices, None).map_err(|e| Error::internal(e.to_string()))?;
             Ok(taken.as_primitive::<Int64Type>().clone())
         };
-        Ok(Addresses { chunks: taken(&self.chunks)?, parts: taken(&self.parts)?, rows: taken(&self.rows)? })
+        Ok(Addresses {
+            chunks: taken(&self.chunks)?,
+            parts: taken(&self.parts)?,
+            rows: taken(&self.rows)?,
+            times: self.times.as_ref().map(taken).transpose()?,
+        })
     }
 
     /// A write for each replica that was read.
@@ -115,7 +139,7 @@ mod tests {
 
     fn addresses(of: &[(i64, i64, i64)]) -> Addresses {
         let column = |pick: fn(&(i64, i64, i64)) -> i64| of.iter().map(pick).collect::<Vec<_>>().into();
-        Addresses { chunks: column(|a| a.0), parts: column(|a| a.1), rows: column(|a| a.2) }
+        Addresses { chunks: column(|a| a.0), parts: column(|a| a.1), rows: column(|a| a.2), times: None }
     }
 
     #[test]

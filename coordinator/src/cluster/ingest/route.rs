@@ -1,16 +1,13 @@
 //! Which chunk each row belongs to: one pass over time and slot, then one copy per chunk; no copy when all rows go into
 //! one chunk.
 
-use arrow::array::{Array, AsArray, RecordBatch, UInt32Array};
-use arrow::compute::{cast, take_record_batch};
-use arrow::datatypes::{DataType, Int64Type, TimeUnit, TimestampMicrosecondType};
+use arrow::array::{RecordBatch, UInt32Array};
+use arrow::compute::take_record_batch;
 use engine::{ChunkDef, TableDef};
 use proto::slots::NULL_SLOT;
 use proto::{ChunkId, Error, Result, SLOTS_COUNT, Slot, TimeRange};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-const MICROSECONDS_PER_DAY: i64 = 86_400_000_000;
 
 /// The rows of each chunk, in the batch's order. `chunk_at` finds or makes the chunk of a time and slot. The batch has
 /// the table's schema and no NULL in the time column.
@@ -32,14 +29,14 @@ pub fn route(
         let index = table.columns.iter().position(|column| column.id == id);
         batch.column(index.expect("a dimension is a column of its table"))
     };
-    let times = times(column_of(hypertable.time_column))?;
+    let times = engine::continuous::times_of(column_of(hypertable.time_column))?;
     let slots = match &hypertable.space {
         Some(space) => Some(engine::placement::slots_of(column_of(space.column))?),
         None => None,
     };
     let mut found = Found { slices: Vec::new(), chunks: Vec::new(), numbers: BTreeMap::new(), last: 0 };
     let mut number_of_row = Vec::with_capacity(times.len());
-    for (row, time) in times.iter().enumerate() {
+    for (row, time) in times.values().iter().enumerate() {
         let slot = slots.as_ref().map_or(NULL_SLOT, |slots| slots[row]);
         number_of_row.push(found.number(*time, slot, chunk_at)?);
     }
@@ -108,21 +105,6 @@ impl Found {
     }
 }
 
-/// The time column in the units of its slices.
-fn times(column: &Arc<dyn Array>) -> Result<Vec<i64>> {
-    let cast_to = |ty: &DataType| cast(column, ty).map_err(|e| Error::internal(e.to_string()));
-    let (integers, factor) = match column.data_type() {
-        DataType::Timestamp(TimeUnit::Microsecond, _) => {
-            return Ok(column.as_primitive::<TimestampMicrosecondType>().values().to_vec());
-        }
-        DataType::Int16 | DataType::Int32 | DataType::Int64 => (cast_to(&DataType::Int64)?, 1),
-        DataType::Date32 => (cast_to(&DataType::Int32)?, MICROSECONDS_PER_DAY),
-        other => return Err(Error::unsupported(format!("a time column of type {other}"))),
-    };
-    let integers = cast(&integers, &DataType::Int64).map_err(|e| Error::internal(e.to_string()))?;
-    Ok(integers.as_primitive::<Int64Type>().values().iter().map(|value| value.saturating_mul(factor)).collect())
-}
-
 fn split(
     batch: RecordBatch,
     chunks: Vec<Arc<ChunkDef>>,
@@ -155,6 +137,7 @@ mod tests {
     use super::*;
     use crate::cluster::catalog::tests::conditions;
     use crate::cluster::txn::tests::{NEW_YEAR_US, WEEK_US, readings};
+    use arrow::array::AsArray;
     use arrow::array::Int32Array;
     use arrow::datatypes::Int32Type;
     use proto::SlotSet;

@@ -1,5 +1,6 @@
 //! The coordinator's core: catalog, log, sequence and nodes, opened together and closed together.
 
+use super::change_map::ChangeMaps;
 use super::coordinator::{Coordinator, Met, Seat};
 use super::history::History;
 use super::link::Timeouts;
@@ -120,6 +121,7 @@ pub struct Cluster {
     pub(super) sequence: Sequence,
     /// Noted and looked at under the commit lock.
     pub(super) changes: Mutex<Changes>,
+    pub(super) change_maps: RwLock<ChangeMaps>,
     pub(super) running: Mutex<Running>,
     pub(super) locks: Arc<Locks>,
     pub(super) progress: Mutex<Progress>,
@@ -181,6 +183,7 @@ impl Cluster {
         let checked = cluster.watch();
         cluster.advance_horizon();
         cluster.keep_replicas();
+        cluster.keep_change_maps();
         // Who takes longer comes up while clients are served.
         let _ = tokio::time::timeout(NODES_TIMEOUT, checked).await;
         Ok(cluster)
@@ -212,6 +215,7 @@ impl Cluster {
             newest: RwLock::new(Arc::clone(&catalog)),
             sequence,
             changes: Mutex::default(),
+            change_maps: RwLock::new(ChangeMaps::new(epoch, &catalog)),
             running: Mutex::default(),
             locks: Arc::default(),
             progress: Mutex::default(),

@@ -358,6 +358,11 @@ impl DataNode for Link {
             .await
     }
 
+    async fn last_commits(&self, chunks: Vec<ReplicaId>) -> Result<Vec<CommitSeq>> {
+        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.last_commits(chunks).await })
+            .await
+    }
+
     async fn seal_chunks(&self, chunks: Vec<ReplicaId>, layout: ChunkLayout) -> Result<()> {
         self.call(
             self.shared.timeouts.seal,

@@ -10,7 +10,7 @@
 //! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them. `history` keeps the recent past readable;
 //! `backup` gives one snapshot away, and takes the catalog of another cluster.
 //!
-//! `numbers` are what sequences give, which no transaction takes back.
+//! `numbers` are what sequences give, which no transaction takes back. `change_map` notes which times each commit has changed.
 //!
 //! Whoever meets rows that another transaction changes waits for its end in `locks`, where table and advisory locks are,
 //! too.
@@ -29,6 +29,7 @@
 //! - Lock order: `tip`, `new_chunks`, `newest`; `owed`, a link. Never across an await.
 
 mod backup;
+mod change_map;
 mod cluster;
 mod commit;
 mod coordinator;
@@ -60,6 +61,7 @@ mod transaction;
 mod writes;
 
 pub use backup::CatalogBackup;
+pub use change_map::ChangeView;
 pub use cluster::{Cluster, ClusterOptions};
 pub use coordinator::{Coordinator, Group, Seat};
 pub use link::{Link, Timeouts};

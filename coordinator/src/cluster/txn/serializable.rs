@@ -39,6 +39,11 @@ impl Reads {
         chunks.extend(replicas.into_iter().map(|replica| chunk_of[&replica]));
     }
 
+    /// What was made of their rows is read.
+    pub fn note_chunks(&self, chunks: impl Iterator<Item = ChunkId>) {
+        self.0.lock().chunks.extend(chunks);
+    }
+
     pub fn note_table(&self, table: TableId) {
         self.0.lock().tables.insert(table);
     }

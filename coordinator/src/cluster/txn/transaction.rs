@@ -33,6 +33,10 @@ pub struct Transaction {
     pub(super) view: Arc<CatalogState>,
     pub(super) changes: Vec<CatalogChange>,
     pub(super) touched: Arc<Touched>,
+    /// Of hypertables. What a savepoint has taken back stays.
+    pub(super) written: Arc<super::change_map::Written>,
+    /// Chunks whose rows it has made history, with the snapshot that showed them.
+    pub(super) archived: BTreeMap<ChunkId, CommitSeq>,
     /// The catalog by which replicas are chosen: no older than `base` once `follow_replicas` has run.
     pub(super) followed: Arc<CatalogState>,
     /// That of its first write. Kept so that a replica that leaves is not removed while it has rows of this transaction.
@@ -88,6 +92,8 @@ impl Transaction {
             base,
             changes: Vec::new(),
             touched: Arc::default(),
+            written: Arc::default(),
+            archived: BTreeMap::new(),
             first_snapshot: None,
             must_follow: false,
             entry: None,
@@ -163,6 +169,21 @@ impl Transaction {
             self.base = base;
         }
         self.snapshot = snapshot;
+        Ok(())
+    }
+
+    /// Before it reads rows. A commit shows in the catalog a moment before it does in snapshots: in between, a table that it has filled
+    /// anew would seem empty, and partials older than they are said to be.
+    ///
+    /// # Errors
+    /// When that commit will not show here any more.
+    pub async fn align_snapshot(&mut self) -> Result<()> {
+        let rewritten = self.base.rewritten();
+        if self.snapshot.seq() < rewritten {
+            self.cluster.wait_visible(rewritten).await;
+            self.cluster.check()?;
+            self.snapshot = self.snapshot.later(rewritten);
+        }
         Ok(())
     }
 
@@ -302,6 +323,8 @@ impl Drop for Transaction {
             followed: Arc::clone(&self.followed),
             changes: Vec::new(),
             touched: Arc::default(),
+            written: Arc::default(),
+            archived: BTreeMap::new(),
             first_snapshot: None,
             must_follow: false,
             entry: None,

@@ -35,7 +35,19 @@ impl Transaction {
         METRICS.rows_written.add(batch.num_rows() as u64);
         let batch = ingest::check(table, batch)?;
         let routed = ingest::route(table, batch, &mut |time, slot| self.chunk_for(table, time, slot))?;
+        if let Some((at, _)) = table.time_column() {
+            for (chunk, rows) in &routed {
+                let times =
+                    self.has_aggregates(table).then(|| engine::continuous::times_of(rows.column(at))).transpose()?;
+                self.note_written(chunk, times.as_ref().map(|times| &times.values()[..]));
+            }
+        }
         ingest::blocks(&table.layout(), routed, ranked)
+    }
+
+    /// Only then is it worth knowing at which times rows change.
+    fn has_aggregates(&self, table: &TableDef) -> bool {
+        self.view.aggregates_over(table.id).next().is_some()
     }
 
     /// Rank by rank.
@@ -104,9 +116,13 @@ impl Transaction {
         self.follow_replicas().await?;
         let mut blocks = Blocks::default();
         let mut to_identify = BTreeMap::<NodeName, (Vec<Arc<ChunkDef>>, Vec<ChunkWrite>)>::new();
+        let times = if self.has_aggregates(table) { rows.times_by_replica() } else { BTreeMap::new() };
         for write in rows.writes(&table.layout(), kind)? {
             let (chunk, read_at) = self.chunk_of(table, write.chunk).ok_or_else(replica_gone)?;
             let held = self.touch(&chunk)?;
+            if kind == WriteKind::Delete && table.hypertable.is_some() {
+                self.note_written(&chunk, times.get(&write.chunk).map(Vec::as_slice));
+            }
             match &held.replicas[..] {
                 [only] if only.id == write.chunk => blocks.add(&held, 0, &read_at, write),
                 _ => to_identify.entry(read_at).or_default().extend([(held, write)]),

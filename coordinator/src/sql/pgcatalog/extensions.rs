@@ -7,6 +7,7 @@ pub(crate) const AVAILABLE: &[(&str, &str, &str)] = &[
     ("pgcrypto", "1.3", "cryptographic functions"),
     ("plpgsql", "1.0", "PL/pgSQL procedural language"),
     ("timescaledb", TIMESCALEDB_VERSION, TIMESCALEDB_COMMENT),
+    ("timescaledb_toolkit", "1.18.0", "hyperfunctions"),
     ("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
 ];
 

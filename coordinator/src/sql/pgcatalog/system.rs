@@ -31,6 +31,8 @@ pub struct View {
     pub sql: String,
     /// The relations it needs.
     pub reads: Vec<TableId>,
+    /// Of a continuous aggregate, with the table of its partials.
+    pub continuous: Option<(Arc<engine::continuous::ContinuousDef>, Arc<TableDef>)>,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -170,8 +170,12 @@ pub(super) async fn execute(
         (Command::TableOptions { table, if_exists, options }, _) => {
             Box::pin(define::set_table_options(session, table, *if_exists, options)).await
         }
-        (Command::MaterializedView { create, with_data }, _) => {
-            Box::pin(define::materialized_view(session, create, *with_data)).await
+        (Command::MaterializedView { create, options, with_data }, _) => {
+            Box::pin(define::materialized_view(session, create, options, *with_data)).await
+        }
+        (Command::AggregateOptions { view, if_exists, options }, _) => {
+            Box::pin(define::alter_aggregate(session, view, *if_exists, options)).await?;
+            done("ALTER MATERIALIZED VIEW")
         }
         (Command::Refresh { view, concurrently, with_data }, _) => {
             done(Box::pin(define::refresh(session, view, *concurrently, *with_data)).await?)

@@ -28,6 +28,8 @@ impl Session {
         };
         self.pending_keys.lock().clear();
         self.fired.lock().clear();
+        // A statement that was cancelled has not counted back.
+        self.procedures_depth = 0;
         self.cursors.close_unheld();
         let wrote = self.wrote.swap(false, Ordering::Relaxed);
         let ended = match (ending, settled) {

@@ -12,7 +12,7 @@ use super::{Session, Variables, write};
 use crate::cluster::catalog::{CatalogChange, CatalogState, Database, Right, Role, RoleAlteration};
 use crate::cluster::txn::Cluster;
 use crate::cluster::txn::locks::Owner;
-use crate::jobs::{Histories, Scheduler};
+use crate::jobs::Scheduler;
 use crate::service::access::Claim;
 use crate::service::scram::Verifier;
 use crate::service::{
@@ -58,7 +58,6 @@ pub(crate) struct Shared {
     pub(super) options: FrontOptions,
     pub(super) partitions: usize,
     pub(super) cancels: Arc<Cancels>,
-    pub(super) histories: Arc<Histories>,
     pub(super) channels: Arc<Channels>,
     pub(super) started_us: i64,
     next_query: AtomicU64,
@@ -145,7 +144,6 @@ impl Front {
         cancels: Arc<Cancels>,
         options: FrontOptions,
     ) -> Front {
-        let histories = Arc::new(Histories::recorded_in(&cluster.catalog()));
         let mut mock_secret = [0; 32];
         rng.fill(&mut mock_secret);
         let partitions = options.partitions;
@@ -162,7 +160,6 @@ impl Front {
                 options,
                 partitions,
                 cancels,
-                histories,
                 channels: Arc::default(),
                 started_us,
                 next_query,
@@ -178,9 +175,9 @@ impl Front {
 
     /// To be run beside the sessions, which see what it did.
     pub fn scheduler(&self) -> Scheduler {
-        let Shared { cluster, clock, histories, .. } = &*self.shared;
+        let Shared { cluster, clock, .. } = &*self.shared;
         let procedures = Arc::new(JobSessions(Arc::clone(&self.shared)));
-        Scheduler::new(cluster.clone(), clock.clone(), histories.clone(), procedures)
+        Scheduler::new(cluster.clone(), clock.clone(), procedures)
     }
 
     pub(super) fn load(&self) -> Load {
@@ -324,6 +321,7 @@ impl Front {
             pending_keys: Arc::default(),
             fired: Arc::default(),
             functions: Default::default(),
+            procedures_depth: 0,
             rules: Vec::new(),
             parts: write::WithParts::default(),
         })

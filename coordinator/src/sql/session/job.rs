@@ -1,51 +1,51 @@
-//! Jobs that run what users have written: each in a session of its own, as its owner.
+//! What jobs do in a session: one of their own, as their owner, or that of whoever calls `run_job`.
 
-use super::Session;
 use super::front::{Front, Shared};
 use super::parse::{Parsed, parse};
-use super::procedure;
 use super::write::quoted;
-use crate::cluster::catalog::{Call, CatalogState};
-use crate::jobs::Procedures;
+use super::{Commits, Refresh, Session, procedure};
+use crate::cluster::catalog::{Action, Age, CatalogChange, Job};
+use crate::cluster::txn::locks::{Mode, Object, Wanted};
+use crate::jobs::{JobRunner, Success, due_chunks};
 use crate::service::{Conversation, Startup};
+use arrow::array::RecordBatch;
+use engine::ChunkDef;
 use futures::future::BoxFuture;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 pub(super) struct JobSessions(pub Arc<Shared>);
 
-impl Procedures for JobSessions {
-    fn call<'a>(&'a self, job: u32, call: &'a Call) -> BoxFuture<'a, Result<()>> {
+impl JobRunner for JobSessions {
+    fn run<'a>(&'a self, job: &'a Job, success: Success<'a>) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let terminated = CancellationToken::new();
+            let (terminated, catalog) = (CancellationToken::new(), self.0.cluster.catalog());
+            let Some((database, owner)) = catalog.job_owner(job) else { return Ok(()) };
             let registration = self.0.cancels.register(4, terminated.clone());
-            let name = format!("User-Defined Action [{job}]");
             let startup = Startup {
-                user: call.owner.clone(),
-                database: call.database.clone(),
-                options: BTreeMap::from([("application_name".to_owned(), name)]),
+                user: owner.clone(),
+                database: database.clone(),
+                options: BTreeMap::from([("application_name".to_owned(), job.application_name())]),
                 origin: Default::default(),
                 pid: registration.pid,
             };
             let mut session = Front::sharing(&self.0).open(startup)?;
             session.refresh().await?;
             session.enter();
-            let catalog = session.catalog().await;
-            session.note_activity(&statement(&catalog, job, call)?);
-            let called = tokio::select! {
-                called = session.call_for_job(job, call) => called,
-                () = terminated.cancelled() => {
-                    let text = "terminating connection due to administrator command";
-                    Err(Error::new(SqlState::ADMIN_SHUTDOWN, text))
-                }
+            session.note_activity(&format!("CALL run_job({})", job.id));
+            let run = async {
+                session.run_job(job, Commits::AsItGoes).await?;
+                session.change(success()).await
             };
-            let done = match called {
-                Ok(()) => session.sync().await,
-                Err(error) => {
+            let done = match terminated.run_until_cancelled(run).await {
+                Some(Ok(())) => session.sync().await,
+                failed => {
                     session.fail().await;
-                    Err(error)
+                    failed.unwrap_or_else(|| {
+                        Err(Error::new(SqlState::ADMIN_SHUTDOWN, "terminating connection due to administrator command"))
+                    })
                 }
             };
             session.close().await;
@@ -54,28 +54,115 @@ impl Procedures for JobSessions {
     }
 }
 
-/// # Errors
-/// `42883` when there is no such function any more.
-fn statement(catalog: &CatalogState, job: u32, call: &Call) -> Result<String> {
-    let Call { schema, name, config, .. } = call;
-    let found = catalog.functions_named(&call.database, schema, name).find(|def| def.takes(2));
-    let missing =
-        || Error::new(SqlState::UNDEFINED_FUNCTION, format!("function or procedure {schema}.{name} not found"));
-    let verb = if found.ok_or_else(missing)?.is_procedure { "CALL" } else { "SELECT" };
-    let config =
-        config.as_ref().map_or_else(|| "NULL".to_owned(), |config| format!("'{}'", config.replace('\'', "''")));
-    Ok(format!("{verb} {}.{}({job}, {config}::jsonb)", quoted(schema), quoted(name)))
+/// Work that a function of TimescaleDB's leaves for the end of its statement, where it can take long and be cancelled.
+pub(crate) enum Upkeep {
+    Job(Arc<Job>),
+    Refresh(Refresh),
+    DropChunks(TableId, Vec<Arc<ChunkDef>>),
 }
 
 impl Session {
-    /// Runs a job's procedure in this session's transaction.
+    /// In this session's transaction.
+    pub(crate) fn keep_up(&mut self, work: Upkeep) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let commits = self.commits().await;
+            match work {
+                Upkeep::Job(job) => self.run_job(&job, commits).await,
+                Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
+                Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits).await,
+            }
+        })
+    }
+
+    /// Waits for another session that runs it.
+    async fn run_job(&mut self, job: &Job, commits: Commits) -> Result<()> {
+        let wanted = Wanted {
+            owner: self.lock_owner(),
+            object: Object::Job(job.id),
+            mode: Mode::Exclusive,
+            term: self.transaction_term().await,
+        };
+        self.cluster().locks().clone().acquire(wanted, self.lock_timeout()).await?;
+        let catalog = self.catalog().await;
+        match &job.action {
+            Action::Call(call) => {
+                let arguments = [job.id.to_string(), jsonb_literal(call.config.as_deref())];
+                self.call_routine(&(call.schema.clone(), call.name.clone()), &arguments).await.map(drop)
+            }
+            Action::Refresh { start, end } => {
+                let Some(aggregate) = job.table.and_then(|partials| catalog.aggregate_in(partials)) else {
+                    return Ok(());
+                };
+                let now = self.now_of(job, start.or(*end)).await?;
+                let window = TimeRanges::between(
+                    start.map_or(i64::MIN, |age| age.before(now)),
+                    end.map_or(i64::MAX, |age| age.before(now)),
+                );
+                self.refresh_aggregate(
+                    Refresh { view: aggregate.view, window: aggregate.bucket.buckets_within(&window), force: false },
+                    commits,
+                )
+                .await
+            }
+            Action::Retention(age) => {
+                let (table, chunks) = due_chunks(&catalog, job, self.now_of(job, Some(*age)).await?)?;
+                self.drop_chunks(table.id, &chunks, commits).await
+            }
+            Action::Compression(age) => {
+                let (table, chunks) = due_chunks(&catalog, job, self.now_of(job, Some(*age)).await?)?;
+                for chunk in chunks {
+                    Arc::clone(self.cluster()).nodes().seal(&chunk, &table.layout()).await?;
+                    self.change(CatalogChange::MarkChunk { table: table.id, chunk: chunk.id, compressed: true })
+                        .await?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// What a policy counts such an age from.
+    async fn now_of(&mut self, job: &Job, age: Option<Age>) -> Result<i64> {
+        if !matches!(age, Some(Age::Units(_))) {
+            return Ok(self.block.now_us);
+        }
+        let catalog = self.catalog().await;
+        let function =
+            job.table.and_then(|table| catalog.table_by_id(table)?.hypertable.as_ref()?.integer_now.as_ref());
+        let rows = self
+            .call_routine(
+                function.ok_or_else(|| Error::new(SqlState::UNDEFINED_FUNCTION, "integer_now function not set"))?,
+                &[],
+            )
+            .await?;
+        let now = rows.iter().find_map(|batch| engine::continuous::times_of(batch.column(0)).ok()?.iter().next()?);
+        now.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "the integer_now function returned no time"))
+    }
+
+    /// Has a job's check function look at its configuration.
     ///
     /// # Errors
-    /// Of the procedure.
-    pub(crate) async fn call_for_job(&mut self, job: u32, call: &Call) -> Result<()> {
-        let catalog = self.catalog().await;
-        let sql = statement(&catalog, job, call)?;
-        let [parsed] = <[Parsed; 1]>::try_from(parse(&sql)?).map_err(|_| Error::internal("a call is one statement"))?;
-        Box::pin(procedure::execute(self, parsed, Vec::new())).await.map(drop)
+    /// What that raises.
+    pub(crate) async fn check_config(&mut self, check: &(String, String), config: Option<&str>) -> Result<()> {
+        self.call_routine(check, &[jsonb_literal(config)]).await.map(drop)
     }
+
+    /// A user's function or procedure, with arguments in SQL.
+    async fn call_routine(
+        &mut self,
+        (schema, name): &(String, String),
+        arguments: &[String],
+    ) -> Result<Vec<RecordBatch>> {
+        let catalog = self.catalog().await;
+        let found = catalog.functions_named(&self.database, schema, name).find(|def| def.takes(arguments.len()));
+        let missing =
+            || Error::new(SqlState::UNDEFINED_FUNCTION, format!("function or procedure {schema}.{name} not found"));
+        let verb = if found.ok_or_else(missing)?.is_procedure { "CALL" } else { "SELECT" };
+        let sql = format!("{verb} {}.{}({})", quoted(schema), quoted(name), arguments.join(", "));
+        let [parsed] = <[Parsed; 1]>::try_from(parse(&sql)?).map_err(|_| Error::internal("a call is one statement"))?;
+        Ok(Box::pin(procedure::execute(self, parsed, Vec::new())).await?.batches)
+    }
+}
+
+fn jsonb_literal(config: Option<&str>) -> String {
+    config.map_or_else(|| "NULL::jsonb".to_owned(), |config| format!("'{}'::jsonb", config.replace('\'', "''")))
 }

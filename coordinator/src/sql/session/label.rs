@@ -1,4 +1,4 @@
-//! SECURITY LABEL, by which a dump says what is a hypertable.
+//! SECURITY LABEL, by which a dump says what is a hypertable or a continuous aggregate.
 
 use super::dispatch::done;
 use super::parse::{Command, parse};
@@ -21,6 +21,10 @@ pub(super) async fn set(
     if let Some(other) = provider.filter(|provider| *provider != HypertableLabel::PROVIDER) {
         let text = format!("security label provider \"{other}\" is not loaded");
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
+    }
+    if let Ok(crate::sql::timescale::AggregateLabel { materialized_only, reading }) = serde_json::from_str(label) {
+        Box::pin(define::adopt_aggregate(session, table, materialized_only, reading)).await?;
+        return done("SECURITY LABEL");
     }
     let table = table.0.iter().chain([&table.1]).map(|part| quoted(part)).collect::<Vec<_>>().join(".");
     for parsed in parse(&HypertableLabel::parse(label)?.statements(&table).join("; "))? {

@@ -5,7 +5,7 @@
 //! `copy` (`filter` is its WHERE), `locking` (SELECT … FOR UPDATE), `cursor`, `control` (BEGIN, COMMIT), `savepoint`, `sequences`,
 //! `notifications` (LISTEN, NOTIFY), `settings` (SET, SHOW), `prepared` (PREPARE, EXECUTE), `procedure/` (DO), `label` (what a dump says of hypertables), and the
 //! definitions in `define/` (tables, roles, databases, grants); `temporary` tables; `table_rewrite` all rows of a table anew;
-//! `backup` the past, backups and restores.
+//! `backup` the past, backups and restores; `continuous/` refreshes and retention of continuous aggregates; `job` what jobs run.
 //!
 //! It is not where SQL is understood (`engine`), rows are routed (`ingest`) or transactions decided (`txn`).
 //!
@@ -18,6 +18,7 @@
 mod audited;
 mod backup;
 mod block;
+mod continuous;
 mod control;
 mod conversation;
 mod copy;
@@ -59,8 +60,10 @@ mod tests;
 mod variables;
 mod write;
 
+pub(crate) use continuous::{Commits, Refresh};
 pub use front::{Front, FrontOptions, Load};
 pub use gate::Gate;
+pub(crate) use job::Upkeep;
 pub(crate) use parse::{TableOption, fold, qualified_name, statement_kinds};
 pub(crate) use system::{System, bytes_of};
 pub use variables::{SERVER_VERSION, Variables, check_setting};
@@ -68,10 +71,10 @@ pub use variables::{SERVER_VERSION, Variables, check_setting};
 use crate::cluster::catalog::{CatalogState, Relation};
 use crate::cluster::txn::locks::{Mode, Object, Owner, Term, Wanted};
 use crate::cluster::txn::{Cluster, Reads, Snapshot, Transaction};
-use crate::jobs::Histories;
 use crate::service::{Cancels, Configuration, Notice, Statements};
 use block::{Block, Isolation};
 use cursor::Cursors;
+use engine::AggregateUse;
 use engine::types::TimeContext;
 use engine::{Settings, Shuffling, TableDef};
 use proto::{Error, Result, SqlState, TxnId};
@@ -119,6 +122,8 @@ pub struct Session {
     /// Of a statement with others in its WITH, while it runs.
     parts: write::WithParts,
     functions: own_functions::Queries,
+    /// How many statements of procedures, functions and triggers are under way, one within the other.
+    procedures_depth: u32,
     /// Of the tables it wrote to last.
     rules: Vec<Arc<write::RowRules>>,
 }
@@ -217,6 +222,7 @@ impl Session {
     pub(crate) async fn snapshot(&mut self) -> Result<(Arc<Snapshot>, Option<TxnId>)> {
         let transaction = self.transaction();
         let mut transaction = transaction.lock().await;
+        transaction.align_snapshot().await?;
         if self.parts.hides_own() {
             return Ok((Arc::clone(transaction.snapshot()), None));
         }
@@ -233,10 +239,6 @@ impl Session {
 
     pub(crate) fn cluster(&self) -> &Arc<Cluster> {
         &self.front.cluster
-    }
-
-    pub(crate) fn histories(&self) -> &Histories {
-        &self.front.histories
     }
 
     pub(crate) fn configuration(&self) -> &Configuration {
@@ -324,6 +326,25 @@ impl Session {
         }
     }
 
+    /// The continuous aggregate that a `regclass` argument names; `None` for another relation.
+    ///
+    /// # Errors
+    /// `42P01`.
+    pub(crate) fn aggregate_named(
+        &self,
+        catalog: &CatalogState,
+        text: &str,
+    ) -> Result<Option<Arc<engine::continuous::ContinuousDef>>> {
+        let name = parse::qualified_name(text)?;
+        match self.find(catalog, &name) {
+            Some(found) => Ok(catalog.aggregates().get(&found.id()).cloned()),
+            None => relations::by_partials(catalog, &self.database, name.0.as_deref(), &name.1)
+                .cloned()
+                .map(Some)
+                .ok_or_else(|| define::no_relation(&name)),
+        }
+    }
+
     /// How this transaction reads and writes times.
     ///
     /// # Errors
@@ -346,6 +367,13 @@ impl Session {
                 "on" => Shuffling::On,
                 "off" => Shuffling::Off,
                 _ => Shuffling::Auto,
+            },
+            aggregates: match self.variables.raw(variables::USE_AGGREGATES) {
+                // Whatever of the hypertable changes would keep it from committing.
+                _ if self.block.characteristics.isolation == Isolation::Serializable => AggregateUse::Off,
+                "on" => AggregateUse::On,
+                "exact" => AggregateUse::Exact,
+                _ => AggregateUse::Off,
             },
             unnest: self.variables.is_on(variables::UNNEST),
             partitions: self.front.partitions,

@@ -220,8 +220,8 @@ async fn context(
     let (snapshot, txn) = session.snapshot().await?;
     let system = System::new(session, catalog.clone());
     let replicas = session.transaction().lock().await.replica_choice().await?;
-    let relations =
-        StatementRelations::new(catalog.clone(), &session.database, session.search_path(), system, replicas);
+    let chunks = (replicas, session.transaction().lock().await.change_view());
+    let relations = StatementRelations::new(catalog.clone(), &session.database, session.search_path(), system, chunks);
     let reads = session.reads().await;
     let relations = relations.with_sequences(session.sequences(catalog)).with_own(session.parts.beside(own));
     let relations = Arc::new(relations.noting(reads.clone()));

@@ -8,14 +8,15 @@
 use super::parse::shown_frames;
 use super::temporary;
 use crate::cluster::catalog::{CatalogState, ColumnNames, Privilege, Relation as Found};
-use crate::cluster::txn::{Reads, ReplicaChoice};
+use crate::cluster::txn::{ChangeView, Reads, ReplicaChoice};
 use crate::sql::pgcatalog::{self, SystemCatalog};
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName, ObjectNamePart};
 use engine::TableDef;
+use engine::continuous::ContinuousDef;
 use engine::functions::sequences::Sequences;
-use engine::plan::{Relation, Relations};
+use engine::plan::{Aggregates, Relation, Relations};
 use parking_lot::Mutex;
-use proto::{Error, Result, SqlState, TableId};
+use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -29,6 +30,7 @@ pub(super) struct StatementRelations<S> {
     search_path: Vec<String>,
     system: S,
     pub replicas: ReplicaChoice,
+    changes: ChangeView,
     /// Every table and view the statement named, for the check of its rights; those a view named with its owner.
     named: Mutex<Vec<(TableId, Option<String>)>>,
     /// Of a SERIALIZABLE transaction.
@@ -42,11 +44,11 @@ impl<S: SystemCatalog> StatementRelations<S> {
         database: &str,
         search_path: Vec<String>,
         system: S,
-        replicas: ReplicaChoice,
+        (replicas, changes): (ReplicaChoice, ChangeView),
     ) -> Self {
         let (own, named) = (Own::default(), Mutex::default());
         let (database, reads, sequences) = (database.to_owned(), None, None);
-        StatementRelations { own, catalog, database, search_path, system, replicas, named, reads, sequences }
+        StatementRelations { own, catalog, database, search_path, system, replicas, changes, named, reads, sequences }
     }
 
     /// Tables that the statement reads are noted here.
@@ -101,13 +103,20 @@ impl<S: SystemCatalog> StatementRelations<S> {
 
     fn found(&self, found: Found<'_>, reader: Option<String>) -> Relation {
         self.named.lock().push((found.id(), reader));
+        self.opened(found)
+    }
+
+    fn opened(&self, found: Found<'_>) -> Relation {
         match found {
             Found::Table(def) => {
                 self.reads.iter().for_each(|reads| reads.note_table(def.id));
                 let chunks = self.catalog.chunks(def.id).iter().cloned().collect();
                 self.at_replicas(Relation::Table { def: def.clone(), chunks: Arc::new(chunks) }, Some(&self.catalog))
             }
-            Found::View(view) => Relation::View { sql: own_text(&view.bound, view.id) },
+            Found::View(view) => {
+                let reading = self.catalog.aggregates().get(&view.id).map(|aggregate| aggregate.reading.clone());
+                Relation::View { sql: own_text(&view.bound, view.id), reading }
+            }
             Found::Sequence(sequence) => pgcatalog::sequence_rows(&self.system, sequence.id),
         }
     }
@@ -122,18 +131,23 @@ impl<S: SystemCatalog> StatementRelations<S> {
     }
 
     /// What a view names. While it is made, it is not known and its maker reads.
-    fn bound(&self, schema: &str, name: &str) -> Option<Relation> {
+    fn bound(
+        &self,
+        schema: &str,
+        name: &str,
+        open: impl Fn(Found<'_>, Option<String>) -> Relation,
+    ) -> Option<Relation> {
         let view = schema.strip_prefix(PRIVATE)?.parse().ok().and_then(|id| self.catalog.relation_by_id(TableId(id)));
         let now = name.strip_suffix(NOW);
         let found = self.catalog.relation_by_id(TableId(now.unwrap_or(name).parse().ok()?))?;
         let (reads, owner) = match view {
             Some(Found::View(view)) => (&view.reads, &view.owner),
             Some(Found::Table(table)) => (&table.query.as_ref()?.reads, &table.owner),
-            _ => return Some(self.found(found, None)),
+            _ => return Some(open(found, None)),
         };
         let (then, current) = (reads.get(&found.id())?, found.column_names());
         if now.is_some() || *then == current {
-            return Some(self.found(found, Some(owner.clone())));
+            return Some(open(found, Some(owner.clone())));
         }
         let quoted = |name: &str| Ident::with_quote('"', name).to_string();
         let kept = then.iter().filter_map(|(id, name)| {
@@ -142,6 +156,7 @@ impl<S: SystemCatalog> StatementRelations<S> {
         });
         let kept = kept.collect::<Vec<_>>().join(", ");
         Some(Relation::View {
+            reading: None,
             sql: format!("SELECT {kept} FROM {}.{}", quoted(schema), quoted(&format!("{name}{NOW}"))),
         })
     }
@@ -235,7 +250,51 @@ pub(super) fn find<'a>(
     }
 }
 
+/// `_timescaledb_internal._materialized_hypertable_2` is another name of a continuous aggregate.
+pub(super) fn by_partials<'a>(
+    catalog: &'a CatalogState,
+    database: &str,
+    schema: Option<&str>,
+    name: &str,
+) -> Option<&'a Arc<ContinuousDef>> {
+    let place = (database, schema?, name);
+    catalog.aggregates().values().find(|aggregate| Found::Table(catalog.partials_of(aggregate)).place() == place)
+}
+
+impl<S: SystemCatalog + Send + Sync> Aggregates for StatementRelations<S> {
+    fn all(&self) -> &BTreeMap<TableId, Arc<ContinuousDef>> {
+        self.catalog.aggregates()
+    }
+
+    fn reference(&self, (schema, name): &(Option<String>, String)) -> Option<(TableId, TableId)> {
+        bound_relation(&(schema.clone(), name.trim_end_matches(NOW).to_owned()))
+    }
+
+    fn names(&self, relation: TableId) -> ((Option<String>, String), String) {
+        let shown = self.catalog.relation_by_id(relation).map(|found| found.name().to_owned());
+        ((Some(private_schema(None)), relation.0.to_string()), shown.unwrap_or_default())
+    }
+
+    fn unchecked(&self, (schema, name): &(Option<String>, String)) -> Option<Relation> {
+        match schema.as_deref() {
+            Some(schema) if is_bound(schema) => self.bound(schema, name, |found, _| self.opened(found)),
+            schema => self.relation(schema, name),
+        }
+    }
+
+    fn dirty(&self, aggregate: &ContinuousDef) -> TimeRanges {
+        if let Some(reads) = &self.reads {
+            reads.note_chunks(self.catalog.chunks(aggregate.hypertable).iter().map(|chunk| chunk.id));
+        }
+        self.changes.dirty(&self.catalog, aggregate)
+    }
+}
+
 impl<S: SystemCatalog + Send + Sync> Relations for StatementRelations<S> {
+    fn aggregates(&self) -> Option<&dyn Aggregates> {
+        Some(self)
+    }
+
     fn sequences(&self) -> Option<Arc<dyn Sequences>> {
         self.sequences.clone()
     }
@@ -246,9 +305,11 @@ impl<S: SystemCatalog + Send + Sync> Relations for StatementRelations<S> {
             return Some(self.at_replicas(own.clone(), None));
         }
         if let Some(schema) = schema.filter(|schema| is_bound(schema)) {
-            return self.bound(schema, name);
+            return self.bound(schema, name, |found, reader| self.found(found, reader));
         }
-        match find(&self.catalog, &self.database, &self.search_path, schema, name) {
+        let of_partials =
+            || self.catalog.relation_by_id(by_partials(&self.catalog, &self.database, schema, name)?.view);
+        match find(&self.catalog, &self.database, &self.search_path, schema, name).or_else(of_partials) {
             Some(found) => Some(self.found(found, None)),
             None => {
                 let rows = pgcatalog::relation(schema, name, &self.system).ok()??;

@@ -9,7 +9,7 @@ use super::temporary::with_own;
 use super::variables::SERVER_VERSION;
 use super::{Session, Variables};
 use crate::cluster::catalog::{
-    Action, CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Relation, Right, SequenceDef,
+    CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Relation, Right, SequenceDef,
     SequencePosition, everybody, predefined,
 };
 use crate::cluster::txn::locks::Object;
@@ -89,7 +89,10 @@ fn grantee_text(grantee: &Grantee) -> &str {
 
 impl SystemCatalog for System {
     fn tables(&self) -> Vec<Arc<TableDef>> {
-        let own = self.catalog.tables().filter(|table| table.database == self.database);
+        let own = self
+            .catalog
+            .tables()
+            .filter(|table| table.database == self.database && self.catalog.aggregate_in(table.id).is_none());
         let shown = |table: &Arc<TableDef>| match &table.query {
             None => Arc::clone(table),
             Some(query) => {
@@ -110,6 +113,11 @@ impl SystemCatalog for System {
         let own = self.catalog.views().filter(|view| view.database == self.database);
         own.map(|view| View {
             oid: view.id.0,
+            continuous: self
+                .catalog
+                .aggregates()
+                .get(&view.id)
+                .map(|aggregate| (Arc::clone(aggregate), Arc::clone(self.catalog.partials_of(aggregate)))),
             reads: view.reads.keys().copied().collect(),
             schema: view.schema.clone(),
             name: view.name.clone(),
@@ -213,12 +221,19 @@ impl SystemCatalog for System {
     }
 
     fn jobs(&self) -> Vec<(Arc<Job>, Option<History>)> {
-        let own = |job: &&Arc<Job>| match (&job.action, job.table.and_then(|table| self.catalog.table_by_id(table))) {
-            (Action::Call(call), _) => call.database == self.database,
-            (_, table) => table.is_some_and(|table| table.database == self.database),
-        };
+        let own = |job: &&Arc<Job>| self.catalog.job_owner(job).is_some_and(|(database, _)| *database == self.database);
         let jobs = self.catalog.jobs().filter(own);
-        jobs.map(|job| (job.clone(), self.front.histories.of(job.id))).collect()
+        let user = self.current_user();
+        let (held, is_superuser) =
+            (self.catalog.memberships(&user), self.catalog.role(&user).is_ok_and(|role| role.superuser));
+        // Errors may tell of rows: only who may act as its owner sees a job's runs.
+        let shown = |job: &Job, history: History| match is_superuser
+            || self.catalog.job_owner(job).is_some_and(|(_, owner)| held.contains(owner))
+        {
+            true => history,
+            false => History { log: Arc::default(), ..history },
+        };
+        jobs.map(|job| (job.clone(), History::of(&self.catalog, job.id).map(|history| shown(job, history)))).collect()
     }
 
     fn timescaledb(&self) -> bool {
@@ -328,6 +343,7 @@ impl SystemCatalog for System {
             let database = match &wanted.object {
                 Object::Transaction(_) | Object::Row(_) => None,
                 Object::Table(table) => self.catalog.table_by_id(*table).map(|table| table.database.clone()),
+                Object::Job(job) => self.catalog.job(*job).and_then(|job| Some(self.catalog.job_owner(job)?.0.clone())),
                 Object::Advisory { database, .. } => Some(database.clone()),
             };
             ListedLock { wanted, granted, database }

@@ -43,6 +43,16 @@ impl Session {
     ) -> Result<u64> {
         self.lock_table(table, Mode::AccessExclusive, true).await?;
         self.refresh().await?;
+        let would_lose = |aggregate: &std::sync::Arc<engine::continuous::ContinuousDef>| {
+            aggregate.materialized_only
+                || !aggregate.coverage.archived.is_empty()
+                || aggregate.coverage.kept_from.is_some()
+        };
+        if self.catalog().await.aggregates_over(table.id).any(would_lose) {
+            return Err(Error::unsupported(
+                "rewriting a hypertable whose continuous aggregates have seen retention or are materialized only",
+            ));
+        }
         // It knows the chunks there are now, whose files stay until nobody reads them.
         let (_, mut rows) = rows_of(self, statement).await?;
         self.change(CatalogChange::Truncate(table.id)).await?;

@@ -79,13 +79,24 @@ pub fn drop(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "invalid time range for dropping chunks")
             .hint("At least one of older_than/newer_than or created_before/created_after must be provided."));
     }
+    let catalog = host.catalog();
+    let is_by_age = ["newer_than", "created_before", "created_after"].iter().all(|bound| args.value(bound).is_null());
+    if catalog.aggregate_in(table.id).is_some() && !is_by_age {
+        return Err(Error::unsupported("dropping chunks of a continuous aggregate by anything but older_than"));
+    }
+    let is_aggregated = catalog.is_aggregated(table.id);
+    if is_aggregated {
+        host.upkeep.push(crate::sql::session::Upkeep::DropChunks(table.id, chunks.clone()));
+    }
     let mut rows = Vec::with_capacity(chunks.len());
     for chunk in chunks {
         let name = qualified(&hypertable, &chunk);
         if args.bool("verbose", false) {
             host.notice(Notice { severity: Severity::Info, ..Notice::notice(format!("dropping chunk {name}")) });
         }
-        host.change(CatalogChange::DropChunk { table: table.id, chunk: chunk.id })?;
+        if !is_aggregated {
+            host.change(CatalogChange::DropChunk { table: table.id, chunk: chunk.id })?;
+        }
         rows.push(vec![Value::text(name)]);
     }
     Ok(rows)

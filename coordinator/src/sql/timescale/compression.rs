@@ -113,7 +113,7 @@ fn invalid(message: &str) -> Error {
     Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
 }
 
-fn boolean(value: Option<&str>) -> Option<bool> {
+pub(crate) fn boolean(value: Option<&str>) -> Option<bool> {
     match value.map(str::to_ascii_lowercase).as_deref() {
         None | Some("true" | "t" | "on" | "yes" | "y" | "1") => Some(true),
         Some("false" | "f" | "off" | "no" | "n" | "0") => Some(false),

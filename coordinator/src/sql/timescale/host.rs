@@ -4,12 +4,12 @@
 use super::policies::{self, Kind};
 use super::signature::{self, Bound};
 use super::{advisory, attachment, chunks, compress, hypertable, jobs, nodes, replicas, server, sizes};
-use crate::cluster::catalog::{CatalogChange, CatalogState, NodeDef};
+use crate::cluster::catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef};
 use crate::cluster::txn::ReplicaGoal;
 use crate::service::Notice;
 use crate::sql::pgcatalog::{Argument, Functions, Row, Signature, Value};
 use crate::sql::session::{Session, System, qualified_name};
-use engine::{ChunkDef, Hypertable, TableDef};
+use engine::{ChunkDef, Hypertable, PgType, TableDef};
 use proto::{ChunkId, Error, NodeName, Result, SqlState, TableId};
 use std::future::Future;
 use std::sync::Arc;
@@ -43,6 +43,8 @@ pub(crate) struct Host<'a> {
     pub(super) system: &'a System,
     /// What the statement waits for when its calls are done.
     pub(super) goals: Vec<ReplicaGoal>,
+    /// And what it does then.
+    pub(super) upkeep: Vec<crate::sql::session::Upkeep>,
 }
 
 /// Runs `work` with the session's functions on a thread that may wait.
@@ -52,8 +54,12 @@ pub(crate) async fn with_host<T>(
 ) -> Result<T> {
     let catalog = session.catalog().await;
     let system = System::new(session, catalog);
-    let mut host = Host { session, system: &system, goals: Vec::new() };
-    let (done, goals) = (tokio::task::block_in_place(|| work(&system, &mut host))?, host.goals);
+    let mut host = Host { session, system: &system, goals: Vec::new(), upkeep: Vec::new() };
+    let done = tokio::task::block_in_place(|| work(&system, &mut host))?;
+    let Host { goals, upkeep, .. } = host;
+    for work in upkeep {
+        session.keep_up(work).await?;
+    }
     replicas::wait_for(session, goals).await?;
     Ok(done)
 }
@@ -74,9 +80,9 @@ impl Functions for Host<'_> {
         let mut nothing = |relation: &Value| match relation {
             Value::Null => true,
             // The OID of no table.
-            Value::Int(oid) => {
-                u32::try_from(*oid).map_or(true, |oid| self.catalog().table_by_id(TableId(oid)).is_none())
-            }
+            Value::Int(oid) => u32::try_from(*oid).map_or(true, |oid| {
+                self.catalog().table_by_id(TableId(oid)).is_none() && self.catalog().aggregate(TableId(oid)).is_err()
+            }),
             _ => false,
         };
         if OF_SIZES.contains(&name)
@@ -126,6 +132,10 @@ impl Host<'_> {
             "remove_retention_policy" => policies::remove_retention(self, args),
             "add_compression_policy" => policies::add(self, args, Kind::Compression),
             "remove_compression_policy" => policies::remove_compression(self, args),
+            "add_continuous_aggregate_policy" => policies::add_refresh(self, args),
+            "remove_continuous_aggregate_policy" => policies::remove_refresh(self, args),
+            "refresh_continuous_aggregate" => super::continuous::refresh(self, args),
+            "set_integer_now_func" => super::continuous::set_integer_now(self, args),
             "add_job" => jobs::add(self, args),
             "alter_job" => jobs::alter(self, args),
             "delete_job" => jobs::delete(self, args),
@@ -171,14 +181,41 @@ impl Host<'_> {
         self.session.notice(notice);
     }
 
-    /// A table as a `regclass` argument names it.
+    /// A table as a `regclass` argument names it. A continuous aggregate stands for the table of its partials.
     ///
     /// # Errors
     /// `42P01 relation "x" does not exist`, `42809` for a view.
     pub(super) fn table(&mut self, name: Option<&str>) -> Result<Arc<TableDef>> {
         let catalog = self.catalog();
         let name = name.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "relation cannot be NULL"))?;
-        self.session.table_named(&catalog, name)
+        match self.session.aggregate_named(&catalog, name)? {
+            Some(aggregate) => Ok(Arc::clone(catalog.partials_of(&aggregate))),
+            None => self.session.table_named(&catalog, name),
+        }
+    }
+
+    /// How messages call the table: partials by the name of their aggregate.
+    pub(super) fn name_of(&mut self, table: &TableDef) -> String {
+        let catalog = self.catalog();
+        let view = catalog.aggregate_in(table.id).and_then(|aggregate| catalog.relation_by_id(aggregate.view));
+        view.map_or_else(|| table.name.clone(), |view| view.name().to_owned())
+    }
+
+    /// The function or procedure that a `regproc` argument names; `None` when it does not take these types.
+    ///
+    /// # Errors
+    /// `42883` when there is none of that name.
+    pub(super) fn routine(&mut self, given: &str, types: &[PgType]) -> Result<Option<Arc<FunctionDef>>> {
+        let (catalog, (schema, name)) = (self.catalog(), qualified_name(given)?);
+        let path = schema.map_or_else(|| self.session.search_path(), |schema| vec![schema]);
+        let mut named =
+            path.iter().flat_map(|schema| catalog.functions_named(self.session.database(), schema, &name)).peekable();
+        if named.peek().is_none() {
+            return Err(Error::new(SqlState::UNDEFINED_FUNCTION, format!("function \"{given}\" does not exist")));
+        }
+        Ok(named
+            .find(|def| def.takes(types.len()) && def.arguments.iter().zip(types).all(|(own, ty)| own.ty == *ty))
+            .cloned())
     }
 
     /// # Errors
@@ -253,7 +290,11 @@ impl Host<'_> {
     pub(super) fn check_owner(&mut self, table: &TableDef) -> Result<()> {
         self.session.check_writable("this function")?;
         let runtime = tokio::runtime::Handle::current();
-        runtime.block_on(self.session.check_owner(table))
+        let (kind, name) = match self.catalog().aggregate_in(table.id) {
+            Some(_) => ("continuous aggregate", format!("\"{}\"", self.name_of(table))),
+            None => ("table", self.name_of(table)),
+        };
+        runtime.block_on(self.session.check_owner_of(kind, &name, &table.owner))
     }
 
     /// No chunk of it holds a row, as far as this transaction knows.

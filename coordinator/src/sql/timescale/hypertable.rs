@@ -64,6 +64,7 @@ pub fn create(host: &mut Host<'_>, args: &Bound<'_>, function: Function) -> Resu
     let id = host.session.cluster().new_hypertable_id();
     let prefix = if distributed { "_dist_hyper" } else { "_hyper" };
     let hypertable = Hypertable {
+        integer_now: None,
         id,
         time_column: time.id,
         slicing,

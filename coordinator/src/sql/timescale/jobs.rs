@@ -1,15 +1,12 @@
 //! `add_job`, `alter_job`, `delete_job`, `run_job`.
 
-use super::compress::seal;
 use super::host::Host;
 use super::policies::{check_interval, time_zone};
 use super::signature::{Bound, Function, may, need, rows, scalar, void};
 use super::value::{instant, interval, span};
-use crate::cluster::catalog::{Action, Age, Call, CatalogChange, FunctionDef, Job, Span};
-use crate::jobs::due_chunks;
+use crate::cluster::catalog::{Action, Age, Call, CatalogChange, Job, Span};
 use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
-use crate::sql::session::qualified_name;
 use engine::{PgType, TableDef};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -80,11 +77,7 @@ fn find(host: &mut Host<'_>, id: i64) -> Option<Found> {
     let catalog = host.catalog();
     let job = catalog.job(u32::try_from(id).ok()?)?.clone();
     let table = job.table.and_then(|table| catalog.table_by_id(table)).cloned();
-    let (database, owner) = match (&job.action, &table) {
-        (Action::Call(call), _) => (&call.database, &call.owner),
-        (_, Some(table)) => (&table.database, &table.owner),
-        (_, None) => return None,
-    };
+    let (database, owner) = catalog.job_owner(&job)?;
     let (is_here, owner) = (database == host.session.database(), owner.clone());
     is_here.then_some(Found { job, table, owner })
 }
@@ -114,12 +107,10 @@ pub fn add(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let interval = span(args.argument("schedule_interval"))?;
     let interval = interval.ok_or_else(|| invalid("schedule interval cannot be NULL"))?;
     check_interval(interval)?;
-    if !args.value("check_config").is_null() {
-        return Err(Error::unsupported("a check function of one's own"));
-    }
+
     let config = args.text("config").map(str::to_owned);
     config.as_deref().map(object).transpose()?;
-    let (schema, name) = procedure(host, name)?;
+    let (schema, name) = procedure(host, name, &[PgType::Int4, PgType::Jsonb])?;
     let (context, now_us) = (host.session.times()?, host.session.settings().now_us);
     let fixed_schedule = args.bool("fixed_schedule", true);
     let initial_start_us = instant(args.argument("initial_start"), &context)?.or(fixed_schedule.then_some(now_us));
@@ -127,7 +118,7 @@ pub fn add(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let job = Job {
         id: host.session.cluster().new_job_id(),
         table: None,
-        action: Action::Call(Call { database, owner, schema, name, config }),
+        action: checked(host, args, Action::Call(Call { database, owner, schema, name, config, check: None }))?,
         schedule_interval: interval,
         max_runtime: Span::default(),
         max_retries: -1,
@@ -146,26 +137,30 @@ pub fn add(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
 /// The schema and name of what a `regproc` argument names.
 ///
 /// # Errors
-/// `42883` when there is none, or it does not take a job's number and configuration.
-fn procedure(host: &mut Host<'_>, given: &str) -> Result<(String, String)> {
-    let (catalog, database) = (host.catalog(), host.session.database().to_owned());
-    let (schema, name) = qualified_name(given)?;
-    let path = schema.map_or_else(|| host.session.search_path(), |schema| vec![schema]);
-    let mut named = path.iter().flat_map(|schema| catalog.functions_named(&database, schema, &name)).peekable();
-    if named.peek().is_none() {
-        let text = format!("function \"{given}\" does not exist");
-        return Err(Error::new(SqlState::UNDEFINED_FUNCTION, text));
-    }
-    let taking = |def: &&Arc<FunctionDef>| {
-        let types = def.arguments.iter().map(|argument| &argument.ty).take(2).collect::<Vec<_>>();
-        def.takes(2) && types == [&PgType::Int4, &PgType::Jsonb]
-    };
-    let found = named.find(taking).map(|def| (def.schema.clone(), def.name.clone()));
-    found.ok_or_else(|| {
-        let text = format!("function or procedure {name}(integer, jsonb) does not exist");
-        let hint = "A job's procedure takes the job's number and its configuration.";
-        Error::new(SqlState::UNDEFINED_FUNCTION, text).hint(hint)
+/// `42883` when there is none, or it does not take these types.
+fn procedure(host: &mut Host<'_>, given: &str, types: &[PgType]) -> Result<(String, String)> {
+    host.routine(given, types)?.map(|def| (def.schema.clone(), def.name.clone())).ok_or_else(|| {
+        let types = types.iter().map(PgType::to_string).collect::<Vec<_>>().join(", ");
+        let hint =
+            "A job's procedure takes the job's number and its configuration; its check function, the configuration.";
+        Error::new(SqlState::UNDEFINED_FUNCTION, format!("function or procedure {given}({types}) does not exist"))
+            .hint(hint)
     })
+}
+
+/// With the check function that the arguments name, once that has accepted a new configuration.
+fn checked(host: &mut Host<'_>, args: &Bound<'_>, mut action: Action) -> Result<Action> {
+    let named = args.text("check_config");
+    let Action::Call(call) = &mut action else {
+        return named.map_or(Ok(action), |_| Err(Error::unsupported("a check function of one's own for a policy")));
+    };
+    if let Some(name) = named {
+        call.check = Some(procedure(host, name, &[PgType::Jsonb])?);
+    }
+    if let Some(check) = call.check.as_ref().filter(|_| named.or(args.text("config")).is_some()) {
+        tokio::runtime::Handle::current().block_on(host.session.check_config(check, call.config.as_deref()))?;
+    }
+    Ok(action)
 }
 
 pub fn delete(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
@@ -179,20 +174,7 @@ pub fn delete(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
 /// Inside the caller's transaction, and without a trace in the job's statistics; as in TimescaleDB.
 pub fn run(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let Found { job, .. } = owned(host, job_id(args)?, "run")?;
-    if let Action::Call(call) = &job.action {
-        let runtime = tokio::runtime::Handle::current();
-        runtime.block_on(host.session.call_for_job(job.id, call))?;
-        return Ok(vec![void()]);
-    }
-    let now_us = host.session.settings().now_us;
-    let (table, _, chunks) = due_chunks(&host.catalog(), &job, now_us)?;
-    for chunk in chunks {
-        match job.action {
-            Action::Retention(_) => host.change(CatalogChange::DropChunk { table: table.id, chunk: chunk.id })?,
-            Action::Compression(_) => seal(host, &table, &chunk)?,
-            Action::Call(_) => {}
-        }
-    }
+    host.upkeep.push(crate::sql::session::Upkeep::Job(job));
     Ok(vec![void()])
 }
 
@@ -210,9 +192,9 @@ pub fn alter(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     }
     let Found { job, table, .. } = owned(host, id, "alter")?;
     let hypertable = table.as_ref().and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
-    let job = altered(host, args, &job, hypertable)?;
+    let job = altered(host, args, &job, table.as_deref())?;
     host.change(CatalogChange::AlterJob(job.clone()))?;
-    let history = host.session.histories().of(job.id).unwrap_or_default();
+    let history = crate::jobs::History::of(&host.catalog(), job.id).unwrap_or_default();
     let at = |us: Option<i64>| us.map_or(Value::Null, Value::Timestamp);
     Ok(vec![vec![
         Value::Int(job.id.into()),
@@ -231,12 +213,10 @@ pub fn alter(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
 }
 
 /// The job with what the arguments say; what they leave out stays.
-fn altered(host: &mut Host<'_>, args: &Bound<'_>, job: &Job, hypertable: u32) -> Result<Job> {
+fn altered(host: &mut Host<'_>, args: &Bound<'_>, job: &Job, table: Option<&TableDef>) -> Result<Job> {
     let context = host.session.times()?;
     let mut job = job.clone();
-    if !args.value("check_config").is_null() {
-        return Err(Error::unsupported("a check function of one's own"));
-    }
+
     if let Some(interval) = span(args.argument("schedule_interval"))? {
         check_interval(interval)?;
         job.schedule_interval = interval;
@@ -249,8 +229,10 @@ fn altered(host: &mut Host<'_>, args: &Bound<'_>, job: &Job, hypertable: u32) ->
     job.retry_period = span(args.argument("retry_period"))?.unwrap_or(job.retry_period);
     job.scheduled = args.bool("scheduled", job.scheduled);
     if let Some(config) = args.text("config") {
-        job.action = configured(&job, config, hypertable)?;
+        job.action = configured(&job, config, table)?;
     }
+    job.action = checked(host, args, job.action)?;
+    table.zip(job.action.age()).map_or(Ok(()), |(table, age)| super::policies::check_age(host, table, age))?;
     job.initial_start_us = instant(args.argument("initial_start"), &context)?.or(job.initial_start_us);
     job.fixed_schedule = args.bool("fixed_schedule", job.fixed_schedule);
     job.time_zone = time_zone(args)?.or(job.time_zone);
@@ -259,36 +241,44 @@ fn altered(host: &mut Host<'_>, args: &Bound<'_>, job: &Job, hypertable: u32) ->
 }
 
 /// The action with the age that a configuration names. The hypertable stays.
-fn configured(job: &Job, config: &str, hypertable: u32) -> Result<Action> {
-    let invalid = |message: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, message);
-    let text = config;
-    let config = object(config)?;
-    let (after, created_before) = match &job.action {
-        Action::Retention(_) => ("drop_after", "drop_created_before"),
-        Action::Compression(_) => ("compress_after", "compress_created_before"),
+fn configured(job: &Job, text: &str, table: Option<&TableDef>) -> Result<Action> {
+    let (config, invalid) = (object(text)?, |message: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+    let keys @ [first, second, id] = match &job.action {
+        Action::Retention(_) => ["drop_after", "drop_created_before", "hypertable_id"],
+        Action::Compression(_) => ["compress_after", "compress_created_before", "hypertable_id"],
+        Action::Refresh { .. } => ["start_offset", "end_offset", "mat_hypertable_id"],
         Action::Call(call) => return Ok(Action::Call(Call { config: Some(text.to_owned()), ..call.clone() })),
     };
-    let mut age = None;
-    for (key, value) in &config {
-        let span = || match value.as_str() {
-            Some(text) => {
-                let (months, days, micros) = engine::types::parse_interval(text)?;
-                Ok(crate::cluster::catalog::Span { months, days, micros })
-            }
-            None => Err(invalid(format!("invalid value for \"{key}\" in config for job"))),
-        };
-        match key.as_str() {
-            "hypertable_id" if value.as_u64() == Some(hypertable.into()) => {}
-            "hypertable_id" => return Err(Error::unsupported("moving a job to another hypertable")),
-            key if key == after => age = Some(Age::OfRows(span()?)),
-            key if key == created_before => age = Some(Age::SinceMade(span()?)),
-            other => return Err(Error::unsupported(format!("\"{other}\" in the config of a job"))),
-        }
+    if let Some(other) = config.keys().find(|key| !keys.contains(&key.as_str())) {
+        return Err(Error::unsupported(format!("\"{other}\" in the config of a job")));
     }
-    let age = age.ok_or_else(|| invalid(format!("could not find \"{after}\" in config for job")))?;
+    if config
+        .get(id)
+        .is_some_and(|id| id.as_u64() != table.and_then(|table| Some(table.hypertable.as_ref()?.id.into())))
+    {
+        return Err(Error::unsupported("moving a job to another hypertable"));
+    }
+    let counts_units = table.and_then(TableDef::time_column).is_some_and(|(_, time)| time.ty.arrow().is_integer());
+    let age = |key: &str| {
+        let Some(value) = config.get(key).filter(|value| !value.is_null()) else { return Ok(None) };
+        let span = value.as_str().map(engine::types::parse_interval).transpose()?.map(|(months, days, micros)| Span {
+            months,
+            days,
+            micros,
+        });
+        let age = match key.ends_with("created_before") {
+            true => span.map(Age::SinceMade),
+            false if counts_units => value.as_i64().map(Age::Units),
+            false => span.map(Age::OfRows),
+        };
+        age.map(Some).ok_or_else(|| invalid(format!("invalid value for \"{key}\" in config for job")))
+    };
+    let (start, end) = (age(first)?, age(second)?);
+    let one = || end.or(start).ok_or_else(|| invalid(format!("could not find \"{first}\" in config for job")));
     Ok(match job.action {
-        Action::Retention(_) => Action::Retention(age),
-        _ => Action::Compression(age),
+        Action::Refresh { .. } => Action::Refresh { start, end },
+        Action::Retention(_) => Action::Retention(one()?),
+        _ => Action::Compression(one()?),
     })
 }
 

@@ -23,6 +23,13 @@ struct Columns {
     order_by: Vec<(String, bool, bool)>,
 }
 
+/// The same for a view that is a continuous aggregate.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct AggregateLabel {
+    pub materialized_only: bool,
+    pub reading: engine::semantics::Reading,
+}
+
 impl HypertableLabel {
     pub const PROVIDER: &str = "seriatim";
 

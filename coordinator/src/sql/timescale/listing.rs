@@ -171,7 +171,7 @@ fn of_signature(function: &Function) -> ListedFunction {
     let columns = function.columns.iter().map(|(name, ty)| format!("{name} {ty}")).collect::<Vec<_>>();
     let table = columns.len() > 1;
     let result = match function.columns {
-        _ if matches!(function.name, "distributed_exec" | "run_job") => String::new(),
+        _ if matches!(function.name, "distributed_exec" | "run_job" | "refresh_continuous_aggregate") => String::new(),
         [(_, ty)] if function.set => format!("SETOF {ty}"),
         [(_, ty)] => ty.to_string(),
         _ => format!("TABLE({})", columns.join(", ")),

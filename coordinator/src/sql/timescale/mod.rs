@@ -5,7 +5,7 @@
 //! `hypertable` making and changing hypertables · `chunks` showing and dropping chunks · `sizes`
 //! what they weigh · `compression` its table options · `compress` compressing chunks · `policies` adding and removing
 //! them · `jobs` changing and running jobs · `server` the few functions of PostgreSQL itself that change or ask the
-//! session · `advisory` its locks.
+//! session · `advisory` its locks · `continuous` refreshing continuous aggregates.
 //!
 //! Invariants
 //! - A function only adds changes to the statement's transaction; whatever it did is undone by ROLLBACK. Adding a data
@@ -16,6 +16,7 @@ mod attachment;
 mod chunks;
 mod compress;
 mod compression;
+mod continuous;
 mod host;
 mod hypertable;
 mod jobs;
@@ -29,7 +30,7 @@ mod signature;
 mod sizes;
 mod value;
 
-pub(crate) use compression::CompressionOptions;
+pub(crate) use compression::{CompressionOptions, boolean};
 pub(crate) use host::{Host, Known, with_host};
-pub(crate) use label::HypertableLabel;
+pub(crate) use label::{AggregateLabel, HypertableLabel};
 pub(crate) use listing::listed;

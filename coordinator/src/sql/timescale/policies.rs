@@ -1,4 +1,5 @@
-//! `add_retention_policy`, `add_compression_policy` and their removal: jobs on one hypertable.
+//! `add_retention_policy`, `add_compression_policy`, `add_continuous_aggregate_policy` and their removal: jobs on one
+//! hypertable, which may be that of an aggregate's partials.
 
 use super::host::Host;
 use super::signature::{Bound, Function, may, need, scalar, void};
@@ -50,6 +51,28 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &[need("hypertable", "regclass"), may("if_exists", "boolean", "false")],
         &[("remove_compression_policy", PgType::Bool)],
     ),
+    scalar(
+        "add_continuous_aggregate_policy",
+        &[
+            need("continuous_aggregate", "regclass"),
+            need("start_offset", "\"any\""),
+            need("end_offset", "\"any\""),
+            need("schedule_interval", "interval"),
+            may("if_not_exists", "boolean", "false"),
+            may("initial_start", "timestamp with time zone", "NULL::timestamp with time zone"),
+            may("timezone", "text", "NULL::text"),
+        ],
+        &[("add_continuous_aggregate_policy", PgType::Int4)],
+    ),
+    scalar(
+        "remove_continuous_aggregate_policy",
+        &[
+            need("continuous_aggregate", "regclass"),
+            may("if_not_exists", "boolean", "false"),
+            may("if_exists", "boolean", "NULL::boolean"),
+        ],
+        &[("remove_continuous_aggregate_policy", PgType::Void)],
+    ),
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -100,30 +123,115 @@ pub fn add(host: &mut Host<'_>, args: &Bound<'_>, kind: Kind) -> Result<Vec<Row>
     let (table, hypertable) = policy_table(host, args.text(parameter))?;
     host.check_owner(&table)?;
     if kind == Kind::Compression && hypertable.compression.is_none() {
-        let message = format!("compression not enabled on hypertable \"{}\"", table.name);
+        let what = if host.catalog().aggregate_in(table.id).is_some() { "continuous aggregate" } else { "hypertable" };
+        let message = format!("compression not enabled on {what} \"{}\"", host.name_of(&table));
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
             .hint("Enable compression before adding a compression policy."));
     }
     let age = age(args, kind, &table, &hypertable)?;
-    if let Some(existing) = existing(host, &table, kind) {
-        return already(host, args, &table, kind, existing.action.age() == Some(age));
+    check_age(host, &table, age)?;
+    if let Some(existing) = existing(host, &table, |job| kind.is_of(job)) {
+        let or = if kind == Kind::Compression && !args.bool("if_not_exists", false) {
+            " or continuous aggregate"
+        } else {
+            ""
+        };
+        let text = format!("{} policy already exists for hypertable{or} \"{}\"", kind.name(), host.name_of(&table));
+        return already(host, args, text, existing.action.age() == Some(age));
     }
-    let context = host.session.times()?;
     let schedule_interval = match span(args.argument("schedule_interval"))? {
         Some(given) => given,
         None => default_interval(kind, &table, &hypertable),
     };
+    schedule(host, args, &table, kind.action(age), schedule_interval)
+}
+
+/// # Errors
+/// `0A000` for partials, whose chunks are not made in the order of their rows.
+pub(super) fn check_age(host: &mut Host<'_>, table: &TableDef, age: Age) -> Result<()> {
+    match age {
+        Age::SinceMade(_) if host.catalog().aggregate_in(table.id).is_some() => {
+            Err(Error::unsupported("a policy by the time of creation on a continuous aggregate"))
+        }
+        _ => Ok(()),
+    }
+}
+
+pub fn add_refresh(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    let (aggregate, catalog) = (super::continuous::owned(host, args)?, host.catalog());
+    let (table, invalid) =
+        (catalog.partials_of(&aggregate), |text: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
+    let (_, time) = table.time_column().expect("partials are a hypertable");
+    let offset = |name: &str| match (args.value(name), time.ty.arrow().is_integer()) {
+        (Value::Null, _) => Ok(None),
+        (Value::Int(_) | Value::Text(_), true) => units(args, name, table).map(Some),
+        (Value::Interval(_) | Value::Text(_), false) => Ok(span(args.argument(name))?.map(Age::OfRows)),
+        _ => Err(invalid(format!("invalid parameter value for {name}"))),
+    };
+    let (start, end) = (offset("start_offset")?, offset("end_offset")?);
+    let length = |age| match age {
+        Age::OfRows(span) | Age::SinceMade(span) => Span::length_us(&span),
+        Age::Units(units) => units,
+    };
+    if start
+        .zip(end)
+        .is_some_and(|(start, end)| length(start).saturating_sub(length(end)) / 2 < aggregate.bucket.length())
+    {
+        let detail = format!(
+            "The start and end offsets must cover at least two buckets in the valid time range of type \"{}\".",
+            time.ty
+        );
+        return Err(invalid("policy refresh window too small".to_owned()).detail(detail));
+    }
+    let action = Action::Refresh { start, end };
+    if let Some(existing) = existing(host, table, is_refresh) {
+        let text = format!("continuous aggregate policy already exists for \"{}\"", host.name_of(table));
+        return already(host, args, text, existing.action == action);
+    }
+    let interval = span(args.argument("schedule_interval"))?
+        .ok_or_else(|| invalid("cannot use NULL schedule interval".to_owned()))?;
+    schedule(host, args, table, action, interval)
+}
+
+fn is_refresh(job: &Job) -> bool {
+    matches!(job.action, Action::Refresh { .. })
+}
+
+/// An age by a time column of integers.
+fn units(args: &Bound<'_>, name: &str, table: &TableDef) -> Result<Age> {
+    if table.hypertable.iter().all(|hypertable| hypertable.integer_now.is_none()) {
+        return Err(Error::new(SqlState::UNDEFINED_FUNCTION, "integer_now function not set")
+            .detail(format!("\"{name}\" is counted from now, which an integer time column does not tell."))
+            .hint("Call set_integer_now_func for the hypertable."));
+    }
+    let invalid = || Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid value for parameter {name}"));
+    args.int(name)?.map(Age::Units).ok_or_else(invalid)
+}
+
+fn schedule(
+    host: &mut Host<'_>,
+    args: &Bound<'_>,
+    table: &TableDef,
+    action: Action,
+    schedule_interval: Span,
+) -> Result<Vec<Row>> {
     check_interval(schedule_interval)?;
+    let (max_runtime, retry_period) = match action {
+        Action::Retention(_) => (Span::of_micros(5 * MINUTE_US), Span::of_micros(5 * MINUTE_US)),
+        Action::Compression(_) => (Span::default(), Span::of_micros(60 * MINUTE_US)),
+        _ => (Span::default(), schedule_interval),
+    };
+    let context = host.session.times()?;
     let initial_start_us = instant(args.argument("initial_start"), &context)?;
     let time_zone = time_zone(args)?;
     let job = Job {
         id: host.session.cluster().new_job_id(),
         table: Some(table.id),
-        action: kind.action(age),
+        action,
         schedule_interval,
-        max_runtime: Span::of_micros(if kind == Kind::Retention { 5 * MINUTE_US } else { 0 }),
+        max_runtime,
         max_retries: -1,
-        retry_period: Span::of_micros(if kind == Kind::Retention { 5 } else { 60 } * MINUTE_US),
+        retry_period,
         scheduled: true,
         fixed_schedule: initial_start_us.is_some(),
         initial_start_us,
@@ -157,11 +265,7 @@ fn age(args: &Bound<'_>, kind: Kind, table: &TableDef, hypertable: &Hypertable) 
             Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message))
         }
         (None, Some(span)) => Ok(Age::SinceMade(span)),
-        (Some(_), None) if is_integer(table, hypertable) => {
-            Err(Error::new(SqlState::UNDEFINED_FUNCTION, "integer_now function not set")
-                .detail(format!("\"{after}\" is counted from now, which an integer time column does not tell."))
-                .hint(format!("Use \"{created_before}\"; set_integer_now_func is not supported yet.")))
-        }
+        (Some(_), None) if is_integer(table, hypertable) => units(args, after, table),
         (Some(argument), None) => match span(Some(argument))? {
             Some(span) => Ok(Age::OfRows(span)),
             None if kind == Kind::Retention => {
@@ -215,22 +319,20 @@ pub(super) fn time_zone(args: &Bound<'_>) -> Result<Option<String>> {
     }
 }
 
-fn existing(host: &mut Host<'_>, table: &TableDef, kind: Kind) -> Option<Arc<Job>> {
+fn existing(host: &mut Host<'_>, table: &TableDef, is_it: impl Fn(&Job) -> bool) -> Option<Arc<Job>> {
     let catalog = host.catalog();
-    catalog.jobs().find(|job| job.table == Some(table.id) && kind.is_of(job)).cloned()
+    catalog.jobs().find(|job| job.table == Some(table.id) && is_it(job)).cloned()
 }
 
-fn already(host: &mut Host<'_>, args: &Bound<'_>, table: &TableDef, kind: Kind, same: bool) -> Result<Vec<Row>> {
-    let what = format!("{} policy already exists for hypertable", kind.name());
-    let name = &table.name;
+fn already(host: &mut Host<'_>, args: &Bound<'_>, text: String, same: bool) -> Result<Vec<Row>> {
     if !args.bool("if_not_exists", false) {
-        let aggregate = if kind == Kind::Compression { " or continuous aggregate" } else { "" };
-        return Err(Error::new(SqlState::DUPLICATE_OBJECT, format!("{what}{aggregate} \"{name}\""))
-            .hint("Set option \"if_not_exists\" to true to avoid error."));
+        return Err(
+            Error::new(SqlState::DUPLICATE_OBJECT, text).hint("Set option \"if_not_exists\" to true to avoid error.")
+        );
     }
     host.notice(match same {
-        true => Notice::notice(format!("{what} \"{name}\", skipping")),
-        false => Notice { severity: Severity::Warning, ..Notice::notice(format!("{what} \"{name}\"")) }
+        true => Notice::notice(format!("{text}, skipping")),
+        false => Notice { severity: Severity::Warning, ..Notice::notice(text) }
             .detail("A policy already exists with different arguments.")
             .hint("Remove the existing policy before adding a new one."),
     });
@@ -250,12 +352,28 @@ pub fn remove_compression(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<R
 fn remove(host: &mut Host<'_>, args: &Bound<'_>, parameter: &str, kind: Kind) -> Result<bool> {
     let (table, _) = policy_table(host, args.text(parameter))?;
     host.check_owner(&table)?;
-    if let Some(job) = existing(host, &table, kind) {
+    let message = format!("{} policy not found for hypertable \"{}\"", kind.name(), host.name_of(&table));
+    let job = existing(host, &table, |job| kind.is_of(job));
+    removed(host, job, args.bool("if_exists", false), message)
+}
+
+pub fn remove_refresh(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    let (aggregate, catalog) = (super::continuous::owned(host, args)?, host.catalog());
+    let table = catalog.partials_of(&aggregate);
+    let (job, message) = (
+        existing(host, table, is_refresh),
+        format!("continuous aggregate policy not found for \"{}\"", host.name_of(table)),
+    );
+    removed(host, job, args.bool("if_exists", args.bool("if_not_exists", false)), message)?;
+    Ok(vec![void()])
+}
+
+fn removed(host: &mut Host<'_>, job: Option<Arc<Job>>, if_exists: bool, message: String) -> Result<bool> {
+    if let Some(job) = job {
         host.change(CatalogChange::DropJob(job.id))?;
         return Ok(true);
     }
-    let message = format!("{} policy not found for hypertable \"{}\"", kind.name(), table.name);
-    if !args.bool("if_exists", false) {
+    if !if_exists {
         return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
     }
     host.notice(Notice::notice(format!("{message}, skipping")));

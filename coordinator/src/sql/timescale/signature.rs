@@ -268,10 +268,6 @@ const REFUSED: &[&str] = &[
     "recompress_chunk",
     "reorder_chunk",
     "add_reorder_policy",
-    "refresh_continuous_aggregate",
-    "add_continuous_aggregate_policy",
-    "remove_continuous_aggregate_policy",
-    "set_integer_now_func",
 ];
 
 /// All that are served: those above, and those that are listed beside what serves them.
@@ -282,6 +278,7 @@ pub fn functions() -> impl Iterator<Item = &'static Function> {
         .chain(compress::FUNCTIONS)
         .chain(policies::FUNCTIONS)
         .chain(jobs::FUNCTIONS)
+        .chain(super::continuous::FUNCTIONS)
         .chain(attachment::FUNCTIONS)
         .chain(replicas::FUNCTIONS)
 }

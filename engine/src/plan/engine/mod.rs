@@ -1,11 +1,13 @@
 //! The coordinator's door to all of this: prepare a statement, run it, explain it.
 
 use crate::PgType;
+use crate::continuous::ContinuousDef;
 use crate::error::reveal;
 use crate::exec::executor::{EngineOptions, PARTITIONS_MAX, runtime, task};
 use crate::exec::operators::conditions_in_turn;
 use crate::fragment::scan::RelationName;
 use crate::plan::context::{QueryContext, Scope};
+use crate::plan::continuous::{self, Maintenance};
 use crate::plan::cut::fragment;
 use crate::plan::dependencies::{Used, is_unchanged, used};
 use crate::plan::direct::Direct;
@@ -152,7 +154,7 @@ impl Engine {
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &self.runtime);
         roomy(|| {
-            let planned = Planner::new(&state, &scope).plan(statement.clone(), param_types)?;
+            let planned = Planner::new(&state, &scope).plan(statement, param_types)?;
             let columns = output_columns(&state, &planned.plan, &scope)?;
             let (statement, params) = (statement.clone(), planned.params);
             let (used, templates) = (scope.used().into_iter().map(used).collect(), Arc::default());
@@ -223,6 +225,7 @@ impl Engine {
         let planned = planned.interruptible()?;
         let plan = Arc::clone(&planned.plan);
         let planning = self.clock.elapsed() - started;
+        let notes = planned.task.session_config().get_extension::<Scope>().map_or_else(Vec::new, |scope| scope.notes());
         let mut analyzed = None;
         if options.analyze {
             let started = self.clock.elapsed();
@@ -233,7 +236,11 @@ impl Engine {
             }
             analyzed = Some(Analyzed { rows, execution: self.clock.elapsed() - started });
         }
-        Ok(explain::explained(plan.as_ref(), planning, analyzed.as_ref(), options))
+        let mut explained = explain::explained(plan.as_ref(), planning, analyzed.as_ref(), options);
+        if !notes.is_empty() {
+            explained.root.tell("Continuous Aggregate", explain::Value::List(notes));
+        }
+        Ok(explained)
     }
 
     /// The plan of a former run with this run's constants, if there is one that fits.
@@ -288,6 +295,13 @@ impl Engine {
             _ => logical,
         };
         let params = typed(prepared, params)?;
+        if !continuous::candidates(&scope).is_empty() {
+            let filled = narrowed(filled_in(logical.clone(), params.clone())?, &scope).map_err(reveal)?;
+            // What is dirty differs from run to run: it leaves no template.
+            if let Some(analyzed) = continuous::rewritten(filled, &state, &scope).map_err(reveal)? {
+                return self.over_partials(analyzed, &state, &scope).await;
+            }
+        }
         let marked = match joins == Joins::Hashed && prepared.templates.is_wanted() {
             true => marked(&logical, &params, &state, &scope)?,
             false => None,
@@ -295,17 +309,48 @@ impl Engine {
         let (plan, marks) = match marked {
             Some((analyzed, marks)) => {
                 // Analyzed once is enough, and twice would change it: what it made of casts are constants now.
-                let analyzed = filled_in(analyzed, params)?;
-                let optimized = state.optimizer().optimize(analyzed, &state, |_, _| {}).map_err(reveal)?;
-                (state.query_planner().create_physical_plan(&optimized, &state).await.map_err(reveal)?, Some(marks))
+                (physical(filled_in(analyzed, params)?, &state).await?, Some(marks))
             }
             None => {
                 let logical = narrowed(filled_in(logical, params)?, &scope).map_err(reveal)?;
                 (state.create_physical_plan(&logical).await.map_err(reveal)?, None)
             }
         };
-        let push_down = context.settings.push_down;
-        let plan = match push_down {
+        let (planned, template) = self.cut(plan, marks, &state, &scope)?;
+        template.into_iter().for_each(|template| prepared.templates.keep(Arc::new(template)));
+        Ok(planned)
+    }
+
+    /// The rows of a query that a refresh needs.
+    ///
+    /// # Errors
+    /// As [`Engine::run`].
+    pub async fn maintain(
+        &self,
+        aggregate: &ContinuousDef,
+        query: &Maintenance,
+        context: &QueryContext,
+    ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
+        let scope = Arc::new(Scope::new(context));
+        let state = state(&scope, &self.runtime);
+        let analyzed = roomy(|| query.plan(aggregate, &state, &scope)).map_err(reveal)?;
+        let planned = roomy_future(self.over_partials(analyzed, &state, &scope)).await?;
+        Ok(self.carried(planned.interruptible()?.rows(), false))
+    }
+
+    async fn over_partials(&self, analyzed: LogicalPlan, state: &SessionState, scope: &Scope) -> Result<Planned> {
+        let plan = continuous::aggregated_apart(physical(analyzed, state).await?).map_err(reveal)?;
+        Ok(self.cut(plan, None, state, scope)?.0)
+    }
+
+    fn cut(
+        &self,
+        plan: Arc<dyn ExecutionPlan>,
+        marks: Option<Marks>,
+        state: &SessionState,
+        scope: &Scope,
+    ) -> Result<(Planned, Option<Template>)> {
+        let plan = match scope.context.settings.push_down {
             true => ranked_rows::mark(plan, state.config_options())
                 .and_then(last_point::mark)
                 .and_then(time_limit::mark)
@@ -313,18 +358,14 @@ impl Engine {
             false => plan,
         };
         let task = task(state.config().clone(), &self.runtime, self.scheduling());
-        if let Some(marks) = marks
-            && let Some(template) = Template::new(Arc::clone(&plan), marks, &context.settings)
-        {
-            prepared.templates.keep(Arc::new(template));
-        }
-        let plan = fragment(plan, &scope, state.config_options()).map_err(reveal)?;
-        Ok(Planned { plan, task, small: false })
+        let template = marks.and_then(|marks| Template::new(Arc::clone(&plan), marks, scope));
+        let plan = fragment(plan, scope, state.config_options()).map_err(reveal)?;
+        Ok((Planned { plan, task, small: false }, template))
     }
 
     fn planned_anew(&self, prepared: &Prepared, state: &SessionState, scope: &Scope) -> Result<LogicalPlan> {
         let types = prepared.params.iter().cloned().map(Some).collect::<Vec<_>>();
-        let planned = Planner::new(state, scope).plan(prepared.statement.clone(), &types)?;
+        let planned = Planner::new(state, scope).plan(&prepared.statement, &types)?;
         let same_shape = |a: &OutputColumn, b: &OutputColumn| a.name == b.name && a.ty == b.ty;
         let columns = output_columns(state, &planned.plan, scope)?;
         let same = columns.len() == prepared.columns.len()
@@ -388,6 +429,11 @@ fn configured(mut config: SessionConfig, scope: &Arc<Scope>) -> SessionConfig {
     config
 }
 
+async fn physical(analyzed: LogicalPlan, state: &SessionState) -> Result<Arc<dyn ExecutionPlan>> {
+    let optimized = state.optimizer().optimize(analyzed, state, |_, _| {}).map_err(reveal)?;
+    state.query_planner().create_physical_plan(&optimized, state).await.map_err(reveal)
+}
+
 /// Marks the plan's exchangeable constants, if it is one that can be used again.
 fn marked(
     plan: &LogicalPlan,
@@ -434,38 +480,5 @@ fn typed(prepared: &Prepared, values: &[ScalarValue]) -> Result<Vec<ScalarValue>
     typed.collect::<datafusion::common::Result<Vec<_>>>().map_err(reveal)
 }
 
-/// Runs a statement without parameters whose hash joins all collect their build side, which is the planner's choice for
-/// small ones only. Also gives the cut plan.
 #[cfg(test)]
-pub(crate) async fn run_collecting_builds(
-    engine: &Engine,
-    prepared: &Prepared,
-    context: &QueryContext,
-) -> Result<(Arc<dyn ExecutionPlan>, Vec<RecordBatch>)> {
-    let scope = Arc::new(scope_for(prepared, context));
-    let mut state = state(&scope, &engine.runtime);
-    let optimizer = &mut state.config_mut().options_mut().optimizer;
-    optimizer.hash_join_single_partition_threshold = usize::MAX;
-    optimizer.hash_join_single_partition_threshold_rows = usize::MAX;
-    let plan = state.create_physical_plan(&prepared.plan).await.map_err(reveal)?;
-    let plan = fragment(plan, &scope, state.config_options()).map_err(reveal)?;
-    let task = task(state.config().clone(), &engine.runtime, engine.scheduling());
-    let rows = execute_stream(Arc::clone(&plan), task).map_err(reveal)?.try_collect().await.map_err(reveal)?;
-    Ok((plan, rows))
-}
-
-/// The cut plan of a statement without parameters.
-#[cfg(test)]
-pub(crate) async fn physical_plan(
-    engine: &Engine,
-    prepared: &Prepared,
-    context: &QueryContext,
-) -> Arc<dyn ExecutionPlan> {
-    engine.plan(prepared, &[], context, Joins::Hashed).await.expect("a test's statement can be planned").plan
-}
-
-/// How many templates a statement has.
-#[cfg(test)]
-pub(crate) fn templates_count(prepared: &Prepared) -> usize {
-    prepared.templates.count()
-}
+pub(crate) mod tests;

@@ -14,6 +14,7 @@ use crate::fragment::scan::{ChunkScan, ScanSource};
 use crate::fragment::shards::home;
 use crate::plan::bounds;
 use crate::plan::context::{Relation, Scope};
+use crate::plan::continuous;
 use crate::plan::cut::{can_travel, fragment, ids_on};
 use crate::plan::exchange::{RemoteExec, Run};
 use crate::plan::plan_cache::constants::{Marks, values_of};
@@ -57,6 +58,8 @@ pub(crate) struct Template {
     /// `current_user` in a view is a constant of the plan.
     user: String,
     push_down: bool,
+    /// The continuous aggregates that could not answer it, and under which setting.
+    aggregates: (Vec<proto::TableId>, crate::AggregateUse),
     /// Values of parameters that the plan was made for.
     fixed: Vec<(usize, ScalarValue)>,
     /// What gives the values of the marked constants.
@@ -146,7 +149,8 @@ impl Templates {
 
 impl Template {
     /// `None` when the finished plan shows that it depends on a value.
-    pub fn new(plan: Plan, marks: Marks, settings: &Settings) -> Option<Template> {
+    pub fn new(plan: Plan, marks: Marks, scope: &Scope) -> Option<Template> {
+        let settings = &scope.context.settings;
         let (mut scans, mut found) = (Vec::new(), BTreeSet::new());
         let mut fits = true;
         let look = plan.apply(|node| {
@@ -172,6 +176,7 @@ impl Template {
             styles: settings.styles,
             user: settings.user.clone(),
             push_down: settings.push_down,
+            aggregates: (continuous::candidates(scope), settings.aggregates),
             fixed: marks.fixed,
             exchanged: marks.exchanged,
             plan,
@@ -190,6 +195,9 @@ impl Template {
 
     /// The plan of one run, cut. `None` when a relation is not the table it was.
     pub fn instance(&self, values: &[ScalarValue], scope: &Scope, options: &ConfigOptions) -> Result<Option<Instance>> {
+        if self.aggregates != (continuous::candidates(scope), scope.context.settings.aggregates) {
+            return Ok(None);
+        }
         let mut sources = BTreeMap::new();
         for scan in &self.scans {
             let (def, chunks) = match scope.relation(&scan.relation) {

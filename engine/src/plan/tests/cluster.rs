@@ -267,6 +267,7 @@ pub fn hypertable(id: u32, name: &str, nodes: &[&str], days: i64) -> TableDef {
         columns,
         next_column: ColumnId(5),
         hypertable: Some(Hypertable {
+            integer_now: None,
             id,
             time_column: ColumnId(1),
             slicing: TimeSlicing::new(days * DAY_US).unwrap(),
@@ -399,7 +400,7 @@ impl Cluster {
         let def = hypertable(4, "nothing", nodes, 7);
         cluster.load(def.clone(), &rows(&def, 0, 30, 4));
         let view = "SELECT device, temp FROM conditions WHERE temp > 50".to_owned();
-        cluster.relations.lock().insert("hot".into(), Relation::View { sql: view });
+        cluster.relations.lock().insert("hot".into(), Relation::View { sql: view, reading: None });
         Arc::new(cluster)
     }
 

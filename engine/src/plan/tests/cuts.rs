@@ -4,7 +4,7 @@ use super::cluster::{Cluster, hypertable, rows, statement};
 use crate::Shuffling;
 use crate::fragment::scan::ChunkScan;
 use crate::plan::context::Scope;
-use crate::plan::engine::physical_plan;
+use crate::plan::engine::tests::physical_plan;
 use crate::plan::exchange::RemoteExec;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::physical_optimizer::sanity_checker::check_plan_tree_sanity;

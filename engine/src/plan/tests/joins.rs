@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, WAYS, hypertable, rows, statement, text};
 use crate::Shuffling;
-use crate::plan::engine::run_collecting_builds;
+use crate::plan::engine::tests::run_collecting_builds;
 use crate::plan::exchange::RemoteExec;
 use crate::plan::runtime_inputs::values;
 use arrow::array::{Array, AsArray, RecordBatch};

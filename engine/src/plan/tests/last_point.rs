@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, statement};
 use crate::fragment::scan::ChunkScan;
-use crate::plan::engine::physical_plan;
+use crate::plan::engine::tests::physical_plan;
 use crate::plan::exchange::RemoteExec;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use std::sync::Arc;

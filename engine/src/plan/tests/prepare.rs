@@ -54,8 +54,8 @@ async fn an_unknown_relation_is_named() {
 #[tokio::test]
 async fn views_that_name_each_other_end() {
     let cluster = Cluster::new(&["dn1"]);
-    cluster.relations.lock().insert("a".into(), Relation::View { sql: "SELECT * FROM b".into() });
-    cluster.relations.lock().insert("b".into(), Relation::View { sql: "SELECT * FROM a".into() });
+    cluster.relations.lock().insert("a".into(), Relation::View { sql: "SELECT * FROM b".into(), reading: None });
+    cluster.relations.lock().insert("b".into(), Relation::View { sql: "SELECT * FROM a".into(), reading: None });
     let error = prepare(&cluster, "SELECT * FROM a", &[]).err().unwrap();
     assert_eq!(error.code, SqlState::STATEMENT_TOO_COMPLEX);
 }

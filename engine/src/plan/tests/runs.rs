@@ -9,7 +9,7 @@ use crate::exec::shuffle::Sources;
 use crate::exec::{ChunkStore, EngineOptions};
 use crate::fragment::codec::decode;
 use crate::functions::FUNCTIONS;
-use crate::plan::engine::physical_plan;
+use crate::plan::engine::tests::physical_plan;
 use crate::plan::exchange::RemoteExec;
 use crate::plan::tests::cluster::Stored;
 use arrow::array::AsArray;

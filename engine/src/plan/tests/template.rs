@@ -3,7 +3,7 @@
 use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, statement, text};
 use super::equality::QUERIES;
 use crate::PgType;
-use crate::plan::engine::templates_count;
+use crate::plan::engine::tests::templates_count;
 use crate::plan::{Prepared, QueryContext, Relation};
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;

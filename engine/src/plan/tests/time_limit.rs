@@ -3,7 +3,7 @@
 use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, statement, text};
 use crate::fragment::scan::ChunkScan;
 use crate::fragment::time_limit::{Enough, TimeLimit};
-use crate::plan::engine::physical_plan;
+use crate::plan::engine::tests::physical_plan;
 use crate::plan::exchange::RemoteExec;
 use arrow::array::{Int32Array, RecordBatch, TimestampMicrosecondArray};
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};

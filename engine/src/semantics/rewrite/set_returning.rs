@@ -73,6 +73,11 @@ fn columns(name: &str, args: &[FunctionArg]) -> Option<Vec<(&'static str, Expr)>
     if let Some(list) = list_form(name) {
         return Some(vec![("", function("unnest", vec![function(list, args)]))]);
     }
+    if let Some(columns) = crate::hyperfunctions::row_columns(name) {
+        let rows =
+            |(column, list): (&'static str, String)| (column, function("unnest", vec![function(&list, args.clone())]));
+        return Some(columns.into_iter().map(rows).collect());
+    }
     let (ty, columns) = of_documents(name)?;
     let column = |(column, list): &(&'static str, &str)| {
         let list_args = args.iter().cloned().chain([text(name)]).collect();
@@ -122,6 +127,7 @@ pub fn returns_rows(expr: &Expr) -> bool {
                 if name == "unnest"
                     || list_form(&name).is_some()
                     || of_documents(&name).is_some()
+                    || crate::hyperfunctions::row_columns(&name).is_some()
                     || name.starts_with("jsonb_path_query") && !name.contains("_array") && !name.contains("_first") =>
             {
                 ControlFlow::Break(())
@@ -138,7 +144,9 @@ pub fn returns_values(factor: &TableFactor) -> bool {
     match factor {
         TableFactor::Table { name, args: Some(_), with_ordinality: false, .. }
         | TableFactor::Function { name, with_ordinality: false, .. } => plain_name(name).is_some_and(|name| {
-            !name.contains("_to_record") && of_documents(&name).is_none_or(|(_, columns)| columns.len() == 1)
+            !name.contains("_to_record")
+                && crate::hyperfunctions::row_columns(&name).is_none_or(|columns| columns.len() == 1)
+                && of_documents(&name).is_none_or(|(_, columns)| columns.len() == 1)
         }),
         TableFactor::UNNEST { array_exprs, with_ordinality: false, .. } => array_exprs.len() == 1,
         _ => false,

@@ -9,7 +9,8 @@ use datafusion::sql::sqlparser::ast::{
 use proto::{Error, SqlState};
 
 /// Schemas whose functions are found without a prefix.
-const FUNCTION_SCHEMAS: &[&str] = &["pg_catalog", "public", "_timescaledb_functions", "_timescaledb_internal"];
+const FUNCTION_SCHEMAS: &[&str] =
+    &["pg_catalog", "public", "_timescaledb_functions", "_timescaledb_internal", "toolkit_experimental"];
 
 pub fn text(value: impl Into<String>) -> Expr {
     Expr::Value(ValueWithSpan::from(Value::SingleQuotedString(value.into())))

@@ -429,6 +429,7 @@ impl Cluster {
         self.check()?;
         let claims = Claims { touched: &txn.touched, private: &txn.private, keys: &txn.keys };
         claims.check(&tip.catalog, &self.new_chunks)?;
+        self.change_maps.read().check_archived(txn)?;
         match &txn.reads {
             Some(reads) => self.changes.lock().check(reads, txn.snapshot().seq(), &txn.base, &tip.catalog),
             None => Ok(()),
@@ -438,6 +439,7 @@ impl Cluster {
     /// Takes the transaction's place in the order of commits, under the commit lock.
     fn place(&self, txn: &Transaction) -> CommitSeq {
         let seq = self.sequence.open();
+        self.change_maps.write().note(&txn.written, seq);
         self.changes.lock().note(txn.touched.keys().copied(), seq, self.sequence.oldest());
         seq
     }

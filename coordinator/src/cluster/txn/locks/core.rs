@@ -16,6 +16,8 @@ pub enum Object {
     /// time tries again.
     Row(u64),
     Table(TableId),
+    /// Whoever runs the job holds it.
+    Job(u32),
     Advisory {
         database: String,
         key: AdvisoryKey,
@@ -34,6 +36,7 @@ impl fmt::Display for Object {
         match self {
             Object::Transaction(txn) => write!(f, "transaction {txn}"),
             Object::Row(_) => write!(f, "tuple"),
+            Object::Job(job) => write!(f, "job {job}"),
             Object::Table(table) => write!(f, "relation {}", table.0),
             Object::Advisory { key: AdvisoryKey::Whole(key), .. } => write!(f, "advisory lock [{key}]"),
             Object::Advisory { key: AdvisoryKey::Pair(first, second), .. } => {

@@ -262,6 +262,7 @@ fn locks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 vec![("locktype", Value::text("transactionid")), ("transactionid", Value::Int(number as i64))]
             }
             Object::Row(_) => vec![("locktype", Value::text("tuple"))],
+            Object::Job(job) => vec![("locktype", Value::text("object")), ("objid", int(job))],
             Object::Table(table) => {
                 vec![("locktype", Value::text("relation")), ("relation", int(table.0))]
             }

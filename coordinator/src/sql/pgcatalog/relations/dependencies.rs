@@ -9,7 +9,7 @@ use crate::cluster::catalog::sequence_of;
 use crate::sql::pgcatalog::schema::{self, Filler};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
-use crate::sql::timescale::HypertableLabel;
+use crate::sql::timescale::{AggregateLabel, HypertableLabel};
 use proto::TableId;
 
 pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
@@ -103,16 +103,24 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn labels(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = hypertables_of(catalog).into_iter().filter_map(|(table, hypertable)| {
-        let label = HypertableLabel::of(&table, &hypertable)?;
-        Some(fill.row([
-            ("objoid", int(table.id.0)),
+    let of_tables = hypertables_of(catalog).into_iter().filter_map(|(table, hypertable)| {
+        Some((table.id.0, "table", table.name.clone(), HypertableLabel::of(&table, &hypertable)?.to_string()))
+    });
+    let of_views = catalog.views().into_iter().filter_map(|view| {
+        let (aggregate, _) = view.continuous?;
+        let label =
+            AggregateLabel { materialized_only: aggregate.materialized_only, reading: aggregate.reading.clone() };
+        Some((view.oid, "view", view.name, serde_json::to_string(&label).ok()?))
+    });
+    let rows = of_tables.chain(of_views).map(|(oid, kind, name, label)| {
+        fill.row([
+            ("objoid", int(oid)),
             ("classoid", relation_oid("pg_class")),
-            ("objtype", Value::text("table")),
-            ("objname", Value::text(&table.name)),
+            ("objtype", Value::text(kind)),
+            ("objname", Value::text(name)),
             ("provider", Value::text(HypertableLabel::PROVIDER)),
-            ("label", Value::text(label.to_string())),
-        ]))
+            ("label", Value::text(label)),
+        ])
     });
     rows.collect()
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 type Entry = (Arc<Job>, Option<History>, Option<Arc<TableDef>>);
 
 fn entries(catalog: &dyn SystemCatalog) -> Vec<Entry> {
-    let tables = catalog.tables();
+    let tables = super::continuous::tables_with_partials(catalog);
     let table_of = |job: &Job| tables.iter().find(|table| Some(table.id) == job.table).cloned();
     catalog.jobs().into_iter().map(|(job, history)| (job.clone(), history, table_of(&job))).collect()
 }
@@ -98,4 +98,31 @@ pub(super) fn job_stats(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
         ])
     });
     rows.collect()
+}
+
+/// `job_history`, or without successes `job_errors`.
+pub(super) fn runs(fill: &Filler, catalog: &dyn SystemCatalog, with_successes: bool) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (job, history, table) in entries(catalog) {
+        let hypertable = table.and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
+        for run in history.unwrap_or_default().log.iter().filter(|run| with_successes || run.error.is_some()) {
+            let (code, message) = run.error.clone().unzip();
+            let of_errors = [
+                ("job_id", Value::Int(job.id.into())),
+                ("proc_schema", Value::text(job.procedure().0)),
+                ("proc_name", Value::text(job.procedure().1)),
+                ("start_time", Value::Timestamp(run.start_us)),
+                ("finish_time", Value::Timestamp(run.finish_us)),
+                ("sqlerrcode", Value::opt_text(code)),
+                ("err_message", Value::opt_text(message)),
+            ];
+            let of_history = [
+                ("id", Value::Int(run.number as i64)),
+                ("succeeded", Value::Bool(run.error.is_none())),
+                ("config", Value::opt_text(job.config(hypertable))),
+            ];
+            rows.push(fill.row(of_errors.into_iter().chain(of_history.into_iter().filter(|_| with_successes))));
+        }
+    }
+    rows
 }

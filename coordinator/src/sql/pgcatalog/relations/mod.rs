@@ -6,6 +6,7 @@
 mod attached;
 mod cluster;
 mod constraints;
+mod continuous;
 mod dependencies;
 mod domains;
 mod enums;
@@ -49,6 +50,9 @@ pub(crate) fn rows(def: &Arc<RelationDef>, catalog: &dyn SystemCatalog) -> Vec<R
             rows.unwrap_or_default()
         }
         ("_timescaledb_catalog", name) => timescaledb_catalog::rows(name, &fill, catalog).unwrap_or_default(),
+        ("timescaledb_information", "continuous_aggregates") => continuous::aggregates(&fill, catalog),
+        ("timescaledb_information", "job_errors") => jobs::runs(&fill, catalog, false),
+        ("timescaledb_information", "job_history") => jobs::runs(&fill, catalog, true),
         (schema, name) => timescale::rows(schema, name, &fill, catalog).unwrap_or_default(),
     }
 }

@@ -1,5 +1,6 @@
 //! TimescaleDB's views, in their 2.13 shape and, where the tutorial asks for it, in that of the 2.0 betas.
 
+use super::continuous::tables_with_partials;
 use crate::sql::pgcatalog::functions::objects::size_pretty;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::{Bytes, DataNodeServer, SystemCatalog};
@@ -55,7 +56,11 @@ fn transactions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 pub(super) fn hypertables_of(catalog: &dyn SystemCatalog) -> Vec<(Arc<TableDef>, Hypertable)> {
-    let tables = catalog.tables().into_iter();
+    hypertables_among(catalog.tables())
+}
+
+fn hypertables_among(tables: Vec<Arc<TableDef>>) -> Vec<(Arc<TableDef>, Hypertable)> {
+    let tables = tables.into_iter();
     let mut found: Vec<_> =
         tables.filter_map(|table| table.hypertable.clone().map(|hypertable| (table, hypertable))).collect();
     found.sort_by_key(|(_, hypertable)| hypertable.id);
@@ -154,7 +159,7 @@ fn is_time(ty: &PgType) -> bool {
 
 fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_of(catalog) {
+    for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
         let Some(time) = time_column(&table, &hypertable) else { continue };
         let timed = is_time(&time.ty);
         for chunk in catalog.chunks(table.id) {
@@ -187,7 +192,7 @@ fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_of(catalog) {
+    for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
         let row = |number: i64, column: &ColumnDef, kind: &str| {
             fill.row([
                 ("hypertable_schema", Value::text(&table.schema)),
@@ -205,6 +210,11 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 true => fill.set(&mut first, "time_interval", Value::Interval(Arc::new(interval(width)))),
                 false => fill.set(&mut first, "integer_interval", Value::Int(width)),
             }
+            fill.set(
+                &mut first,
+                "integer_now_func",
+                Value::opt_text(hypertable.integer_now.as_ref().map(|(_, name)| name)),
+            );
             rows.push(first);
         }
         if let Some(space) = &hypertable.space
@@ -220,7 +230,7 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn compression_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_of(catalog) {
+    for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
         let Some(compression) = &hypertable.compression else { continue };
         let row = |column: ColumnId| {
             fill.row([
@@ -253,7 +263,9 @@ fn interval(micros: i64) -> Interval {
 
 fn replication(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (table, hypertable) in hypertables_of(catalog).into_iter().filter(|(_, hypertable)| hypertable.distributed) {
+    for (table, hypertable) in
+        hypertables_among(tables_with_partials(catalog)).into_iter().filter(|(_, hypertable)| hypertable.distributed)
+    {
         for chunk in catalog.chunks(table.id) {
             let without = hypertable.data_nodes.iter().filter(|node| chunk.nodes().all(|other| other != *node));
             rows.push(fill.row([
@@ -275,7 +287,7 @@ fn replication(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn replicas(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let number = |number: Option<u64>| number.map_or(Value::Null, |number| Value::Int(number as i64));
     let mut rows = Vec::new();
-    for table in catalog.tables() {
+    for table in tables_with_partials(catalog) {
         for chunk in catalog.chunks(table.id) {
             let name = table.hypertable.as_ref().map_or(Value::Null, |hypertable| Value::text(chunk.name(hypertable)));
             rows.extend(chunk.replicas.iter().map(|replica| {

@@ -84,6 +84,7 @@ impl SystemCatalog for Tutorial {
             ],
         );
         conditions.hypertable = Some(Hypertable {
+            integer_now: None,
             id: 1,
             time_column: ColumnId(1),
             slicing: TimeSlicing::new(WEEK_US).unwrap(),
@@ -114,6 +115,7 @@ impl SystemCatalog for Tutorial {
 
     fn views(&self) -> Vec<View> {
         vec![View {
+            continuous: None,
             reads: Vec::new(),
             oid: WARM,
             schema: "public".to_owned(),

@@ -139,6 +139,7 @@ pub async fn drop_schema(session: &mut Session, name: &str, if_exists: bool, cas
             let kind = match now.relation(&database, name, &relation.1) {
                 Some(Relation::Table(table)) if table.query.is_some() => Kind::MaterializedView,
                 Some(Relation::Table(_)) => Kind::Table,
+                Some(Relation::View(view)) if catalog.aggregates().contains_key(&view.id) => Kind::MaterializedView,
                 Some(Relation::View(_)) => Kind::View,
                 Some(Relation::Sequence(sequence)) if sequence.is_identity => continue,
                 Some(Relation::Sequence(_)) => {

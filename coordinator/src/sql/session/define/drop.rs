@@ -40,6 +40,14 @@ pub async fn relation(
             let kind = if table.query.is_some() { Kind::MaterializedView } else { Kind::Table };
             (kind, table.owner.clone(), CatalogChange::DropTable(table.id))
         }
+        Some(Relation::View(view)) if catalog.aggregates().contains_key(&view.id) => {
+            if kind == Kind::View {
+                let error =
+                    Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot drop continuous aggregate using DROP VIEW");
+                return Err(error.hint("Use DROP MATERIALIZED VIEW to drop a continuous aggregate."));
+            }
+            (Kind::MaterializedView, view.owner.clone(), CatalogChange::DropView(view.id))
+        }
         Some(Relation::View(view)) => (Kind::View, view.owner.clone(), CatalogChange::DropView(view.id)),
         Some(Relation::Sequence(_)) => {
             let text = format!("\"{}\" is not a {}", name.1, kind.name());

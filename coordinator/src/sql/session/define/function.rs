@@ -131,7 +131,10 @@ fn check_served(create: &CreateFunction, name: &str) -> Result<()> {
     if matches!(create.security, Some(FunctionSecurity::Definer)) {
         return Err(Error::unsupported("functions with the rights of their owner"));
     }
-    if pgcatalog::is_function(name) || timescale::Known.signature(None, name).is_some() {
+    // `rate`, `delta` and `average` are everybody's words: the user's function is the one that is called.
+    if (pgcatalog::is_function(name) && !engine::is_hyperfunction(name))
+        || timescale::Known.signature(None, name).is_some()
+    {
         return Err(Error::unsupported(format!("a function of one's own with the name of a built-in one, \"{name}\"")));
     }
     Ok(())

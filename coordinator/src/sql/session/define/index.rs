@@ -17,6 +17,13 @@ use std::sync::Arc;
 
 pub async fn create(session: &mut Session, create: &CreateIndex) -> Result<&'static str> {
     session.check_writable("CREATE INDEX")?;
+    let catalog = session.catalog().await;
+    let on = session.find(&catalog, &object_name(&create.table_name));
+    if let Some(view) = on.filter(|found| catalog.aggregates().contains_key(&found.id()) && !create.unique) {
+        session.check_owner_of("continuous aggregate", view.name(), view.owner()).await?;
+        session.notice(Notice::notice(format!("continuous aggregate \"{}\" needs no index, skipping", view.name())));
+        return Ok("CREATE INDEX");
+    }
     let Some(table) = owned(session, &object_name(&create.table_name), false).await? else {
         return Ok("CREATE INDEX");
     };

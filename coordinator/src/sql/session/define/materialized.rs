@@ -63,6 +63,11 @@ pub async fn refresh(
     let catalog = session.catalog().await;
     let view = match session.find(&catalog, name) {
         Some(Relation::Table(view)) if view.query.is_some() => view.clone(),
+        Some(found) if catalog.aggregates().contains_key(&found.id()) => {
+            let hint = "Use \"refresh_continuous_aggregate\" or set up a policy to refresh the continuous aggregate.";
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "operation not supported on continuous aggregate")
+                .hint(hint));
+        }
         Some(_) => {
             let text = format!("\"{}\" is not a materialized view", name.1);
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));

@@ -4,7 +4,7 @@
 //! `columns` types and column definitions · `keys` PRIMARY KEY and UNIQUE · `checks` CHECK and generated columns ·
 //! `foreign_keys` · `sequence` and what takes numbers from one, `identity` · `index` · `names` where none is given · `table`
 //! CREATE, TRUNCATE · `alter`, `alter_column`, `column_type` · `relation` other names and owners · `drop` tables and views ·
-//! `view` views, `bound` their queries, `materialized` · `enumeration`, `domain` types · `function` · `trigger` · `database` databases, schemas, extensions ·
+//! `view` views, `bound` their queries, `materialized`, `continuous` · `enumeration`, `domain` types · `function` · `trigger` · `database` databases, schemas, extensions ·
 //! `role` roles and their passwords · `grant` rights.
 
 mod alter;
@@ -14,6 +14,7 @@ mod checks;
 mod column_type;
 mod columns;
 mod comment;
+mod continuous;
 mod database;
 mod domain;
 mod drop;
@@ -36,6 +37,7 @@ mod view;
 
 pub(super) use columns::column_type;
 pub(super) use comment::comment_on;
+pub(super) use continuous::{adopt as adopt_aggregate, alter as alter_aggregate};
 pub(super) use domain::{bare_type, create as create_domain, declare};
 pub(super) use identity::alter as alter_identity;
 pub(super) use materialized::refresh;
@@ -84,11 +86,28 @@ pub(super) async fn set_table_options(
     Ok(Outcome::Done { tag: tag.to_owned() })
 }
 
-pub(super) async fn materialized_view(session: &mut Session, create: &Statement, with_data: bool) -> Result<Outcome> {
-    match create {
-        Statement::CreateView(create) => materialized::create(session, create, with_data).await,
-        _ => Err(Error::internal("a materialized view is read as a view")),
+pub(super) async fn materialized_view(
+    session: &mut Session,
+    create: &Statement,
+    options: &[TableOption],
+    with_data: bool,
+) -> Result<Outcome> {
+    let Statement::CreateView(create) = create else {
+        return Err(Error::internal("a materialized view is read as a view"));
+    };
+    let options = continuous::Options::parse(options)?;
+    if !create.materialized {
+        let error = Error::new(SqlState::new("XX000"), "cannot create continuous aggregate with CREATE VIEW");
+        return Err(error.hint("Use CREATE MATERIALIZED VIEW to create a continuous aggregate."));
     }
+    match options.continuous {
+        Some(true) => continuous::create(session, create, &options, with_data).await?,
+        _ if create.or_replace => {
+            return Err(Error::unsupported("OR REPLACE of a materialized view that is not continuous"));
+        }
+        _ => return materialized::create(session, create, with_data).await,
+    }
+    Ok(Outcome::Done { tag: "CREATE MATERIALIZED VIEW".to_owned() })
 }
 
 /// CREATE and ALTER SEQUENCE.

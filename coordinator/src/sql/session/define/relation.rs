@@ -44,7 +44,10 @@ pub async fn alter(
     if kind == RelationKind::View && !matches!(found, Relation::View(_)) {
         return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a view", name.1)));
     }
-    if kind == RelationKind::MaterializedView && found.kind() != "materialized view" {
+    if kind == RelationKind::MaterializedView
+        && found.kind() != "materialized view"
+        && !catalog.aggregates().contains_key(&found.id())
+    {
         let text = format!("\"{}\" is not a materialized view", name.1);
         return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text));
     }

@@ -259,6 +259,7 @@ fn first_owned(catalog: &CatalogState, database: &str, role: &str) -> Option<Fou
         let kind = match relation {
             Relation::Table(table) if table.query.is_some() => Some(drop::Kind::MaterializedView),
             Relation::Table(_) => Some(drop::Kind::Table),
+            Relation::View(view) if catalog.aggregates().contains_key(&view.id) => Some(drop::Kind::MaterializedView),
             Relation::View(_) => Some(drop::Kind::View),
             Relation::Sequence(_) => None,
         };

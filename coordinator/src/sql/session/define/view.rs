@@ -22,6 +22,12 @@ use std::sync::Arc;
 
 pub async fn create(session: &mut Session, create: &CreateView) -> Result<&'static str> {
     session.check_writable("CREATE VIEW")?;
+    define(session, create).await?;
+    Ok("CREATE VIEW")
+}
+
+/// A view, or that of a continuous aggregate.
+pub async fn define(session: &mut Session, create: &CreateView) -> Result<TableId> {
     check_options(&create.options)?;
     let (schema, name) = object_name(&create.name);
     let name = checked_name(name)?;
@@ -45,7 +51,7 @@ pub async fn create(session: &mut Session, create: &CreateView) -> Result<&'stat
     let catalog = session.catalog().await;
     let Described { sql, bound, reads, columns } = described(session, create, bound).await?;
     let existing = catalog.relation(&session.database, &schema, &name).map(|found| match found {
-        Relation::View(view) => Ok(view.clone()),
+        Relation::View(view) if create.materialized == catalog.aggregates().contains_key(&view.id) => Ok(view.clone()),
         _ => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a view"))),
     });
     let replaced = match (existing, create.or_replace) {
@@ -75,7 +81,7 @@ pub async fn create(session: &mut Session, create: &CreateView) -> Result<&'stat
         comment: None,
     };
     session.change(if replaces { CatalogChange::ReplaceView(view) } else { CatalogChange::CreateView(view) }).await?;
-    Ok("CREATE VIEW")
+    Ok(id)
 }
 
 /// A view reads with the rights of its owner, and gives no row away that it does not show.

@@ -15,6 +15,7 @@ mod into;
 mod like;
 mod materialized;
 mod merge;
+mod options;
 mod overriding;
 mod own;
 mod position;
@@ -98,7 +99,15 @@ pub enum Command {
     /// `CREATE MATERIALIZED VIEW v AS … [WITH [NO] DATA]`, whose statement is a CREATE VIEW.
     MaterializedView {
         create: Statement,
+        /// TimescaleDB's.
+        options: Vec<TableOption>,
         with_data: bool,
+    },
+    /// `ALTER MATERIALIZED VIEW v SET (…)`.
+    AggregateOptions {
+        view: (Option<String>, String),
+        if_exists: bool,
+        options: Vec<TableOption>,
     },
     /// `REFRESH MATERIALIZED VIEW [CONCURRENTLY] v [WITH [NO] DATA]`.
     Refresh {
@@ -299,9 +308,9 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
         let command = Command::Copy { statement, settings, condition };
         return Ok(Parsed { command, text, offset, only, sighting: None });
     }
-    if let Some((rest, with_data)) = materialized::create(tokens) {
-        let (create, only) = read(sql, rest, |parser| parser.parse_statement())?;
-        let command = Command::MaterializedView { create, with_data };
+    if let Some((rest, options, with_data)) = materialized::create(tokens) {
+        let (create, only) = read(sql, &rest, |parser| parser.parse_statement())?;
+        let command = Command::MaterializedView { create, options, with_data };
         return Ok(Parsed { command, text, offset, only, sighting: None });
     }
     let trigger = trigger::with_named_arguments(tokens);

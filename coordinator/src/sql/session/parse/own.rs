@@ -2,7 +2,7 @@
 
 use super::relation::{self, RelationKind};
 use super::words::Words;
-use super::{Command, Direction, IdentityChange, TableOption, like, materialized, rights, sequence};
+use super::{Command, Direction, IdentityChange, like, materialized, rights, sequence};
 use crate::sql::session::notifications::{self, ChannelCommand};
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName, Reset, ResetStatement, Statement};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -66,7 +66,7 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
         return relation::alter(words, RelationKind::Domain).or(Some(refused));
     }
     if words.take_all(&["ALTER", "MATERIALIZED", "VIEW"]) {
-        return relation::alter(words, RelationKind::MaterializedView);
+        return materialized::alter(words);
     }
     for (keyword, kind) in [("INDEX", RelationKind::Index), ("VIEW", RelationKind::View)] {
         if words.take_all(&["ALTER", keyword]) {
@@ -215,7 +215,11 @@ fn notify(mut words: Words<'_>) -> Option<ChannelCommand> {
 /// `[FOR provider] ON TABLE t IS 'label'`.
 fn label(mut words: Words<'_>) -> Option<Command> {
     let provider = if words.take("FOR") { Some(words.name()?) } else { None };
-    let table = if words.take_all(&["ON", "TABLE"]) { words.relation()? } else { return None };
+    let table = if words.take_all(&["ON", "TABLE"]) || words.take_all(&["ON", "VIEW"]) {
+        words.relation()?
+    } else {
+        return None;
+    };
     if !words.take("IS") {
         return None;
     }
@@ -239,14 +243,8 @@ fn table_options(mut words: Words<'_>) -> Option<Command> {
         return Some(Command::ColumnStorage { table, if_exists, columns });
     }
     let resets = words.take("RESET");
-    if !((resets || words.take("SET")) && words.take_token(&Token::LParen)) {
-        return None;
-    }
-    let mut options = vec![table_option(&mut words)?];
-    while words.take_token(&Token::Comma) {
-        options.push(table_option(&mut words)?);
-    }
-    let done = words.take_token(&Token::RParen) && words.is_done();
+    let options = (resets || words.take("SET")).then(|| super::options::list(&mut words))??;
+    let done = words.is_done();
     // Those of extensions cannot be reset.
     let known = !resets || options.iter().all(|option| !option.name.contains('.'));
     (done && known).then_some(Command::TableOptions { table, if_exists, options })
@@ -290,25 +288,6 @@ fn storage_settings(words: &mut Words<'_>) -> Option<Vec<String>> {
         }
         (words.take_token(&Token::Comma) && words.take("ALTER")).then_some(())?;
     }
-}
-
-fn table_option(words: &mut Words<'_>) -> Option<TableOption> {
-    let mut name = words.name()?;
-    while words.take_token(&Token::Period) {
-        name = format!("{name}.{}", words.name()?);
-    }
-    if !words.take_token(&Token::Eq) {
-        return Some(TableOption { name, value: None });
-    }
-    let sign = if words.take_token(&Token::Minus) { "-" } else { "" };
-    let value = match words.peek()? {
-        Token::Word(word) => word.value.clone(),
-        Token::Number(digits, _) => format!("{sign}{digits}"),
-        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => text.clone(),
-        _ => return None,
-    };
-    words.next += 1;
-    Some(TableOption { name, value: Some(value) })
 }
 
 /// The tables that VACUUM, ANALYZE and REINDEX TABLE name behind their options, each perhaps with columns.

@@ -255,7 +255,11 @@ pub async fn execute(session: &mut Session, parsed: Parsed, mut params: Paramete
         Prepared { statement, params: types.into(), columns, made_us: session.front.clock.now_us(), body: None };
     let values = params.into_iter().map(|(_, value)| value).collect();
     let memory = session.front.engine.memory("rows of a DO block");
-    match Box::pin(dispatch::execute(session, &parsed, Some(&plan), &prepared, values)).await? {
+    let depth = session.procedures_depth;
+    session.procedures_depth += 1;
+    let outcome = Box::pin(dispatch::execute(session, &parsed, Some(&plan), &prepared, values)).await;
+    session.procedures_depth = depth;
+    match outcome? {
         Outcome::Rows { columns, mut stream, tag } => {
             let mut batches = Vec::new();
             while let Some(batch) = stream.next().await {

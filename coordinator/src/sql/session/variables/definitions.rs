@@ -63,6 +63,9 @@ pub const IDEMPOTENCY_KEY: &str = "seriatim.idempotency_key";
 /// `on`: all joins that can be.
 pub const SHUFFLE: &str = "seriatim.shuffle";
 
+/// Whether queries of hypertables are answered from continuous aggregates.
+pub const USE_AGGREGATES: &str = "seriatim.use_continuous_aggregates";
+
 /// Whether Arrow Flight clients are sent to the data nodes for large results; `auto`: those that read more than one part.
 pub const FLIGHT_ENDPOINTS: &str = "seriatim.flight_endpoints";
 
@@ -142,6 +145,12 @@ const DEFINITIONS: &[Definition] = &[
         "auto",
         Kind::Choice(&["auto", "on", "off"]),
         "Sets which joins have data nodes send each other their rows.",
+    ),
+    var(
+        USE_AGGREGATES,
+        "on",
+        Kind::Choice(&["on", "exact", "off"]),
+        "Sets which queries of hypertables are answered from continuous aggregates.",
     ),
     var(
         FLIGHT_ENDPOINTS,

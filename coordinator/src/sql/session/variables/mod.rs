@@ -13,7 +13,9 @@ mod unit;
 mod zone;
 
 pub use check::is_on;
-pub use definitions::{FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, SERVER_VERSION, SHUFFLE, UNNEST, all_definitions};
+pub use definitions::{
+    FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, SERVER_VERSION, SHUFFLE, UNNEST, USE_AGGREGATES, all_definitions,
+};
 
 use check::{checked, fixed, is_custom, of_any_kind, unknown, with_unit};
 use definitions::{Definition, Kind, definition};

@@ -60,12 +60,17 @@ impl ChangePlan {
         &self.query
     }
 
+    /// How many columns `located` has.
+    fn located(&self) -> usize {
+        ADDRESS + usize::from(self.target.table.hypertable.is_some())
+    }
+
     /// The rows as they were, if triggers want to know.
     fn old(&self, batch: &RecordBatch, shape: &Shape<'_>) -> Result<Option<RecordBatch>> {
         if !self.has_old {
             return Ok(None);
         }
-        let first = ADDRESS + self.referred.len();
+        let first = self.located() + self.referred.len();
         let columns = (first..first + self.target.table.columns.len()).collect::<Vec<_>>();
         let old = batch.project(&columns).map_err(|error| Error::internal(error.to_string()))?;
         shape.fit(&old).map(Some)
@@ -161,6 +166,12 @@ pub(super) fn columns(target: &Target, ids: &[ColumnId]) -> Result<Vec<Expr>> {
     columns.map(|column| parsed_expr(&target.column(&column.name))).collect()
 }
 
+/// A row's address and, in a hypertable, its time.
+fn located(target: &Target) -> Result<Vec<Expr>> {
+    let time = target.table.hypertable.as_ref().map(|hypertable| hypertable.time_column);
+    Ok([address(target)?, columns(target, time.as_slice())?].concat())
+}
+
 pub(super) fn address(target: &Target) -> Result<Vec<Expr>> {
     engine::plan::target::ADDRESS.iter().map(|(name, _)| parsed_expr(&target.column(name))).collect()
 }
@@ -205,7 +216,7 @@ pub(super) async fn update(
     if !changes_any && !assigned.iter().any(|assigned| referred.contains(&assigned.column.id)) {
         referred.clear();
     }
-    let items = [address(&target)?, columns(&target, &referred)?, old(&target, &event)?, read].concat();
+    let items = [located(&target)?, columns(&target, &referred)?, old(&target, &event)?, read].concat();
     let parts = Parts { event, target, own, items, new, sets_key, referred };
     plan(session, parts, &scope, update.returning.as_deref(), &declared).await
 }
@@ -249,7 +260,7 @@ pub(super) async fn delete(
     let (new, read) = NewRow::of(&target, &[], &[])?;
     let catalog = session.catalog().await;
     let referred = referred_columns(&catalog, &target.table);
-    let mut items = [address(&target)?, columns(&target, &referred)?, old(&target, &Event::DELETE)?].concat();
+    let mut items = [located(&target)?, columns(&target, &referred)?, old(&target, &Event::DELETE)?].concat();
     if delete.returning.is_some() {
         items.extend(read);
     }
@@ -347,6 +358,9 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
     while let Some(batch) = stream.next().await {
         let mut batch = batch?;
         let mut addresses = Addresses::of(&batch)?;
+        if table.hypertable.is_some() {
+            addresses = addresses.at_times(batch.column(ADDRESS))?;
+        }
         if plan.joined {
             let first = met.first(&addresses);
             addresses = addresses.chosen(&first)?;
@@ -375,7 +389,12 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
         rows += addresses.len() as u64;
         if !plan.referred.is_empty() {
             let event = if plan.writing == Writing::Delete { KeyEvent::Deleted } else { KeyEvent::Updated };
-            let old = plan.referred.iter().copied().zip(batch.columns()[ADDRESS..].iter().cloned()).collect::<Vec<_>>();
+            let old = plan
+                .referred
+                .iter()
+                .copied()
+                .zip(batch.columns()[plan.located()..].iter().cloned())
+                .collect::<Vec<_>>();
             take_away(session, table, &old, event).await?;
         }
         if plan.returning.is_some() {
@@ -404,7 +423,7 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
 /// What a batch has behind its addresses and old keys.
 fn read(plan: &ChangePlan, batch: &RecordBatch) -> Result<RecordBatch> {
     let old = if plan.has_old { plan.target.table.columns.len() } else { 0 };
-    let columns = (ADDRESS + plan.referred.len() + old..batch.num_columns()).collect::<Vec<_>>();
+    let columns = (plan.located() + plan.referred.len() + old..batch.num_columns()).collect::<Vec<_>>();
     batch.project(&columns).map_err(|error| Error::internal(error.to_string()))
 }
 

@@ -239,6 +239,11 @@ impl Conflict {
         let of_address = found.project(&[1, 2, 3]).map_err(internal)?;
         let updated = UInt32Array::from(removed);
         let mut removed = Addresses::of(&of_address)?.chosen(&updated)?;
+        if let Some((time, _)) = table.time_column() {
+            // The time is part of the key in which they met.
+            let incoming = arrow::compute::take(numbers(&found)?, &updated, None).map_err(internal)?;
+            removed = removed.at_times(&arrow::compute::take(rows.column(time), &incoming, None).map_err(internal)?)?;
+        }
         let (shape, width) = (Shape::new(table, session.times()?), table.columns.len());
         let part = |from: usize| {
             let columns = found.project(&(from..from + width).collect::<Vec<_>>()).map_err(internal)?;

@@ -1,0 +1,43 @@
+//! TimescaleDB's view of continuous aggregates.
+
+use crate::sql::pgcatalog::SystemCatalog;
+use crate::sql::pgcatalog::schema::Filler;
+use crate::sql::pgcatalog::value::{Row, Value};
+use engine::TableDef;
+use std::sync::Arc;
+
+/// The users' tables, and those of partials, which only TimescaleDB's views show.
+pub(super) fn tables_with_partials(catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
+    catalog
+        .tables()
+        .into_iter()
+        .chain(catalog.views().into_iter().filter_map(|view| Some(view.continuous?.1)))
+        .collect()
+}
+
+pub(super) fn aggregates(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (tables, views) = (catalog.tables(), catalog.views());
+    let rows = views.iter().filter_map(|view| {
+        let (aggregate, partials) = view.continuous.as_ref()?;
+        let lower = views
+            .iter()
+            .filter_map(|lower| lower.continuous.as_ref())
+            .find(|(lower, _)| lower.view == aggregate.source);
+        let source =
+            lower.map(|(_, partials)| partials).or_else(|| tables.iter().find(|table| table.id == aggregate.source))?;
+        Some(fill.row([
+            ("hypertable_schema", Value::text(&source.schema)),
+            ("hypertable_name", Value::text(&source.name)),
+            ("view_schema", Value::text(&view.schema)),
+            ("view_name", Value::text(&view.name)),
+            ("view_owner", Value::text(&view.owner)),
+            ("materialized_only", Value::Bool(aggregate.materialized_only)),
+            ("compression_enabled", Value::Bool(partials.hypertable.as_ref()?.compression.is_some())),
+            ("materialization_hypertable_schema", Value::text(&partials.schema)),
+            ("materialization_hypertable_name", Value::text(&partials.name)),
+            ("view_definition", Value::text(&view.sql)),
+            ("finalized", Value::Bool(true)),
+        ]))
+    });
+    rows.collect()
+}

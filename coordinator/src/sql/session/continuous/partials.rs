@@ -1,0 +1,102 @@
+//! One aggregate's partials while a transaction changes them.
+
+use crate::cluster::catalog::{CatalogChange, CatalogState};
+use crate::cluster::ingest::Addresses;
+use crate::cluster::txn::locks::Mode;
+use crate::service::RowStream;
+use crate::sql::session::{Session, query};
+use arrow::array::{ArrayRef, AsArray, RecordBatch};
+use arrow::compute::sum;
+use arrow::datatypes::Int64Type;
+use engine::TableDef;
+use engine::continuous::{ContinuousDef, Coverage, RANGES_MAX};
+use engine::plan::Maintenance;
+use futures::TryStreamExt;
+use proto::{Error, Result, TableId, TimeRanges};
+use std::sync::Arc;
+
+pub(in crate::sql::session) struct Partials {
+    pub aggregate: Arc<ContinuousDef>,
+    pub table: Arc<TableDef>,
+    /// As it will be. At first its refresh point is the statement's snapshot, and all that is dirty there is stale.
+    pub coverage: Coverage,
+}
+
+impl Partials {
+    /// Waits for others who change these aggregates, and then takes a new snapshot, where the transaction may.
+    ///
+    /// # Errors
+    /// Of locks.
+    pub async fn lock(session: &mut Session, views: &[TableId]) -> Result<Arc<CatalogState>> {
+        let catalog = session.catalog().await;
+        for view in views {
+            session.lock_table(catalog.partials_of(catalog.aggregate(*view)?), Mode::Exclusive, true).await?;
+        }
+        session.refresh().await?;
+        Ok(session.catalog().await)
+    }
+
+    /// Of an aggregate that is locked. The snapshot must stay until `close`.
+    ///
+    /// # Errors
+    /// Of nodes that have changed chunks.
+    pub async fn open(session: &mut Session, view: TableId) -> Result<Partials> {
+        let ((snapshot, _), catalog, transaction) =
+            (session.snapshot().await?, session.catalog().await, session.transaction());
+        let (aggregate, mut transaction) = (Arc::clone(catalog.aggregate(view)?), transaction.lock().await);
+        transaction.secure_changes(&aggregate).await?;
+        let stale = transaction.change_view().dirty(&catalog, &aggregate).intersection(&aggregate.coverage.kept());
+        let coverage = Coverage { refreshed: snapshot.seq(), stale, ..aggregate.coverage.clone() };
+        Ok(Partials { table: Arc::clone(catalog.partials_of(&aggregate)), aggregate, coverage })
+    }
+
+    pub async fn query(&self, session: &mut Session, query: Maintenance) -> Result<RowStream> {
+        let (_, context) = query::surroundings(session).await?;
+        Box::pin(session.front.engine.maintain(&self.aggregate, &query, &context)).await
+    }
+
+    /// Removes the live partials of these spans. The caller adds new ones.
+    pub async fn clear(&mut self, session: &mut Session, spans: &TimeRanges) -> Result<()> {
+        let mut rows = self.query(session, Maintenance::Locate(spans.clone())).await?;
+        let transaction = session.transaction();
+        while let Some(batch) = rows.try_next().await? {
+            transaction.lock().await.remove(&self.table, &Addresses::of(&batch)?).await?;
+        }
+        self.coverage.stale = self.coverage.stale.without(spans);
+        Ok(())
+    }
+
+    /// Adds what a `Maintenance::Compute` gives.
+    pub async fn add(&mut self, session: &mut Session, compute: Maintenance) -> Result<()> {
+        let mut rows = self.query(session, compute).await?;
+        while let Some(batch) = rows.try_next().await? {
+            let (counts, columns) = batch.columns().split_last().expect("partials come with their counts");
+            self.coverage.rows_count += sum(counts.as_primitive::<Int64Type>()).unwrap_or(0).unsigned_abs();
+            self.coverage.partials_count += batch.num_rows() as u64;
+            Partials::write(session, &self.table, columns.to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn write(session: &mut Session, table: &TableDef, columns: Vec<ArrayRef>) -> Result<()> {
+        let batch =
+            RecordBatch::try_new(table.schema(), columns).map_err(|error| Error::internal(error.to_string()))?;
+        session.transaction().lock().await.write(table, batch).await.map(drop)
+    }
+
+    /// Records the coverage, in the place of what this transaction's drops of chunks have made of it.
+    pub async fn close(self, session: &mut Session) -> Result<()> {
+        session.transaction().lock().await.settle().await?;
+        let view = self.aggregate.view;
+        let version = session.catalog().await.aggregate(view)?.coverage.version;
+        let (split, kept) = (self.coverage.split.coarsened(RANGES_MAX), self.coverage.kept());
+        let [stale, archived, split] =
+            [&self.coverage.stale, &self.coverage.archived, &split].map(|spans| spans.intersection(&kept));
+        session
+            .change(CatalogChange::SetCoverage {
+                view,
+                coverage: Coverage { version, stale, archived, split, ..self.coverage },
+            })
+            .await
+    }
+}

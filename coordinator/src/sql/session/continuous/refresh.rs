@@ -1,0 +1,109 @@
+//! A refresh: the dirty spans of a window get new partials, in steps, the newest first.
+
+use super::Partials;
+use crate::service::Notice;
+use crate::sql::session::Session;
+use crate::sql::session::block::State;
+use crate::sql::session::write::Start;
+use engine::plan::Maintenance;
+use proto::{Result, TableId, TimeRanges};
+use std::sync::Arc;
+
+/// With so many new partials a refresh commits and goes on, if it may: nodes keep a transaction's rows in memory.
+const COMMIT_PARTIALS_MIN: u64 = 500_000;
+/// In time slices of the hypertable.
+const STEP_SLICES_MAX: u64 = 16;
+
+pub(crate) struct Refresh {
+    pub view: TableId,
+    /// Of whole buckets.
+    pub window: TimeRanges,
+    /// Also what is not dirty.
+    pub force: bool,
+}
+
+/// Whether long work may commit what it has done so far.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Commits {
+    AsItGoes,
+    Never,
+}
+
+impl Session {
+    /// For a statement that begins now: only where a commit would show nothing else, and nobody may want to go back.
+    pub(crate) async fn commits(&mut self) -> Commits {
+        let is_alone =
+            self.block.state != State::Open && self.procedures_depth == 0 && !self.variables.has_idempotency_key();
+        if is_alone && !self.transaction().lock().await.has_changes() { Commits::AsItGoes } else { Commits::Never }
+    }
+
+    /// Commits rows and definitions, and goes on in a new transaction.
+    pub(in crate::sql::session) async fn commit_so_far(&mut self) -> Result<()> {
+        match self.transaction.take().map(Arc::try_unwrap) {
+            Some(Ok(transaction)) => drop(transaction.into_inner().commit().await?),
+            shared => self.transaction = shared.and_then(Result::err),
+        }
+        Ok(())
+    }
+
+    /// # Errors
+    /// Of the definition's query, of locks and of nodes. What was committed on the way stays.
+    pub(crate) async fn refresh_aggregate(&mut self, mut refresh: Refresh, commits: Commits) -> Result<()> {
+        let (mut slices, mut uncommitted, mut is_first) = (1, 0, true);
+        while !refresh.window.is_empty() {
+            let catalog = Partials::lock(self, &[refresh.view]).await?;
+            let mut start = Start::of(self, catalog.partials_of(catalog.aggregate(refresh.view)?), false).await?;
+            let added = loop {
+                match self.refresh_step(&mut refresh, slices).await {
+                    Ok(added) => break added,
+                    Err(error) => start.again(self, error, false).await?,
+                }
+            };
+            let Some(added) = added else {
+                if let Some(view) = catalog.relation_by_id(refresh.view).filter(|_| is_first) {
+                    self.notice(Notice::notice(format!(
+                        "continuous aggregate \"{}\" is already up-to-date",
+                        view.name()
+                    )));
+                }
+                break;
+            };
+            // The next step is to make half as many partials as a commit takes. The newest slice may have been nearly empty.
+            slices = (slices * COMMIT_PARTIALS_MIN / 2 / added.max(1)).clamp(1, STEP_SLICES_MAX.min(2 * slices));
+            (uncommitted, is_first) = (uncommitted + added, false);
+            if commits == Commits::AsItGoes && uncommitted >= COMMIT_PARTIALS_MIN {
+                self.commit_so_far().await?;
+                uncommitted = 0;
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the newest of what is due, and leaves the rest as the window. Returns how many partials it made; `None`: nothing was due.
+    async fn refresh_step(&mut self, refresh: &mut Refresh, slices: u64) -> Result<Option<u64>> {
+        let (mut partials, catalog) = (Partials::open(self, refresh.view).await?, self.catalog().await);
+        let aggregate = Arc::clone(&partials.aggregate);
+        let forced = if refresh.force {
+            catalog.extent(&aggregate).intersection(&partials.coverage.kept())
+        } else {
+            TimeRanges::default()
+        };
+        let due = partials.coverage.stale.union(&forced).intersection(&refresh.window);
+        if due.is_empty() {
+            return Ok(None);
+        }
+        let slice =
+            catalog.chunks(aggregate.hypertable).slices().map(|slice| slice.time.length()).max().unwrap_or(u64::MAX);
+        // Where no rows are, a range may be of any length.
+        let with_rows = due.intersection(&catalog.extent(&aggregate));
+        let left = with_rows.without(&aggregate.bucket.buckets_around(&with_rows.latest(slice.saturating_mul(slices))));
+        let (spans, late) = (due.without(&left), partials.coverage.archived.clone());
+        partials.coverage.split = partials.coverage.split.union(&with_rows.intersection(&late));
+        partials.clear(self, &spans).await?;
+        partials.add(self, Maintenance::Compute { times: spans, chunks: None, late }).await?;
+        let added = partials.coverage.partials_count - aggregate.coverage.partials_count;
+        partials.close(self).await?;
+        refresh.window = left;
+        Ok(Some(added))
+    }
+}

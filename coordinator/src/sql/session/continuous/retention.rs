@@ -1,0 +1,113 @@
+//! Dropping chunks that continuous aggregates depend on. The aggregates show afterwards what they showed before: the partials of
+//! the rows that go become history. Where these are clean and nothing else is in their spans, only the catalog changes.
+
+use super::{Commits, Partials, Refresh};
+use crate::cluster::catalog::CatalogChange;
+use crate::sql::session::Session;
+use engine::ChunkDef;
+use engine::plan::Maintenance;
+use proto::{ChunkId, Result, TableId, TimeRanges};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Some rows of an aggregate's source.
+struct Rows {
+    times: TimeRanges,
+    /// `None`: the source is another aggregate.
+    chunks: Option<BTreeSet<ChunkId>>,
+}
+
+impl Rows {
+    fn of(chunks: &[&Arc<ChunkDef>]) -> Rows {
+        Rows {
+            times: chunks.iter().map(|chunk| chunk.time).collect(),
+            chunks: Some(chunks.iter().map(|chunk| chunk.id).collect()),
+        }
+    }
+}
+
+impl Session {
+    /// Of a hypertable, or the oldest ones of an aggregate's partials.
+    ///
+    /// # Errors
+    /// As a refresh.
+    pub(crate) async fn drop_chunks(
+        &mut self,
+        table: TableId,
+        chunks: &[Arc<ChunkDef>],
+        commits: Commits,
+    ) -> Result<()> {
+        let catalog = self.catalog().await;
+        let source = catalog.aggregate_in(table).map_or(table, |own| own.view);
+        let concerned = catalog
+            .aggregates()
+            .values()
+            .filter(|other| [other.hypertable, other.source, other.view].contains(&source));
+        let views = concerned.map(|aggregate| aggregate.view).collect::<Vec<_>>();
+        let (ids, times): (BTreeSet<_>, Vec<_>) = chunks.iter().map(|chunk| (chunk.id, chunk.time)).unzip();
+        let Some(end) = times.iter().map(|time| time.end()).max() else { return Ok(()) };
+        // What was never refreshed may be too much for one transaction.
+        let notices_count = self.notices.len();
+        for aggregate in catalog.aggregates().values() {
+            if aggregate.source == source && commits == Commits::AsItGoes {
+                let window = aggregate.bucket.buckets_within(&times.iter().copied().collect());
+                self.refresh_aggregate(Refresh { view: aggregate.view, window, force: false }, commits).await?;
+            }
+        }
+        self.notices.truncate(notices_count);
+        let catalog = Partials::lock(self, &views).await?;
+        let (dropped, others): (Vec<_>, Vec<_>) =
+            catalog.chunks(table).iter().partition(|chunk| ids.contains(&chunk.id));
+        let (going, staying) = match catalog.aggregate_in(table) {
+            None => (Rows::of(&dropped), Rows::of(&others)),
+            Some(own) => {
+                let (kept, old) = (own.coverage.kept(), own.bucket.buckets_around(&TimeRanges::between(i64::MIN, end)));
+                (
+                    Rows { times: kept.intersection(&old), chunks: None },
+                    Rows { times: kept.without(&old), chunks: None },
+                )
+            }
+        };
+        let mut changed = Vec::new();
+        for view in views {
+            let mut partials = Partials::open(self, view).await?;
+            if partials.aggregate.source == source {
+                self.archive(&mut partials, &going, &staying).await?;
+            } else if view == source {
+                partials.coverage.kept_from = Some(staying.times.iter().next().map_or(i64::MAX, |kept| kept.start()));
+            }
+            changed.push(partials);
+        }
+        if !changed.is_empty() {
+            self.transaction().lock().await.note_archived(ids.into_iter());
+        }
+        for chunk in dropped {
+            self.change(CatalogChange::DropChunk { table, chunk: chunk.id }).await?;
+        }
+        for partials in changed {
+            partials.close(self).await?;
+        }
+        Ok(())
+    }
+
+    async fn archive(&mut self, partials: &mut Partials, going: &Rows, staying: &Rows) -> Result<()> {
+        let (bucket, coverage) = (&partials.aggregate.bucket, &mut partials.coverage);
+        let spans = bucket.spans_around(&going.times).intersection(&coverage.kept());
+        let split = spans.intersection(&bucket.spans_around(&staying.times).union(&coverage.archived));
+        let anew = spans.intersection(&coverage.stale).union(&split);
+        (coverage.archived, coverage.split) = (coverage.archived.union(&spans), coverage.split.union(&split));
+        if anew.is_empty() {
+            return Ok(());
+        }
+        partials.clear(self, &anew).await?;
+        for (rows, late) in [(going, TimeRanges::default()), (staying, TimeRanges::all())] {
+            partials
+                .add(
+                    self,
+                    Maintenance::Compute { times: anew.intersection(&rows.times), chunks: rows.chunks.clone(), late },
+                )
+                .await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,342 @@
+//! CREATE and ALTER of continuous aggregates: a view is made as any other, and then gets a table for its partials.
+
+use super::{no_relation, object_name, skip_or, table, view};
+use crate::cluster::catalog::{CatalogChange, CatalogState, ChunkKey, Relation};
+use crate::service::Notice;
+use crate::sql::session::continuous::{Partials, Refresh};
+use crate::sql::session::query::{self, QueryPlan};
+use crate::sql::session::relations::{Own, bound_name};
+use crate::sql::session::write::parsed_query;
+use crate::sql::session::{Session, TableOption, temporary};
+use crate::sql::timescale::boolean;
+use arrow::array::new_null_array;
+use datafusion::sql::sqlparser::ast::{CreateView, Statement};
+use engine::continuous::{ContinuousDef, Coverage};
+use engine::plan::{ExplainOptions, Layout, Maintenance};
+use engine::semantics::Reading;
+use engine::{ColumnDef, ColumnSource, Compression, Hypertable, Ordering, SpaceDimension, TableDef};
+use futures::TryStreamExt;
+use proto::{ColumnId, CommitSeq, Error, Result, SqlState, TableId, TimeRanges, TimeSlicing};
+
+/// Partials are few: their time slices are so many times as wide as the hypertable's.
+const SLICES_FACTOR: i64 = 10;
+const START_COLUMN: ColumnId = ColumnId(Layout::START as u32 + 1);
+
+/// What `WITH (timescaledb.…)` says.
+#[derive(Default)]
+pub struct Options {
+    pub continuous: Option<bool>,
+    pub materialized_only: Option<bool>,
+    compress: Option<bool>,
+}
+
+impl Options {
+    /// # Errors
+    /// `22023` for an unknown option or value.
+    pub fn parse(options: &[TableOption]) -> Result<Options> {
+        let (mut read, mut ignored) = (Options::default(), None);
+        let invalid = |text| Error::new(SqlState::INVALID_PARAMETER_VALUE, text);
+        for TableOption { name, value } in options {
+            let flag = match name.strip_prefix("timescaledb.") {
+                Some("continuous") => &mut read.continuous,
+                Some("materialized_only") => &mut read.materialized_only,
+                Some("compress") => &mut read.compress,
+                Some("create_group_indexes" | "finalized") => &mut ignored,
+                // Partials are sorted by their keys.
+                Some("compress_segmentby" | "compress_orderby") => continue,
+                _ => return Err(invalid(format!("unrecognized parameter \"{name}\""))),
+            };
+            let value = value.as_deref();
+            *flag = Some(
+                boolean(value)
+                    .ok_or_else(|| invalid(format!("invalid value for {name} '{}'", value.unwrap_or_default())))?,
+            );
+        }
+        Ok(read)
+    }
+}
+
+/// # Errors
+/// Those of a view; TimescaleDB's for a query that cannot be a continuous aggregate.
+pub async fn create(session: &mut Session, create: &CreateView, options: &Options, with_data: bool) -> Result<()> {
+    session.check_writable("CREATE MATERIALIZED VIEW")?;
+    let (commits, (schema, name)) = (session.commits().await, object_name(&create.name));
+    let (schema, catalog) = (session.target_schema(schema.as_deref()).await?, session.catalog().await);
+    let former = match catalog.relation(&session.database, &schema, &name) {
+        Some(_) if create.if_not_exists => {
+            session.notice(Notice::notice(format!("continuous aggregate \"{name}\" already exists, skipping")));
+            return Ok(());
+        }
+        Some(found) if create.or_replace => Some(Former::of(session, &catalog, found).await?),
+        _ => None,
+    };
+    let view = view::define(session, create).await?;
+    let reading = Reading::of(&session.settings());
+    make(session, view, options, reading, former).await?;
+    if with_data {
+        let hint = "Use WITH NO DATA if you do not want to refresh the continuous aggregate on creation.";
+        let catalog = session.catalog().await;
+        if !catalog.extent(catalog.aggregate(view)?).is_empty() {
+            session.notice(Notice::notice(format!("refreshing continuous aggregate \"{name}\"")).hint(hint));
+        }
+        session.refresh_aggregate(Refresh { view, window: TimeRanges::all(), force: false }, commits).await?;
+    }
+    Ok(())
+}
+
+/// Of a view that a dump has made.
+pub async fn adopt(
+    session: &mut Session,
+    name: &(Option<String>, String),
+    materialized_only: bool,
+    reading: Reading,
+) -> Result<()> {
+    session.check_writable("SECURITY LABEL")?;
+    let catalog = session.catalog().await;
+    let found = session.find(&catalog, name).ok_or_else(|| no_relation(name))?;
+    session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
+    make(
+        session,
+        found.id(),
+        &Options { materialized_only: Some(materialized_only), ..Options::default() },
+        reading,
+        None,
+    )
+    .await
+}
+
+/// An aggregate before its view is replaced.
+struct Former {
+    partials: Partials,
+    layout: Layout,
+    history: crate::service::RowStream,
+}
+
+impl Former {
+    async fn of(session: &mut Session, catalog: &CatalogState, found: Relation<'_>) -> Result<Former> {
+        let catalog = locked(session, catalog, found).await?;
+        if catalog.aggregates().values().any(|upper| upper.source == found.id()) {
+            let text =
+                format!("cannot replace continuous aggregate \"{}\" because others are built on it", found.name());
+            return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
+        }
+        let partials = Partials::open(session, found.id()).await?;
+        let (aggregate, (_, context)) = (&partials.aggregate, query::surroundings(session).await?);
+        let layout = Layout::of_view(aggregate.view, aggregate.source, &aggregate.reading, &context)?;
+        Ok(Former { history: partials.query(session, Maintenance::History).await?, partials, layout })
+    }
+
+    /// The new aggregate takes over the table's name, with its policies, and what it can use of the partials.
+    async fn give_way(
+        mut self,
+        session: &mut Session,
+        mut aggregate: ContinuousDef,
+        layout: &Layout,
+        mut table: TableDef,
+    ) -> Result<()> {
+        let (former, coverage) = (&self.partials.aggregate, &self.partials.aggregate.coverage);
+        if former.source != aggregate.source {
+            return Err(Error::unsupported("replacing a continuous aggregate by one over another source"));
+        }
+        aggregate.coverage = Coverage { version: coverage.version + 1, ..coverage.clone() };
+        if layout.stores_as(&self.layout) {
+            table.columns.clone_from(&self.partials.table.columns);
+            return put(session, aggregate, table).await;
+        }
+        let columns = layout.columns_in(&self.layout);
+        if columns.is_none() && !coverage.archived.is_empty() {
+            let text = "cannot change the bucket, keys or conditions of a continuous aggregate that has history";
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
+                .detail("Rows that it was made of have been dropped."));
+        }
+        let kept_from = coverage
+            .kept_from
+            .and_then(|_| layout.bucket.buckets_within(&coverage.kept()).iter().next().map(|kept| kept.start()));
+        let (refreshed, stale) = (CommitSeq::ZERO, TimeRanges::default());
+        aggregate.coverage =
+            Coverage { refreshed, stale, kept_from, rows_count: 0, partials_count: 0, ..aggregate.coverage };
+        session.change(CatalogChange::Truncate(table.id)).await?;
+        put(session, aggregate, table.clone()).await?;
+        let Some(columns) = columns else { return Ok(()) };
+        if columns.contains(&None) && !coverage.archived.is_empty() {
+            session.notice(Notice::notice("new aggregate functions do not count the rows that were dropped before"));
+        }
+        while let Some(batch) = self.history.try_next().await? {
+            let column = |(at, own): (&Option<usize>, &ColumnDef)| {
+                at.map_or_else(|| new_null_array(&own.ty.arrow(), batch.num_rows()), |at| batch.column(at).clone())
+            };
+            let copied = columns.iter().zip(&table.columns).map(column).collect();
+            Partials::write(session, &table, copied).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The catalog once nobody else changes the relation, which must be an aggregate of the session's.
+async fn locked(
+    session: &mut Session,
+    catalog: &CatalogState,
+    found: Relation<'_>,
+) -> Result<std::sync::Arc<CatalogState>> {
+    if !catalog.aggregates().contains_key(&found.id()) {
+        return Err(Error::new(
+            SqlState::WRONG_OBJECT_TYPE,
+            format!("\"{}\" is not a continuous aggregate", found.name()),
+        ));
+    }
+    session.check_owner_of("continuous aggregate", found.name(), found.owner()).await?;
+    Partials::lock(session, &[found.id()]).await
+}
+
+async fn make(
+    session: &mut Session,
+    view: TableId,
+    options: &Options,
+    reading: Reading,
+    former: Option<Former>,
+) -> Result<()> {
+    let catalog = session.catalog().await;
+    let (source, owner) = source_of(&catalog, view)?;
+    let lower = catalog.aggregates().get(&source.id());
+    // Its retention will wait for the aggregate, and queries of it will be answered from there.
+    session
+        .check_owner_of(
+            if lower.is_some() { "continuous aggregate" } else { "hypertable" },
+            source.name(),
+            source.owner(),
+        )
+        .await?;
+    let layout = Layout::of_view(view, source.id(), &reading, &query::surroundings(session).await?.1)?;
+    let hypertable =
+        catalog.table_by_id(lower.map_or(source.id(), |lower| lower.hypertable)).expect("a view keeps what it reads");
+    let mut table = partials_table(session, &layout, hypertable, former.as_ref().map(|former| &*former.partials.table));
+    owner.clone_into(&mut table.owner);
+    set_compression(&mut table, &layout, options.compress);
+    let aggregate = ContinuousDef {
+        view,
+        source: source.id(),
+        hypertable: hypertable.id,
+        partials: table.id,
+        bucket: layout.bucket.clone(),
+        lower_buckets: lower
+            .iter()
+            .flat_map(|lower| lower.lower_buckets.iter().chain([&lower.bucket]))
+            .cloned()
+            .collect(),
+        bucket_column: layout.bucket_column,
+        materialized_only: options
+            .materialized_only
+            .or(former.as_ref().map(|former| former.partials.aggregate.materialized_only))
+            .unwrap_or(false),
+        reading,
+        coverage: Coverage::default(),
+        layout: Default::default(),
+    };
+    match former {
+        Some(former) => former.give_way(session, aggregate, &layout, table).await?,
+        None => put(session, aggregate, table).await?,
+    }
+    // What no reader could plan is refused now.
+    let all = Statement::Query(Box::new(parsed_query(&format!("SELECT * FROM {}", bound_name(view)))?));
+    let plan: QueryPlan = query::prepare(session, &all, &[]).await?;
+    query::explained(session, &plan, &[], &Own::default(), &ExplainOptions::new(false, false)).await.map(drop)
+}
+
+/// With the view's owner.
+fn source_of(catalog: &CatalogState, view: TableId) -> Result<(Relation<'_>, &str)> {
+    let invalid =
+        |detail| Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate view").detail(detail);
+    let Some(Relation::View(view)) = catalog.relation_by_id(view) else { return Err(invalid("It is not a view.")) };
+    let is_source = |read: &Relation<'_>| {
+        matches!(read, Relation::Table(table) if table.hypertable.is_some())
+            || catalog.aggregates().contains_key(&read.id())
+    };
+    match view.reads.keys().filter_map(|id| catalog.relation_by_id(*id)).filter(is_source).collect::<Vec<_>>()[..] {
+        _ if temporary::is_temporary(&view.schema) => Err(invalid("It must not use temporary tables or views.")),
+        [source] => Ok((source, &view.owner)),
+        [] => Err(invalid("At least one hypertable should be used in the view definition.")),
+        _ => Err(invalid("Only one hypertable or continuous aggregate is allowed in the view definition.")),
+    }
+}
+
+async fn put(session: &mut Session, aggregate: ContinuousDef, partials: TableDef) -> Result<()> {
+    let chunks = session.catalog().await.chunks(aggregate.hypertable).iter().map(|chunk| ChunkKey::of(chunk)).collect();
+    session.change(CatalogChange::PutAggregate { aggregate: Box::new(aggregate), partials, chunks }).await
+}
+
+/// Placed as the hypertable is, so that the partials of a series lie on the node of its rows.
+fn partials_table(session: &Session, layout: &Layout, source: &TableDef, former: Option<&TableDef>) -> TableDef {
+    let columns = layout.columns.iter().zip(1..).map(|((name, ty), id)| ColumnDef {
+        id: ColumnId(id),
+        name: name.clone(),
+        ty: ty.clone(),
+        nullable: id > Layout::FIRST_KEY as u32,
+        default: None,
+        missing: None,
+        comment: None,
+        source: ColumnSource::Given,
+    });
+    let columns = columns.collect::<Vec<_>>();
+    let placed = source.hypertable.clone().expect("it is a hypertable");
+    let space = placed.space.as_ref().and_then(|space| {
+        let own = source.column_by_id(space.column)?;
+        let key = columns[Layout::FIRST_KEY..layout.first_state()]
+            .iter()
+            .find(|key| (&key.name, &key.ty) == (&own.name, &own.ty))?;
+        Some(SpaceDimension { column: key.id, partitions: space.partitions })
+    });
+    let mut table = former.cloned().unwrap_or_else(|| {
+        let id = session.cluster().new_hypertable_id();
+        let width = placed.slicing.width().max(layout.bucket.length()).saturating_mul(SLICES_FACTOR);
+        let slicing = TimeSlicing::new(width).expect("it is positive");
+        let chunk_prefix = format!("_hyper_{id}");
+        let hypertable = Hypertable {
+            id,
+            time_column: START_COLUMN,
+            slicing,
+            chunk_prefix,
+            default_indexes: false,
+            compression: None,
+            ..placed
+        };
+        let name = format!("_materialized_hypertable_{id}");
+        TableDef { hypertable: Some(hypertable), ..table::new_table(session, "_timescaledb_internal".to_owned(), name) }
+    });
+    table.hypertable.iter_mut().for_each(|own| own.space.clone_from(&space));
+    TableDef { next_column: ColumnId(columns.len() as u32 + 1), columns, ..table }
+}
+
+/// `None`: as it was.
+fn set_compression(table: &mut TableDef, layout: &Layout, is_on: Option<bool>) {
+    let keys = table.columns[Layout::FIRST_KEY..layout.first_state()].iter().filter(|key| !key.ty.arrow().is_nested());
+    let order_by = vec![Ordering { column: START_COLUMN, descending: false, nulls_first: false }];
+    let compression = Compression { segment_by: keys.map(|key| key.id).collect(), order_by };
+    let own = table.hypertable.as_mut().expect("partials are a hypertable");
+    own.compression = is_on.unwrap_or(own.compression.is_some()).then_some(compression);
+}
+
+/// `ALTER MATERIALIZED VIEW … SET (…)`.
+pub async fn alter(
+    session: &mut Session,
+    name: &(Option<String>, String),
+    if_exists: bool,
+    options: &[TableOption],
+) -> Result<()> {
+    session.check_writable("ALTER MATERIALIZED VIEW")?;
+    let (options, catalog) = (Options::parse(options)?, session.catalog().await);
+    let Some(found) = session.find(&catalog, name) else { return skip_or(session, if_exists, no_relation(name)) };
+    let now = locked(session, &catalog, found).await?;
+    if options.continuous == Some(false) {
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot disable continuous aggregates"));
+    }
+    let mut aggregate = ContinuousDef::clone(now.aggregate(found.id())?);
+    let layout =
+        Layout::of_view(aggregate.view, aggregate.source, &aggregate.reading, &query::surroundings(session).await?.1)?;
+    let mut table = TableDef::clone(now.partials_of(&aggregate));
+    set_compression(&mut table, &layout, options.compress);
+    let compression = table.hypertable.as_ref().and_then(|own| own.compression.clone());
+    session.change(CatalogChange::SetCompression { table: table.id, compression }).await?;
+    aggregate.materialized_only = options.materialized_only.unwrap_or(aggregate.materialized_only);
+    aggregate.coverage.version += 1;
+    put(session, aggregate, table).await
+}

@@ -1,0 +1,104 @@
+//! The scalar functions of plans over partials. No statement can call them, and they travel with their constants.
+
+use super::Bucket;
+use super::state_functions::Aggregation;
+use super::times::{column_of, times_of};
+use crate::error::hide;
+use arrow::array::{ArrayRef, BooleanArray, Int64Array};
+use arrow::buffer::BooleanBuffer;
+use arrow::compute::{max, min};
+use arrow::datatypes::DataType;
+use datafusion::common::Result;
+use datafusion::logical_expr::{
+    ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, lit,
+};
+use proto::{TimeRange, TimeRanges};
+use serde::{Deserialize, Serialize};
+use std::sync::{Arc, LazyLock};
+
+/// Arguments are of the right types when a call is made.
+pub(super) static ANY_ARGUMENTS: LazyLock<Signature> = LazyLock::new(|| Signature::variadic_any(Volatility::Immutable));
+
+#[derive(Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) enum PartialsScalar {
+    InRanges(TimeRanges),
+    SpanStart(Bucket),
+    /// The result of an aggregate, from the states of one partial.
+    Finish(Aggregation),
+}
+
+/// A condition on a time that is never NULL.
+pub(crate) fn in_ranges(time: Expr, ranges: &TimeRanges) -> Expr {
+    match ranges {
+        none if none.is_empty() => lit(false),
+        all if *all == TimeRanges::all() => lit(true),
+        some => ScalarUDF::from(PartialsScalar::InRanges(some.clone())).call(vec![time]),
+    }
+}
+
+/// What `in_ranges` was given.
+pub(crate) fn ranges_of(condition: &Expr) -> Option<(&Expr, &TimeRanges)> {
+    let Expr::ScalarFunction(call) = condition else { return None };
+    let PartialsScalar::InRanges(ranges) = PartialsScalar::of(&call.func)? else { return None };
+    Some((call.args.first()?, ranges))
+}
+
+pub(crate) fn span_start(time: Expr, bucket: &Bucket) -> Expr {
+    ScalarUDF::from(PartialsScalar::SpanStart(bucket.clone())).call(vec![time])
+}
+
+impl PartialsScalar {
+    pub(crate) fn of(function: &ScalarUDF) -> Option<&PartialsScalar> {
+        (function.inner().as_ref() as &dyn std::any::Any).downcast_ref()
+    }
+}
+
+impl ScalarUDFImpl for PartialsScalar {
+    fn name(&self) -> &str {
+        match self {
+            PartialsScalar::InRanges(_) => "in_time_ranges",
+            PartialsScalar::SpanStart(_) => "span_start",
+            PartialsScalar::Finish(_) => "finish_states",
+        }
+    }
+
+    fn signature(&self) -> &Signature {
+        &ANY_ARGUMENTS
+    }
+
+    fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
+        match self {
+            PartialsScalar::InRanges(_) => Ok(DataType::Boolean),
+            PartialsScalar::SpanStart(_) => Ok(arguments[0].clone()),
+            PartialsScalar::Finish(aggregation) => Ok(aggregation.result.arrow()),
+        }
+    }
+
+    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        let arguments =
+            call.args.iter().map(|argument| argument.to_array(call.number_rows)).collect::<Result<Vec<_>>>()?;
+        let times = || times_of(&arguments[0]).map_err(hide);
+        Ok(ColumnarValue::Array(match self {
+            PartialsScalar::InRanges(ranges) => contained(&times()?, ranges),
+            PartialsScalar::SpanStart(bucket) => column_of(&span_starts(&times()?, bucket), arguments[0].data_type())?,
+            PartialsScalar::Finish(aggregation) => aggregation.finish_each(&arguments)?,
+        }))
+    }
+}
+
+fn contained(times: &Int64Array, ranges: &TimeRanges) -> ArrayRef {
+    // Scans have left most others out.
+    let found = match min(times).zip(max(times)).is_none_or(|(min, max)| ranges.has_all_of(min, max)) {
+        true => BooleanBuffer::new_set(times.len()),
+        false => BooleanBuffer::collect_bool(times.len(), |row| ranges.contains(times.value(row))),
+    };
+    Arc::new(BooleanArray::from(found))
+}
+
+fn span_starts(times: &Int64Array, bucket: &Bucket) -> Int64Array {
+    let (spans, mut last) = (bucket.spans(), None::<TimeRange>);
+    Int64Array::from_iter_values(times.values().iter().map(|time| {
+        last = last.filter(|span| span.contains(*time)).or_else(|| spans(*time));
+        last.map_or(*time, |span| span.start())
+    }))
+}

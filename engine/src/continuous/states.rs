@@ -1,0 +1,203 @@
+//! What is stored for a call of an aggregate function, and how its result comes of that.
+//!
+//! | call | stored |
+//! |---|---|
+//! | `count`, `sum`, `min`, `max`, `bool_*`, `bit_*`, summaries of hyperfunctions | its result |
+//! | `avg` of floats, integers and decimals | `count` and `sum` |
+//! | `first`, `last` | its result, and the least or greatest key |
+//! | any other | the fields of its accumulator's state: moments, or the values themselves |
+//!
+//! This is a format on disk. `tests/compat` has partials of each kind, which every later version must read.
+
+use super::scalar_functions::PartialsScalar;
+use super::state_functions::{Aggregation, StateAggregate};
+use crate::PgType;
+use crate::error::hide;
+use crate::functions::FUNCTIONS;
+use crate::functions::cast::cast_call;
+use crate::functions::types::NUMERIC;
+use crate::hyperfunctions::{ROLLUP, ROLLUP_OF_HISTORY, accuracy_of};
+use arrow::datatypes::DataType;
+use datafusion::common::{DFSchema, Result};
+use datafusion::logical_expr::expr::AggregateFunction;
+use datafusion::logical_expr::{AggregateUDF, Expr, ExprSchemable, ScalarUDF, cast, lit};
+use proto::Error;
+use std::sync::Arc;
+
+/// How a merged result compares with one over all rows at once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Accuracy {
+    Exact,
+    /// It differs as it may between two runs: in the last digits of floats, or in which of equal rows wins.
+    Rounded,
+    /// It may differ by more, or its states are as large as the rows: only views are answered from them.
+    ViewsOnly,
+}
+
+pub(crate) struct States {
+    /// Calls of aggregate functions over the source's rows.
+    pub calls: Vec<Expr>,
+    pub accuracy: Accuracy,
+    merge: Merge,
+}
+
+enum Merge {
+    /// The first state is the result, and this function merges them.
+    Results(String),
+    Accumulator(Aggregation),
+}
+
+/// `count(*)`.
+pub(crate) fn rows_count() -> Expr {
+    registered("count").call(vec![lit(1_i64)])
+}
+
+fn registered(name: &str) -> Arc<AggregateUDF> {
+    Arc::clone(FUNCTIONS.aggregate(name).expect("it is registered"))
+}
+
+impl States {
+    /// Of an analyzed call.
+    ///
+    /// # Errors
+    /// `0A000` for one whose states cannot be stored.
+    pub fn of(expr: &Expr, schema: &DFSchema) -> Result<States> {
+        let Expr::AggregateFunction(call) = expr else { return Err(unstorable(&expr.to_string())) };
+        let (name, params) = (call.func.name(), &call.params);
+        let Some(first) = params.args.first() else { return Err(unstorable(name)) };
+        let (argument, result) = (first.get_type(schema)?, expr.get_type(schema)?);
+        let of = |name: &str, argument: &Expr| with_filter_of(call, registered(name), vec![argument.clone()]);
+        let sums = if argument.is_floating() { Accuracy::Rounded } else { Accuracy::Exact };
+        let by_results =
+            |calls, name: &str, accuracy| Ok(States { calls, accuracy, merge: Merge::Results(name.to_owned()) });
+        let by_accumulator =
+            |calls, accuracy| Ok(States { calls, accuracy, merge: Merge::Accumulator(aggregation(call, schema)?) });
+        if params.distinct || !params.order_by.is_empty() {
+            return States::of_fields(call, schema, Accuracy::ViewsOnly);
+        }
+        match (name, &argument) {
+            ("min" | "max" | "bool_and" | "bool_or" | "bit_and" | "bit_or" | "bit_xor", _) => {
+                by_results(vec![expr.clone()], name, Accuracy::Exact)
+            }
+            ("first" | "last", _) => {
+                let key = of(if name == "first" { "min" } else { "max" }, &params.args[1]);
+                by_results(vec![expr.clone(), key], name, Accuracy::Rounded)
+            }
+            ("count", _) => by_accumulator(vec![of("count", &counted(first))], Accuracy::Exact),
+            ("sum", DataType::Float32) => {
+                by_accumulator(vec![of("sum", &cast(first.clone(), DataType::Float64))], sums)
+            }
+            ("sum", _) if matches!(result, DataType::Int64 | DataType::Decimal128(..)) => {
+                by_accumulator(vec![expr.clone()], sums)
+            }
+            ("sum", _) => by_results(vec![expr.clone()], name, sums),
+            ("avg", DataType::Float64 | DataType::Decimal128(..=28, _)) => {
+                let summed = match first {
+                    Expr::Cast(widened)
+                        if !argument.is_floating()
+                            && widened.expr.get_type(schema)? == DataType::Int32
+                            && argument == DataType::Decimal128(20, 0) =>
+                    {
+                        &widened.expr
+                    }
+                    first => first,
+                };
+                by_accumulator(vec![of("count", &counted(first)), of("sum", summed)], sums)
+            }
+            // Its sum has more digits than a column of decimals.
+            ("avg", DataType::Decimal128(..)) => {
+                States::of(&of(name, &cast_call(first.clone(), &NUMERIC).ok_or_else(|| unstorable(name))?), schema)
+            }
+            ("histogram", _) => States::of_fields(call, schema, Accuracy::Exact),
+            _ if ["avg", "stddev", "var", "corr", "covar_", "regr_"]
+                .iter()
+                .any(|moments| name.starts_with(moments)) =>
+            {
+                States::of_fields(call, schema, sums)
+            }
+            _ => match accuracy_of(name) {
+                Some(accuracy) => by_results(vec![expr.clone()], ROLLUP, accuracy),
+                None => States::of_fields(call, schema, Accuracy::ViewsOnly),
+            },
+        }
+    }
+
+    fn of_fields(call: &AggregateFunction, schema: &DFSchema, accuracy: Accuracy) -> Result<States> {
+        let (aggregation, name) = (aggregation(call, schema)?, call.func.name());
+        // The first half is given its rows in any order.
+        let sorts_by_itself = call.params.distinct || call.func.supports_within_group_clause();
+        if (aggregation.order.is_some() && !sorts_by_itself)
+            || aggregation.planned().and_then(|planned| planned.create_accumulator()).is_err()
+        {
+            return Err(unstorable(name));
+        }
+        let field = |(at, ty): (usize, DataType)| {
+            let field = Some((at, PgType::from_arrow(&ty).ok_or_else(|| unstorable(name))?));
+            let function = StateAggregate { aggregation: aggregation.clone(), field };
+            Ok(with_filter_of(call, Arc::new(function.into()), call.params.args.clone()))
+        };
+        let calls = aggregation.state_types()?.into_iter().enumerate().map(field).collect::<Result<_>>()?;
+        Ok(States { calls, accuracy, merge: Merge::Accumulator(aggregation) })
+    }
+
+    /// The aggregate over partials with these states. `of_one_series`: they differ in nothing but their time.
+    pub fn merged(&self, states: Vec<Expr>, of_one_series: bool) -> Expr {
+        match &self.merge {
+            Merge::Results(name) if name == ROLLUP && of_one_series => registered(ROLLUP_OF_HISTORY).call(states),
+            Merge::Results(name) => registered(name).call(states),
+            Merge::Accumulator(aggregation) => {
+                AggregateUDF::from(StateAggregate { aggregation: aggregation.clone(), field: None }).call(states)
+            }
+        }
+    }
+
+    /// The result for a group that has one partial.
+    pub fn finished(&self, mut states: Vec<Expr>) -> Expr {
+        match &self.merge {
+            Merge::Results(_) => states.swap_remove(0),
+            Merge::Accumulator(aggregation) => {
+                ScalarUDF::from(PartialsScalar::Finish(aggregation.clone())).call(states)
+            }
+        }
+    }
+}
+
+fn with_filter_of(call: &AggregateFunction, function: Arc<AggregateUDF>, arguments: Vec<Expr>) -> Expr {
+    Expr::AggregateFunction(AggregateFunction::new_udf(
+        function,
+        arguments,
+        false,
+        call.params.filter.clone(),
+        Vec::new(),
+        None,
+    ))
+}
+
+/// One form for all arguments that are NULL in the same rows, so that they share a column.
+fn counted(argument: &Expr) -> Expr {
+    match argument {
+        Expr::Cast(cast) => counted(&cast.expr),
+        Expr::Literal(value, _) if !value.is_null() => lit(1_i64),
+        other => other.clone(),
+    }
+}
+
+fn aggregation(call: &AggregateFunction, schema: &DFSchema) -> Result<Aggregation> {
+    let (name, params) = (call.func.name(), &call.params);
+    let type_of = |expr: &Expr| PgType::from_field(&expr.to_field(schema)?.1).ok_or_else(|| unstorable(name));
+    let order = match &params.order_by[..] {
+        [] => None,
+        [key] if call.func.supports_within_group_clause() || key.expr == params.args[0] => {
+            Some((!key.asc, key.nulls_first))
+        }
+        _ => return Err(unstorable(name)),
+    };
+    let (arguments, result) =
+        (params.args.iter().map(type_of).collect::<Result<_>>()?, type_of(&Expr::AggregateFunction(call.clone()))?);
+    Ok(Aggregation { name: name.to_owned(), arguments, distinct: params.distinct, order, result })
+}
+
+fn unstorable(name: &str) -> datafusion::error::DataFusionError {
+    let hint = "Its states cannot be stored. Leave ORDER BY out of the call, or use first() and last().";
+    hide(Error::unsupported(format!("this call of {name} in a continuous aggregate")).hint(hint))
+}

@@ -1,0 +1,35 @@
+//! Hyperfunctions, under the names of TimescaleDB's toolkit: an aggregate makes a *summary*, `rollup` merges summaries, and
+//! *accessors* say what is in one. Nodes send each other summaries, and continuous aggregates store them.
+//!
+//! `summary` all kinds, and their bytes · `arguments` parameters and their values · `aggregates` and `accessors` the functions, as
+//! tables; `accumulator` and `scalars` make DataFusion's of them · `syntax` the `->` operator and names that have other meanings too.
+//! One file for each family: `statistics`, `percentiles`, `counts`, `counter`, `time_weight`, `candlestick`, `timeline`, `downsampling`.
+//!
+//! Invariants
+//! - A summary is a `bytea` that says its kind. An accessor refuses a kind that it is not for.
+//! - Merging the summaries of any parts of the rows gives that of all rows: for kinds that follow time, of parts that do not overlap.
+
+mod accessors;
+mod accumulator;
+mod aggregates;
+mod arguments;
+mod candlestick;
+mod counter;
+mod counts;
+mod downsampling;
+mod percentiles;
+mod scalars;
+mod statistics;
+mod summary;
+mod syntax;
+mod time_weight;
+mod timeline;
+
+pub(crate) use accumulator::aggregates;
+pub(crate) use aggregates::{ROLLUP, ROLLUP_OF_HISTORY, accuracy_of};
+pub(crate) use scalars::{is_accessor, row_columns, scalars};
+pub(crate) use syntax::SummaryNames;
+
+pub fn is_hyperfunction(name: &str) -> bool {
+    aggregates::find(name).is_some() || accessors::find(name).is_some()
+}

@@ -1,0 +1,240 @@
+//! The plan that takes the place of a GROUP BY:
+//!
+//! ```text
+//! GROUP BY, merging states ← joins ← UNION ALL ← partials
+//!                                              ← GROUP BY, making states ← the source's rows in dirty spans
+//! ```
+//! Where each group is one partial, nothing is merged: its states become results one by one.
+
+use super::grouping::{Grouping, SOURCE, Step, replaced};
+use super::layout::Layout;
+use super::matching::Match;
+use super::{Freshness, Rewriter, name_of};
+use crate::continuous::{ContinuousDef, in_ranges};
+use crate::error::hide;
+use crate::fragment::scan::RelationName;
+use crate::functions::scalar::cast_to;
+use crate::plan::Relation;
+use crate::plan::provider::HypertableProvider;
+use crate::semantics::numbered_name;
+use crate::{ChunkDef, TableDef};
+use datafusion::common::metadata::FieldMetadata;
+use datafusion::common::{Result, TableReference};
+use datafusion::datasource::provider_as_source;
+use datafusion::logical_expr::expr::Alias;
+use datafusion::logical_expr::utils::conjunction;
+use datafusion::logical_expr::{
+    Aggregate, Expr, Filter, LogicalPlan, LogicalPlanBuilder, Projection, Union, ident, not,
+};
+use proto::{ChunkId, Error, TimeRanges};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The schema of relations that an answer reads, and that are not looked at again.
+const OWN: &str = "\0continuous";
+
+pub(super) fn is_own(name: &RelationName) -> bool {
+    name.0.as_deref() == Some(OWN)
+}
+
+pub(super) struct Answer<'a> {
+    pub aggregate: &'a ContinuousDef,
+    pub layout: Arc<Layout>,
+    pub grouping: &'a Grouping,
+    pub found: Match,
+    /// Where live partials are read, where history is, and where the source's rows are.
+    pub live: TimeRanges,
+    pub history: TimeRanges,
+    pub raw: TimeRanges,
+}
+
+impl Answer<'_> {
+    pub fn plan(&self, rewriter: &Rewriter<'_>) -> Result<LogicalPlan> {
+        let Answer { grouping, found, .. } = self;
+        if !(found.has_same_groups && self.layout.bucket.is_uncut()) {
+            return self.named(self.merged(rewriter, &TimeRanges::all())?);
+        }
+        let split = self.history.intersection(&self.raw.union(&self.aggregate.coverage.split));
+        let keys = grouping.keys.iter().map(|key| replaced(key.clone(), |part| paired(&found.keys, part)));
+        let results = found.states.iter().map(|states| {
+            states.finished(states.calls.iter().filter_map(|call| paired(&found.stored, call)).collect())
+        });
+        let mut arms =
+            vec![projected(self.partials(rewriter, &split.complement())?, numbered("result", keys.chain(results)))?];
+        if !split.is_empty() {
+            arms.push(self.merged(rewriter, &split)?);
+        } else if !self.raw.is_empty() {
+            arms.push(grouped(self.rows(rewriter)?, "result", grouping.keys.clone(), grouping.calls.clone())?);
+        }
+        let arms = arms.into_iter().map(|arm| self.typed(arm)).collect::<Result<_>>()?;
+        self.named(united(arms)?)
+    }
+
+    /// The results of all raw rows, and of the partials at these times.
+    fn merged(&self, rewriter: &Rewriter<'_>, times: &TimeRanges) -> Result<LogicalPlan> {
+        let Answer { grouping, found, .. } = self;
+        let (of_rows, of_partials): (Vec<_>, Vec<_>) = found.keys.iter().chain(&found.stored).cloned().unzip();
+        let mut arms = vec![projected(self.partials(rewriter, times)?, numbered("partial", of_partials))?];
+        if !self.raw.is_empty() {
+            let (keys, calls) = of_rows.split_at(found.keys.len());
+            arms.push(grouped(self.rows(rewriter)?, "partial", keys.to_vec(), calls.to_vec())?);
+        }
+        let mut plan = united(arms)?;
+        let columns =
+            of_rows.into_iter().zip(plan.schema().columns().into_iter().map(Expr::Column)).collect::<Vec<_>>();
+        let above = |expr: &Expr| replaced(expr.clone(), |part| paired(&columns, part));
+        for step in &grouping.steps {
+            plan = match step {
+                Step::Filter(condition) => filtered(plan, vec![above(condition)])?,
+                Step::Join { other, kind, condition } => LogicalPlanBuilder::from(plan)
+                    .join_on(LogicalPlan::clone(other), *kind, condition.iter().map(above))?
+                    .build()?,
+            };
+        }
+        let calls = found
+            .states
+            .iter()
+            .map(|states| states.merged(states.calls.iter().map(above).collect(), found.has_same_groups));
+        grouped(plan, "result", grouping.keys.iter().map(above).collect(), calls.collect())
+    }
+
+    fn partials(&self, rewriter: &Rewriter<'_>, times: &TimeRanges) -> Result<LogicalPlan> {
+        let (live, history) = (self.live.intersection(times), self.history.intersection(times));
+        filtered(
+            rewriter.partials(self.aggregate, &self.layout, (&live, &history), HypertableProvider::new)?,
+            self.found.filters.clone(),
+        )
+    }
+
+    fn rows(&self, rewriter: &Rewriter<'_>) -> Result<LogicalPlan> {
+        let conditions = [vec![in_ranges(self.layout.time.clone(), &self.raw)], self.grouping.filters.clone()].concat();
+        filtered(rewriter.source(&self.grouping.source, None)?, conditions)
+    }
+
+    /// With the types that the GROUP BY had.
+    fn typed(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        let fields = plan.schema().fields().iter().zip(self.grouping.output.fields());
+        let columns = numbered(
+            "result",
+            fields.map(|(own, wanted)| cast_to(ident(own.name()), own.data_type(), wanted.data_type())),
+        );
+        projected(plan, columns)
+    }
+
+    /// And with its names.
+    fn named(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        let columns =
+            plan.schema().fields().iter().zip(self.grouping.output.iter()).map(|(own, (relation, wanted))| {
+                let expr = Box::new(cast_to(ident(own.name()), own.data_type(), wanted.data_type()));
+                let is_told = wanted
+                    .metadata()
+                    .iter()
+                    .all(|(key, value)| key == proto::data_node::FIELD_ID || own.metadata().get(key) == Some(value));
+                let metadata = (!is_told).then(|| FieldMetadata::from(wanted.metadata().clone()));
+                Expr::Alias(Alias { expr, relation: relation.cloned(), name: wanted.name().clone(), metadata })
+            });
+        let columns = columns.collect();
+        projected(plan, columns)
+    }
+}
+
+type NewProvider = fn(RelationName, Arc<TableDef>) -> HypertableProvider;
+
+impl Rewriter<'_> {
+    /// The live partials at some times and the history at some, under the layout's names.
+    pub(super) fn partials(
+        &self,
+        aggregate: &ContinuousDef,
+        layout: &Layout,
+        (live, history): (&TimeRanges, &TimeRanges),
+        provider: NewProvider,
+    ) -> Result<LogicalPlan> {
+        let (def, chunks) = table(self.aggregates.unchecked(&self.aggregates.names(aggregate.partials).0))?;
+        if !def.columns.iter().map(|column| column.ty.arrow()).eq(layout.columns.iter().map(|(_, ty)| ty.arrow())) {
+            return Err(self.unanswerable(aggregate, "its partials have other columns than its definition needs"));
+        }
+        let scan = self.scan(def, chunks, provider)?;
+        let columns = scan.schema().columns().into_iter().enumerate().map(|(at, column)| {
+            let name = layout.columns.get(at).map_or(&column.name, |(name, _)| name).clone();
+            Expr::Column(column).alias(name)
+        });
+        let (start, late) = (|| ident(&layout.columns[Layout::START].0), || ident(&layout.columns[Layout::LATE].0));
+        let mut conditions = vec![in_ranges(start(), &live.union(history))];
+        for (only, wanted) in [
+            (live.intersection(&aggregate.coverage.archived).without(history), late()),
+            (history.without(live), not(late())),
+        ] {
+            conditions.extend((!only.is_empty()).then(|| in_ranges(start(), &only.complement()).or(wanted)));
+        }
+        filtered(projected(scan, columns.collect())?, conditions)
+    }
+
+    /// The rows of a grouping's source; of a table, those of `only` these chunks.
+    pub(super) fn source(&self, source: &LogicalPlan, only: Option<&BTreeSet<ChunkId>>) -> Result<LogicalPlan> {
+        let rows = match source {
+            LogicalPlan::TableScan(scan) => {
+                let (def, chunks) = table(self.scope.relation(&name_of(&scan.table_name)))?;
+                let some = only
+                    .map(|only| Arc::new(chunks.iter().filter(|chunk| only.contains(&chunk.id)).cloned().collect()));
+                self.scan(def, some.unwrap_or(chunks), HypertableProvider::new)?
+            }
+            lower => self.rewritten(lower.inputs()[0].clone(), Freshness::RealTime)?,
+        };
+        LogicalPlanBuilder::from(rows).alias(SOURCE)?.build()
+    }
+
+    fn scan(&self, def: Arc<TableDef>, chunks: Arc<Vec<Arc<ChunkDef>>>, provider: NewProvider) -> Result<LogicalPlan> {
+        let name = (Some(OWN.to_owned()), def.id.to_string());
+        self.scope.bring(name.clone(), Relation::Table { def: Arc::clone(&def), chunks });
+        let reference = TableReference::partial(OWN, name.1.as_str());
+        LogicalPlanBuilder::scan(reference, provider_as_source(Arc::new(provider(name, def))), None)?.build()
+    }
+}
+
+type Table = (Arc<TableDef>, Arc<Vec<Arc<ChunkDef>>>);
+
+fn table(relation: Option<Relation>) -> Result<Table> {
+    match relation {
+        Some(Relation::Table { def, chunks }) => Ok((def, chunks)),
+        _ => Err(hide(Error::internal("a continuous aggregate has lost a table"))),
+    }
+}
+
+fn paired(pairs: &[(Expr, Expr)], first: &Expr) -> Option<Expr> {
+    pairs.iter().find(|(own, _)| own == first).map(|(_, second)| second.clone())
+}
+
+/// Under names that no column of a user's has.
+pub(super) fn numbered(stem: &str, exprs: impl IntoIterator<Item = Expr>) -> Vec<Expr> {
+    exprs
+        .into_iter()
+        .enumerate()
+        .map(|(at, expr)| expr.alias(numbered_name(&format!("{stem}_{}", at + 1), 0)))
+        .collect()
+}
+
+pub(super) fn projected(plan: LogicalPlan, columns: Vec<Expr>) -> Result<LogicalPlan> {
+    Ok(LogicalPlan::Projection(Projection::try_new(columns, Arc::new(plan))?))
+}
+
+pub(super) fn filtered(plan: LogicalPlan, conditions: Vec<Expr>) -> Result<LogicalPlan> {
+    match conjunction(conditions) {
+        Some(condition) => Ok(LogicalPlan::Filter(Filter::try_new(condition, Arc::new(plan))?)),
+        None => Ok(plan),
+    }
+}
+
+/// Its columns are `numbered`.
+pub(super) fn grouped(plan: LogicalPlan, stem: &str, keys: Vec<Expr>, calls: Vec<Expr>) -> Result<LogicalPlan> {
+    let keys_count = keys.len();
+    let mut keys = numbered(stem, keys.into_iter().chain(calls));
+    let calls = keys.split_off(keys_count);
+    Ok(LogicalPlan::Aggregate(Aggregate::try_new(Arc::new(plan), keys, calls)?))
+}
+
+fn united(mut arms: Vec<LogicalPlan>) -> Result<LogicalPlan> {
+    match arms.len() {
+        1 => Ok(arms.swap_remove(0)),
+        _ => Ok(LogicalPlan::Union(Union::try_new(arms.into_iter().map(Arc::new).collect())?)),
+    }
+}

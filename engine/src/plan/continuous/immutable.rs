@@ -1,0 +1,54 @@
+//! Which expressions have the same value in every session and at any time: only those are stored. Functions do not say whether they
+//! follow the session's zone and styles, so their types decide.
+
+use super::grouping::any_part;
+use crate::functions::types::{Class, class};
+use arrow::datatypes::DataType;
+use datafusion::common::{DFSchema, ScalarValue};
+use datafusion::logical_expr::{Expr, ExprSchemable, Volatility};
+
+/// They take or give a `timestamptz`, and do not ask the session.
+const OF_ANY_ZONE: &[&str] =
+    &["coalesce", "date_bin", "greatest", "isfinite", "least", "make_array", "nullif", "time_diff", "timezone"];
+/// Their texts are names of units or patterns, and no times in the session's style.
+const OF_ANY_STYLE: &[&str] = &["date_part", "date_trunc", "extract", "limited_time", "to_char", "to_date"];
+
+pub(super) fn is_immutable(expr: &Expr, schema: &DFSchema) -> bool {
+    !any_part(expr, |part| {
+        let (name, arguments) = match part {
+            Expr::ScalarFunction(call) if call.func.signature().volatility != Volatility::Immutable => return true,
+            Expr::ScalarFunction(call) => (call.name(), &call.args[..]),
+            Expr::Cast(cast) => ("", std::slice::from_ref(cast.expr.as_ref())),
+            _ => return false,
+        };
+        let classes =
+            arguments.iter().chain([part]).filter_map(|expr| expr.get_type(schema).ok()).map(|ty| element_class(&ty));
+        let classes = classes.collect::<Vec<_>>();
+        let is_time = |class: &Class| matches!(class, Class::Date | Class::Timestamp | Class::Interval);
+        let follows_styles =
+            classes.contains(&Class::Text) && classes.iter().any(is_time) && !OF_ANY_STYLE.contains(&name);
+        (classes.contains(&Class::Timestamptz) || follows_styles) && !ignores_session(part, name, arguments, &classes)
+    })
+}
+
+fn ignores_session(call: &Expr, name: &str, arguments: &[Expr], classes: &[Class]) -> bool {
+    match (name, arguments) {
+        ("", _) => classes.first() == classes.last(),
+        ("date_trunc", [_, _, _]) | ("to_timestamp", [_]) => true,
+        ("extract" | "date_part", [Expr::Literal(ScalarValue::Utf8(Some(unit)), _), _]) => {
+            unit.eq_ignore_ascii_case("epoch")
+        }
+        ("time_add" | "time_sub", [_, Expr::Literal(ScalarValue::IntervalMonthDayNano(Some(by)), _)]) => {
+            by.months == 0 && by.days == 0
+        }
+        _ => {
+            OF_ANY_ZONE.contains(&name)
+                || crate::continuous::Bucket::of(call).is_some()
+                || crate::hyperfunctions::is_accessor(name)
+        }
+    }
+}
+
+fn element_class(ty: &DataType) -> Class {
+    if let DataType::List(element) = ty { element_class(element.data_type()) } else { class(ty) }
+}

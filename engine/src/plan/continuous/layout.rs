@@ -1,0 +1,243 @@
+//! What an aggregate's partials hold, as its definition implies it. It is derived anew by each process, and so it is a format on
+//! disk: the same definition must give the same columns in every later version.
+//!
+//! ```text
+//! bucket | late | keys, in the order of GROUP BY and then of the joins | count(*) | states, in the order of the calls
+//! ```
+
+use super::grouping::{Grouping, Rows, is_of_source, source_column};
+use super::immutable::is_immutable;
+use super::{Aggregates, Rewriter, name_of, unsealed};
+use crate::continuous::{Bucket, ContinuousDef, States, rows_count};
+use crate::error::{hide, reveal};
+use crate::plan::context::Scope;
+use crate::plan::prepare::Planner;
+use crate::plan::{QueryContext, Relation, Relations};
+use crate::resources::stack::roomy;
+use crate::semantics::{QueryMemory, Reading, session_state};
+use crate::{PgType, Settings};
+use arrow::datatypes::Fields;
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{DFSchema, DataFusionError, Result};
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
+use parking_lot::Mutex;
+use proto::{Error, SqlState, TableId};
+use std::sync::Arc;
+
+#[derive(Debug, PartialEq)]
+pub struct Layout {
+    pub bucket: Bucket,
+    /// As `ContinuousDef::bucket_column`.
+    pub bucket_column: Option<usize>,
+    /// Of the partials. A key that is a column of the source has its name.
+    pub columns: Vec<(String, PgType)>,
+    pub(super) time: Expr,
+    pub(super) bucket_key: Expr,
+    pub(super) filters: Vec<Expr>,
+    pub(super) keys: Vec<Expr>,
+    pub(super) states: Vec<Expr>,
+    /// The source's columns, by whose names the expressions go.
+    source: Fields,
+}
+
+/// The layout as it was last derived. Versions of one definition share it.
+#[derive(Debug, Clone, Default)]
+pub struct KnownLayout(Arc<Mutex<Option<Arc<Layout>>>>);
+
+impl PartialEq for KnownLayout {
+    fn eq(&self, _: &KnownLayout) -> bool {
+        true
+    }
+}
+
+impl Layout {
+    /// Positions among `columns`.
+    pub const START: usize = 0;
+    pub(super) const LATE: usize = 1;
+    pub const FIRST_KEY: usize = 2;
+
+    /// Of a view that is, or is to become, an aggregate over `source`.
+    ///
+    /// # Errors
+    /// TimescaleDB's for a query that cannot be one.
+    pub fn of_view(view: TableId, source: TableId, reading: &Reading, context: &QueryContext) -> proto::Result<Layout> {
+        let derived = |settings: Settings| {
+            roomy(|| derive(view, source, reading, &QueryContext { settings, ..context.clone() })).map_err(reveal)
+        };
+        let (layout, _) = derived(context.settings.clone())?;
+        // Constants are folded by now. Those that were none show in another session.
+        let (time_zone, now_us) = ("ODD-13:47".to_owned(), context.settings.now_us - 47_123_456_789_012);
+        let (other, _) = derived(Settings { time_zone, now_us, user: String::new(), ..context.settings.clone() })?;
+        if !layout.stores_as(&other) {
+            return Err(reveal(mutable()));
+        }
+        Ok(layout)
+    }
+
+    /// The position of `count(*)`.
+    pub fn first_state(&self) -> usize {
+        Layout::FIRST_KEY + self.keys.len()
+    }
+
+    /// Whether the partials of one are those of the other.
+    pub fn stores_as(&self, other: &Layout) -> bool {
+        (&self.bucket_key, &self.filters, &self.keys, &self.states)
+            == (&other.bucket_key, &other.filters, &other.keys, &other.states)
+    }
+
+    /// For each column, where the partials of `former` have it. `None`: they are of other groups.
+    pub fn columns_in(&self, former: &Layout) -> Option<Vec<Option<usize>>> {
+        let find =
+            |exprs: &[Expr], first: usize, wanted: &Expr| Some(first + exprs.iter().position(|expr| expr == wanted)?);
+        let keys = self.keys.iter().map(|key| find(&former.keys, Layout::FIRST_KEY, key)).collect::<Vec<_>>();
+        let states = self.states.iter().map(|state| find(&former.states, former.first_state(), state));
+        let same_groups = (&self.bucket_key, &self.filters, self.keys.len())
+            == (&former.bucket_key, &former.filters, former.keys.len());
+        (same_groups && !keys.contains(&None))
+            .then(|| (0..Layout::FIRST_KEY).map(Some).chain(keys).chain(states).collect())
+    }
+
+    fn of(grouping: &Grouping, time: Expr) -> Result<Layout> {
+        let (schema, mut keys) = (&grouping.schema, grouping.source_keys());
+        let time_type = time.get_type(schema)?;
+        let bucket_of = |key| {
+            Bucket::of(key).filter(|(bucket, of)| **of == time && bucket.suits(&time_type)).map(|(bucket, _)| bucket)
+        };
+        let Some((bucket_key, bucket)) = grouping.keys.iter().find_map(|key| Some((key.clone(), bucket_of(key)?)))
+        else {
+            let error = Error::new(
+                SqlState::new("XX000"),
+                "continuous aggregate view must include a valid time bucket function",
+            );
+            return Err(hide(error.hint("Group by time_bucket() of the time column, with constant arguments. An offset of days needs a time zone; one of months is an origin.")));
+        };
+        keys.retain(|key| *key != bucket_key);
+        if !grouping.calls.iter().all(is_of_source) {
+            return Err(invalid("Arguments of aggregate functions must come from the hypertable alone."));
+        }
+        if !keys.iter().chain(&grouping.filters).chain(&grouping.calls).all(|expr| is_immutable(expr, schema)) {
+            return Err(mutable());
+        }
+        let mut states = vec![rows_count()];
+        for call in &grouping.calls {
+            for state in States::of(call, schema)?.calls {
+                if !states.contains(&state) {
+                    states.push(state);
+                }
+            }
+        }
+        let mut columns = vec![
+            ("bucket".to_owned(), stored_type(&time, schema)?.unlimited().clone()),
+            ("late".to_owned(), PgType::Bool),
+        ];
+        for (at, expr) in keys.iter().chain(&states).enumerate() {
+            let kind = if at < keys.len() { "key" } else { "state" };
+            let mut name = expr.try_as_col().map_or_else(|| format!("{kind}_{}", at + 1), |column| column.name.clone());
+            while columns.iter().any(|(other, _)| *other == name) {
+                name.push('_');
+            }
+            columns.push((name, stored_type(expr, schema)?));
+        }
+        let (filters, source) = (grouping.filters.clone(), schema.fields().clone());
+        Ok(Layout { bucket, bucket_column: None, columns, time, bucket_key, filters, keys, states, source })
+    }
+}
+
+impl Rewriter<'_> {
+    pub(super) fn layout(&self, aggregate: &ContinuousDef, source: &LogicalPlan) -> Result<Arc<Layout>> {
+        let known = aggregate.layout.0.lock().clone();
+        if let Some(known) = known.filter(|known| known.source == *source.schema().fields()) {
+            return Ok(known);
+        }
+        let layout = Arc::new(derive(aggregate.view, aggregate.source, &aggregate.reading, &self.scope.context)?.0);
+        *aggregate.layout.0.lock() = Some(Arc::clone(&layout));
+        Ok(layout)
+    }
+}
+
+/// The layout, and the source as the view reads it.
+pub(super) fn derive(
+    view: TableId,
+    source: TableId,
+    reading: &Reading,
+    context: &QueryContext,
+) -> Result<(Layout, LogicalPlan)> {
+    let scope =
+        Scope::new(&QueryContext { relations: Arc::new(Unchecked(Arc::clone(&context.relations))), ..context.clone() });
+    let state = session_state(&context.settings, QueryMemory::default());
+    let rewriter = Rewriter::new(&state, &scope)?;
+    let (name, _) = rewriter.aggregates.names(view);
+    let Some(Relation::View { sql, .. }) = scope.relation(&name) else { return Err(invalid("Its view is gone.")) };
+    let plan = unsealed(Planner::new(&state, &scope).view(&name, &sql, Some(reading))?, &state)?;
+    let (mut found, mut has_groups) = (None, false);
+    plan.apply_with_subqueries(|node| {
+        if let LogicalPlan::Aggregate(groups) = node {
+            has_groups = true;
+            found = Grouping::of(groups, &state, &|node| rewriter.reference(node) == Some((view, source)));
+        }
+        Ok(if found.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    })?;
+    let grouping = found.ok_or_else(|| match has_groups {
+        true => invalid("Below its GROUP BY there may be conditions, inner joins and left joins with the hypertable on the left: no volatile functions, windows, limits or grouping sets."),
+        false => {
+            let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query");
+            hide(error.hint("Include at least one aggregate function and a GROUP BY clause with time bucket."))
+        }
+    })?;
+    let time = match (&grouping.source, rewriter.aggregates.all().get(&source)) {
+        (LogicalPlan::TableScan(scan), _) => {
+            scope.relation(&name_of(&scan.table_name)).and_then(|relation| Some(relation.table()?.time_column()?.0))
+        }
+        (_, lower) => lower.and_then(|lower| lower.bucket_column),
+    };
+    let time = time.ok_or_else(|| invalid("The continuous aggregate that it reads must show its bucket, and have no joins, windows, gap filling or functions that are not immutable."))?;
+    let mut layout = Layout::of(&grouping, source_column(grouping.schema.field(time).name()))?;
+    layout.bucket_column = bucket_column(&plan, &grouping, &layout.bucket_key);
+    Ok((layout, grouping.source))
+}
+
+fn bucket_column(view: &LogicalPlan, grouping: &Grouping, bucket_key: &Expr) -> Option<usize> {
+    let rows = Rows::of(
+        view,
+        &|node| matches!(node, LogicalPlan::Aggregate(groups) if Arc::ptr_eq(&groups.schema, &grouping.output)),
+    )?;
+    let schema = DFSchema::try_from_qualified_schema(super::grouping::SOURCE, grouping.output.as_arrow()).ok()?;
+    let is_local =
+        rows.columns.iter().chain(&rows.filters).all(|expr| is_of_source(expr) && is_immutable(expr, &schema));
+    let bucket = source_column(schema.field(grouping.keys.iter().position(|key| key == bucket_key)?).name());
+    rows.columns
+        .iter()
+        .position(|column| *column == bucket)
+        .filter(|_| is_local && rows.steps.is_empty() && grouping.steps.is_empty())
+}
+
+fn stored_type(expr: &Expr, schema: &DFSchema) -> Result<PgType> {
+    let (_, field) = expr.to_field(schema)?;
+    let is_storable = |ty: &PgType| !matches!(ty, PgType::Array(element) if matches!(element.unlimited(), PgType::Array(_) | PgType::Interval));
+    PgType::from_field(&field)
+        .filter(is_storable)
+        .ok_or_else(|| invalid(format!("Values of type {} cannot be stored.", field.data_type())))
+}
+
+pub(super) fn invalid(detail: impl Into<String>) -> DataFusionError {
+    hide(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query").detail(detail))
+}
+
+fn mutable() -> DataFusionError {
+    let error =
+        Error::new(SqlState::FEATURE_NOT_SUPPORTED, "only immutable functions supported in continuous aggregate view");
+    hide(error.hint("Keys, conditions and arguments must not depend on the current time, nor on the session's time zone: name one with AT TIME ZONE."))
+}
+
+/// Planning a definition reads no row.
+struct Unchecked(Arc<dyn Relations>);
+
+impl Relations for Unchecked {
+    fn relation(&self, schema: Option<&str>, name: &str) -> Option<Relation> {
+        self.0.aggregates()?.unchecked(&(schema.map(str::to_owned), name.to_owned()))
+    }
+
+    fn aggregates(&self) -> Option<&dyn Aggregates> {
+        self.0.aggregates()
+    }
+}

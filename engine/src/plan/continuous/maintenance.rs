@@ -1,0 +1,79 @@
+//! The queries of a refresh. What becomes of their rows is the coordinator's business.
+
+use super::Rewriter;
+use super::answer::{filtered, grouped, numbered, projected};
+use super::layout::{Layout, derive};
+use crate::continuous::{ContinuousDef, in_ranges, span_start};
+use crate::functions::scalar::cast_to;
+use crate::plan::context::Scope;
+use crate::plan::provider::HypertableProvider;
+use crate::plan::target::ADDRESS;
+use datafusion::common::Result;
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::{LogicalPlan, ident};
+use proto::{ChunkId, TimeRanges};
+use std::collections::BTreeSet;
+
+pub enum Maintenance {
+    /// New partials, with all their columns and then the number of their rows.
+    Compute {
+        /// Of the source's rows that count.
+        times: TimeRanges,
+        /// And their chunks; `None`: any.
+        chunks: Option<BTreeSet<ChunkId>>,
+        /// Where `late` is set.
+        late: TimeRanges,
+    },
+    /// The addresses of the live partials in these spans.
+    Locate(TimeRanges),
+    /// All columns of all history.
+    History,
+}
+
+impl Maintenance {
+    /// Analyzed.
+    pub(in crate::plan) fn plan(
+        &self,
+        aggregate: &ContinuousDef,
+        state: &SessionState,
+        scope: &Scope,
+    ) -> Result<LogicalPlan> {
+        let (rewriter, none) = (Rewriter::new(state, scope)?, TimeRanges::default());
+        let (layout, source) = derive(aggregate.view, aggregate.source, &aggregate.reading, &scope.context)?;
+        match self {
+            Maintenance::Compute { times, chunks, late } => {
+                let conditions = [vec![in_ranges(layout.time.clone(), times)], layout.filters.clone()].concat();
+                computed(filtered(rewriter.source(&source, chunks.as_ref())?, conditions)?, &layout, late)
+            }
+            Maintenance::Locate(spans) => {
+                let partials =
+                    rewriter.partials(aggregate, &layout, (spans, &none), HypertableProvider::with_addresses)?;
+                projected(partials, ADDRESS.iter().map(|(name, _)| ident(*name)).collect())
+            }
+            Maintenance::History => {
+                rewriter.partials(aggregate, &layout, (&none, &aggregate.coverage.archived), HypertableProvider::new)
+            }
+        }
+    }
+}
+
+fn computed(rows: LogicalPlan, layout: &Layout, late: &TimeRanges) -> Result<LogicalPlan> {
+    // Nodes group by plain buckets without computing one for each row.
+    let start = if layout.bucket.is_uncut() {
+        layout.bucket_key.clone()
+    } else {
+        span_start(layout.time.clone(), &layout.bucket)
+    };
+    let groups = grouped(rows, "partial", [vec![start], layout.keys.clone()].concat(), layout.states.clone())?;
+    let types = layout.columns.iter().enumerate().filter(|(at, _)| *at != Layout::LATE).map(|(_, (_, ty))| ty.arrow());
+    let columns = groups
+        .schema()
+        .fields()
+        .iter()
+        .zip(types)
+        .map(|(field, ty)| cast_to(ident(field.name()), field.data_type(), &ty));
+    let mut columns = columns.collect::<Vec<_>>();
+    columns.insert(Layout::LATE, in_ranges(columns[Layout::START].clone(), late));
+    columns.push(columns[layout.first_state()].clone());
+    projected(groups, numbered("column", columns))
+}

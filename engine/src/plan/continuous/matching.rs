@@ -1,0 +1,117 @@
+//! Whether a GROUP BY can be computed from an aggregate's partials, and from which of their columns.
+
+use super::grouping::{Grouping, is_of_source, replaced};
+use super::layout::Layout;
+use crate::continuous::{Bucket, States, compared_times};
+use crate::functions::scalar::cast_to;
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, ident};
+use proto::TimeRanges;
+
+pub(super) struct Match {
+    /// The grouping's `source_keys`, each with the same over the partials.
+    pub keys: Vec<(Expr, Expr)>,
+    /// Likewise the states that its calls need.
+    pub stored: Vec<(Expr, Expr)>,
+    /// One for each call.
+    pub states: Vec<States>,
+    /// Its conditions on keys, over the partials.
+    pub filters: Vec<Expr>,
+    /// What its conditions on the time itself leave.
+    pub window: TimeRanges,
+    /// It has the groups of the partials, but for how buckets are cut.
+    pub has_same_groups: bool,
+}
+
+impl Match {
+    /// The source has no rows at other `times`.
+    ///
+    /// # Errors
+    /// Why not, for EXPLAIN.
+    pub fn of(
+        grouping: &Grouping,
+        layout: &Layout,
+        times: &TimeRanges,
+        time_zone: &str,
+    ) -> Result<Match, &'static str> {
+        let columns = Columns { grouping, layout, times, time_zone };
+        if !layout.filters.iter().all(|filter| grouping.filters.contains(filter)) {
+            return Err("it has a condition that the query has not");
+        }
+        let (mut filters, mut window) = (Vec::new(), TimeRanges::all());
+        for filter in grouping.filters.iter().filter(|filter| !layout.filters.contains(filter)) {
+            match columns.translated(filter) {
+                Some(filter) => filters.push(filter),
+                None => {
+                    window =
+                        window.intersection(&times_of(filter, &layout.time).ok_or("a condition is not about its keys")?)
+                }
+            }
+        }
+        let keys = grouping.source_keys().into_iter().map(|key| columns.translated(&key).map(|stored| (key, stored)));
+        let keys = keys.collect::<Option<Vec<_>>>().ok_or("the groups are not made of its groups")?;
+        // Grouped by nothing, no rows would become one.
+        if keys.is_empty() && !(grouping.keys.is_empty() && grouping.steps.is_empty()) {
+            return Err("the groups do not depend on the hypertable");
+        }
+        const NOT_STORED: &str = "it does not store an aggregate function of the query";
+        let states =
+            grouping.calls.iter().map(|call| States::of(call, &grouping.schema).ok().filter(|_| is_of_source(call)));
+        let states = states.collect::<Option<Vec<_>>>().ok_or(NOT_STORED)?;
+        let mut stored = Vec::<(Expr, Expr)>::new();
+        for call in states.iter().flat_map(|states| &states.calls) {
+            let at = layout.states.iter().position(|state| state == call).ok_or(NOT_STORED)?;
+            if stored.iter().all(|(known, _)| known != call) {
+                stored.push((call.clone(), columns.column(layout.first_state() + at, call).ok_or(NOT_STORED)?));
+            }
+        }
+        let has_all_keys = layout.keys.iter().chain([&layout.bucket_key]).all(|key| grouping.keys.contains(key));
+        let has_same_groups = has_all_keys && grouping.steps.is_empty() && grouping.keys.iter().all(is_of_source);
+        Ok(Match { keys, stored, states, filters, window, has_same_groups })
+    }
+}
+
+struct Columns<'a> {
+    grouping: &'a Grouping,
+    layout: &'a Layout,
+    times: &'a TimeRanges,
+    time_zone: &'a str,
+}
+
+impl Columns<'_> {
+    /// In the type of the expression that it holds.
+    fn column(&self, at: usize, holding: &Expr) -> Option<Expr> {
+        let (name, ty) = &self.layout.columns[at];
+        Some(cast_to(ident(name), &ty.arrow(), &holding.get_type(&self.grouping.schema).ok()?))
+    }
+
+    /// An expression over the source as one over the partials; `None` unless all rows of a partial agree in it.
+    fn translated(&self, expr: &Expr) -> Option<Expr> {
+        let Layout { bucket, time, bucket_key, keys, .. } = self.layout;
+        let time_type = time.get_type(&self.grouping.schema).ok()?;
+        let translated = replaced(expr.clone(), |part| {
+            if let Some(at) = keys.iter().position(|key| key == part) {
+                return self.column(Layout::FIRST_KEY + at, part);
+            }
+            if part == bucket_key && bucket.is_uncut() {
+                return self.column(Layout::START, part);
+            }
+            let (own, of) = Bucket::of(part).or_else(|| Bucket::of_truncation(part, &time_type, self.time_zone))?;
+            // Any time of a span tells its bucket then, and so does the first.
+            (of == time && own.suits(&time_type) && own.is_made_of(bucket, self.times))
+                .then(|| replaced(part.clone(), |part| self.column(Layout::START, time).filter(|_| part == time)))
+        });
+        let is_whole = translated.column_refs().iter().all(|column| column.relation.is_none());
+        is_whole.then_some(translated)
+    }
+}
+
+/// Exactly the times at which a condition holds.
+fn times_of(condition: &Expr, time: &Expr) -> Option<TimeRanges> {
+    match condition {
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) if **left == *time => compared_times(*op, right.as_literal()?),
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) if **right == *time => {
+            compared_times(op.swap()?, left.as_literal()?)
+        }
+        _ => None,
+    }
+}

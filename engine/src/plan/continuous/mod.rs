@@ -1,0 +1,264 @@
+//! Plans that read continuous aggregates (`crate::continuous`), and those that keep them up.
+//!
+//! Between analysis and optimization, `rewritten` looks at each GROUP BY. `grouping` brings it into a normal form over the rows of
+//! one source. The `layout` of an aggregate is that form of its own definition. `matching` says whether the one can be computed
+//! from the other, and `answer` makes the plan: partials, and the source's rows where those are dirty. The GROUP BY in an
+//! aggregate's view must be answered so; any other over its hypertable may be.
+//!
+//! `immutable` says what may be stored · `maintenance` has the plans of a refresh · `unions` keeps aggregation on the nodes.
+
+mod answer;
+mod grouping;
+mod immutable;
+mod layout;
+mod maintenance;
+mod matching;
+mod unions;
+
+pub use layout::{KnownLayout, Layout};
+pub use maintenance::Maintenance;
+pub(super) use unions::aggregated_apart;
+
+use crate::AggregateUse;
+use crate::continuous::{Accuracy, ContinuousDef};
+use crate::error::hide;
+use crate::fragment::scan::RelationName;
+use crate::plan::Relation;
+use crate::plan::context::Scope;
+use crate::subquery::Seal;
+use answer::Answer;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
+use datafusion::common::{Result, TableReference};
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::{Aggregate, LogicalPlan};
+use datafusion::optimizer::{Analyzer, AnalyzerRule};
+use grouping::Grouping;
+use matching::Match;
+use proto::{Error, TableId, TimeRanges};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A query of the hypertable is not answered from partials that stand for fewer rows.
+const ROWS_PER_PARTIAL_MIN: f64 = 4.0;
+
+/// The continuous aggregates as one statement sees them.
+pub trait Aggregates {
+    /// By their views.
+    fn all(&self) -> &BTreeMap<TableId, Arc<ContinuousDef>>;
+
+    /// Of a name within a view: that view, and the relation that it means.
+    fn reference(&self, name: &RelationName) -> Option<(TableId, TableId)>;
+
+    /// A name for the relation, and the one that users know.
+    fn names(&self, relation: TableId) -> (RelationName, String);
+
+    /// As `Relations::relation`, for a statement that needs no right to it.
+    fn unchecked(&self, name: &RelationName) -> Option<Relation>;
+
+    /// At the statement's snapshot, with its transaction's own changes.
+    fn dirty(&self, aggregate: &ContinuousDef) -> TimeRanges;
+}
+
+/// The partials that a statement over these relations may read.
+pub(super) fn candidates(scope: &Scope) -> Vec<TableId> {
+    let all = scope.context.relations.aggregates().into_iter().flat_map(|aggregates| aggregates.all().values());
+    all.filter(|aggregate| scope.reads(aggregate.hypertable)).map(|aggregate| aggregate.partials).collect()
+}
+
+/// The plan analyzed, with answers from aggregates. `None`: none could answer, whatever the plan's constants were.
+///
+/// # Errors
+/// Of analysis.
+pub(super) fn rewritten(plan: LogicalPlan, state: &SessionState, scope: &Scope) -> Result<Option<LogicalPlan>> {
+    let groups = |node: &LogicalPlan| {
+        Ok(if matches!(node, LogicalPlan::Aggregate(_)) {
+            TreeNodeRecursion::Stop
+        } else {
+            TreeNodeRecursion::Continue
+        })
+    };
+    if plan.apply_with_subqueries(groups)? != TreeNodeRecursion::Stop {
+        return Ok(None);
+    }
+    let rewriter = Rewriter::new(state, scope)?;
+    let plan = rewriter.rewritten(unsealed(plan, state)?, Freshness::AsDeclared)?;
+    rewriter.has_matched.get().then(|| Seal.analyze(plan, state.config_options())).transpose()
+}
+
+/// Analyzed, and with the inner plans of sub-queries still in sight.
+fn unsealed(plan: LogicalPlan, state: &SessionState) -> Result<LogicalPlan> {
+    let rules = state.analyzer().rules.iter().filter(|rule| rule.name() != Seal.name());
+    Analyzer::with_rules(rules.cloned().collect()).execute_and_check(plan, state.config_options(), |_, _| {})
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Freshness {
+    AsDeclared,
+    /// Also of views that are `materialized_only`: as an aggregate reads the one below it.
+    RealTime,
+}
+
+struct Rewriter<'a> {
+    state: &'a SessionState,
+    scope: &'a Scope,
+    aggregates: &'a dyn Aggregates,
+    has_matched: Cell<bool>,
+}
+
+impl<'a> Rewriter<'a> {
+    fn new(state: &'a SessionState, scope: &'a Scope) -> Result<Rewriter<'a>> {
+        let aggregates = scope
+            .context
+            .relations
+            .aggregates()
+            .ok_or_else(|| hide(Error::unsupported("continuous aggregates here")))?;
+        Ok(Rewriter { state, scope, aggregates, has_matched: Cell::new(false) })
+    }
+
+    fn rewritten(&self, plan: LogicalPlan, freshness: Freshness) -> Result<LogicalPlan> {
+        plan.transform_down_with_subqueries(|node| {
+            // Without partials its history would be missing.
+            if let Some(aggregate) = self.reader_of(&node) {
+                return Err(self.unanswerable(aggregate, "it reads its source outside of its GROUP BY"));
+            }
+            let LogicalPlan::Aggregate(groups) = &node else { return Ok(Transformed::no(node)) };
+            let answer = match Grouping::of(groups, self.state, &|node| self.reader_of(node).is_some()) {
+                Some(grouping) => Some(self.of_view(&grouping, freshness)?),
+                None => self.of_hypertable(groups)?,
+            };
+            Ok(answer.map_or_else(|| Transformed::no(node), Transformed::yes))
+        })
+        .data()
+    }
+
+    /// The view in which this node stands for a table or for the view of an aggregate, and which.
+    fn reference(&self, node: &LogicalPlan) -> Option<(TableId, TableId)> {
+        match node {
+            LogicalPlan::TableScan(scan) => self.aggregates.reference(&name_of(&scan.table_name)),
+            LogicalPlan::SubqueryAlias(view) => self
+                .aggregates
+                .reference(&name_of(&view.alias))
+                .filter(|(_, read)| self.aggregates.all().contains_key(read)),
+            _ => None,
+        }
+    }
+
+    /// The aggregate whose view reads its source in this node.
+    fn reader_of(&self, node: &LogicalPlan) -> Option<&'a ContinuousDef> {
+        let (view, read) = self.reference(node)?;
+        self.aggregates.all().get(&view).map(Arc::as_ref).filter(|aggregate| aggregate.source == read)
+    }
+
+    fn unanswerable(&self, aggregate: &ContinuousDef, why: &str) -> datafusion::error::DataFusionError {
+        let name = self.aggregates.names(aggregate.view).1;
+        layout::invalid(format!("\"{name}\" cannot be answered from what it stores: {why}."))
+    }
+
+    fn of_view(&self, grouping: &Grouping, freshness: Freshness) -> Result<LogicalPlan> {
+        let aggregate = self.reader_of(&grouping.source).expect("the grouping was found by it");
+        let layout = self.layout(aggregate, &grouping.source)?;
+        let found = Match::of(grouping, &layout, &TimeRanges::all(), &self.scope.context.settings.time_zone);
+        let found = found.map_err(|why| self.unanswerable(aggregate, why))?;
+        if found.window != TimeRanges::all() {
+            return Err(self.unanswerable(aggregate, "it reads its source with different conditions"));
+        }
+        self.has_matched.set(true);
+        let kept = aggregate.coverage.kept();
+        let raw = match aggregate.materialized_only && freshness == Freshness::AsDeclared {
+            true => TimeRanges::default(),
+            false => self.aggregates.dirty(aggregate).intersection(&kept),
+        };
+        let (live, history) = (kept.without(&raw), kept.intersection(&aggregate.coverage.archived));
+        self.answered(Answer { aggregate, layout, grouping, found, live, history, raw })
+    }
+
+    /// Automatic use.
+    fn of_hypertable(&self, groups: &Aggregate) -> Result<Option<LogicalPlan>> {
+        let settings = &self.scope.context.settings;
+        let accuracy = match settings.aggregates {
+            AggregateUse::On => Accuracy::Rounded,
+            AggregateUse::Exact => Accuracy::Exact,
+            AggregateUse::Off => return Ok(None),
+        };
+        let Some(grouping) = Grouping::of(groups, self.state, &|node| self.aggregates_of(node).is_some()) else {
+            return Ok(None);
+        };
+        let (aggregates, times) = self.aggregates_of(&grouping.source).expect("the grouping was found by it");
+        let (mut answers, mut reasons) = (Vec::new(), Vec::new());
+        for aggregate in aggregates {
+            match self.automatic(aggregate, &grouping, &times, accuracy) {
+                Ok(answer) => answers.push(answer),
+                Err(why) => reasons.push(format!("{} is not used: {why}", self.aggregates.names(aggregate.view).1)),
+            }
+        }
+        let cost = |answer: &Answer<'_>| {
+            answer.raw.length() as f64 + answer.live.length() as f64 / rows_per_partial(answer.aggregate)
+        };
+        let best = answers.into_iter().min_by(|a, b| cost(a).total_cmp(&cost(b)));
+        if best.is_none() {
+            reasons.into_iter().for_each(|why| self.scope.note(why));
+        }
+        best.map(|answer| self.answered(answer)).transpose()
+    }
+
+    /// Those over the table that this node scans, if it has any, and the times of its chunks.
+    fn aggregates_of(&self, node: &LogicalPlan) -> Option<(Vec<&'a ContinuousDef>, TimeRanges)> {
+        let LogicalPlan::TableScan(scan) = node else { return None };
+        let name = Some(name_of(&scan.table_name)).filter(|name| !answer::is_own(name))?;
+        let Relation::Table { def, chunks } = self.scope.relation(&name)? else { return None };
+        let aggregates = self
+            .aggregates
+            .all()
+            .values()
+            .map(Arc::as_ref)
+            .filter(|aggregate| aggregate.source == def.id)
+            .collect::<Vec<_>>();
+        (!aggregates.is_empty()).then(|| (aggregates, chunks.iter().map(|chunk| chunk.time).collect()))
+    }
+
+    fn automatic<'b>(
+        &self,
+        aggregate: &'b ContinuousDef,
+        grouping: &'b Grouping,
+        times: &TimeRanges,
+        accuracy: Accuracy,
+    ) -> Result<Answer<'b>, &'static str> {
+        let layout = self.layout(aggregate, &grouping.source).map_err(|_| "its definition cannot be planned")?;
+        let found = Match::of(grouping, &layout, times, &self.scope.context.settings.time_zone)?;
+        if found.states.iter().any(|states| states.accuracy > accuracy) {
+            return Err("merged states would give another result, or save nothing");
+        }
+        self.has_matched.set(true);
+        let clean = aggregate
+            .spans_of(times)
+            .intersection(&aggregate.coverage.kept())
+            .without(&self.aggregates.dirty(aggregate));
+        let live = aggregate.bucket.spans_within(&found.window).intersection(&clean);
+        if live.is_empty() {
+            return Err("no whole bucket in the range of time is refreshed");
+        }
+        if rows_per_partial(aggregate) < ROWS_PER_PARTIAL_MIN {
+            return Err("its groups have too few rows");
+        }
+        let raw = found.window.intersection(times).without(&live);
+        Ok(Answer { aggregate, layout, grouping, found, live, history: TimeRanges::default(), raw })
+    }
+
+    fn answered(&self, answer: Answer<'_>) -> Result<LogicalPlan> {
+        let name = self.aggregates.names(answer.aggregate.view).1;
+        self.scope.note(match answer.raw.length().div_ceil(answer.aggregate.bucket.length().unsigned_abs()) {
+            0 => format!("{name} (partials only)"),
+            buckets => format!("{name} (partials; buckets from raw rows: {buckets})"),
+        });
+        answer.plan(self)
+    }
+}
+
+fn rows_per_partial(aggregate: &ContinuousDef) -> f64 {
+    aggregate.coverage.rows_count as f64 / aggregate.coverage.partials_count.max(1) as f64
+}
+
+fn name_of(relation: &TableReference) -> RelationName {
+    (relation.schema().map(str::to_owned), relation.table().to_owned())
+}

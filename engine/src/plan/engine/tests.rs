@@ -1,0 +1,36 @@
+//! What tests of plans need of the engine's insides.
+
+use super::*;
+
+/// Runs a statement without parameters whose hash joins all collect their build side, which is the planner's choice for
+/// small ones only. Also gives the cut plan.
+pub(crate) async fn run_collecting_builds(
+    engine: &Engine,
+    prepared: &Prepared,
+    context: &QueryContext,
+) -> Result<(Arc<dyn ExecutionPlan>, Vec<RecordBatch>)> {
+    let scope = Arc::new(scope_for(prepared, context));
+    let mut state = state(&scope, &engine.runtime);
+    let optimizer = &mut state.config_mut().options_mut().optimizer;
+    optimizer.hash_join_single_partition_threshold = usize::MAX;
+    optimizer.hash_join_single_partition_threshold_rows = usize::MAX;
+    let plan = state.create_physical_plan(&prepared.plan).await.map_err(reveal)?;
+    let plan = fragment(plan, &scope, state.config_options()).map_err(reveal)?;
+    let task = task(state.config().clone(), &engine.runtime, engine.scheduling());
+    let rows = execute_stream(Arc::clone(&plan), task).map_err(reveal)?.try_collect().await.map_err(reveal)?;
+    Ok((plan, rows))
+}
+
+/// The cut plan of a statement without parameters.
+pub(crate) async fn physical_plan(
+    engine: &Engine,
+    prepared: &Prepared,
+    context: &QueryContext,
+) -> Arc<dyn ExecutionPlan> {
+    engine.plan(prepared, &[], context, Joins::Hashed).await.expect("a test's statement can be planned").plan
+}
+
+/// How many templates a statement has.
+pub(crate) fn templates_count(prepared: &Prepared) -> usize {
+    prepared.templates.count()
+}

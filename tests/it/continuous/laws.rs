@@ -1,0 +1,288 @@
+//! A random life of a hypertable with continuous aggregates: writes of every kind, refreshes of any window, retention, rollbacks and
+//! deaths. A plain table, the *twin*, gets the same writes and only marks the rows that retention drops. After every step:
+//!
+//! - A real-time view equals its definition over the twin, also one that is built on another.
+//! - A query of the hypertable, which aggregates may answer, equals the same over the twin's unmarked rows.
+//!
+//! At the end, after a refresh of everything, the partials alone give the same, and a second refresh finds nothing to do.
+
+use crate::cluster::{Cluster, Session, Shape};
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+
+const STEPS: usize = 40;
+/// From the 25th of March 2024 on: a month ends, and summer time begins in Berlin.
+const MINUTES: i64 = 14 * 24 * 60;
+
+const BUCKETS: &[&str] = &[
+    "time_bucket('6 hours', time)",
+    "time_bucket('1 day', time)",
+    "time_bucket('35 hours', time)",
+    "time_bucket('1 day', time, 'Europe/Berlin')",
+    "time_bucket('1 month', time)",
+    "time_bucket('1 month', time, 'Asia/Kolkata')",
+    "time_bucket('10 days', time, origin => timestamptz '2024-01-03 01:00+00')",
+    "time_bucket('12 hours', time, \"offset\" => interval '-20 minutes')",
+];
+const KEYS: &[&str] = &["device", "device", "tag", "device % 2", "room"];
+const CONDITIONS: &[&str] = &["true", "true", "v > 20", "tag IS NOT NULL"];
+/// `f` holds quarters, so that its sums are exact.
+const CALLS: &[&str] = &[
+    "count(v)",
+    "sum(v)",
+    "avg(v)",
+    "avg(f)",
+    "sum(price)",
+    "avg(price)",
+    "min(tag)",
+    "max(f)",
+    "max(time)",
+    "first(v, id)",
+    "last(tag, id)",
+    "bool_and(v > 3)",
+    "bit_or(v)",
+    "sum(f) FILTER (WHERE v % 2 = 0)",
+    "round(stddev(f)::numeric * 1.0001237, 3)",
+    "round(var_pop(v) * 1.0001237, 3)",
+    "regr_count(f, v)",
+    "count(DISTINCT v)",
+    "percentile_cont(0.5) WITHIN GROUP (ORDER BY f)",
+    "histogram(f, 0, 25, 3)",
+    "length(string_agg(tag, ','))",
+    "average(stats_agg(f))",
+    "approx_percentile(0.9, percentile_agg(f))",
+    "into_array(max_n(f, 2))",
+    "high(candlestick_agg(time, f, 1))",
+];
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn aggregates_equal_their_definitions_whatever_happens() {
+    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
+    let (first, mut automatic) = (number("SERIATIM_SEED").unwrap_or(1), 0);
+    for seed in first..first + number("SERIATIM_ROUNDS").unwrap_or(2) {
+        println!("SERIATIM_SEED={seed}");
+        let mut life = Life::begin(seed).await;
+        for _ in 0..STEPS {
+            life.step().await;
+            life.check_view().await;
+            automatic += usize::from(life.check_query().await);
+        }
+        life.end().await;
+    }
+    println!("{automatic} queries were answered from partials");
+    assert!(automatic > 0);
+}
+
+#[derive(Clone)]
+struct Query {
+    bucket: &'static str,
+    key: &'static str,
+    condition: String,
+    calls: Vec<&'static str>,
+}
+
+impl Query {
+    fn over(&self, table: &str) -> String {
+        let Query { bucket, key, condition, calls } = self;
+        let calls = calls.iter().enumerate().map(|(at, call)| format!(", {call} AS c{at}")).collect::<String>();
+        let join = if *key == "room" { "LEFT JOIN rooms USING (device)" } else { "" };
+        format!(
+            "SELECT {bucket} AS bucket, {key} AS key, count(*) AS n{calls} FROM {table} {join} WHERE {condition} GROUP BY 1, 2"
+        )
+    }
+}
+
+struct Life {
+    rng: StdRng,
+    cluster: Cluster,
+    session: Session,
+    queries: Vec<Query>,
+    /// Each name with its definition over the twin.
+    views: Vec<(String, String)>,
+    rows_count: i64,
+}
+
+impl Life {
+    async fn begin(seed: u64) -> Life {
+        let (cluster, rng) = (Cluster::start(Shape::Processes).await, StdRng::seed_from_u64(seed));
+        let session = cluster.connect().await;
+        let mut life = Life { rng, cluster, session, queries: Vec::new(), views: Vec::new(), rows_count: 0 };
+        life.run(&format!(
+            "CREATE TABLE raw (time timestamptz NOT NULL, device integer NOT NULL, id bigint, v integer, f float, price numeric(8,2), tag text,
+                dropped boolean DEFAULT false, UNIQUE (device, time, id));
+             CREATE TABLE twin (LIKE raw INCLUDING ALL);
+             CREATE TABLE rooms AS SELECT n % 3 AS device, 'r' || n % 2 AS room FROM generate_series(1, 4) n;
+             SELECT create_distributed_hypertable('raw', 'time', 'device', chunk_time_interval => interval '3 days', replication_factor => {});
+             ALTER TABLE raw SET (timescaledb.compress)",
+            1 + seed % 2
+        ))
+        .await;
+        life.insert(3000, 0, MINUTES).await;
+        for number in 0..3 {
+            let calls = CALLS.choose_multiple(&mut life.rng, 4).copied().collect();
+            let key = if number == 0 { "device" } else { life.pick(KEYS) };
+            let query = Query { bucket: life.pick(BUCKETS), key, condition: life.pick(CONDITIONS).to_owned(), calls };
+            life.create(query.over("raw"), query.over("twin")).await;
+            life.queries.push(query);
+        }
+        let bucket = life.pick(BUCKETS).replace(", time,", ", bucket,").replace(", time)", ", bucket)");
+        let upper = |lower: &str| {
+            format!(
+                "SELECT {bucket} AS bucket, key % 2 AS key, sum(n) AS n, avg(n), count(*) FROM {lower} GROUP BY 1, 2"
+            )
+        };
+        life.create(upper("v0"), upper(&format!("({}) v0", life.views[0].1))).await;
+        life
+    }
+
+    async fn create(&mut self, query: String, over_twin: String) {
+        let (name, data) = (format!("v{}", self.views.len()), self.pick(&["", "", "WITH NO DATA"]));
+        self.run(&format!("CREATE MATERIALIZED VIEW {name} WITH (timescaledb.continuous) AS {query} {data}")).await;
+        self.views.push((name, over_twin));
+    }
+
+    async fn step(&mut self) {
+        match self.rng.random_range(0..12) {
+            0 => {
+                let victim = self.pick(&self.cluster.members());
+                println!("-- {victim:?} dies");
+                self.cluster.kill(victim);
+                self.cluster.restart(victim);
+                self.session = self.cluster.settled().await;
+                let behind =
+                    "SELECT chunk_name FROM seriatim_information.replicas WHERE state <> 'in sync' OR NOT node_up";
+                crate::replicas::until(&self.session, behind, &[]).await;
+            }
+            1 => self.run("SELECT compress_chunk(c, true) FROM show_chunks('raw') c").await,
+            2 | 3 => {
+                let begin = self.pick(&["BEGIN", "BEGIN ISOLATION LEVEL REPEATABLE READ"]);
+                self.run(&format!("{begin}; SAVEPOINT s")).await;
+                for _ in 0..3 {
+                    self.change().await;
+                    let next = self.pick(&["SAVEPOINT s", "SAVEPOINT s", "ROLLBACK TO s"]);
+                    self.run(next).await;
+                    self.check_view().await;
+                }
+                let end = self.pick(&["COMMIT", "COMMIT", "ROLLBACK"]);
+                self.run(end).await;
+            }
+            _ => self.change().await,
+        }
+    }
+
+    async fn change(&mut self) {
+        let (from, length) = (self.rng.random_range(0..MINUTES), self.pick(&[30, 300, 3000]));
+        let rows = format!("NOT dropped AND time >= {} AND time < {} AND id % 3 <> 1", at(from), at(from + length));
+        match self.rng.random_range(0..14) {
+            0..3 => self.insert(length / 30, from, length).await,
+            3 => self.on_both(&format!("DELETE FROM @ WHERE {rows}")).await,
+            4 => self.on_both(&format!("UPDATE @ SET v = v + 7, tag = 'u', f = NULL WHERE {rows}")).await,
+            5 => self.on_both(&format!("UPDATE @ SET time = time - interval '31 hours' WHERE {rows}")).await,
+            6 => {
+                self.on_both(&format!(
+                    "INSERT INTO @ SELECT * FROM @ WHERE {rows} ON CONFLICT (device, time, id) DO UPDATE SET v = 1"
+                ))
+                .await
+            }
+            7 => {
+                self.on_both(&format!(
+                    "MERGE INTO @ t USING (SELECT id FROM @ WHERE {rows}) s ON t.id = s.id WHEN MATCHED THEN DELETE"
+                ))
+                .await
+            }
+            8 => {
+                self.run(&format!("SELECT drop_chunks('raw', older_than => {})", at(from / 2))).await;
+                self.run("UPDATE twin SET dropped = true WHERE NOT dropped AND id NOT IN (SELECT id FROM raw)").await;
+            }
+            _ => {
+                let (time, view) = (at(from), self.rng.random_range(0..self.views.len()));
+                let window = self.pick(&["NULL, NULL", "NULL, @", "@, NULL", "@, NULL, true"]).replace('@', &time);
+                self.run(&format!("CALL refresh_continuous_aggregate('v{view}', {window})")).await;
+            }
+        }
+    }
+
+    async fn insert(&mut self, count: i64, from: i64, minutes: i64) {
+        let (first, start) = (self.rows_count + 1, at(from));
+        self.rows_count += count;
+        self.on_both(&format!(
+            "INSERT INTO @ SELECT {start} + n * 7919 % {minutes} * interval '1 minute', n % 13 % 4, n, nullif(n * 31 % 101, 7), n * 17 % 97 / 4.0,
+                n % 89 / 10.0, 't' || nullif(n % 11 % 3, 0) FROM generate_series({first}, {}) n",
+            self.rows_count
+        ))
+        .await;
+    }
+
+    async fn check_view(&mut self) {
+        let (name, over_twin) = self.views.choose(&mut self.rng).unwrap().clone();
+        let time = at(self.rng.random_range(0..MINUTES));
+        let condition =
+            self.pick(&["true", "true", "bucket >= @", "bucket < @ AND key::text > '1'"]).replace('@', &time);
+        self.same(
+            &format!("SELECT * FROM {name} WHERE {condition}"),
+            &format!("SELECT * FROM ({over_twin}) v WHERE {condition}"),
+        )
+        .await;
+    }
+
+    /// Of one that is like a definition. Says whether partials answered it.
+    async fn check_query(&mut self) -> bool {
+        let mut query = self.queries.choose(&mut self.rng).unwrap().clone();
+        let (other, own) = (self.pick(BUCKETS), query.bucket);
+        query.bucket = self.pick(&[own, own, other, "date_trunc('month', time)", "date_trunc('day', time)", "0 + 0"]);
+        let other = self.pick(KEYS);
+        query.key = self.pick(&[query.key, query.key, other, "1 + 1"]);
+        query.calls.retain(|_| self.rng.random_bool(0.4));
+        let time = at(self.rng.random_range(0..MINUTES));
+        query.condition +=
+            &self.pick(&["", " AND time > @", " AND time <= @", " AND device = 1", " OR v = 1"]).replace('@', &time);
+        let (zone, push_down) = (self.pick(&["UTC", "UTC", "Europe/Berlin"]), self.pick(&["on", "on", "off"]));
+        self.run(&format!("SET TIME ZONE '{zone}'; SET enable_partitionwise_aggregate = {push_down}")).await;
+        self.same(&query.over("raw"), &query.over("(SELECT * FROM twin WHERE NOT dropped) t")).await;
+        super::explained(&self.session, &query.over("raw")).await.contains("(partials")
+    }
+
+    async fn end(self) {
+        for (name, over_twin) in &self.views {
+            let refresh = format!("CALL refresh_continuous_aggregate('{name}', NULL, NULL)");
+            self.run(&refresh).await;
+            self.run(&format!("ALTER MATERIALIZED VIEW {name} SET (timescaledb.materialized_only)")).await;
+            self.same(&format!("SELECT * FROM {name}"), over_twin).await;
+            self.session.take_notices();
+            self.run(&refresh).await;
+            assert!(self.session.take_notices().iter().any(|notice| notice.message().ends_with("already up-to-date")));
+        }
+    }
+
+    async fn same(&self, query: &str, model: &str) {
+        let (mut found, mut expected) = (self.session.lines(query).await, self.session.lines(model).await);
+        found.sort();
+        expected.sort();
+        let differing = found.iter().zip(&expected).find(|(found, expected)| found != expected);
+        assert!(
+            found == expected,
+            "{query}\n{} rows for {}; first difference: {differing:?}",
+            found.len(),
+            expected.len()
+        );
+    }
+
+    async fn on_both(&self, statement: &str) {
+        self.run(&statement.replace('@', "raw")).await;
+        self.session.run(&statement.replace('@', "twin")).await;
+    }
+
+    async fn run(&self, statement: &str) {
+        println!("{statement};");
+        self.session.run(statement).await;
+    }
+
+    fn pick<T: Copy>(&mut self, of: &[T]) -> T {
+        *of.choose(&mut self.rng).unwrap()
+    }
+}
+
+fn at(minute: i64) -> String {
+    format!("timestamptz '2024-03-25 00:00+00' + interval '{minute} minutes'")
+}

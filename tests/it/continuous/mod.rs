@@ -1,0 +1,156 @@
+//! Continuous aggregates: what is read, and what holds while others write, refresh and die. Their statements one by one are in
+//! `tests/slt/ts_continuous.slt`; `laws` tries random lives.
+
+mod laws;
+
+use crate::cluster::{Cluster, Member, Session, Shape, connect, scratch_dir};
+use std::cell::Cell;
+
+const REFRESH: &str = "CALL refresh_continuous_aggregate('hourly', NULL, NULL)";
+
+/// 14,400 rows of ten days, each with a 1.
+async fn filled(shape: Shape) -> (Cluster, Session) {
+    let cluster = Cluster::start(shape).await;
+    let session = cluster.connect().await;
+    for statement in [
+        "CREATE TABLE raw (time timestamptz NOT NULL, device integer, v float)",
+        "SELECT create_distributed_hypertable('raw', 'time', 'device')",
+        "INSERT INTO raw SELECT timestamptz '2024-01-01' + n * interval '1 minute', n % 4, 1 FROM generate_series(0, 14399) n",
+        "CREATE MATERIALIZED VIEW hourly WITH (timescaledb.continuous) AS
+         SELECT time_bucket('1 hour', time) AS hour, device, count(*) AS n, avg(v) FROM raw GROUP BY 1, 2",
+    ] {
+        session.run(statement).await;
+    }
+    (cluster, session)
+}
+
+/// What EXPLAIN says about aggregates.
+async fn explained(session: &Session, query: &str) -> String {
+    let lines = session.lines(&format!("EXPLAIN {query}")).await;
+    lines.iter().filter_map(|line| line.trim().strip_prefix("Continuous Aggregate: ")).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn raw_rows_are_read_only_where_they_changed() {
+    let (mut cluster, session) = filled(Shape::Processes).await;
+    let daily = "SELECT time_bucket('1 day', time), sum(v) FROM raw GROUP BY 1";
+    assert_eq!(explained(&session, daily).await, "hourly (partials only)");
+    session
+        .run("INSERT INTO raw VALUES ('2024-01-02 10:30', 1, 1); DELETE FROM raw WHERE time = '2024-01-09 07:30'")
+        .await;
+    assert_eq!(explained(&session, daily).await, "hourly (partials; buckets from raw rows: 2)");
+    assert!(explained(&session, "SELECT max(v) FROM raw").await.starts_with("hourly is not used: it does not store"));
+    session.run("SET seriatim.use_continuous_aggregates = exact").await;
+    assert!(explained(&session, daily).await.starts_with("hourly is not used"));
+    assert!(explained(&session, "SELECT count(*) FROM raw").await.contains("(partials"));
+    session.run("SET seriatim.use_continuous_aggregates = off").await;
+    assert_eq!(explained(&session, "SELECT count(*) FROM raw").await, "");
+
+    // A new leader learns which chunks have changed: one of a week.
+    session.run(REFRESH).await;
+    session.run("INSERT INTO raw VALUES ('2024-01-09 10:30', 1, 1)").await;
+    cluster.kill(Member::Coordinator(0));
+    cluster.restart(Member::Coordinator(0));
+    let session = cluster.settled().await;
+    assert_eq!(session.value("SELECT sum(n) FROM hourly").await, "14401");
+    let mut pace = tokio::time::interval(std::time::Duration::from_millis(100));
+    for _ in 0..300 {
+        if explained(&session, daily).await.contains("(partials") {
+            break;
+        }
+        pace.tick().await;
+    }
+    assert_eq!(explained(&session, daily).await, "hourly (partials; buckets from raw rows: 168)");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn open_transactions_are_not_overlooked() {
+    let (cluster, session) = filled(Shape::Embedded).await;
+    let (writer, reader, total) = (cluster.connect().await, cluster.connect().await, "SELECT sum(n) FROM hourly");
+    reader.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM raw").await;
+    writer.run("BEGIN; INSERT INTO raw VALUES ('2024-01-02 10:30', 1, 1)").await;
+    session.run("INSERT INTO raw VALUES ('2024-01-02 10:31', 1, 1)").await;
+    session.run(REFRESH).await;
+    assert_eq!(writer.value(total).await, "14402");
+    assert_eq!(session.value(total).await, "14401");
+    writer.run("COMMIT").await;
+    assert_eq!(session.value(total).await, "14402");
+    session.run(REFRESH).await;
+    assert_eq!(reader.value(total).await, "14400");
+}
+
+/// Writers count their rows in a plain table, in the same transaction.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
+    const READS_PER_LIFE: usize = 25;
+    let (mut cluster, session) = filled(Shape::Processes).await;
+    session.run("CREATE TABLE written AS SELECT 14400 AS n; CREATE MATERIALIZED VIEW plain AS SELECT 0 AS n").await;
+    let write = "BEGIN; INSERT INTO raw SELECT timestamptz '2024-01-01' + random() * interval '10 days', n, 1 FROM generate_series(0, 2) n;
+                 INSERT INTO written VALUES (3); COMMIT";
+    let retention = "SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')";
+    let statements =
+        [write, write, REFRESH, REFRESH, retention, "REFRESH MATERIALIZED VIEW plain"].map(|sql| (sql, Cell::new(0)));
+    let config = cluster.config("postgres");
+    let others = futures::future::join_all(statements.iter().map(async |(statement, successes)| {
+        loop {
+            let Ok(session) = connect(&config).await else { continue };
+            while session.try_rows(statement).await.is_ok() {
+                successes.set(successes.get() + 1);
+            }
+        }
+    }));
+    let reads = async {
+        for victim in cluster.members().into_iter().map(Some).chain([None]) {
+            let session = cluster.settled().await;
+            for _ in 0..READS_PER_LIFE {
+                let difference =
+                    "SELECT sum(n) - (SELECT sum(n) FROM written), (SELECT count(*) FROM plain) FROM hourly";
+                assert_eq!(session.value(difference).await, "0|1");
+            }
+            if let Some(victim) = victim {
+                cluster.kill(victim);
+                cluster.restart(victim);
+            }
+        }
+    };
+    tokio::select! { () = reads => {}, _ = others => {} }
+    assert!(statements.iter().all(|(_, successes)| successes.get() > 0), "{statements:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_backup_has_history_and_what_was_not_refreshed() {
+    let ((source, session), dir) = (filled(Shape::Embedded).await, scratch_dir());
+    session.run("SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')").await;
+    session.run("INSERT INTO raw VALUES ('2024-01-02', 1, 1), ('2024-01-09', 1, 1)").await;
+    let (place, restored) = (dir.path().to_str().unwrap(), Cluster::start(Shape::Embedded).await);
+    crate::backup::run(&source, &[], &["backup", place]).unwrap();
+    crate::backup::run(&restored, &[], &["restore", place]).unwrap();
+    let session = restored.connect().await;
+    for _ in 0..2 {
+        assert_eq!(session.value("SELECT sum(n), (SELECT count(*) FROM raw) FROM hourly").await, "14402|10082");
+        session.run(REFRESH).await;
+    }
+}
+
+/// A statement there ends with its line; a comment behind it is its answer.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_examples_of_the_docs_run_as_written() {
+    for page in [
+        include_str!("../../../docs/continuous-aggregates.md"),
+        include_str!("../../../docs/hyperfunctions.md"),
+        include_str!("../../../docs/jobs.md"),
+    ] {
+        let cluster = Cluster::start(Shape::Embedded).await;
+        let (session, mut statement, mut answers_count) = (cluster.connect().await, String::new(), 0);
+        for line in page.lines().skip_while(|line| *line != "```sql").skip(1).take_while(|line| *line != "```") {
+            statement = format!("{statement}\n{line}");
+            if let Some((_, answer)) = line.split_once("; -- ") {
+                assert_eq!(session.value(&std::mem::take(&mut statement)).await, answer, "{line}");
+                answers_count += 1;
+            } else if line.ends_with(';') {
+                session.run(&std::mem::take(&mut statement)).await;
+            }
+        }
+        assert!(answers_count > 0);
+    }
+}

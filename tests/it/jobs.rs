@@ -1,0 +1,33 @@
+//! Users' jobs as the scheduler runs them: at the same time, as their owners, and over a failover.
+
+use crate::cluster::{Cluster, Member, Shape};
+use crate::replicas::until;
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn runs_that_a_failover_cuts_off_are_recorded_and_done_once() {
+    let mut cluster = Cluster::start(Shape::Group).await;
+    let session = cluster.connect().await;
+    for statement in [
+        "CREATE ROLE worker LOGIN; CREATE TABLE done (job integer, who text); GRANT ALL ON done TO worker",
+        "CREATE PROCEDURE work(job integer, config jsonb) LANGUAGE plpgsql AS $$
+         BEGIN INSERT INTO done VALUES (job, current_user); PERFORM pg_advisory_xact_lock_shared(1); END $$",
+        "CREATE PROCEDURE fail(job integer, config jsonb) LANGUAGE plpgsql AS $$ BEGIN RAISE EXCEPTION 'no %', config ->> 'what'; END $$",
+        "SELECT pg_advisory_lock(1); SET ROLE worker",
+        "SELECT add_job('work', '1 day'); SELECT add_job('work', '1 day'); SELECT add_job('fail', '1 day', '{\"what\": \"luck\"}')",
+        "RESET ROLE; SELECT alter_job(1000, retry_period => '1 second'); SELECT alter_job(1001, retry_period => '1 second')",
+    ] {
+        session.run(statement).await;
+    }
+    until(&session, "SELECT count(*) FROM pg_locks WHERE NOT granted", &["2"]).await;
+    until(&session, "SELECT count(*) FROM timescaledb_information.job_errors", &["1"]).await;
+    let leader = cluster.leader().await;
+    cluster.kill(Member::Coordinator(leader));
+
+    let session = cluster.led().await;
+    until(&session, "SELECT count(*) FROM timescaledb_information.job_history WHERE succeeded", &["2"]).await;
+    until(&session, "SELECT string_agg(job || who, ' ' ORDER BY job) FROM done", &["1000worker 1001worker"]).await;
+    assert_eq!(
+        session.lines("SELECT DISTINCT job_id, err_message FROM timescaledb_information.job_errors ORDER BY 1").await,
+        ["1000|job crash detected, see server logs", "1001|job crash detected, see server logs", "1002|no luck"]
+    );
+}
