@@ -34,6 +34,22 @@ impl TimeRanges {
         self.has_any_of(time, time)
     }
 
+    /// `contains` for many times, most of which lie in the same range or gap as the one before.
+    #[inline]
+    pub fn lookup(&self) -> impl FnMut(i64) -> bool {
+        let (mut around, mut is_within) = (0..0, false);
+        move |time| {
+            if !around.contains(&time) {
+                let next = self.first_from(time).map(|range| range.start()..range.end());
+                (around, is_within) = match next {
+                    Some(range) if range.start <= time => (range, true),
+                    next => (time..next.map_or(i64::MAX, |range| range.start), false),
+                };
+            }
+            is_within
+        }
+    }
+
     /// Of the times from `min` to `max`, both included.
     pub fn has_any_of(&self, min: i64, max: i64) -> bool {
         self.first_from(min).is_some_and(|range| range.start() <= max)

@@ -90,7 +90,10 @@ fn contained(times: &Int64Array, ranges: &TimeRanges) -> ArrayRef {
     // Scans have left most others out.
     let found = match min(times).zip(max(times)).is_none_or(|(min, max)| ranges.has_all_of(min, max)) {
         true => BooleanBuffer::new_set(times.len()),
-        false => BooleanBuffer::collect_bool(times.len(), |row| ranges.contains(times.value(row))),
+        false => {
+            let mut contains = ranges.lookup();
+            BooleanBuffer::collect_bool(times.len(), |row| contains(times.value(row)))
+        }
     };
     Arc::new(BooleanArray::from(found))
 }

@@ -48,7 +48,10 @@ fn integers<T: ArrowPrimitiveType<Native: Into<i64>>>(
             let (min, max) = (bound(min, i64::MIN)?, bound(max, i64::MAX)?);
             Some(each(values, |value| (min..=max).contains(&value.into())))
         }
-        PredicateKind::Within(ranges) => Some(each(values, |value| ranges.contains(value.into()))),
+        PredicateKind::Within(ranges) => {
+            let mut contains = ranges.lookup();
+            Some(each(values, |value| contains(value.into())))
+        }
         PredicateKind::OneOf(wanted) => {
             let mut wanted = wanted.iter().map(integer).collect::<Option<Vec<_>>>()?;
             wanted.sort_unstable();
@@ -121,7 +124,7 @@ fn texts(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
     Some(without_nulls(found, values))
 }
 
-fn each<T: ArrowPrimitiveType>(values: &PrimitiveArray<T>, matches: impl Fn(T::Native) -> bool) -> BooleanArray {
+fn each<T: ArrowPrimitiveType>(values: &PrimitiveArray<T>, mut matches: impl FnMut(T::Native) -> bool) -> BooleanArray {
     let found = BooleanBuffer::collect_bool(values.len(), |at| matches(values.values()[at]));
     without_nulls(found, values)
 }
