@@ -17,6 +17,7 @@
 //! - Every query returns the same rows with push-down on and off.
 //! - Arrow times are microseconds; `timestamptz` columns are `Timestamp(Microsecond, "UTC")`; text is `Utf8`.
 
+mod as_of;
 pub mod ast;
 mod bind;
 pub mod chunk;

@@ -57,6 +57,11 @@ impl Binder<'_> {
             | JoinOperator::LeftOuter(constraint) => (constraint, Kept::Left),
             JoinOperator::Right(constraint) | JoinOperator::RightOuter(constraint) => (constraint, Kept::Right),
             JoinOperator::FullOuter(constraint) => (constraint, Kept::Either),
+            JoinOperator::AsOf { match_condition, constraint } => {
+                let both = beside(left.clone(), right.clone());
+                self.expression(match_condition, &around.over(&Scope { from: &both, around: around.outer }))?;
+                (constraint, Kept::Left)
+            }
             _ => return Ok(beside(left, right)),
         };
         let keys = match constraint {

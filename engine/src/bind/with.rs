@@ -233,7 +233,7 @@ fn check_from(item: &TableWithJoins, name: &str) -> Result<()> {
         check_factor(&join.relation, name)?;
         let right = references(&join.relation, name);
         let lacking = match &join.join_operator {
-            JoinOperator::Left(_) | JoinOperator::LeftOuter(_) => right,
+            JoinOperator::Left(_) | JoinOperator::LeftOuter(_) | JoinOperator::AsOf { .. } => right,
             JoinOperator::Right(_) | JoinOperator::RightOuter(_) => left,
             JoinOperator::FullOuter(_) => left + right,
             _ => 0,

@@ -1,12 +1,13 @@
-//! A fragment's plan as bytes. DataFusion encodes its own operators; this file adds our leaves and `GapFillExec`, told
-//! apart by whether they have an input, and `Slot`. Functions travel by name: every process of a cluster runs the same
+//! A fragment's plan as bytes. DataFusion encodes its own operators; this file adds our leaves, `GapFillExec` and `AsOfMergeExec`, told
+//! apart by how many inputs they have, and `Slot`. Functions travel by name: every process of a cluster runs the same
 //! build.
 //!
 //! A leaf on the wire: `u32` length (little-endian) of a JSON header, the header, then an Arrow IPC body with one
 //! row, whose fields are the leaf's (made nullable) and whose values are the columns' `missing` values for `ChunkScan`, NULL
 //! for `ShuffledRows`.
-//! `GapFillExec` on the wire: its `Filling` as JSON. The functions of continuous aggregates: their constants as JSON.
+//! `GapFillExec` on the wire: its `Filling` as JSON; `AsOfMergeExec`: its `Matching`. The functions of continuous aggregates: their constants as JSON.
 
+use crate::as_of::AsOfMergeExec;
 use crate::continuous::{PartialsScalar, StateAggregate};
 use crate::error::{hide, reveal};
 use crate::fragment::parameter::Slot;
@@ -150,6 +151,9 @@ impl PhysicalExtensionCodec for ScanCodec {
         if let Some(gaps) = plan.downcast_ref::<GapFillExec>() {
             return serde_json::to_writer(buffer, gaps.filling()).map_err(damaged);
         }
+        if let Some(join) = plan.downcast_ref::<AsOfMergeExec>() {
+            return serde_json::to_writer(buffer, &join.matching).map_err(damaged);
+        }
         if let Some(rows) = plan.downcast_ref::<ShuffledRows>() {
             let schema = rows.schema();
             let nullable = schema.fields().iter().map(|field| field.is_nullable()).collect();
@@ -183,6 +187,9 @@ impl PhysicalExtensionCodec for ScanCodec {
         _: &TaskContext,
         _: &dyn PhysicalProtoConverterExtension,
     ) -> Result<Arc<dyn ExecutionPlan>> {
+        if inputs.len() == 2 {
+            return AsOfMergeExec::over(inputs, serde_json::from_slice(buffer).map_err(damaged)?);
+        }
         if let [input] = inputs {
             let filling = serde_json::from_slice(buffer).map_err(damaged)?;
             return Ok(Arc::new(GapFillExec::new(Arc::clone(input), filling)?));

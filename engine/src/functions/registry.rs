@@ -87,6 +87,7 @@ impl Registry {
             first_of_group::functions(),
             gapfill::functions(),
             crate::hyperfunctions::scalars(),
+            crate::as_of::functions(),
             identity::functions(),
             integers::functions(),
             interval_arithmetic::functions(),

@@ -5,6 +5,7 @@ use super::filling::Filling;
 use super::grid::Grid;
 use super::node::{Bound, GapFill};
 use super::{RANGE_HINT, invalid};
+use crate::as_of::{AsOfPlanner, with_own_nodes};
 use crate::functions::cast::convert_scalar;
 use crate::functions::raise;
 use crate::functions::scalar::{session_now, session_zone};
@@ -46,9 +47,12 @@ impl QueryPlanner for Planner {
 
 fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session) -> BoxFuture<'a, Result<Arc<dyn ExecutionPlan>>> {
     Box::pin(async move {
-        let planner =
-            DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(GapFillPlanner), Arc::new(ApplyPlanner)]);
-        planner.create_physical_plan(plan, session).await
+        let planner = DefaultPhysicalPlanner::with_extension_planners(vec![
+            Arc::new(GapFillPlanner),
+            Arc::new(ApplyPlanner),
+            Arc::new(AsOfPlanner),
+        ]);
+        planner.create_physical_plan(with_own_nodes(plan)?.as_ref(), session).await
     })
 }
 

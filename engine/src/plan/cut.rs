@@ -123,6 +123,7 @@ pub(crate) fn can_travel(name: &str) -> bool {
     matches!(
         name.split('(').next().unwrap_or(name),
         "AggregateExec"
+            | "AsOfMergeExec"
             | "BoundedWindowAggExec"
             | "CoalesceBatchesExec"
             | "CoalescePartitionsExec"
@@ -190,6 +191,9 @@ impl<'a> Cutter<'a> {
         if let Some(join) = Join::of(&plan) {
             return self.place_join(&plan, &join);
         }
+        if let Some(join) = plan.downcast_ref() {
+            return self.place_as_of(&plan, &Join::as_of(join));
+        }
         if let Some(rows) = plan.downcast_ref::<ShuffledRows>() {
             let shards = rows.from.as_ref().map(|from| from.shards.clone());
             return Ok(Piece { plan, shards });
@@ -221,7 +225,7 @@ impl<'a> Cutter<'a> {
     }
 
     /// `plan` runs on the coordinator; what can be done of it on the nodes is left there.
-    fn split(&mut self, plan: Plan, mut pieces: Vec<Piece>, why: &str) -> Result<Plan> {
+    pub fn split(&mut self, plan: Plan, mut pieces: Vec<Piece>, why: &str) -> Result<Plan> {
         if pieces.len() == 1 && cannot_travel(&plan).is_none() {
             let Piece { plan: input, shards: Some(shards) } = pieces.swap_remove(0) else {
                 unreachable!("a plan without shards is not split");

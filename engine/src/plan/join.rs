@@ -65,6 +65,22 @@ impl Join {
         Some(Join { kind, on: vec![], null_aware: false, nulls_match: false, filtered, left, right, projection })
     }
 
+    /// Only to ask whether its rows are `together`: unlike in other joins, leaving a right row out gives other matches.
+    pub fn as_of(join: &crate::as_of::AsOfMergeExec) -> Join {
+        let (left, right, [own, other]) = (join.inputs[0].clone(), join.inputs[1].clone(), &join.matching.sides);
+        let projection = Some((0..own.shown).chain((left.schema().fields().len()..).take(other.shown)).collect());
+        Join {
+            kind: JoinType::Left,
+            on: join.keys(),
+            null_aware: false,
+            nulls_match: false,
+            filtered: true,
+            left,
+            right,
+            projection,
+        }
+    }
+
     /// The output's shards, if rows that match are always on one node: then every node joins its own, whatever the kind
     /// of the join. A row without a match has none on any node.
     ///

@@ -118,6 +118,33 @@ impl Cutter<'_> {
         Ok(Piece::local(self.join_above(plan, join, inputs, &why)?))
     }
 
+    /// Each node merges its own rows, if those of a key are on one. Else the coordinator merges their sorted streams.
+    pub fn place_as_of(&mut self, plan: &Plan, join: &Join) -> Result<Piece> {
+        let mut sides = Vec::with_capacity(2);
+        for child in plan.children() {
+            let merge =
+                Some(child).filter(|child| child.name() == "SortPreservingMergeExec" && child.fetch().is_none());
+            sides.push((merge, self.place(Arc::clone(merge.map_or(child, |merge| merge.children()[0])))?));
+        }
+        let together = match (&sides[0].1.shards, &sides[1].1.shards) {
+            (Some(left), Some(right)) => join.together(left, right),
+            _ => Err("not all of its inputs are on data nodes".to_owned()),
+        };
+        let mut inputs = Vec::with_capacity(2);
+        for (merge, piece) in sides {
+            inputs.push(match (&together, &piece.shards, merge) {
+                (Err(why), Some(_), Some(merge)) => self.split(Arc::clone(merge), vec![piece], why)?,
+                (Err(why), Some(shards), None) => {
+                    let remote = self.gather(piece.plan, shards, true, why)?;
+                    self.redistributed(remote, Distribution::SinglePartition)?
+                }
+                (.., Some(merge)) => replace_children_if_necessary(Arc::clone(merge), vec![piece.plan])?,
+                (.., None) => piece.plan,
+            });
+        }
+        Ok(Piece { plan: replace_children_if_necessary(Arc::clone(plan), inputs)?, shards: together.ok() })
+    }
+
     /// The rows of `side` go to the nodes of the other, when they are few.
     fn send(&mut self, plan: &Plan, join: &Join, side: Side, inputs: [Input; 2]) -> Result<Piece> {
         let [left, right] = inputs;

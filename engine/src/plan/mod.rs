@@ -65,4 +65,4 @@ pub use engine::{Engine, Memory, Prepared, QueryResult};
 pub use explain::{ExplainOptions, Explained, PlanNode, Title, Value};
 pub(crate) use inner_plan::{is_reusable, planned_inner};
 pub use output::OutputColumn;
-pub(crate) use provider::unique_keys;
+pub(crate) use provider::{is_of_hypertable, unique_keys};

@@ -41,6 +41,11 @@ pub(crate) struct HypertableProvider {
     schema: SchemaRef,
 }
 
+pub(crate) fn is_of_hypertable(scan: &TableScan) -> bool {
+    let Ok(provider) = source_as_provider(&scan.source) else { return false };
+    provider.downcast_ref::<HypertableProvider>().is_some_and(|own| own.table.hypertable.is_some())
+}
+
 impl HypertableProvider {
     pub fn new(name: RelationName, table: Arc<TableDef>) -> HypertableProvider {
         let schema = table.schema();

@@ -122,6 +122,7 @@ fn below(plan: &LogicalPlan, seen: Seen) -> Vec<Seen> {
         LogicalPlan::Distinct(Distinct::On(_)) => vec![Seen::Yes],
         LogicalPlan::Distinct(Distinct::All(_))
         | LogicalPlan::Join(_)
+        | LogicalPlan::AsOfJoin(_)
         | LogicalPlan::Union(_)
         | LogicalPlan::RecursiveQuery(_)
         | LogicalPlan::Repartition(_) => vec![Seen::No; plan.inputs().len()],

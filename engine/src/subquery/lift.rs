@@ -5,6 +5,7 @@ use super::expression::{Asked, Lifter, Place, has, inside};
 use super::node::{Apply, Kind};
 use super::outer::{from_inside, refers, used};
 use super::{filtered, narrowed, projected, unnest};
+use crate::as_of;
 use crate::functions::raise;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, JoinType, Result, ScalarValue};
@@ -54,6 +55,7 @@ fn concerned(plan: &LogicalPlan) -> Result<bool> {
     let mut concerned = false;
     plan.apply(|node| {
         concerned |= matches!(node, LogicalPlan::Subquery(_));
+        concerned |= matches!(node, LogicalPlan::Join(join) if as_of::is_marked(join));
         node.apply_expressions(|expr| {
             concerned |= has(expr);
             Ok(if concerned { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
@@ -265,6 +267,10 @@ impl Lifter<'_> {
         let lateral = !used(&join.right, join.left.schema())?.is_empty();
         let nested = join.filter.as_ref().is_some_and(has);
         match (lateral, nested, join.join_type) {
+            (false, false, _) if as_of::is_marked(&join) => as_of::joined(&join),
+            _ if as_of::is_marked(&join) => {
+                Err(raise(Error::unsupported("LATERAL or a sub-query in the conditions of an ASOF JOIN")))
+            }
             (false, false, _) => Ok(LogicalPlan::Join(join)),
             (false, true, JoinType::Inner) => {
                 // What an inner join asks may be asked above it.

@@ -69,6 +69,7 @@ pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
     Title::new(match plan.name() {
         "BoundedWindowAggExec" | "WindowAggExec" => "WindowAgg",
         "CoalescePartitionsExec" => "Gather",
+        "AsOfMergeExec" => "As-Of Join",
         "CrossJoinExec" | "NestedLoopJoinExec" => "Nested Loop",
         "DataSourceExec" => "Values Scan",
         "LazyMemoryExec" | "StreamingTableExec" => "Function Scan",

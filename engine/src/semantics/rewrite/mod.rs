@@ -20,7 +20,7 @@ mod rows;
 mod set_returning;
 mod sorted_sets;
 mod subscripts;
-mod syntax;
+pub(crate) mod syntax;
 
 pub use intervals::interval_type;
 pub use labels::MARK as LABELLED_CAST;
@@ -105,7 +105,8 @@ impl VisitorMut for Pass<'_> {
     }
 
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
-        if let Err(error) = calls::check_windows(select) {
+        let marked = select.from.iter_mut().try_for_each(crate::as_of::mark_joins);
+        if let Err(error) = marked.and_then(|()| calls::check_windows(select)) {
             return ControlFlow::Break(error);
         }
         names::name_columns(select, self.query_depth <= 1);

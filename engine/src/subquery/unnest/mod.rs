@@ -7,6 +7,7 @@
 //! between them all the same.
 
 mod matching;
+mod nearest;
 mod partition;
 mod rows;
 mod value;
