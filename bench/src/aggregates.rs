@@ -38,8 +38,8 @@ const PANELS: [(&str, &str, &str); 4] = [
 /// # Errors
 /// A server's.
 pub async fn run(args: &AggregatesArgs) -> Result<()> {
-    let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.scratch)?;
-    let cluster = Cluster::start(&args.binary()?, dir.path(), Mode::Processes(2), false).await?;
+    let dir = tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch)?;
+    let cluster = Cluster::start(&args.place.binary()?, dir.path(), Mode::Processes(2), false).await?;
     let (client, days) = (connect(&cluster.url()).await?, i64::from(args.days));
     client.batch_execute("SET TIME ZONE 'UTC'").await?;
     create_table(&client, "cpu").await?;
@@ -65,13 +65,19 @@ async fn refreshes(client: &Client, days: i64) -> Result<()> {
         median_ms(client, &create("hourly", HOURLY), 1).await?,
     );
     println!("refresh when nothing changed: {:.1} ms", median_ms(client, REFRESH, RUNS).await?);
-    let late = format!(
-        "INSERT INTO cpu SELECT timestamptz '2000-01-01 00:31' + n * interval '{} hours', n, 50 FROM generate_series(0, 99) n",
-        days * 24 / 100
-    );
-    client.batch_execute(&late).await?;
+    let late = |stride| {
+        format!(
+            "INSERT INTO cpu SELECT timestamptz '2000-01-01 00:31' + n * interval '{stride} hours', n, 50 FROM generate_series(0, 99) n"
+        )
+    };
     let in_a_row = raw_ms(client, &bare("time < '2000-01-05 04:00'")).await?;
-    compare("refresh of 100 scattered hours (raw: 100 in a row)", in_a_row, median_ms(client, REFRESH, 1).await?);
+    let stride = days * 24 / 100;
+    client.batch_execute(&late(stride)).await?;
+    let hours = (0..100).map(|n| format!("timestamptz '2000-01-01' + interval '{} hours'", n * stride));
+    let same = bare(&format!("time_bucket('1 hour', time) IN ({})", hours.collect::<Vec<_>>().join(", ")));
+    compare("refresh of 100 scattered hours", raw_ms(client, &same).await?, median_ms(client, REFRESH, 1).await?);
+    client.batch_execute(&late(1)).await?;
+    compare("refresh of 100 hours in a row", in_a_row, median_ms(client, REFRESH, 1).await?);
     client.batch_execute(&create("daily", DAILY)).await?;
     for view in ["hourly", "daily"] {
         client.batch_execute(&format!("ALTER MATERIALIZED VIEW {view} SET (timescaledb.compress)")).await?;

@@ -26,6 +26,19 @@ pub enum Command {
     Replicas(ReplicasArgs),
     /// Continuous aggregates: refreshes, queries, the panels of a dashboard, and what they cost a COPY.
     Aggregates(AggregatesArgs),
+    /// As-of joins of trades with quotes.
+    Ticks(EventsArgs),
+    /// Ingest by line protocol.
+    Lines(LinesArgs),
+}
+
+#[derive(Parser)]
+pub struct LinesArgs {
+    /// Requests, each of 5,000 lines.
+    #[arg(long, default_value_t = 600)]
+    pub batches: usize,
+    #[command(flatten)]
+    pub place: PlaceArgs,
 }
 
 #[derive(Parser)]
@@ -33,6 +46,12 @@ pub struct AggregatesArgs {
     /// Days of data: each has 288 rows of each of 1,000 hosts.
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(5..))]
     pub days: u32,
+    #[command(flatten)]
+    pub place: PlaceArgs,
+}
+
+#[derive(Parser)]
+pub struct PlaceArgs {
     /// The seriatim to start; else the one beside this program.
     #[arg(long)]
     pub seriatim: Option<PathBuf>,
@@ -41,7 +60,7 @@ pub struct AggregatesArgs {
     pub scratch: PathBuf,
 }
 
-impl AggregatesArgs {
+impl PlaceArgs {
     /// # Errors
     /// When it was not built.
     pub fn binary(&self) -> Result<PathBuf> {
@@ -60,20 +79,8 @@ pub struct ReplicasArgs {
     /// Size of the table that is backed up, moved and restored; the disk needs four times as much.
     #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u64).range(1..))]
     pub mib: u64,
-    /// The seriatim to start; else the one beside this program.
-    #[arg(long)]
-    pub seriatim: Option<PathBuf>,
-    /// Directory for data and clusters; it should be on the disk to be measured.
-    #[arg(long, default_value_os_t = std::env::temp_dir())]
-    pub scratch: PathBuf,
-}
-
-impl ReplicasArgs {
-    /// # Errors
-    /// When it was not built.
-    pub fn binary(&self) -> Result<PathBuf> {
-        binary(self.seriatim.as_ref())
-    }
+    #[command(flatten)]
+    pub place: PlaceArgs,
 }
 
 #[derive(Parser)]

@@ -43,6 +43,8 @@ pub struct Cluster {
     processes: Vec<(String, Child)>,
     node_addrs: Vec<SocketAddr>,
     sql_addrs: Vec<SocketAddr>,
+    /// Of the coordinator that was started last.
+    http_addr: Option<SocketAddr>,
     /// Where the coordinators of a group reach each other.
     peers: String,
     /// Where the processes have certificates, by their names.
@@ -62,6 +64,7 @@ impl Cluster {
             processes: Vec::new(),
             node_addrs: Vec::new(),
             sql_addrs: Vec::new(),
+            http_addr: None,
             peers: String::new(),
             certificates: tls.then(|| scratch.join("certificates")),
         };
@@ -164,7 +167,7 @@ impl Cluster {
             coordinator_name(coordinator)
         });
         let (addr, peers) = (self.sql_addrs[coordinator].to_string(), self.peers.clone());
-        let mut arguments = vec!["--trust", "--sql-addr", &addr];
+        let mut arguments = vec!["--trust", "--sql-addr", &addr, "--http-addr", "127.0.0.1:0"];
         if !peers.is_empty() {
             arguments.extend(["--peers", &peers, "--member", &number]);
         }
@@ -241,6 +244,10 @@ impl Cluster {
         self.sql_addrs[0]
     }
 
+    pub fn http_addr(&self) -> SocketAddr {
+        self.http_addr.expect("a coordinator was started")
+    }
+
     pub fn url(&self) -> String {
         let list = |part: &dyn Fn(&SocketAddr) -> String| self.sql_addrs.iter().map(part).collect::<Vec<_>>().join(",");
         let (hosts, ports) = (list(&|addr| addr.ip().to_string()), list(&|addr| addr.port().to_string()));
@@ -259,10 +266,14 @@ impl Cluster {
         let name = dir.file_name().map_or_else(String::new, |name| name.to_string_lossy().into_owned());
         self.processes.push((name, child));
         let mut lines = BufReader::new(stdout).lines();
-        let ready = lines
-            .by_ref()
-            .map_while(|line| line.ok())
-            .find_map(|line| line.split_once(" listening on ").and_then(|(_, address)| address.trim().parse().ok()));
+        let ready =
+            lines.by_ref().map_while(|line| line.ok()).find_map(|line| match line.split_once(" listening on ")? {
+                ("http", address) => {
+                    self.http_addr = address.trim().parse().ok();
+                    None
+                }
+                (_, address) => address.trim().parse().ok(),
+            });
         let Some(address) = ready else { bail!("{role} ended before it was ready") };
         // A full pipe would stop the process.
         std::thread::spawn(move || lines.for_each(drop));

@@ -1,9 +1,10 @@
 //! Measures Seriatim from outside: `cargo run --release -p bench -- tsbs` generates the TSBS devops data, loads it and
 //! times the 15 queries, `events` does the same with visits of a web shop; `--peers` adds DuckDB and ClickHouse on the same
 //! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs,
-//! `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save.
+//! `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
+//! joins, `lines` ingest by line protocol.
 //!
-//! It is not a test and depends on none of our crates: it speaks the Postgres wire and nothing else.
+//! It is not a test and depends on none of our crates: it speaks what clients speak.
 //!
 //! A run, top-down: `args` → `workload` writes CSV files and makes the statements → `cluster` starts processes of the release
 //! binary → `load` copies the files → `timing` runs the statements → `profile` looks where their time goes and `flamegraph`
@@ -14,6 +15,7 @@ mod args;
 mod cluster;
 mod commits;
 mod flamegraph;
+mod lines;
 mod load;
 mod peers;
 mod profile;
@@ -36,7 +38,9 @@ fn main() -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     match Args::parse().command {
         Command::Tsbs(args) => runtime.block_on(tsbs(args)),
-        Command::Events(args) => runtime.block_on(web_events(args)),
+        Command::Events(args) => runtime.block_on(of_rows(args, events::generate)),
+        Command::Ticks(args) => runtime.block_on(of_rows(args, workload::ticks::generate)),
+        Command::Lines(args) => runtime.block_on(lines::run(&args)),
         Command::Scale(args) => runtime.block_on(scale(args)),
         Command::Commits(args) => runtime.block_on(commits(args)),
         Command::Replicas(args) => runtime.block_on(replicas::run(&args)),
@@ -53,10 +57,10 @@ async fn tsbs(args: TsbsArgs) -> Result<()> {
     compare(&comparison, &workload, scratch.path()).await
 }
 
-async fn web_events(args: EventsArgs) -> Result<()> {
+async fn of_rows(args: EventsArgs, generate: fn(&Path, u64, u64, u32) -> Result<Workload>) -> Result<()> {
     let EventsArgs { rows, comparison } = args;
     let scratch = scratch(&comparison.run)?;
-    let workload = events::generate(&scratch.path().join("csv"), rows, comparison.run.seed, comparison.run.instances)?;
+    let workload = generate(&scratch.path().join("csv"), rows, comparison.run.seed, comparison.run.instances)?;
     compare(&comparison, &workload, scratch.path()).await
 }
 

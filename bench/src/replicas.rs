@@ -33,8 +33,8 @@ const CHUNK_MIB: u64 = 256;
 /// # Errors
 /// A server's, that of any client during the move, and when rows are missing anywhere.
 pub async fn run(args: &ReplicasArgs) -> Result<()> {
-    let binary = args.binary()?;
-    let scratch = || tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.scratch);
+    let binary = args.place.binary()?;
+    let scratch = || tempfile::Builder::new().prefix("seriatim-bench-").tempdir_in(&args.place.scratch);
     let csv = scratch()?;
     let workload = devops::generate(csv.path(), 1000, args.hours, 42, "12 hours", 1)?;
     println!("{}", workload.title);

@@ -134,7 +134,7 @@ pub struct Sql {
     #[arg(long, default_value_t = 1000, env = "SERIATIM_CONNECTIONS_MAX", value_name = "COUNT")]
     pub connections_max: usize,
 
-    /// Where monitoring asks over HTTP: /livez, /readyz, /leader and /metrics [default: nowhere]
+    /// HTTP: the console, line protocol, Prometheus, and /livez, /readyz, /leader and /metrics [default: nowhere]
     #[arg(long, env = "SERIATIM_HTTP_ADDR", value_name = "HOST:PORT")]
     pub http_addr: Option<SocketAddr>,
 
@@ -360,7 +360,9 @@ fn with_file(given: &[OsString], table: &toml::Table) -> anyhow::Result<Vec<OsSt
     let mut merged = given[..=at].to_vec();
     for (key, value) in table {
         let variable = format!("SERIATIM_{}", key.replace('-', "_").to_uppercase());
-        if std::env::var_os(&variable).is_some() {
+        // Lists would be joined.
+        let is_given = given.iter().any(|arg| arg.to_string_lossy().split('=').next() == Some(&format!("--{key}")));
+        if is_given || std::env::var_os(&variable).is_some() {
             continue;
         }
         match value {

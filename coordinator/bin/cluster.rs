@@ -11,8 +11,10 @@ use crate::serve::{Stop, World, announce, bind, guard_address, notify};
 use crate::server::Members;
 use anyhow::{Context, bail};
 use coordinator::cluster::txn::{self, Coordinator, Peers, Seat};
+use coordinator::frontend::Relay;
 use coordinator::frontend::flight::Flight;
-use coordinator::frontend::pg::{self, Relay, ServeOptions};
+use coordinator::frontend::http::{Http, HttpOptions};
+use coordinator::frontend::pg::{self, ServeOptions};
 use coordinator::service::Cancels;
 use coordinator::sql::session::{Front, FrontOptions, Gate};
 use engine::exec::EngineOptions;
@@ -124,7 +126,7 @@ impl Cluster {
             stop: stop.clone(),
         };
         let (http_addr, insecure) = (leader_loop.options.http_addr, leader_loop.options.insecure);
-        let (flight_clock, connections_max) = (leader_loop.world.clock.clone(), leader_loop.options.connections_max);
+        let (clock, connections_max) = (leader_loop.world.clock.clone(), leader_loop.options.connections_max);
         let leading = tokio::spawn(leader_loop.run(opened));
         if alone && first_open.await.is_err() {
             // It says why.
@@ -132,11 +134,28 @@ impl Cluster {
             bail!("the coordinator was stopped before it could start");
         }
         let condition = Arc::new(Standing { coordinator: Arc::clone(&coordinator), gate: Arc::clone(&gate) });
-        let http = http::serve(http_addr, insecure, condition, stop.clone()).await?;
+        let member = coordinator.introduce();
+        let endpoints = Http::new(HttpOptions {
+            front: gate.clone(),
+            cancels: serve_options.cancels.clone(),
+            clock: clock.clone(),
+            member: (member.member, member.voters.len()),
+            loopback_only: sql_addr.ip().is_loopback(),
+        });
+        serve_options.http = Some(endpoints.routes(None));
+        let http = http::serve(
+            http_addr,
+            insecure,
+            tls,
+            condition,
+            endpoints.routes(serve_options.relay.as_ref()),
+            stop.clone(),
+        )
+        .await?;
         let (connections, arriving) = mpsc::channel(BACKLOG);
         serve_options.flight = Some(connections);
         let (cancels, rng) = (serve_options.cancels.clone(), serve_options.rng.clone());
-        let flight = Arc::new(Flight::new(gate.clone(), cancels, rng, flight_clock, connections_max));
+        let flight = Arc::new(Flight::new(gate.clone(), cancels, rng, clock, connections_max));
         let flight = tokio::spawn(serve_flight_clients(flight, arriving, stop.clone()));
         let serving = tokio::spawn(pg::serve(listener, gate, serve_options, stop.0.clone()));
         info!(%sql_addr, "serving SQL");

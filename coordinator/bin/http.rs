@@ -1,5 +1,5 @@
 //! The HTTP port: is the process alive, can it do its part, does it lead, and what has it counted. Handlers read what is
-//! known already and ask nobody, so that they answer when a disk or a node does not.
+//! known already and ask nobody, so that they answer when a disk or a node does not. A coordinator adds those of `frontend::http`.
 
 use crate::serve::{Stop, bind, guard_address};
 use axum::Router;
@@ -7,6 +7,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
 use proto::metrics::METRICS;
+use proto::tls::Tls;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
@@ -38,15 +39,17 @@ fn answer(yes: bool, word: &'static str) -> (StatusCode, String) {
 pub async fn serve(
     address: Option<SocketAddr>,
     insecure: bool,
+    tls: Option<Arc<Tls>>,
     condition: Arc<dyn Condition>,
+    more: Router,
     stop: Stop,
 ) -> anyhow::Result<Option<JoinHandle<()>>> {
     let Some(address) = address else { return Ok(None) };
-    guard_address(address, "--http-addr", insecure)?;
+    guard_address(address, "--http-addr", insecure || tls.is_some())?;
     let listener = bind(address, "--http-addr").await?;
     let address = listener.local_addr()?;
     let [ready, leader, counted] = [0; 3].map(|_| Arc::clone(&condition));
-    let routes = Router::new()
+    let routes = more
         .route("/livez", get(|| async { answer(true, "alive") }))
         .route("/readyz", get(move || async move { answer(ready.is_ready(), "ready") }))
         .route("/leader", get(move || async move { answer(leader.leads(), "leader") }))
@@ -58,13 +61,8 @@ pub async fn serve(
             }),
         );
     crate::serve::announce("http", address);
-    info!(%address, "serving health and metrics");
-    let stopped = async move { stop.requested().await };
-    Ok(Some(tokio::spawn(async move {
-        if let Err(error) = axum::serve(listener, routes).with_graceful_shutdown(stopped).await {
-            tracing::error!(%error, "the HTTP port is closed");
-        }
-    })))
+    info!(%address, "serving HTTP");
+    Ok(Some(tokio::spawn(coordinator::frontend::http::serve(listener, routes, tls, stop.0))))
 }
 
 #[cfg(test)]
@@ -90,7 +88,7 @@ mod tests {
     /// A dashboard that asks for what is not there shows nothing, and nobody notices.
     #[test]
     fn the_dashboard_asks_for_metrics_that_there_are() {
-        let dashboard = include_str!("../../docs/grafana.json");
+        let dashboard = include_str!("../../docs/examples/grafana-cluster.json");
         let text = METRICS.text(&Leading.gauges());
         let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
         let names = dashboard.match_indices("seriatim_").map(|(at, _)| {

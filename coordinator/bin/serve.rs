@@ -168,7 +168,8 @@ pub async fn node(args: args::Node) -> anyhow::Result<()> {
     let address = listener.local_addr()?;
     let flight = flight(&args, &node, encryption.clone(), stop.clone()).await?;
     let condition = Arc::new(OpenNode);
-    let http = http::serve(args.http_addr, args.insecure, condition, stop.clone()).await?;
+    let tls = files.as_ref().map(TlsFiles::tls);
+    let http = http::serve(args.http_addr, args.insecure, tls, condition, axum::Router::new(), stop.clone()).await?;
     announce("node", address);
     notify("READY=1");
     info!(%address, "serving chunks");

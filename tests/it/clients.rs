@@ -4,6 +4,7 @@
 //! - Python, where `SERIATIM_CLIENTS=1` says that `SERIATIM_PYTHON` (else `python3`) has the packages: psycopg 3,
 //!   adbc-driver-postgresql, connectorx, polars; asyncpg; Django, SQLAlchemy and Alembic with their migrations; and over Arrow
 //!   Flight SQL its ADBC driver, polars, pyarrow and flightsql-dbapi. Each program knows what must come back.
+//! - Likewise the files of `docs/examples` with InfluxDB's clients and `prometheus`, and the console in `chromium`.
 //! - Node.js, where `SERIATIM_NODE_MODULES` has the packages of `tests/clients/node/package.json`; Java, where
 //!   `SERIATIM_JDBC` is the driver; Ruby, where `SERIATIM_RUBY` has Active Record. Each says what PostgreSQL 15 makes it say,
 //!   which is kept in `tests/clients/answers`.
@@ -39,6 +40,14 @@ async fn django_sets_up_its_tables_and_works_with_them() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn alembic_finds_what_sqlalchemy_defined_and_changes_it() {
     on_an_empty_database("migrations.py", "sqlalchemy, alembic and psycopg").await;
+}
+
+#[test]
+fn the_examples_work_with_agents_prometheus_and_a_browser() {
+    if crate::psql::clients_wanted() {
+        let ports = crate::cluster::free_addrs(14).into_iter().map(|addr| addr.port().to_string());
+        run("examples.py", &[env!("CARGO_BIN_EXE_seriatim").to_owned()].into_iter().chain(ports).collect::<Vec<_>>());
+    }
 }
 
 async fn on_an_empty_database(script: &str, packages: &str) {
@@ -121,7 +130,7 @@ fn uri(server: &Server) -> String {
 fn run(script: &str, arguments: &[String]) {
     let python = std::env::var("SERIATIM_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let mut command = Command::new(&python);
-    command.arg(program(script)).args(arguments);
+    command.arg("-B").arg(program(script)).args(arguments);
     let output = command.env("PYTHONIOENCODING", "utf-8").output().unwrap_or_else(|e| panic!("{python}: {e}"));
     let [said, errors] = [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());
     assert!(output.status.success(), "{said}{errors}");

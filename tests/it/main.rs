@@ -31,6 +31,7 @@ mod copy;
 mod crash;
 mod cut_off;
 mod differential;
+mod docs;
 mod dump;
 mod explain;
 mod flight;
@@ -39,6 +40,7 @@ mod full_disk;
 mod generated;
 mod group;
 mod history;
+mod http;
 mod import;
 mod jobs;
 #[cfg(feature = "failpoints")]

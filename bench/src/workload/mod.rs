@@ -1,14 +1,14 @@
 //! What is loaded and asked: tables, their files, and one list of queries for each engine's dialect.
 //!
-//! `devops` the data and queries of TSBS · `events` visits of a web site, as people ask about them · `schema` a table for
+//! `devops` the data and queries of TSBS · `events` visits of a web site, as people ask about them · `ticks` trades and quotes · `schema` a table for
 //! each engine · `calendar` times as text.
 
 mod calendar;
 pub mod devops;
 pub mod events;
 mod schema;
+pub mod ticks;
 
-#[allow(unused_imports, reason = "for tests of the answers")]
 pub use calendar::time_text;
 pub use schema::{Column, Table, Type};
 

@@ -101,9 +101,24 @@ impl Tls {
     /// # Errors
     /// The client's.
     pub async fn accept_client(&self, socket: TcpStream) -> io::Result<Socket> {
+        self.accept(socket, None).await
+    }
+
+    /// Likewise, on the HTTP port.
+    ///
+    /// # Errors
+    /// The client's.
+    pub async fn accept_http_client(&self, socket: TcpStream) -> io::Result<Socket> {
+        self.accept(socket, Some(b"http/1.1")).await
+    }
+
+    async fn accept(&self, socket: TcpStream, only_protocol: Option<&[u8]>) -> io::Result<Socket> {
         let current = self.current();
         let asked = current.asked_clients.as_ref().filter(|_| self.asks_clients.load(Ordering::Relaxed));
-        let config = Arc::clone(asked.unwrap_or(&current.clients));
+        let mut config = Arc::clone(asked.unwrap_or(&current.clients));
+        if let Some(protocol) = only_protocol {
+            Arc::make_mut(&mut config).alpn_protocols = vec![protocol.to_vec()];
+        }
         let stream = TlsAcceptor::from(config).accept(socket).await?;
         Ok(Socket::Tls(Box::new(stream.into()), current.binding.clone()))
     }

@@ -10,6 +10,7 @@ mod flight;
 mod group_commit;
 mod members;
 mod peers;
+pub mod prometheus;
 mod server;
 mod tunnel;
 
@@ -18,6 +19,7 @@ pub use flight::{FlightConnection, serve_flight, serve_tickets};
 pub use peers::{serve_peer, share};
 pub use server::serve_node;
 pub use tunnel::{Tunnel, Tunneled};
+pub use v1::ClientProtocol;
 
 /// What `build.rs` made of `seriatim.proto`.
 #[allow(clippy::unwrap_used, clippy::doc_markdown)]

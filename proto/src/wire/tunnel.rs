@@ -21,8 +21,7 @@ const PIECE_BYTES: usize = 64 << 10;
 /// A client that another coordinator has passed on.
 pub struct Tunneled {
     pub socket: Socket,
-    /// It speaks Arrow Flight.
-    pub http2: bool,
+    pub protocol: v1::ClientProtocol,
 }
 
 /// The end at the coordinator that the client came to.
@@ -34,11 +33,20 @@ pub struct Tunnel {
 impl Tunnel {
     /// # Errors
     /// When the coordinator at `address` cannot be reached, or takes no clients this way.
-    pub async fn open(address: &str, encryption: &Encryption, origin: &Origin, http2: bool) -> Result<Tunnel> {
+    pub async fn open(
+        address: &str,
+        encryption: &Encryption,
+        origin: &Origin,
+        protocol: v1::ClientProtocol,
+    ) -> Result<Tunnel> {
         let tls = origin.tls.as_deref().cloned().map(|Protection { version, cipher, bits, client, binding }| {
             v1::Protection { version, cipher, bits, client, binding: binding.as_deref().map(Bytes::copy_from_slice) }
         });
-        let client = v1::Client { address: origin.peer.map(|peer| peer.to_string()).unwrap_or_default(), tls, http2 };
+        let client = v1::Client {
+            address: origin.peer.map(|peer| peer.to_string()).unwrap_or_default(),
+            tls,
+            protocol: protocol.into(),
+        };
         let (outgoing, queue) = mpsc::channel(1);
         outgoing
             .try_send(v1::TunnelMessage { client: Some(client), bytes: Bytes::new() })
@@ -74,14 +82,19 @@ pub(super) async fn accept(
     clients: &mpsc::Sender<Tunneled>,
 ) -> Result<BoxStream<'static, Result<v1::TunnelMessage, Status>>, Status> {
     let unknown = || Status::invalid_argument("a tunnel begins with the client's address");
-    let v1::Client { address, tls, http2 } =
+    let v1::Client { address, tls, protocol } =
         incoming.message().await?.and_then(|first| first.client).ok_or_else(unknown)?;
     let tls = tls.map(|v1::Protection { version, cipher, bits, client, binding }| {
         Arc::new(Protection { version, cipher, bits, client, binding: binding.as_deref().map(Arc::from) })
     });
     let origin = Origin { peer: Some(address.parse().map_err(|_| unknown())?), tls };
     let (ours, theirs) = tokio::io::duplex(PIECE_BYTES);
-    let taken = clients.send(Tunneled { socket: Socket::Tunnel(theirs, origin), http2 }).await;
+    let taken = clients
+        .send(Tunneled {
+            socket: Socket::Tunnel(theirs, origin),
+            protocol: protocol.try_into().map_err(|_| unknown())?,
+        })
+        .await;
     taken.map_err(|_| Status::unavailable("this coordinator takes no clients from others"))?;
     let (reading, writing) = tokio::io::split(ours);
     // Apart from the answers, which a client that is sending may not take. It ends when they are dropped.

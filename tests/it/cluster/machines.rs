@@ -55,6 +55,10 @@ impl Machines {
         self.addrs[machine][0]
     }
 
+    pub fn http_addr(&self, machine: usize) -> SocketAddr {
+        self.addrs[machine][3]
+    }
+
     pub fn start(&mut self, machine: usize) {
         let (member, own) = ((machine + 1).to_string(), |at: usize| self.addrs[machine][at].to_string());
         let host = self.host(machine);

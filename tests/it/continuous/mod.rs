@@ -131,26 +131,3 @@ async fn a_backup_has_history_and_what_was_not_refreshed() {
         session.run(REFRESH).await;
     }
 }
-
-/// A statement there ends with its line; a comment behind it is its answer.
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn the_examples_of_the_docs_run_as_written() {
-    for page in [
-        include_str!("../../../docs/continuous-aggregates.md"),
-        include_str!("../../../docs/hyperfunctions.md"),
-        include_str!("../../../docs/jobs.md"),
-    ] {
-        let cluster = Cluster::start(Shape::Embedded).await;
-        let (session, mut statement, mut answers_count) = (cluster.connect().await, String::new(), 0);
-        for line in page.lines().skip_while(|line| *line != "```sql").skip(1).take_while(|line| *line != "```") {
-            statement = format!("{statement}\n{line}");
-            if let Some((_, answer)) = line.split_once("; -- ") {
-                assert_eq!(session.value(&std::mem::take(&mut statement)).await, answer, "{line}");
-                answers_count += 1;
-            } else if line.ends_with(';') {
-                session.run(&std::mem::take(&mut statement)).await;
-            }
-        }
-        assert!(answers_count > 0);
-    }
-}

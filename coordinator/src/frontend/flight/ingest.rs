@@ -1,7 +1,8 @@
 //! Record batches into a table: straight into its columns, all of them in one transaction.
 
 use super::session::{Place, Session};
-use super::statement::{prepared, quoted};
+use super::statement::prepared;
+use crate::frontend::quoted;
 use crate::service::{Conversation, Outcome, TransactionStatus};
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};

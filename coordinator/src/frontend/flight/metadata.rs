@@ -1,7 +1,8 @@
 //! What there is, asked of the catalogs as any client could.
 
 use super::session::Session;
-use super::statement::{prepared, quoted, schema_of, texts};
+use super::statement::{prepared, schema_of, texts};
+use crate::frontend::quoted;
 use arrow::datatypes::Schema;
 use proto::flight::{KeyEntry, TableEntry};
 use proto::{Error, Result};

@@ -19,9 +19,10 @@ mod placeholders;
 mod results;
 mod session;
 mod statement;
-mod worker;
 
-use crate::service::{Authentication, Cancels, Frontdoor, audit};
+use super::login::{DEFAULT_USER, Logins};
+use crate::frontend::quoted;
+use crate::service::{Cancels, Frontdoor};
 use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -45,10 +46,9 @@ const SESSION_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 /// Since its last call, when others want its seats.
 const RESTING_AFTER: Duration = Duration::from_secs(1);
-/// Who comes without a name where nobody has to prove who he is.
-const DEFAULT_USER: &str = "postgres";
 
 pub struct Flight {
+    logins: Logins,
     front: Arc<dyn Frontdoor>,
     cancels: Arc<Cancels>,
     rng: Arc<dyn Rng>,
@@ -72,7 +72,7 @@ impl Flight {
         let seats = Arc::new(Semaphore::new(connections_max));
         let results = Arc::new(Results::new(Arc::clone(&clock)));
         let (sessions, by_password) = (Mutex::default(), Mutex::default());
-        Flight { front, cancels, rng, clock, seats, sessions, by_password, results }
+        Flight { logins: Logins::new(), front, cancels, rng, clock, seats, sessions, by_password, results }
     }
 
     fn random(&self) -> String {
@@ -89,31 +89,8 @@ impl Flight {
         };
         let user = named.as_ref().map_or(DEFAULT_USER, |(user, _)| user).to_owned();
         let database = caller.database.clone().unwrap_or_else(|| user.clone());
-        let verifier = match self.front.authentication(&user, &database, &caller.origin) {
-            Authentication::Trust => None,
-            Authentication::Refuse(error) => {
-                audit::turned_away(&user, &database, &caller.origin, &error.message);
-                return Err(error);
-            }
-            Authentication::Scram { verifier, known } => {
-                let Some((_, password)) = named else {
-                    return Err(Error::new(SqlState::INVALID_AUTHORIZATION, "no user name and password given"));
-                };
-                let text = verifier.to_string();
-                // It takes a few milliseconds of computing.
-                let matches = tokio::task::spawn_blocking(move || verifier.matches(&password)).await;
-                let right = known && matches.unwrap_or(false);
-                if !right {
-                    audit::turned_away(&user, &database, &caller.origin, "password authentication failed");
-                }
-                self.front.note_password(&user, &caller.origin, right).await;
-                if !right {
-                    let message = format!("password authentication failed for user \"{user}\"");
-                    return Err(Error::new(SqlState::INVALID_PASSWORD, message));
-                }
-                Some(text)
-            }
-        };
+        let password = named.map(|(_, password)| password);
+        let verifier = self.logins.check(&*self.front, &user, password, &database, &caller.origin).await?;
         let access = Access {
             front: Arc::clone(&self.front),
             cancels: Arc::clone(&self.cancels),
@@ -237,7 +214,7 @@ impl FlightServer for Flight {
             self.sessions.lock().insert(token.clone(), moved);
             return Ok(());
         }
-        let name = if name == "schema" { "search_path".to_owned() } else { statement::quoted(name) };
+        let name = if name == "schema" { "search_path".to_owned() } else { quoted(name) };
         let sql = format!("SET {name} = '{}'", value.replace('\'', "''"));
         let query = Query::Text { sql, transaction: None };
         self.carried(move |gone| Box::pin(statement::update(session, query, None, gone))).await.map(drop)
@@ -297,7 +274,7 @@ impl FlightServer for Flight {
         let (session, transaction) = (self.session(caller).await?, transaction.clone());
         // The transaction's length, the transaction, the name.
         let id = [&[transaction.len() as u8][..], &transaction, name.as_bytes()].concat();
-        let sql = format!("SAVEPOINT {}", statement::quoted(&name));
+        let sql = format!("SAVEPOINT {}", quoted(&name));
         let query = Query::Text { sql, transaction: Some(transaction) };
         self.carried(move |gone| Box::pin(statement::update(session, query, None, gone))).await?;
         Ok(id.into())
@@ -308,7 +285,7 @@ impl FlightServer for Flight {
         let unknown = || Error::new(SqlState::new("3B001"), "there is no such savepoint");
         let (length, rest) = savepoint.split_first().ok_or_else(unknown)?;
         let (transaction, name) = rest.split_at_checked(usize::from(*length)).ok_or_else(unknown)?;
-        let name = statement::quoted(std::str::from_utf8(name).map_err(|_| unknown())?);
+        let name = quoted(std::str::from_utf8(name).map_err(|_| unknown())?);
         let sql = match end {
             FlightEnd::Keep => format!("RELEASE SAVEPOINT {name}"),
             FlightEnd::Undo => format!("ROLLBACK TO SAVEPOINT {name}"),

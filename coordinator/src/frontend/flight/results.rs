@@ -2,7 +2,7 @@
 //! one the rest is computed while it is read, once.
 
 use super::session::{Place, Session, Transaction};
-use super::worker::Watch;
+use crate::frontend::worker::Watch;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;

@@ -5,7 +5,7 @@
 //! the other has one session, as over the PostgreSQL wire. What SET changed there, others are told when they are opened.
 
 use super::statement::PreparedStatement;
-use super::worker::Worker;
+use crate::frontend::worker::Worker;
 use crate::service::{Authentication, Cancels, Frontdoor, Startup, TransactionStatus};
 use bytes::Bytes;
 use engine::client::Forms;
@@ -193,7 +193,7 @@ impl Session {
             pid: registration.pid,
         };
         let conversation = front.connect(startup).await?;
-        let mut worker = Worker::new(conversation, registration, terminated, (seat, place));
+        let mut worker = Worker::new(conversation, registration, terminated, vec![seat, place]);
         let settings = self.settings.lock().clone();
         for setting in settings.iter().flatten() {
             worker.command(setting, &CancellationToken::new()).await?;

@@ -3,7 +3,7 @@
 use super::placeholders::numbered;
 use super::results::{AGE_MAX, Owner, Rest, Results};
 use super::session::{Place, Session};
-use super::worker::{Watch, Worker};
+use crate::frontend::worker::{Watch, Worker};
 use crate::service::{Conversation, OfferRequest, OfferedRows, Outcome, OutputColumn, Prepared, RowStream, Tag};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{Schema, SchemaRef};
@@ -48,11 +48,6 @@ impl PreparedStatement {
         *self.bound.lock() = bound;
         Ok(())
     }
-}
-
-/// An SQL name that means exactly this.
-pub(super) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
 }
 
 /// The only statement of a text. `None` for an empty one.

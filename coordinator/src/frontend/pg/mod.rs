@@ -24,7 +24,6 @@ mod encode;
 mod extended;
 mod failure;
 mod negotiation;
-mod relay;
 mod report;
 mod rows;
 mod serve;
@@ -33,5 +32,4 @@ mod startup;
 pub(crate) mod tests;
 mod wire;
 
-pub use relay::Relay;
 pub use serve::{ServeOptions, serve};

@@ -4,15 +4,15 @@
 use super::connection::Connection;
 use super::failure::End;
 use super::negotiation::{self, Met};
-use super::relay::Relay;
 use super::report::{Gravity, error_response};
 use super::startup::{self, Greeting, Opening};
 use super::wire::{Inlet, Outlet};
+use crate::frontend::Relay;
 use crate::service::cancel::{Cancels, Registration};
 use crate::service::{Conversation, Frontdoor};
 use bytes::BytesMut;
 use proto::tls::{Arrivals, Origin, Socket, Tls};
-use proto::wire::{FlightConnection, Tunneled};
+use proto::wire::{ClientProtocol, FlightConnection, Tunneled};
 use proto::{Error, Rng, SqlState};
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -46,6 +46,8 @@ pub struct ServeOptions {
     pub rng: Arc<dyn Rng>,
     /// Takes the connections of clients that speak Arrow Flight. `None`: they are not served.
     pub flight: Option<mpsc::Sender<FlightConnection>>,
+    /// Serves the HTTP requests that other coordinators pass on.
+    pub http: Option<axum::Router>,
     /// `None`: connections are not encrypted.
     pub tls: Option<Arc<Tls>>,
     /// `None`: a coordinator that does not lead turns clients away.
@@ -62,6 +64,7 @@ impl ServeOptions {
             cancels: Cancels::new(Arc::clone(&rng)),
             rng,
             flight: None,
+            http: None,
             tls: None,
             relay: None,
         }
@@ -145,7 +148,8 @@ impl Server {
             (Some(relay), Met::Http2(socket)) => (relay, socket, None),
             (_, met) => return self.answer(met, admission, shutdown).await,
         };
-        let tunnel = shutdown.run_until_cancelled(relay.tunnel(&socket.origin(), read.is_none())).await;
+        let protocol = if read.is_some() { ClientProtocol::Postgres } else { ClientProtocol::Flight };
+        let tunnel = shutdown.run_until_cancelled(relay.tunnel(&socket.origin(), protocol)).await;
         let Some((tunnel, leader)) = tunnel.flatten() else {
             return self.answer(Met::new(socket, read), admission, shutdown).await;
         };
@@ -167,7 +171,17 @@ impl Server {
             return tracing::warn!(%peer, "too many clients are connecting: one is turned away");
         };
         shutdown.run_until_cancelled(relay.wait_until_open()).await;
-        self.answer(Met::new(client.socket, (!client.http2).then(BytesMut::new)), admission, shutdown).await;
+        match (client.protocol, &self.options.http) {
+            (ClientProtocol::Http, None) => {}
+            (ClientProtocol::Http, Some(routes)) => {
+                drop(admission);
+                crate::frontend::http::converse(client.socket, routes.clone(), shutdown).await;
+            }
+            (protocol, _) => {
+                let read = (protocol == ClientProtocol::Postgres).then(BytesMut::new);
+                self.answer(Met::new(client.socket, read), admission, shutdown).await;
+            }
+        }
     }
 
     /// Serves a client here, to its end. Its `admission` is given back when it has logged in.

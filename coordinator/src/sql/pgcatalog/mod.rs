@@ -40,7 +40,8 @@ pub use route::{handles, reads_relations};
 pub(crate) use schema::is_system_schema;
 pub use system::{
     Activity, ActivityDetails, Argument, Bytes, DataNodeServer, Database, Functions, ListedArgument, ListedFunction,
-    ListedLock, NoFunctions, OpenCursor, PreparedStatement, Role, Schema, Setting, Signature, SystemCatalog, View,
+    ListedLock, NoFunctions, OpenCursor, PreparedStatement, Role, Schema, Setting, Signature, SlowQuery, SystemCatalog,
+    View,
 };
 pub use value::{Interval, Row, RowSet, Value};
 

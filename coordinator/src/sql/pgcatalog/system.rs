@@ -241,6 +241,10 @@ pub trait SystemCatalog {
     fn replica(&self, _chunk: &ChunkDef, _replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
         (ListedReplica::default(), None)
     }
+    /// Those that the user may see.
+    fn slow_queries(&self) -> Vec<SlowQuery> {
+        Vec::new()
+    }
     /// What has not ended everywhere.
     fn transactions(&self) -> Vec<ListedTransaction> {
         Vec::new()
@@ -359,4 +363,13 @@ impl Functions for NoFunctions {
     fn call(&mut self, _: Option<&str>, name: &str, _: &[Argument]) -> Result<Vec<Row>> {
         Err(proto::Error::internal(format!("function {name} was called without a signature")))
     }
+}
+
+#[derive(Debug, Clone)]
+pub struct SlowQuery {
+    pub user: String,
+    pub database: String,
+    pub text: Arc<str>,
+    pub started_us: i64,
+    pub duration: std::time::Duration,
 }

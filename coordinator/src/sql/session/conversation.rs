@@ -2,7 +2,7 @@
 
 use super::block::{Ending, State};
 use super::dispatch::{self, Plan, Typed};
-use super::measure::measured;
+use super::measure::Measure;
 use super::parameters::without_void;
 use super::parse::Parsed;
 use super::shape::{self, SharedPlan, Sighting};
@@ -135,7 +135,7 @@ impl Conversation for Session {
                 (own, anew) = renewed;
                 plan = Some(&anew);
             }
-            let started = self.front.clock.elapsed();
+            let measure = Measure::start(&self.front, self.presence.pid(), &prepared.statement.text);
             let outcome = dispatch::execute(self, &own, plan, prepared, params).await;
             let outcome = outcome.map_err(|error| located(&prepared.statement, &own, self.placed(error)));
             let outcome = match outcome {
@@ -146,7 +146,7 @@ impl Conversation for Session {
                 }
                 other => other,
             };
-            measured(outcome, started, &self.front.clock)
+            measure.of(outcome)
         })
     }
 

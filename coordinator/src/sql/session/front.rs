@@ -18,13 +18,14 @@ use crate::service::scram::Verifier;
 use crate::service::{
     Authentication, Cancels, Configuration, Conversation, Frontdoor, Notice, Startup, Statements, audit,
 };
+use crate::sql::pgcatalog::SlowQuery;
 use engine::plan::Engine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::metrics::{Entered, METRICS};
 use proto::tls::Origin;
 use proto::{Clock, Error, QueryId, Result, Rng, SqlState};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -63,6 +64,8 @@ pub(crate) struct Shared {
     next_query: AtomicU64,
     /// Open sessions by process number, for `pg_stat_activity`.
     pub(super) activity: Mutex<BTreeMap<i32, Activity>>,
+    /// The newest first.
+    pub(super) slow_queries: Mutex<VecDeque<SlowQuery>>,
     /// Makes the salt of a role that does not exist look like one that does.
     mock_secret: [u8; 32],
 }
@@ -164,6 +167,7 @@ impl Front {
                 started_us,
                 next_query,
                 activity,
+                slow_queries: Mutex::default(),
                 mock_secret,
             }),
         }

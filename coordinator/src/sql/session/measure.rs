@@ -1,42 +1,80 @@
 //! What a statement took and gave, for monitoring.
 
+use super::front::Shared;
 use crate::service::{Outcome, RowStream, Tag};
+use crate::sql::pgcatalog::SlowQuery;
 use engine::resources::bytes_of;
 use futures::{Stream, StreamExt};
+use proto::Result;
 use proto::metrics::METRICS;
-use proto::{Clock, Result};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-/// Counts the statement: at once, or when its last row is taken.
-pub(super) fn measured(outcome: Result<Outcome>, started: Duration, clock: &Arc<dyn Clock>) -> Result<Outcome> {
-    match outcome {
-        Err(error) => {
-            METRICS.error(error.code.as_str());
-            Err(error)
+/// Of statements that take so long, the latest so many are kept, with so much of their texts.
+const SLOW_FROM: Duration = Duration::from_millis(100);
+const SLOW_QUERIES_MAX: usize = 200;
+const TEXT_BYTES_MAX: usize = 16 << 10;
+
+/// A statement under way. It has ended when this is dropped, also by a cancel.
+pub(super) struct Measure {
+    front: Arc<Shared>,
+    pid: i32,
+    /// It has no passwords.
+    text: Arc<str>,
+    started: Duration,
+}
+
+impl Measure {
+    pub fn start(front: &Arc<Shared>, pid: i32, text: &Arc<str>) -> Measure {
+        Measure { front: Arc::clone(front), pid, text: Arc::clone(text), started: front.clock.elapsed() }
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.front.clock.elapsed().saturating_sub(self.started)
+    }
+
+    /// Counts the statement: at once, or when its last row is taken.
+    pub fn of(self, outcome: Result<Outcome>) -> Result<Outcome> {
+        match outcome {
+            Ok(Outcome::Rows { columns, stream, tag }) => {
+                let rows = MeasuredRows { stream, tag: tag.clone(), measure: Some(self) };
+                return Ok(Outcome::Rows { columns, stream: rows.boxed(), tag });
+            }
+            Err(ref error) => METRICS.error(error.code.as_str()),
+            Ok(Outcome::Done { ref tag }) => METRICS.statement(tag, self.elapsed()),
+            Ok(_) => METRICS.statement("COPY", self.elapsed()),
         }
-        Ok(Outcome::Done { tag }) => {
-            METRICS.statement(&tag, clock.elapsed().saturating_sub(started));
-            Ok(Outcome::Done { tag })
-        }
-        Ok(Outcome::Rows { columns, stream, tag }) => {
-            let rows = MeasuredRows { stream, tag: tag.clone(), started, clock: Arc::clone(clock) };
-            Ok(Outcome::Rows { columns, stream: rows.boxed(), tag })
-        }
-        Ok(other) => {
-            METRICS.statement("COPY", clock.elapsed().saturating_sub(started));
-            Ok(other)
-        }
+        outcome
+    }
+}
+
+impl Drop for Measure {
+    fn drop(&mut self) {
+        let duration = self.elapsed();
+        let who = || {
+            self.front.activity.lock().get(&self.pid).map(|session| (session.user.clone(), session.database.clone()))
+        };
+        let Some((user, database)) = (duration >= SLOW_FROM).then(who).flatten() else { return };
+        let (text, mut slow) =
+            (self.text[..self.text.floor_char_boundary(TEXT_BYTES_MAX)].into(), self.front.slow_queries.lock());
+        slow.truncate(SLOW_QUERIES_MAX - 1);
+        slow.push_front(SlowQuery {
+            user,
+            database,
+            text,
+            duration,
+            started_us: self.front.clock.now_us() - duration.as_micros() as i64,
+        });
     }
 }
 
 struct MeasuredRows {
     stream: RowStream,
     tag: Tag,
-    started: Duration,
-    clock: Arc<dyn Clock>,
+    /// `None` behind the last row.
+    measure: Option<Measure>,
 }
 
 impl Stream for MeasuredRows {
@@ -50,11 +88,11 @@ impl Stream for MeasuredRows {
                 METRICS.bytes_sent.add(bytes_of(batch) as u64);
             }
             Poll::Ready(Some(Err(error))) => METRICS.error(error.code.as_str()),
-            Poll::Ready(None) => {
+            Poll::Ready(None) if let Some(measure) = self.measure.take() => {
                 let (Tag::Bare(tag) | Tag::Counted(tag)) = &self.tag;
-                METRICS.statement(tag, self.clock.elapsed().saturating_sub(self.started));
+                METRICS.statement(tag, measure.elapsed());
             }
-            Poll::Pending => {}
+            _ => {}
         }
         polled
     }

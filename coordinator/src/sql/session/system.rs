@@ -20,7 +20,7 @@ use crate::service::access::Line;
 use crate::sql::pgcatalog::acl;
 use crate::sql::pgcatalog::{
     Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor,
-    PreparedStatement, Role, Schema, Setting, SystemCatalog, View,
+    PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View,
 };
 use engine::{ChunkDef, Replica, StoredQuery, TableDef};
 use proto::{ChunkStats, ReplicaId, TableId};
@@ -85,6 +85,14 @@ fn grantee_text(grantee: &Grantee) -> &str {
         Grantee::Public => "",
         Grantee::Role(name) => name,
     }
+}
+
+/// Whether `user` may see what a role runs.
+fn sees_statements(catalog: &CatalogState, user: &str) -> impl Fn(&String) -> bool {
+    let memberships = catalog.memberships(user);
+    let sees_all = catalog.role(user).is_ok_and(|role| role.superuser)
+        || memberships.iter().any(|role| role == "pg_read_all_stats");
+    move |role| sees_all || memberships.contains(role)
 }
 
 impl SystemCatalog for System {
@@ -395,17 +403,19 @@ impl SystemCatalog for System {
             || self.catalog.role(&self.current_user).is_ok_and(|role| role.superuser)
     }
 
+    fn slow_queries(&self) -> Vec<SlowQuery> {
+        let sees = sees_statements(&self.catalog, &self.current_user);
+        self.front.slow_queries.lock().iter().filter(|query| sees(&query.user)).cloned().collect()
+    }
+
     fn activity(&self) -> Vec<Activity> {
-        let superuser = self.catalog.role(&self.current_user).is_ok_and(|role| role.superuser);
-        let memberships = self.catalog.memberships(&self.current_user);
-        let sees_all = superuser || memberships.iter().any(|role| role == "pg_read_all_stats");
-        let activity = self.front.activity.lock();
+        let (sees, activity) = (sees_statements(&self.catalog, &self.current_user), self.front.activity.lock());
         let rows = activity.iter().map(|(pid, session)| Activity {
             pid: *pid,
             user: session.user.clone(),
             database: session.database.clone(),
             application: session.application_name.clone(),
-            details: (sees_all || memberships.contains(&session.user)).then(|| ActivityDetails {
+            details: sees(&session.user).then(|| ActivityDetails {
                 tls: session.origin.tls.clone(),
                 client_addr: session.origin.peer.map(|peer| peer.ip().to_string()),
                 client_port: session.origin.peer.map(|peer| i32::from(peer.port())),

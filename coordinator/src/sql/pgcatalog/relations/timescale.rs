@@ -26,6 +26,7 @@ pub(super) fn rows(schema: &str, name: &str, fill: &Filler, catalog: &dyn System
         ("timescaledb_information", "jobs") => super::jobs::jobs(fill, catalog),
         ("timescaledb_information", "job_stats") => super::jobs::job_stats(fill, catalog),
         ("seriatim_information", "replicas") => replicas(fill, catalog),
+        ("seriatim_information", "slow_queries") => slow_queries(fill, catalog),
         ("seriatim_information", "transactions") => transactions(fill, catalog),
         ("timescaledb_experimental", "chunk_replication_status") => replication(fill, catalog),
         _ => return None,
@@ -43,6 +44,19 @@ pub(super) fn options(server: &DataNodeServer) -> Value {
 }
 
 /// Not TimescaleDB's: what is open, prepared or being told, and who is waited for.
+fn slow_queries(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = catalog.slow_queries().into_iter().map(|query| {
+        fill.row([
+            ("started", Value::Timestamp(query.started_us)),
+            ("duration_ms", Value::Int(query.duration.as_millis() as i64)),
+            ("usename", Value::text(query.user)),
+            ("datname", Value::text(query.database)),
+            ("query", Value::Text(query.text)),
+        ])
+    });
+    rows.collect()
+}
+
 fn transactions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = catalog.transactions().into_iter().map(|transaction| {
         fill.row([

@@ -9,13 +9,13 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Sleep;
 use tokio_util::sync::CancellationToken;
 
-/// One of several conversations of a session.
+/// It is closed when it is dropped.
 pub(super) struct Worker {
     /// `None` once it is closed.
     conversation: Option<Box<dyn Conversation>>,
     registration: Registration,
     terminated: CancellationToken,
-    _seats: (OwnedSemaphorePermit, OwnedSemaphorePermit),
+    _seats: Vec<OwnedSemaphorePermit>,
 }
 
 impl Drop for Worker {
@@ -31,7 +31,7 @@ impl Worker {
         conversation: Box<dyn Conversation>,
         registration: Registration,
         terminated: CancellationToken,
-        seats: (OwnedSemaphorePermit, OwnedSemaphorePermit),
+        seats: Vec<OwnedSemaphorePermit>,
     ) -> Worker {
         Worker { conversation: Some(conversation), registration, terminated, _seats: seats }
     }

@@ -4,7 +4,7 @@
 use crate::cluster::txn::Coordinator;
 use crate::sql::session::Gate;
 use proto::tls::{Encryption, Origin};
-use proto::wire::{Tunnel, Tunneled};
+use proto::wire::{ClientProtocol, Tunnel, Tunneled};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,14 +28,14 @@ pub struct Relay {
 
 impl Relay {
     /// To the leader, and its number. `None`: the client is answered here.
-    pub(super) async fn tunnel(&self, origin: &Origin, http2: bool) -> Option<(Tunnel, u64)> {
+    pub(super) async fn tunnel(&self, origin: &Origin, protocol: ClientProtocol) -> Option<(Tunnel, u64)> {
         let found = async {
             while !self.gate.is_open() {
                 if let Some((leader, address)) =
                     self.coordinator.leader().and_then(|leader| self.peers.get_key_value(&leader))
                 {
                     tokio::select! {
-                        opened = Tunnel::open(address, &self.encryption, origin, http2) => match opened {
+                        opened = Tunnel::open(address, &self.encryption, origin, protocol) => match opened {
                             Ok(tunnel) => return Some((tunnel, *leader)),
                             Err(error) => tracing::debug!(leader, %error, "a client cannot be passed on yet"),
                         },

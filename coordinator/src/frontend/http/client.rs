@@ -1,0 +1,81 @@
+//! The session of one request.
+
+use crate::frontend::worker::Worker;
+use crate::service::{Outcome, OutputColumn, Statement};
+use arrow::array::RecordBatch;
+use datafusion::scalar::ScalarValue;
+use engine::types::TimeContext;
+use futures::TryStreamExt;
+use proto::{Error, Result, SqlState};
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+pub struct Client {
+    pub worker: Worker,
+    /// The sender has hung up.
+    pub gone: CancellationToken,
+}
+
+/// Takes rows; says whether it wants more.
+pub type Reader<'a> = &'a mut (dyn FnMut(&RecordBatch, &[OutputColumn], &TimeContext) -> Result<bool> + Send);
+
+impl Client {
+    /// Statements of our own, in the transaction that `end` ends.
+    pub async fn query(&mut self, sql: &str, parameters: Vec<ScalarValue>, reader: Reader<'_>) -> Result<()> {
+        for statement in self.worker.conversation().parse(sql)? {
+            self.execute(&statement, parameters.clone(), reader).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn run(&mut self, sql: &str, parameters: Vec<ScalarValue>) -> Result<()> {
+        self.query(sql, parameters, &mut |_, _, _| Ok(true)).await
+    }
+
+    /// Returns the command's tag and columns.
+    pub async fn execute(
+        &mut self,
+        statement: &Statement,
+        parameters: Vec<ScalarValue>,
+        reader: Reader<'_>,
+    ) -> Result<(String, Arc<[OutputColumn]>)> {
+        let (mut watch, conversation) = (self.worker.watch(&self.gone), self.worker.conversation());
+        let work = async {
+            let prepared = conversation.prepare(statement, &[]).await?;
+            if prepared.params.len() != parameters.len() {
+                return Err(Error::new(
+                    SqlState::new("42P02"),
+                    "the statement has parameters: write values in their places",
+                ));
+            }
+            match conversation.execute(&prepared, parameters).await? {
+                Outcome::Done { tag } => Ok((tag, [].into())),
+                Outcome::Rows { columns, mut stream, tag } => {
+                    let (context, mut rows_count) = (conversation.time_context(), 0);
+                    while let Some(batch) = stream.try_next().await? {
+                        rows_count += batch.num_rows() as u64;
+                        // What writes runs to its end.
+                        if !reader(&batch, &columns, &context)? && tag.with_count(0).starts_with("SELECT") {
+                            break;
+                        }
+                    }
+                    Ok((tag.with_count(rows_count), columns))
+                }
+                Outcome::CopyIn(_) | Outcome::CopyOut { .. } => Err(Error::unsupported("COPY over HTTP")),
+            }
+        };
+        if statement.interruptible { watch.guard(work).await } else { work.await }
+    }
+
+    /// Commits what was `done`, unless that has failed.
+    pub async fn end<T>(&mut self, done: Result<T>) -> Result<T> {
+        let done = match done {
+            Ok(value) => self.worker.conversation().sync().await.map(|()| value),
+            failed => failed,
+        };
+        if done.is_err() {
+            self.worker.conversation().fail().await;
+        }
+        done
+    }
+}

@@ -1,0 +1,107 @@
+//! Writes in InfluxDB's line protocol: `lines` reads it, and a `measurement` turns its lines into columns. Lines that are wrong
+//! are reported by their numbers, and the others are stored.
+
+mod lines;
+mod measurement;
+
+use super::answer::{failure, in_json, invalid, too_large};
+use super::client::Client;
+use super::points;
+use super::request::Request;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use lines::{Line, Lines};
+use measurement::Measurement;
+use proto::{Error, Result};
+use serde_json::json;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use tokio::task::block_in_place;
+
+/// The one that has both ways of writing, as we have.
+const VERSION: &str = "1.8.10-seriatim";
+const MEASUREMENTS_MAX: usize = 1000;
+/// Lines times columns, with the NULLs.
+const CELLS_MAX: usize = 16_000_000;
+const REPORTED_MAX: usize = 100;
+
+pub async fn ping() -> impl IntoResponse {
+    (StatusCode::NO_CONTENT, [("x-influxdb-version", VERSION)])
+}
+
+pub async fn health() -> Response {
+    in_json(StatusCode::OK, &json!({"name": "seriatim", "status": "pass", "version": VERSION}))
+}
+
+pub async fn query() -> Response {
+    failure(&Error::unsupported("InfluxQL or Flux").hint("Create databases and read with SQL."))
+}
+
+/// How many lines were left out, and why the first ones were.
+#[derive(Default)]
+struct Rejected {
+    count: usize,
+    first: BTreeMap<usize, String>,
+}
+
+impl Rejected {
+    fn add(&mut self, line: usize, why: impl Into<String>) {
+        self.count += 1;
+        if self.first.len() < REPORTED_MAX || self.first.last_key_value().is_some_and(|(last, _)| line < *last) {
+            self.first.insert(line, why.into());
+        }
+        if self.first.len() > REPORTED_MAX {
+            self.first.pop_last();
+        }
+    }
+}
+
+pub async fn write(client: &mut Client, request: &Request, body: &[u8], now_us: i64) -> Result<Response> {
+    let unit_ns = match request.parameter("precision").as_deref() {
+        None | Some("n" | "ns") => 1,
+        Some("u" | "us" | "µ") => 1_000,
+        Some("ms") => 1_000_000,
+        Some("s") => 1_000_000_000,
+        Some("m") => 60_000_000_000,
+        Some("h") => 3_600_000_000_000,
+        Some(other) => return Err(invalid(format!("invalid precision \"{other}\": use ns, us, ms, s, m or h"))),
+    };
+    let (mut rejected, mut tables) = (Rejected::default(), Vec::new());
+    let lines = Lines::new(body, unit_ns, now_us.saturating_mul(1000) / unit_ns * unit_ns);
+    for (name, measurement) in block_in_place(|| measurements(lines, &mut rejected))? {
+        match points::defined(client, &name, &measurement.wanted()).await {
+            Ok(columns) => tables.extend(block_in_place(|| measurement.points(&name, &columns, &mut rejected))),
+            // It is no table, or has too many columns.
+            Err(error) if matches!(error.code.as_str(), "42809" | "42P07" | "55000" | "54011") => {
+                measurement.lines().for_each(|line| rejected.add(line, &error.message))
+            }
+            Err(error) => return Err(error),
+        }
+    }
+    points::store(client, &tables, request.header("idempotency-key")).await?;
+    let Some((line, why)) = rejected.first.first_key_value() else { return Ok(ping().await.into_response()) };
+    // Agents know by these words that they are not to send it again.
+    let message = format!("partial write: line {line}: {why} dropped={}", rejected.count);
+    let lines = rejected.first.iter().map(|(line, why)| json!({"line": line, "error": why})).collect::<Vec<_>>();
+    Ok(in_json(
+        StatusCode::BAD_REQUEST,
+        &json!({"code": "invalid", "message": message, "error": message, "dropped": rejected.count, "lines": lines}),
+    ))
+}
+
+fn measurements<'a>(mut lines: Lines<'a>, rejected: &mut Rejected) -> Result<BTreeMap<Cow<'a, str>, Measurement<'a>>> {
+    let (mut all, mut line) = (BTreeMap::<_, Measurement<'a>>::new(), Line::default());
+    while let Some(read) = lines.read(&mut line) {
+        if let Err(why) = read.and_then(|()| all.entry(line.measurement.clone()).or_default().add(&mut line)) {
+            rejected.add(line.number, why);
+        }
+        if all.len() > MEASUREMENTS_MAX {
+            return Err(too_large(MEASUREMENTS_MAX, "measurements"));
+        }
+    }
+    all.retain(|_, measurement| measurement.cells_count() > 0);
+    if all.values().map(Measurement::cells_count).sum::<usize>() > CELLS_MAX {
+        return Err(too_large(CELLS_MAX, "cells (lines times columns)"));
+    }
+    Ok(all)
+}

@@ -1,0 +1,23 @@
+//! Prometheus' remote `write` and remote `read`, over one table with a row for each sample.
+
+mod read;
+mod write;
+
+pub use read::read;
+pub use write::write;
+
+use super::answer::invalid;
+use proto::Result;
+use proto::wire::prometheus::Message;
+
+const TABLE: &str = "prometheus";
+/// The label that is the column `metric`.
+const NAME: &str = "__name__";
+/// The NaN that marks the end of a series. It is stored as NULL, which aggregates leave out.
+const STALE_BITS: u64 = 0x7ff0_0000_0000_0002;
+/// The years 1 to 9999.
+const TIMES_MS: std::ops::RangeInclusive<i64> = -62_135_596_800_000..=253_402_300_799_999;
+
+fn decoded<M: Message + Default>(body: &[u8]) -> Result<M> {
+    M::decode(body).map_err(|error| invalid(format!("the body is no message of Prometheus: {error}")))
+}

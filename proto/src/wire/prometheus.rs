@@ -1,0 +1,5 @@
+//! The messages of Prometheus' remote write and remote read, as `prometheus.proto` declares them.
+
+pub use prost::Message;
+
+tonic::include_proto!("prometheus");

@@ -1,0 +1,75 @@
+//! Line protocol. Expected values follow InfluxDB's documentation of it.
+
+use super::started;
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn types_escapes_and_precisions_are_kept() {
+    let (_cluster, session, port) = started().await;
+    let line = r#"°C\ \,"x'),a\ b=c\,\=d,path=C:\tmp f=-1.5e3,i=-9223372036854775808i,u=18446744073709551615u,b=T,"s"="a, \"b\"=\\ \n
+m v=1" -1"#;
+    for _ in 0..2 {
+        port.post("/write", &[], format!("\u{feff}# a comment\r\n\r\n  {line}\r\n")).is(204, "");
+    }
+    assert_eq!(
+        session.value(r#"SELECT time, _nanos, "a b", path, f, i, u, b, """s""" FROM "°C ,""x')""#).await,
+        "1969-12-31 23:59:59.999999+00|999|c,=d|C:\\tmp|-1500|-9223372036854775808|18446744073709551615|t|a, \"b\"=\\ \\n\nm v=1"
+    );
+    for (precision, time) in
+        [("h", 1_i64), ("m", 60), ("s", 3600), ("ms", 3_600_000), ("u", 3_600_000_000), ("ns", 3_600_000_000_000)]
+    {
+        port.post(&format!("/write?precision={precision}"), &[], format!("m,p={precision} v=1 {time}")).is(204, "");
+    }
+    assert_eq!(session.lines("SELECT time, count(*) FROM m GROUP BY 1").await, ["1970-01-01 01:00:00+00|6"]);
+    port.post("/write?precision=d", &[], "m v=1").is(400, "invalid precision");
+    port.post("/write", &[], "").is(204, "");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_point_that_comes_again_gets_the_later_values() {
+    let (_cluster, session, port) = started().await;
+    port.post("/write", &[], "m,a=1,b=2 x=1,y=1 5\nm,b=2,a=1 x=2 5\nm,a=1,b=2 x=7 6\nm,a=1\\,b\\=2 x=8 5").is(204, "");
+    port.post("/write", &[], "m,a=1,b=2 y=3,z=4i 5\nm x=9 5").is(204, "");
+    assert_eq!(session.lines("SELECT x, y, z FROM m ORDER BY x").await, ["2|3|4", "7||", "8||", "9||"]);
+
+    session.run("CREATE TABLE own (time timestamptz, id uuid, v real CHECK (v > 0), n smallint DEFAULT 4)").await;
+    port.post("/write", &[], "own,id=C4CA4238A0B923820DCC509A6F75849B v=1.5 0").is(204, "");
+    port.post("/write", &[], "m x=10 10\nown v=-1").is(400, "check constraint");
+    assert_eq!(
+        session.value("SELECT id, v, n, (SELECT max(x) FROM m) FROM own").await,
+        "c4ca4238-a0b9-2382-0dcc-509a6f75849b|1.5|4|9"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn wrong_lines_are_named_and_the_others_stored() {
+    let (_cluster, session, port) = started().await;
+    let wrong: [(&[u8], &str); 15] = [
+        (b"m", "missing fields"),
+        (b"m,a= v=1", "missing tag value"),
+        (b"m,a=1,a=2 v=1", "duplicate tags"),
+        (b"m v=NaN", "invalid number"),
+        (b"m v=1,5", "without a value"),
+        (b"m v=1i", "field type conflict"),
+        (b"m n=9223372036854775808i", "invalid integer"),
+        (b"m v=1 1700000000000", "is the precision right"),
+        (b"m v=1 1.5", "bad timestamp"),
+        (b"m v=1 1 2", "behind the timestamp"),
+        (b"m time=1", "cannot be tags or fields"),
+        (b"m,v=1 v=1", "same name"),
+        (b"m s=\"open", "unbalanced quotes"),
+        (b"m s=\"a\0\"", "NUL"),
+        (b"m,a=\xff s=\"\nm v=100\n\"", "UTF-8"),
+    ];
+    let body =
+        wrong.iter().enumerate().flat_map(|(n, (line, _))| [format!("m v=1 {n}\n").as_bytes(), line, b"\n"].concat());
+    let answer = port.post("/write?precision=s", &[], body.collect::<Vec<_>>()).is(400, "partial write").json();
+    for (n, (_, why)) in wrong.iter().enumerate() {
+        let told = &answer["lines"][n];
+        assert!(told["line"] == 2 * n + 2 && told["error"].as_str().unwrap().contains(why), "{told}: {why}");
+    }
+    assert_eq!(answer["dropped"], 15);
+    port.post("/write", &[], "# not all a comment\rm v=1\r").is(400, "carriage return");
+    session.run("CREATE VIEW total AS SELECT sum(v) FROM m").await;
+    port.post("/write", &[], "total v=1\nm v=1").is(400, "partial write: line 1");
+    assert_eq!(session.value("SELECT * FROM total").await, "16");
+}

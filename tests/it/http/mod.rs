@@ -1,0 +1,160 @@
+//! The HTTP port by hand-made requests: who is let in, and bodies that are cut, huge or many. `lines` and `prometheus` are about
+//! what they say; real agents, HTTPS and the way to the leader are in `tests/clients/examples.py`.
+
+mod lines;
+mod prometheus;
+
+use crate::cluster::{Cluster, Machines, Session, Shape, free_addrs};
+use std::io::{Read, Write};
+use std::net::{Shutdown, SocketAddr, TcpStream};
+
+struct Answer {
+    status: u16,
+    head: String,
+    body: Vec<u8>,
+}
+
+impl Answer {
+    fn of(mut socket: TcpStream) -> Answer {
+        let mut all = Vec::new();
+        socket.read_to_end(&mut all).unwrap();
+        let body = all.split_off(all.windows(4).position(|end| end == b"\r\n\r\n").unwrap() + 4);
+        let head = String::from_utf8(all).unwrap();
+        Answer { status: head[9..12].parse().unwrap(), head, body }
+    }
+
+    #[track_caller]
+    fn is(self, status: u16, text: &str) -> Answer {
+        let body = String::from_utf8_lossy(&self.body);
+        assert!(self.status == status && body.contains(text), "{}{body}", self.head);
+        self
+    }
+
+    fn json(&self) -> serde_json::Value {
+        serde_json::from_slice(&self.body).unwrap()
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Port(SocketAddr);
+
+impl Port {
+    fn begin(self, path: &str, headers: &[&str], length: usize, body: &[u8]) -> TcpStream {
+        let (mut socket, headers) =
+            (TcpStream::connect(self.0).unwrap(), headers.iter().flat_map(|line| [line, "\r\n"]).collect::<String>());
+        socket.set_read_timeout(Some(std::time::Duration::from_secs(120))).unwrap();
+        let head = format!(
+            "POST {path} HTTP/1.1\r\n{headers}Host: {}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n",
+            self.0
+        );
+        socket.write_all(&[head.as_bytes(), body].concat()).unwrap();
+        socket
+    }
+
+    fn post(self, path: &str, headers: &[&str], body: impl AsRef<[u8]>) -> Answer {
+        Answer::of(self.begin(path, headers, body.as_ref().len(), body.as_ref()))
+    }
+
+    /// As an agent does, until the answer is final.
+    fn deliver(self, path: &str, headers: &[&str], body: &str) -> Answer {
+        (0..2000).map(|_| self.post(path, headers, body)).find(|answer| answer.status != 503).unwrap()
+    }
+}
+
+async fn started() -> (Cluster, Session, Port) {
+    let addr = free_addrs(1)[0];
+    let cluster = Cluster::start_with(Shape::Embedded, &["--http-addr", &addr.to_string()]).await;
+    let session = cluster.connect().await;
+    (cluster, session, Port(addr))
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut packer = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    packer.write_all(bytes).unwrap();
+    packer.finish().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn bodies_that_are_cut_or_too_large_write_nothing() {
+    let ((_cluster, session, port), packed) = (started().await, ["Content-Encoding: gzip"]);
+    let [stalled, cut] = [0; 2].map(|_| port.begin("/write", &[], 100, b"m v=2 2\nm v=2"));
+    cut.shutdown(Shutdown::Both).unwrap();
+    port.post("/write", &packed, gzip(b"m v=1 1")).is(204, "");
+    port.post("/write", &packed, gzip(b"m v=3 3").split_last().unwrap().1).is(400, "not valid gzip");
+    port.post("/write", &packed, gzip(&[b'\n'; 1 << 20]).repeat(1000)).is(413, "25000000 bytes");
+    Answer::of(port.begin("/write", &[], 1 << 40, b"m v=4 4\n")).is(413, "25000000 bytes");
+    port.post("/write", &[], (0..1001).map(|n| format!("m{n} v=1\n")).collect::<String>()).is(413, "measurements");
+    port.post("/write", &[], (0..20_000).map(|n| format!("m v{}=1 {n}\n", n % 1000)).collect::<String>())
+        .is(413, "cells");
+    port.post("/write", &["Content-Encoding: br"], "m v=5 5").is(415, "gzip");
+    Answer::of(stalled).is(503, "nothing was written");
+    assert_eq!(session.lines("SELECT v FROM m").await, ["1"]);
+}
+
+/// All make the same table, add columns and write one common point.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_flood_of_new_agents_loses_nothing() {
+    let (_cluster, session, port) = started().await;
+    std::thread::scope(|scope| {
+        for agent in 0..40 {
+            scope.spawn(move || {
+                port.deliver("/write", &[], &format!("m,agent={agent} v=1 1\nm f{}=1 1\nother v=1 {agent}", agent % 4))
+                    .is(204, "")
+            });
+        }
+    });
+    assert_eq!(
+        session.value("SELECT count(*), sum(v), sum(f0 + f1 + f2 + f3), (SELECT count(*) FROM other) FROM m").await,
+        "41|40|4|40"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn any_server_takes_writes_of_roles_with_passwords_and_rights() {
+    let mut machines = Machines::on_loopback(&[]);
+    (0..3).for_each(|machine| machines.start(machine));
+    let session =
+        machines.until(0, "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')").await;
+    session.run("CREATE ROLE agent LOGIN PASSWORD 'a:b'").await;
+    let leader = (0..3).find(|machine| machines.leads(*machine)).unwrap();
+    let (follower, path, token) =
+        ((leader + 1) % 3, "/api/v2/write?bucket=postgres/autogen", ["Authorization: Token agent:a:b"]);
+    let port = Port(machines.http_addr(follower));
+    let once = || port.deliver("/write?u=postgres&p=secret", &["Idempotency-Key: it's 1"], "m v=1").is(204, "");
+    once();
+    port.deliver(path, &[], "m v=2").is(401, "no user name");
+    port.deliver(path, &["Authorization: Token secret"], "m v=2").is(401, "ROLE:PASSWORD");
+    port.deliver(path, &token, "m v=2").is(403, "permission denied");
+    port.deliver("/write?db=none", &token, "m v=2").is(404, "does not exist");
+    session.run("GRANT INSERT ON m TO agent").await;
+    port.deliver(path, &token, "m v=10 1").is(204, "");
+    session.run("ALTER ROLE agent PASSWORD 'c'").await;
+    port.deliver(path, &token, "m v=2").is(401, "password authentication failed");
+
+    machines.take(leader).kill();
+    machines.until(follower, "INSERT INTO m VALUES (now(), 0, '', 0); SELECT true").await;
+    once();
+    assert_eq!(machines.until(follower, "SELECT count(*) > 0 FROM m").await.value("SELECT sum(v) FROM m").await, "11");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_console_runs_sql_within_limits_and_for_no_other_page() {
+    let ((_cluster, session, port), path) = (started().await, "/console/sql");
+    let result = port
+        .post(path, &[&format!("Origin: http://{}", port.0)], "SELECT n, NULL FROM generate_series(1, 1000000000) n")
+        .is(200, "")
+        .json();
+    assert_eq!((result["rows"][9999].to_string(), &result["truncated"]), ("[\"10000\",null]".to_owned(), &true.into()));
+    port.post(path, &["Origin: http://other.test"], "CREATE TABLE t (a integer)").is(403, "other web pages");
+    port.post(path, &["Origin: http://other.test", "Host: other.test"], "CREATE TABLE t (a integer)")
+        .is(403, "other web pages");
+    port.post(path, &[], "BEGIN; CREATE TABLE t (a integer)").is(400, "left open");
+    port.post("/console/sql?explain=yes", &[], "SELECT 1; CREATE TABLE t (a integer)").is(400, "only one");
+    assert_eq!(session.code("SELECT * FROM t").await, "42P01");
+
+    let slow = "SELECT count(*) FROM seriatim_information.slow_queries WHERE query = 'SELECT pg_sleep(0.2)' AND duration_ms >= 200";
+    session.run("SELECT pg_sleep(0.2)").await;
+    assert_eq!(session.value(slow).await, "1");
+    session.run("CREATE ROLE other; SET ROLE other").await;
+    assert_eq!(session.value(slow).await, "0");
+}
