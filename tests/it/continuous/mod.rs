@@ -85,7 +85,7 @@ async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
     const READS_PER_LIFE: usize = 25;
     let (mut cluster, session) = filled(Shape::Processes).await;
     session.run("CREATE TABLE written AS SELECT 14400 AS n; CREATE MATERIALIZED VIEW plain AS SELECT 0 AS n").await;
-    let write = "BEGIN; INSERT INTO raw SELECT timestamptz '2024-01-01' + random() * interval '10 days', n, 1 FROM generate_series(0, 2) n;
+    let write = "BEGIN; INSERT INTO raw SELECT timestamptz '2024-01-01' + random() ^ 0.25 * interval '10 days', n, 1 FROM generate_series(0, 2) n;
                  INSERT INTO written VALUES (3); COMMIT";
     let retention = "SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')";
     let statements =
@@ -102,7 +102,9 @@ async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
     let reads = async {
         for victim in cluster.members().into_iter().map(Some).chain([None]) {
             let session = cluster.settled().await;
-            for _ in 0..READS_PER_LIFE {
+            // Retention fails while late rows come into its chunks.
+let is_awaited = || victim.is_none() && statements.iter().any(|(_, successes)| successes.get() == 0);
+for _ in (0..20 * READS_PER_LIFE).take_while(|read| *read < READS_PER_LIFE || is_awaited()) {
                 let difference =
                     "SELECT sum(n) - (SELECT sum(n) FROM written), (SELECT count(*) FROM plain) FROM hourly";
                 assert_eq!(session.value(difference).await, "0|1");

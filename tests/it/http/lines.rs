@@ -70,6 +70,6 @@ async fn wrong_lines_are_named_and_the_others_stored() {
     assert_eq!(answer["dropped"], 15);
     port.post("/write", &[], "# not all a comment\rm v=1\r").is(400, "carriage return");
     session.run("CREATE VIEW total AS SELECT sum(v) FROM m").await;
-    port.post("/write", &[], "total v=1\nm v=1").is(400, "partial write: line 1");
+    port.post("/write", &[], "total v=1\nm_pkey v=1\nm v=1").is(400, "dropped=2");
     assert_eq!(session.value("SELECT * FROM total").await, "16");
 }

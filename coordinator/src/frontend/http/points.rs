@@ -39,6 +39,11 @@ fn is_race(error: &Error) -> bool {
     matches!(error.code.as_str(), "40001" | "40P01" | "42P07" | "42701")
 }
 
+/// Who has won a race is not seen before his commit is on disk.
+async fn back_off(tries_count: usize) {
+    tokio::time::sleep(std::time::Duration::from_millis(5 << tries_count)).await;
+}
+
 fn busy(table: &str) -> Error {
     Error::new(SqlState::SERIALIZATION_FAILURE, format!("others keep changing the columns of \"{table}\""))
 }
@@ -50,7 +55,8 @@ fn busy(table: &str) -> Error {
 pub async fn defined(client: &mut Client, table: &str, wanted: &[(&str, PgType)]) -> Result<Vec<OutputColumn>> {
     let (name, declared) =
         (qualified(table), |(name, ty): &(&str, PgType)| format!("{} {}", quoted(name), ty.in_sql()));
-    for tries_left in (0..TRIES_MAX).rev() {
+    let mut was_taken = false;
+    for tries_count in 0..TRIES_MAX {
         let found = client
             .worker
             .conversation()
@@ -78,12 +84,14 @@ pub async fn defined(client: &mut Client, table: &str, wanted: &[(&str, PgType)]
             Err(error) => return Err(error),
         };
         let done = client.run(&statements, Vec::new()).await;
+        let is_taken = done.as_ref().is_err_and(|error| error.code == SqlState::DUPLICATE_TABLE);
         match client.end(done).await {
-            // The name is that of something else.
-            Err(error) if error.code == SqlState::DUPLICATE_TABLE && tries_left == 0 => return Err(error),
-            Err(error) if !is_race(&error) => return Err(error),
-            _ => {}
+            // Were the name that of a table, it would have been found in between.
+            Err(error) if !is_race(&error) || (is_taken && was_taken) => return Err(error),
+            Err(_) => back_off(tries_count).await,
+            Ok(()) => {}
         }
+        was_taken = is_taken;
     }
     Err(busy(table))
 }
@@ -114,7 +122,12 @@ pub async fn store(client: &mut Client, tables: &[Points], idempotency_key: Opti
         let written = written.await;
         match client.end(written).await {
             Err(error) if error.code == SqlState::UNIQUE_VIOLATION && !has_known => has_known = true,
-            Err(error) if is_race(&error) && tries.next().is_some() => {}
+            Err(error)
+                if is_race(&error)
+                    && let Some(tries_count) = tries.next() =>
+            {
+                back_off(tries_count).await
+            }
             ended => return ended,
         }
     }

@@ -24,9 +24,34 @@ use datafusion::physical_plan::{ExecutionPlan, collect};
 use proto::{Clock, CommitSeq, FragmentRequest, NodeName, QueryId, SystemClock};
 use std::sync::Arc;
 
-/// A call of every aggregate function there is. Sums are of quarters, so that they are exact in any order.
+/// A call of every aggregate function there is. Sums are of quarters, so that they are exact in any order. A FILTER
+/// goes at the `@`, or at the end.
 const CALLS: &[(&str, &str)] = &[
     ("array_agg", "array_agg(temp ORDER BY time)"),
+    ("approx_count_distinct", "distinct_count(approx_count_distinct(host)@)"),
+    ("asap_smooth", "asap_smooth(time, temp, 4)"),
+    ("candlestick_agg", "close(candlestick_agg(time, temp, n)@)"),
+    ("compact_state_agg", "duration_in(compact_state_agg(time, n % 3)@, 1)"),
+    ("counter_agg", "delta(counter_agg(time, temp)@)"),
+    ("freq_agg", "max_frequency(freq_agg(0.01, host)@, 'host_1')"),
+    ("gauge_agg", "delta(gauge_agg(time, temp)@)"),
+    ("heartbeat_agg", "uptime(heartbeat_agg(time, '1970-01-01', '30000 days', '1 hour')@)"),
+    ("hyperloglog", "distinct_count(hyperloglog(1024, device)@)"),
+    ("lttb", "lttb(time, temp, 4)"),
+    ("max_n", "into_array(max_n(temp, 2)@)"),
+    ("max_n_by", "max_n_by(time, n, 2)"),
+    ("mcv_agg", "min_frequency(mcv_agg(20, host)@, 'host_1')"),
+    ("min_n", "into_array(min_n(n, 2)@)"),
+    ("min_n_by", "min_n_by(time, host, 2)"),
+    ("percentile_agg", "approx_percentile(0.9, percentile_agg(temp)@)"),
+    ("rolling", "high(rolling(candlestick(time, temp, temp, temp, temp, n))@)"),
+    ("rollup", "open(rollup(candlestick(time, temp, temp, temp, temp, n))@)"),
+    ("rollup_of_history", "low(rollup_of_history(candlestick(time, temp, temp, temp, temp, n))@)"),
+    ("state_agg", "duration_in(state_agg(time, host)@, 'host_1')"),
+    ("stats_agg", "variance(stats_agg(temp)@)"),
+    ("tdigest", "max_val(tdigest(50, temp)@)"),
+    ("time_weight", "average(time_weight('Linear', time, temp)@)"),
+    ("uddsketch", "approx_percentile(0.5, uddsketch(20, 0.01, n)@)"),
     ("avg", "avg(temp)"),
     ("avg", "avg(n)"),
     ("avg", "avg(amount)"),
@@ -193,7 +218,8 @@ async fn runs_change_no_answer() {
             // A few functions at a time, so that they share what is found out about a batch.
             for calls in CALLS.chunks(8) {
                 let filter = ["", " FILTER (WHERE temp > 30)", " FILTER (WHERE odd)"][chance.below(3) as usize];
-                let calls = calls.iter().map(|(_, call)| format!("{call}{filter}")).collect::<Vec<_>>().join(", ");
+                let calls = calls.iter().map(|(_, call)| call.split_once('@').unwrap_or((call, "")));
+                let calls = calls.map(|(call, rest)| format!("{call}{filter}{rest}")).collect::<Vec<_>>().join(", ");
                 let filter = ["", " WHERE temp < 80", " WHERE time >= '2019-01-11T00:00:00Z'::timestamptz"];
                 let filter = filter[chance.below(3) as usize];
                 let keys = groups.join(", ");
