@@ -105,3 +105,13 @@ SELECT attach_data_node('dn2', 'mirrored');
 SELECT set_replication_factor('mirrored', 2);
 SELECT pg_sleep(5);
 INSERT INTO mirrored VALUES ('2024-01-05', 1000), ('2024-02-05', 2000);
+-- A continuous aggregate with each kind of state and summary, history, late rows and changes that no refresh has seen; one on top of it.
+-- > SELECT day, device, n, total, mean, exact, least, latest, round(deviation::numeric, 6), kinds, median, bins, sum(stats), round(approx_percentile(0.5, sketch)), max_val(digest), distinct_count(hll), into_array(top), close(candle), delta(counter), average(weighted), duration_in(states, 't1'), uptime(beats), max_frequency(frequent, 't1') FROM gauged_days ORDER BY 1, 2
+-- > SELECT month, n, mean(sketch) FROM gauged_months ORDER BY 1
+CREATE TABLE gauged (time timestamptz NOT NULL, device integer, v float, price numeric, tag text);
+SELECT create_distributed_hypertable('gauged', 'time', 'device', chunk_time_interval => interval '1 day');
+INSERT INTO gauged SELECT timestamptz '2024-01-01 00:00+00' + n * interval '2 hours', n % 2, n, n * 0.5, 't' || n % 3 FROM generate_series(0, 35) n;
+CREATE MATERIALIZED VIEW gauged_days WITH (timescaledb.continuous) AS SELECT time_bucket('1 day', time) AS day, device, count(*) AS n, sum(device) AS total, avg(v) AS mean, avg(price) AS exact, min(tag) AS least, last(v, time) AS latest, stddev(v) AS deviation, count(DISTINCT tag) AS kinds, percentile_cont(0.5) WITHIN GROUP (ORDER BY v) AS median, histogram(v, 0, 30, 2) AS bins, stats_agg(v) AS stats, percentile_agg(v) AS sketch, tdigest(50, v) AS digest, hyperloglog(256, tag) AS hll, max_n(v, 2) AS top, candlestick_agg(time, v, 1) AS candle, counter_agg(time, v) AS counter, time_weight('Linear', time, v) AS weighted, state_agg(time, tag) AS states, heartbeat_agg(time, time_bucket('1 day', time), '1 day', '1 hour') AS beats, freq_agg(0.1, tag) AS frequent FROM gauged GROUP BY 1, 2;
+CREATE MATERIALIZED VIEW gauged_months WITH (timescaledb.continuous) AS SELECT time_bucket('1 month', day) AS month, sum(n) AS n, rollup(sketch) AS sketch FROM gauged_days GROUP BY 1;
+SELECT drop_chunks('gauged', older_than => timestamptz '2024-01-02 00:00+00');
+INSERT INTO gauged VALUES ('2024-01-01 23:00+00', 1, 13, 1, 't1'), ('2024-01-03 23:00+00', 0, 36, 1, 't4');

@@ -103,8 +103,8 @@ async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
         for victim in cluster.members().into_iter().map(Some).chain([None]) {
             let session = cluster.settled().await;
             // Retention fails while late rows come into its chunks.
-let is_awaited = || victim.is_none() && statements.iter().any(|(_, successes)| successes.get() == 0);
-for _ in (0..20 * READS_PER_LIFE).take_while(|read| *read < READS_PER_LIFE || is_awaited()) {
+            let is_awaited = || victim.is_none() && statements.iter().any(|(_, successes)| successes.get() == 0);
+            for _ in (0..20 * READS_PER_LIFE).take_while(|read| *read < READS_PER_LIFE || is_awaited()) {
                 let difference =
                     "SELECT sum(n) - (SELECT sum(n) FROM written), (SELECT count(*) FROM plain) FROM hourly";
                 assert_eq!(session.value(difference).await, "0|1");
