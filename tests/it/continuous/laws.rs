@@ -49,7 +49,7 @@ const CALLS: &[&str] = &[
     "count(DISTINCT v)",
     "percentile_cont(0.5) WITHIN GROUP (ORDER BY f)",
     "histogram(f, 0, 25, 3)",
-    "length(string_agg(tag, ','))",
+    "length(array_to_string(array_agg(tag), ','))",
     "average(stats_agg(f))",
     "approx_percentile(0.9, percentile_agg(f))",
     "into_array(max_n(f, 2))",
