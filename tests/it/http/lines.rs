@@ -73,3 +73,17 @@ async fn wrong_lines_are_named_and_the_others_stored() {
     port.post("/write", &[], "total v=1\nm_pkey v=1\nm v=1").is(400, "dropped=2");
     assert_eq!(session.value("SELECT * FROM total").await, "16");
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_large_request_can_be_repeated() {
+    let (_cluster, session, port) = started().await;
+    for value in [1, 2] {
+        port.post(
+            "/write?precision=s",
+            &[],
+            (0..20_000).map(|n| format!("m v={} {n}\n", n * value)).collect::<String>(),
+        )
+        .is(204, "");
+    }
+    assert_eq!(session.value("SELECT count(*), sum(v) FROM m").await, "20000|399980000");
+}

@@ -20,6 +20,8 @@ pub const KEY: [&str; 3] = [SERIES, TIME, NANOS];
 
 /// Others may define or write the same at the same time.
 const TRIES_MAX: usize = 8;
+/// Of one statement, which keeps what it changes in the memory of queries.
+const UPSERT_ROWS_MAX: usize = 16_384;
 
 /// Rows for one table, no two of them with the same key.
 pub struct Points {
@@ -151,12 +153,23 @@ impl Points {
     }
 
     async fn upsert(&self, client: &mut Client) -> Result<()> {
+        let rows_count = self.columns.first().map_or(0, |(_, values)| values.len());
+        for first in (0..rows_count).step_by(UPSERT_ROWS_MAX) {
+            self.upsert_rows(client, first, UPSERT_ROWS_MAX.min(rows_count - first)).await?;
+        }
+        Ok(())
+    }
+
+    async fn upsert_rows(&self, client: &mut Client, first: usize, count: usize) -> Result<()> {
         let context = client.worker.conversation().time_context();
         let (mut names, mut sources, mut updates, mut arrays) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for (column, values) in &self.columns {
             let (name, sent_as) =
                 (quoted(&column.name), PgType::from_arrow(values.data_type()).unwrap_or(PgType::Text));
-            arrays.push(SingleRowListArrayBuilder::new(incoming(values, &sent_as, &context)?).build_list_scalar());
+            arrays.push(
+                SingleRowListArrayBuilder::new(incoming(&values.slice(first, count), &sent_as, &context)?)
+                    .build_list_scalar(),
+            );
             sources.push(format!(
                 "unnest(${}::{}[])::{} AS {name}",
                 arrays.len(),
