@@ -20,7 +20,7 @@ pub(super) enum Run<'a> {
         value: u32,
         count: usize,
     },
-    /// `count` values of the width, least significant bit first.
+    /// `bytes` begin with `count` values of the width, least significant bit first.
     Packed {
         bytes: &'a [u8],
         count: usize,
@@ -61,9 +61,8 @@ pub(super) fn decode(
             if packed * 8 < count * width {
                 return Err(short());
             }
-            let (packed, rest) = bytes.split_at(packed);
-            bytes = rest;
-            take(Run::Packed { bytes: packed, count })?;
+            take(Run::Packed { bytes, count })?;
+            bytes = &bytes[packed..];
             count
         };
         left -= taken;
@@ -77,6 +76,37 @@ pub(super) fn packed_value(bytes: &[u8], width: usize, at: usize) -> u32 {
     let last = bytes.len().min(bit / 8 + 5);
     let word = bytes[bit / 8..last].iter().rev().fold(0u64, |word, byte| word << 8 | u64::from(*byte));
     (word >> (bit % 8) & ((1 << width) - 1)) as u32
+}
+
+/// Fills `out` with the values of a width that `bytes` begin with. Quickest when eight more bytes follow them.
+pub(super) fn unpack(bytes: &[u8], width: usize, out: &mut [u32]) {
+    macro_rules! by_width {
+        ($($width:literal)*) => {
+            match width {
+                $($width => unpack_groups::<$width>(bytes, out),)*
+                _ => 0,
+            }
+        };
+    }
+    if width == 0 {
+        return out.fill(0);
+    }
+    let done = by_width!(1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23 24 25 26 27 28 29 30 31 32);
+    out.iter_mut().enumerate().skip(done).for_each(|(at, value)| *value = packed_value(bytes, width, at));
+}
+
+/// Eight values at a time, where all places and shifts are constants; how many it has made.
+fn unpack_groups<const WIDTH: usize>(bytes: &[u8], out: &mut [u32]) -> usize {
+    let mut done = 0;
+    for (group, out) in bytes.windows(WIDTH + 8).step_by(WIDTH).zip(out.as_chunks_mut::<8>().0) {
+        let group = &group[..WIDTH + 8];
+        *out = std::array::from_fn(|at| {
+            let word = group[at * WIDTH / 8..][..8].try_into().expect("eight bytes");
+            (u64::from_le_bytes(word) >> (at * WIDTH % 8) & ((1 << WIDTH) - 1)) as u32
+        });
+        done += 8;
+    }
+    done
 }
 
 /// Definition levels of a column that may be NULL and has no other levels: which values are there.
@@ -151,6 +181,15 @@ mod tests {
             let mut bytes = Vec::new();
             encode_validity(&valid, &mut bytes);
             prop_assert_eq!(decode_validity(&bytes, valid.len()).unwrap(), valid);
+        }
+
+        #[test]
+        fn values_that_are_unpacked_together_are_those_of_their_places(bytes in prop::collection::vec(any::<u8>(), 0..200), width in 0usize..33) {
+            let mut values = vec![7; bytes.len() * 8 / width.max(1)];
+            unpack(&bytes, width, &mut values);
+            let bit = |at: usize| u32::from(bytes[at / 8] >> (at % 8) & 1);
+            let wanted = (0..values.len()).map(|value| (0..width).map(|at| bit(value * width + at) << at).sum::<u32>());
+            prop_assert_eq!(wanted.collect::<Vec<_>>(), values);
         }
 
         #[test]

@@ -1,7 +1,7 @@
 //! Predicates held against values: what `prune` cannot tell from statistics. They are hints, so that whatever is not
 //! certain counts as a match.
 
-use arrow::array::{Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, PrimitiveArray};
+use arrow::array::{Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, PrimitiveArray, UInt32Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{
     DataType, Date32Type, Float32Type, Float64Type, Int8Type, Int16Type, Int32Type, Int64Type, Time64MicrosecondType,
@@ -9,8 +9,8 @@ use arrow::datatypes::{
 };
 use proto::{PredicateKind, Scalar};
 
-/// Integers that lie within such a span are looked up by their place in it.
-const DENSE_SPAN_MAX: i64 = 64 << 10;
+/// Integers are first looked for by their lowest 16 bits, in so many words.
+const FILTER_WORDS: usize = 1 << 10;
 
 /// The rows that may match; `None` when nothing can be said about values of the type.
 pub(crate) fn matches(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
@@ -29,12 +29,16 @@ pub(crate) fn matches(kind: &PredicateKind, values: &ArrayRef) -> Option<Boolean
         DataType::Utf8 => texts(kind, values),
         DataType::Dictionary(..) => {
             let codes = values.as_dictionary_opt::<UInt32Type>()?;
-            let entries = matches(kind, codes.values())?;
-            let found = |at| codes.is_valid(at) && entries.value(codes.keys().value(at) as usize);
-            Some(BooleanArray::new(BooleanBuffer::collect_bool(codes.len(), found), None))
+            Some(by_code(codes.keys(), matches(kind, codes.values())?.values()))
         }
         _ => None,
     }
+}
+
+/// The rows whose entry of a dictionary matches.
+pub(super) fn by_code(codes: &UInt32Array, entries: &BooleanBuffer) -> BooleanArray {
+    // What lies under a NULL may be no entry.
+    each(codes, |code| (code as usize) < entries.len() && entries.value(code as usize))
 }
 
 fn integers<T: ArrowPrimitiveType<Native: Into<i64>>>(
@@ -46,7 +50,7 @@ fn integers<T: ArrowPrimitiveType<Native: Into<i64>>>(
     match kind {
         PredicateKind::Range { min, max } => {
             let (min, max) = (bound(min, i64::MIN)?, bound(max, i64::MAX)?);
-            Some(each(values, |value| (min..=max).contains(&value.into())))
+            Some(each(values, |value| (min <= value.into()) & (value.into() <= max)))
         }
         PredicateKind::Within(ranges) => {
             let mut contains = ranges.lookup();
@@ -55,15 +59,19 @@ fn integers<T: ArrowPrimitiveType<Native: Into<i64>>>(
         PredicateKind::OneOf(wanted) => {
             let mut wanted = wanted.iter().map(integer).collect::<Option<Vec<_>>>()?;
             wanted.sort_unstable();
-            let span = wanted.first().zip(wanted.last()).map(|(low, high)| (*low, high.wrapping_sub(*low)));
-            // The keys of a join are many, and mostly close together.
-            if let Some((low, span)) = span.filter(|(_, span)| (0..DENSE_SPAN_MAX).contains(span)) {
-                let mut found = vec![false; span as usize + 1];
-                wanted.iter().for_each(|value| found[(value - low) as usize] = true);
-                let place = |value: T::Native| usize::try_from(value.into().wrapping_sub(low)).ok();
-                return Some(each(values, |value| place(value).is_some_and(|at| found.get(at) == Some(&true))));
+            if let [only] = wanted[..] {
+                return Some(each(values, |value| value.into() == only));
             }
-            Some(each(values, |value| wanted.binary_search(&value.into()).is_ok()))
+            // The keys of a join are many, and mostly close together: then the filter is exact.
+            let place = |value: i64| (value as u16 as usize / 64, 1u64 << (value as u64 % 64));
+            let mut filter = [0u64; FILTER_WORDS];
+            wanted.iter().map(|value| place(*value)).for_each(|(word, bit)| filter[word] |= bit);
+            let (low, high) = (wanted.first().copied().unwrap_or(0), wanted.last().copied().unwrap_or(0));
+            let passes = |value: i64| (low <= value) & (value <= high) & (filter[place(value).0] & place(value).1 != 0);
+            Some(match high.abs_diff(low) < 64 * FILTER_WORDS as u64 {
+                true => each(values, |value| passes(value.into())),
+                false => each(values, |value| passes(value.into()) && wanted.binary_search(&value.into()).is_ok()),
+            })
         }
     }
 }
@@ -80,7 +88,7 @@ fn floats<T: ArrowPrimitiveType<Native: Into<f64>>>(
             let (min, max) = (bound(min, f64::NEG_INFINITY)?, bound(max, f64::INFINITY)?);
             Some(each(values, |value| {
                 let value = value.into();
-                !(value < min || value > max)
+                !((value < min) | (value > max))
             }))
         }
         PredicateKind::Within(_) => None,
@@ -125,8 +133,14 @@ fn texts(kind: &PredicateKind, values: &ArrayRef) -> Option<BooleanArray> {
 }
 
 fn each<T: ArrowPrimitiveType>(values: &PrimitiveArray<T>, mut matches: impl FnMut(T::Native) -> bool) -> BooleanArray {
-    let found = BooleanBuffer::collect_bool(values.len(), |at| matches(values.values()[at]));
-    without_nulls(found, values)
+    // A byte for each value first, which the compiler computes side by side; then eight bytes become bits at once.
+    let words = values.values().chunks(64).map(|values| {
+        let mut found = [0u8; 64];
+        found.iter_mut().zip(values).for_each(|(found, value)| *found = u8::from(matches(*value)));
+        let bits = |bytes: &[u8; 8]| (u64::from_le_bytes(*bytes).wrapping_mul(0x0102_0408_1020_4080) >> 56) as u8;
+        u64::from_ne_bytes(std::array::from_fn(|at| bits(&found.as_chunks().0[at])))
+    });
+    without_nulls(BooleanBuffer::new(words.collect::<Vec<_>>().into(), 0, values.len()), values)
 }
 
 /// NULL never qualifies.
@@ -161,7 +175,7 @@ mod tests {
 
     #[test]
     fn integers_are_found_among_near_and_far_ones() {
-        let values = vec![i64::MIN, -7, -6, 0, 3, 70_000, i64::MAX];
+        let values = [i64::MIN, -7, -6, 0, 3, 3 + (1 << 16), 70_000 - (1 << 16), 70_000, i64::MAX].repeat(15);
         for wanted in
             [vec![], vec![3], vec![-7, 3, 0], vec![i64::MIN, i64::MAX], vec![i64::MAX, i64::MAX - 5], vec![-6, 70_000]]
         {

@@ -112,8 +112,7 @@ pub(super) fn decode<T: Copy + Default>(padded: &[u8], value: impl Fn(i64) -> T 
     let (mut left, mut last) = (count as usize - 1, first);
     while left > 0 {
         let smallest = unzigzag(input.varint()?);
-        let widths = input.take(minis as usize)?.to_vec();
-        for width in widths {
+        for width in input.take(minis as usize)?.iter().copied() {
             let values = left.min(mini as usize);
             if values == 0 {
                 break;
@@ -211,6 +210,11 @@ impl<'a> Input<'a> {
                 let packed = &self.padded[start..];
                 let word = |at: usize| u64::from_le_bytes(packed[at * bytes..][..8].try_into().expect("eight bytes"));
                 sum.add_up((0..values).map(|at| word(at) & mask), out)
+            }
+            1..=31 if values <= MINI_LONG => {
+                let mut above = [0; MINI_LONG];
+                super::hybrid::unpack(&self.padded[start..], width, &mut above[..values]);
+                sum.add_up(above.iter().map(|above| u64::from(*above)), out)
             }
             1..=57 => {
                 let mask = (1 << width) - 1;

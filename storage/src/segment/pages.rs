@@ -6,15 +6,15 @@ use super::OpenSegment;
 use super::blocks::BlockReader;
 use super::columns::{Stored, restore, restored_type, unscale};
 use super::hybrid;
-use super::matching::matches;
+use super::matching::{by_code, matches};
 use super::packed::{self, SLACK_BYTES};
 use super::page::{self, Kind};
 use super::texts::{Page, joined, plain_texts, texts_of};
 use crate::error::{Result, StorageError};
-use arrow::array::{Array, ArrayData, ArrayRef, BooleanArray, BooleanBufferBuilder, make_array};
+use arrow::array::{ArrayData, ArrayRef, BooleanArray, BooleanBufferBuilder, make_array};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
 use arrow::datatypes::{ArrowNativeType, DataType, TimeUnit};
-use parquet::basic::Encoding;
+use parquet::basic::{Encoding, Type};
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::reader::ChunkReader;
 use proto::PredicateKind;
@@ -78,7 +78,7 @@ impl ColumnPages {
         if column.max_rep_level() != 0 || column.max_def_level() > 1 {
             return None;
         }
-        let form = form(segment, root)?;
+        let form = form(segment, root, column.physical_type())?;
         let readable = |encoding| match form {
             Form::Packed { .. } => encoding == Encoding::DELTA_BINARY_PACKED,
             Form::Floats { .. } => matches!(encoding, Encoding::PLAIN | Encoding::BYTE_STREAM_SPLIT),
@@ -142,8 +142,7 @@ impl ColumnPages {
                     verdicts.values().clone()
                 }
             };
-            let matching = |at: usize| codes.is_valid(at) && verdicts.value(codes.value(at) as usize);
-            found.append_buffer(&BooleanBuffer::collect_bool(codes.len(), matching));
+            found.append_buffer(by_code(&codes, &verdicts).values());
         }
         Ok(Some(BooleanArray::new(found.finish(), None)))
     }
@@ -268,6 +267,8 @@ impl ColumnPages {
             (Stored::Float64 { scale: 0 }, _) => page.array(|value| value as f64),
             (Stored::Float64 { scale }, _) => page.array(|value| unscale(value, scale)),
             (Stored::Float32 { scale }, _) => page.array(|value| unscale(value, scale) as f32),
+            (_, DataType::Decimal128(..)) if narrow => page.array(|value| i128::from(value as i32)),
+            (_, DataType::Decimal128(..)) => page.array(i128::from),
             (_, DataType::Int8) => page.array(|value| value as i8),
             (_, DataType::Int16) => page.array(|value| value as i16),
             _ if narrow => page.array(|value| value as i32),
@@ -354,12 +355,15 @@ impl PackedPage<'_> {
     }
 }
 
-fn form(segment: &OpenSegment, root: usize) -> Option<Form> {
+fn form(segment: &OpenSegment, root: usize, physical: Type) -> Option<Form> {
     use DataType::*;
     let stored = segment.columns[root].stored;
     match segment.metadata.schema().field(root).data_type() {
         Decimal64(..) if matches!(stored, Stored::Float64 { .. } | Stored::Float32 { .. } | Stored::Numeric { .. }) => {
             Some(Form::Packed { narrow: false })
+        }
+        Decimal128(..) if stored == Stored::Plain && matches!(physical, Type::INT32 | Type::INT64) => {
+            Some(Form::Packed { narrow: physical == Type::INT32 })
         }
         Int64 | Timestamp(..) | Time64(TimeUnit::Microsecond) => Some(Form::Packed { narrow: false }),
         Int8 | Int16 | Int32 | Date32 => Some(Form::Packed { narrow: true }),

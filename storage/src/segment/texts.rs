@@ -3,7 +3,7 @@
 
 use super::hybrid::{self, Run};
 use crate::error::Result;
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, StringArray, StringBuilder, UInt32Array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, StringArray, UInt32Array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::{concat, filter, take};
 use parquet::basic::Encoding;
@@ -95,8 +95,9 @@ pub(super) fn texts_of(
                 let codes = match nulls {
                     None => codes.into(),
                     Some(nulls) => {
-                        let mut next = codes.into_iter();
-                        nulls.iter().map(|there| if there { next.next() } else { None }).collect::<UInt32Array>()
+                        let mut spread = vec![0; nulls.len()];
+                        nulls.valid_indices().zip(codes).for_each(|(row, code)| spread[row] = code);
+                        UInt32Array::new(spread.into(), Some(nulls))
                     }
                 };
                 return Ok(Page::Codes { codes, texts: Arc::clone(texts) });
@@ -105,9 +106,14 @@ pub(super) fn texts_of(
         }
     };
     let Some(nulls) = nulls else { return Ok(Page::Values(Arc::new(dense))) };
-    let mut next = dense.iter();
-    let spread = nulls.iter().map(|there| if there { next.next().flatten() } else { None });
-    Ok(Page::Values(Arc::new(spread.collect::<StringArray>())))
+    let (ends, bytes, _) = dense.into_parts();
+    let mut texts_before = 0;
+    let spread = [false].into_iter().chain(&nulls).map(|there| {
+        texts_before += usize::from(there);
+        ends[texts_before]
+    });
+    let spread = StringArray::try_new(OffsetBuffer::new(spread.collect()), bytes, Some(nulls));
+    Ok(Page::Values(Arc::new(spread.map_err(|error| error.to_string())?)))
 }
 
 /// The places of a page's texts in their dictionary; `None` when most follow themselves many times: then the texts are
@@ -115,40 +121,48 @@ pub(super) fn texts_of(
 fn codes_of(bytes: &[u8], entries: usize, count: usize, coded: bool) -> Decoded<Option<Vec<u32>>> {
     let (width, runs) = bytes.split_first().ok_or("an empty page of a dictionary")?;
     let (width, mut changes) = (usize::from(*width), 0);
-    hybrid::decode(runs, width, count, |run| {
-        changes += if let Run::Packed { count, .. } = run { count } else { 1 };
-        Ok(())
-    })?;
-    if !coded && changes * CODED_RUN_ROWS <= count {
-        return Ok(None);
-    }
-    let mut codes = Vec::with_capacity(count);
-    hybrid::decode(runs, width, count, |run| {
-        match run {
-            Run::Repeated { value, count } => codes.resize(codes.len() + count, value),
-            Run::Packed { bytes, count } => {
-                codes.extend((0..count).map(|at| hybrid::packed_value(bytes, width, at)));
-            }
+    if !coded {
+        hybrid::decode(runs, width, count, |run| {
+            changes += if let Run::Packed { count, .. } = run { count } else { 1 };
+            Ok(())
+        })?;
+        if changes * CODED_RUN_ROWS <= count {
+            return Ok(None);
         }
+    }
+    let (mut codes, mut done) = (vec![0; count], 0);
+    hybrid::decode(runs, width, count, |run| {
+        let (Run::Repeated { count, .. } | Run::Packed { count, .. }) = run;
+        let out = &mut codes[done..done + count];
+        match run {
+            Run::Repeated { value, .. } => out.fill(value),
+            Run::Packed { bytes, .. } => hybrid::unpack(bytes, width, out),
+        }
+        done += count;
         Ok(())
     })?;
-    if let Some(outside) = codes.iter().find(|code| **code as usize >= entries) {
-        return Err(format!("entry {outside} of a dictionary of {entries}"));
+    let limit = u32::try_from(entries).unwrap_or(u32::MAX);
+    if codes.iter().fold(false, |any, code| any | (*code >= limit)) {
+        return Err(format!("an entry beyond a dictionary of {entries}"));
     }
     Ok(Some(codes))
 }
 
 pub(super) fn plain_texts(bytes: &[u8], count: usize) -> Decoded<StringArray> {
-    let (mut rest, mut texts) = (bytes, StringBuilder::with_capacity(count.min(bytes.len()), bytes.len()));
+    let (mut rest, mut texts) = (bytes, Vec::with_capacity(bytes.len()));
+    let mut offsets = Vec::with_capacity(count.min(bytes.len()) + 1);
+    offsets.push(0);
     for _ in 0..count {
-        let text = rest.split_first_chunk::<4>().and_then(|(length, after)| {
-            let (text, after) = after.split_at_checked(u32::from_le_bytes(*length) as usize)?;
-            rest = after;
-            std::str::from_utf8(text).ok()
-        });
-        texts.append_value(text.ok_or("a text is cut off, or no UTF-8")?);
+        let split = rest.split_first_chunk::<4>();
+        let split = split.and_then(|(length, after)| after.split_at_checked(u32::from_le_bytes(*length) as usize));
+        let (text, after) = split.ok_or("a text is cut off")?;
+        texts.extend_from_slice(text);
+        // A page is no longer than that counts.
+        offsets.push(texts.len() as i32);
+        rest = after;
     }
-    Ok(texts.finish())
+    // All texts are checked to be UTF-8 in one go.
+    StringArray::try_new(OffsetBuffer::new(offsets.into()), texts.into(), None).map_err(|error| error.to_string())
 }
 
 fn dictionary_texts(bytes: &[u8], dictionary: &StringArray, count: usize) -> Decoded<StringArray> {
