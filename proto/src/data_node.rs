@@ -159,6 +159,8 @@ pub struct FragmentRequest {
     /// The statement's `now()`.
     pub now_us: i64,
     pub shuffle: Shuffle,
+    /// A hint: it is expected to end soon and with few bytes, which may then come in one piece. It may be run twice.
+    pub is_brief: bool,
 }
 
 /// Rows that a client fetches from the node itself, by a ticket that nobody else was told.

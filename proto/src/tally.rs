@@ -30,19 +30,14 @@ macro_rules! counters {
         }
 
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-        #[serde(default)]
         pub struct ScanTotals {
             /// Chunks that were opened, and those of them in which there was something to read.
-            #[serde(skip_serializing_if = "is_zero")]
             pub chunks_opened: u64,
-            #[serde(skip_serializing_if = "is_zero")]
             pub chunks_read: u64,
             /// The same of the segments of opened chunks.
-            #[serde(skip_serializing_if = "is_zero")]
             pub segments_opened: u64,
-            #[serde(skip_serializing_if = "is_zero")]
             pub segments_read: u64,
-            $($(#[$doc])* #[serde(skip_serializing_if = "is_zero")] pub $name: u64,)*
+            $($(#[$doc])* pub $name: u64,)*
         }
 
         impl ScanTally {
@@ -111,11 +106,6 @@ impl ScanTally {
     }
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks by reference")]
-fn is_zero(count: &u64) -> bool {
-    *count == 0
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -140,14 +130,5 @@ mod tests {
             ..ScanTotals::default()
         };
         assert_eq!(totals, expected);
-    }
-
-    #[test]
-    fn only_what_was_counted_travels() {
-        let tally = ScanTally::default();
-        tally.bytes_read.add(5);
-        let text = serde_json::to_string(&tally.totals()).unwrap();
-        assert_eq!(text, r#"{"bytes_read":5}"#);
-        assert_eq!(serde_json::from_str::<ScanTotals>(&text).unwrap(), tally.totals());
     }
 }

@@ -133,3 +133,20 @@ async fn an_error_or_a_value_of_any_length_takes_no_node_down() {
     assert_eq!(session.value("SELECT repeat(payload, 70000) FROM t WHERE device = 7").await.len(), 70_000_000);
     assert_eq!(other.value("SELECT count(*) FROM t").await, "2000");
 }
+
+/// A plan whose answers were small is asked for its answer in one piece. The node gives that up when this time it is not.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_statement_that_has_been_small_may_turn_out_large() {
+    let cluster = Cluster::start(Shape::Processes).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE notes (id integer PRIMARY KEY, note text)").await;
+    session.run("INSERT INTO notes SELECT n, repeat(md5(n::text), 10) FROM generate_series(1, 20000) AS n").await;
+    let statement = session.client.prepare("SELECT id, note FROM notes WHERE id <= $1").await.unwrap();
+    for rows in [1, 2, 3, 4, 5, 6, 20_000, 1, 2, 3, 700, 800, 900, 0] {
+        let found = session.client.query(&statement, &[&rows]).await.unwrap();
+        assert!(found.iter().all(|row| row.get::<_, &str>(1).len() == 320));
+        let mut ids: Vec<i32> = found.iter().map(|row| row.get(0)).collect();
+        ids.sort_unstable();
+        assert!(ids.into_iter().eq(1..=rows), "{} rows for {rows}", found.len());
+    }
+}

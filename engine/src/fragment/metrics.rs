@@ -1,4 +1,4 @@
-//! What a fragment's run cost on its node, for EXPLAIN ANALYZE. Travels as JSON in the stream's last message.
+//! What a fragment's run cost on its node, for EXPLAIN ANALYZE. Travels in postcard's format in the stream's last message.
 
 use bytes::Bytes;
 use datafusion::physical_plan::ExecutionPlan;
@@ -38,10 +38,8 @@ pub(crate) struct OperatorMetrics {
     /// Summed over partitions.
     pub busy_us: Option<u64>,
     /// What did not fit into memory.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spilled_bytes: Option<u64>,
     /// Of a scan, what it read.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scan: Option<ScanTotals>,
 }
 
@@ -57,7 +55,7 @@ impl OperatorMetrics {
 
 impl FragmentMetrics {
     pub fn encode(&self) -> Bytes {
-        serde_json::to_vec(self).expect("numbers and strings always encode").into()
+        postcard::to_extend(self, Vec::new()).expect("numbers and strings always encode").into()
     }
 
     /// Without the operator that the plan was sent below, if it was: what is left matches `plan`.
@@ -76,6 +74,6 @@ impl FragmentMetrics {
 
     /// Metrics are not worth failing a query for.
     pub fn decode(bytes: &[u8]) -> Option<FragmentMetrics> {
-        serde_json::from_slice(bytes).ok()
+        postcard::from_bytes(bytes).ok()
     }
 }

@@ -115,7 +115,11 @@ impl RemoteExec {
     pub fn answered(&self, part: usize, metrics: &Bytes, waited_us: u64, traffic: Option<Traffic>) {
         let metrics = FragmentMetrics::decode(metrics);
         if let (Some(load), Some(metrics)) = (&self.load, &metrics) {
-            load.answered(metrics, self.fragment.parts[part].chunks_count());
+            load.answered(
+                metrics,
+                self.fragment.parts[part].chunks_count(),
+                traffic.map_or(0, |traffic| traffic.answer_bytes),
+            );
         }
         let metrics = metrics.map(|metrics| metrics.of_plan(&self.fragment.plan));
         self.answers.lock()[part] = metrics.map(|metrics| Answer { metrics, waited_us, traffic });
@@ -213,6 +217,7 @@ pub(crate) fn request(
         partitions: u32::try_from(context.settings.partitions.max(1)).unwrap_or(u32::MAX),
         now_us: context.settings.now_us,
         shuffle,
+        is_brief: false,
     }
 }
 
@@ -319,6 +324,8 @@ impl ExecutionPlan for RemoteExec {
             let mut request = request(bytes.clone(), fragment.values.clone(), scans, shuffle, &scope);
             if fragment.narrow {
                 request.partitions = 1;
+                request.is_brief =
+                    !schema.fields().is_empty() && remote.load.as_ref().is_some_and(|load| load.is_brief());
             }
             let node = scope.context.nodes.node(name).map_err(failed)?;
             let mut messages = timed(&waited, node.execute(request)).await.map_err(failed)?;

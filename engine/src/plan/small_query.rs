@@ -10,6 +10,10 @@ const ANSWERS_MIN: u32 = 2;
 /// One partition reads them within milliseconds.
 const FEW_ROWS: u64 = 32_768;
 
+/// An answer of this size and time could have come whole, with room to spare (`FragmentRequest::is_brief`).
+const BRIEF_BYTES: u64 = 128 << 10;
+const BRIEF_US: u64 = 10_000;
+
 /// What the last runs of a plan have read.
 #[derive(Debug, Default)]
 pub(crate) struct Load(Mutex<Seen>);
@@ -20,16 +24,26 @@ struct Seen {
     small: u32,
     /// The most chunks of a node that were read for one of these.
     chunks: usize,
+    /// The last one was small and quick.
+    is_brief: bool,
 }
 
 impl Load {
-    /// A node has answered, from so many chunks.
-    pub fn answered(&self, metrics: &FragmentMetrics, chunks: usize) {
+    /// A node has answered, from so many chunks and with so many bytes.
+    pub fn answered(&self, metrics: &FragmentMetrics, chunks: usize, bytes: u64) {
         let mut seen = self.0.lock();
         *seen = match metrics.rows_most() <= FEW_ROWS {
-            true => Seen { small: seen.small.saturating_add(1), chunks: seen.chunks.max(chunks) },
+            true => Seen {
+                small: seen.small.saturating_add(1),
+                chunks: seen.chunks.max(chunks),
+                is_brief: bytes <= BRIEF_BYTES && metrics.elapsed_us <= BRIEF_US,
+            },
             false => Seen::default(),
         };
+    }
+
+    pub fn is_brief(&self) -> bool {
+        self.0.lock().is_brief
     }
 
     /// Whether a run over so many chunks on a node is likely to read few rows.
@@ -55,11 +69,14 @@ mod tests {
         let load = Load::default();
         for answers in 0..ANSWERS_MIN {
             assert!(!load.is_small(1), "after {answers} answers");
-            load.answered(&metrics(FEW_ROWS), 2);
+            load.answered(&metrics(FEW_ROWS), 2, 0);
         }
         assert!(load.is_small(2));
         assert!(!load.is_small(3), "more chunks may hold more rows");
-        load.answered(&metrics(FEW_ROWS + 1), 2);
+        assert!(load.is_brief());
+        load.answered(&metrics(FEW_ROWS), 2, BRIEF_BYTES + 1);
+        assert!(load.is_small(2) && !load.is_brief());
+        load.answered(&metrics(FEW_ROWS + 1), 2, 0);
         assert!(!load.is_small(1));
     }
 }

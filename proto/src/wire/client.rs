@@ -3,11 +3,14 @@
 
 use super::group_commit::GroupCommit;
 use super::members::{CONNECT_TIMEOUT, Connector};
+use super::multiplex::{Multiplexer, REQUEST_BYTES_MAX};
+use super::v1::call::Request;
+use super::v1::call_reply::Answer;
 use super::v1::data_node_client::DataNodeClient;
 use super::v1::publisher_client::PublisherClient;
 use super::{convert, error, v1};
 use crate::data_node::{CommitMode, Digest, FragmentMessage, FragmentStream, FrameStream, Traffic, WriteStream};
-use crate::ipc::BatchDecoder;
+use crate::ipc::{BatchDecoder, decode_body};
 use crate::tls::{Encryption, Member};
 use crate::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitSeq, DataNode, Error, FetchRequest, FragmentRequest,
@@ -21,6 +24,7 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use prost::Message;
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
@@ -48,6 +52,8 @@ pub struct GrpcNode {
     client: DataNodeClient<Channel>,
     queries: DataNodeClient<Channel>,
     copies: DataNodeClient<Channel>,
+    /// On the connection of `client`.
+    small_calls: Arc<Multiplexer>,
     commits: GroupCommit,
 }
 
@@ -64,7 +70,9 @@ impl GrpcNode {
                 .max_encoding_message_size(MESSAGE_BYTES_MAX)
         };
         let (client, queries, copies) = (client(), client(), client());
-        Ok(GrpcNode { commits: GroupCommit::new(client.clone()), client, queries, copies })
+        let small_calls = Arc::new(Multiplexer::new(client.clone()));
+        let commits = GroupCommit::new(client.clone(), Arc::clone(&small_calls));
+        Ok(GrpcNode { client, queries, copies, small_calls, commits })
     }
 
     /// A channel is a handle; cloning it shares the connection.
@@ -170,6 +178,10 @@ impl DataNode for GrpcNode {
 
     async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()> {
         let request = checked(convert::stage_to(txn, sub, continues, writes))?;
+        if request.encoded_len() <= REQUEST_BYTES_MAX {
+            let staged = self.small_calls.call(Request::Stage(request)).await;
+            return staged.map(drop).map_err(|failed| failed.into_error(Reaction::Abort));
+        }
         self.client().stage(request).await.map_err(|s| error::from_status(s, Reaction::Abort))?;
         Ok(())
     }
@@ -177,8 +189,11 @@ impl DataNode for GrpcNode {
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
         let (from, until) = (subs.start.0, subs.end.0);
         let request = v1::DiscardRequest { txn: Some(convert::txn_to(txn)), from, until };
-        self.client().discard(request).await.map_err(|s| error::from_status(s, Reaction::Abort))?;
-        Ok(())
+        self.small_calls
+            .call(Request::Discard(request))
+            .await
+            .map(drop)
+            .map_err(|failed| failed.into_error(Reaction::Abort))
     }
 
     async fn prepare(&self, txn: TxnId) -> Result<()> {
@@ -223,8 +238,18 @@ impl DataNode for GrpcNode {
     }
 
     async fn execute(&self, fragment: FragmentRequest) -> Result<FragmentStream> {
+        let is_brief = fragment.is_brief;
         let request = checked(convert::fragment_to(fragment))?;
         let traffic = Traffic { request_bytes: request.encoded_len() as u64, ..Traffic::default() };
+        if is_brief && traffic.request_bytes <= REQUEST_BYTES_MAX as u64 {
+            let answer = self.small_calls.call(Request::Execute(request.clone())).await;
+            if let Some(Answer::Rows(whole)) = answer.map_err(|failed| failed.into_error(Reaction::Retry))? {
+                let traffic = Traffic { messages: 1, answer_bytes: whole.encoded_len() as u64, ..traffic };
+                let batches = whole.bodies.into_iter().map(|body| decode_body(body).map(FragmentMessage::Batch));
+                let end = Ok(FragmentMessage::Metrics(whole.metrics, Some(traffic)));
+                return Ok(futures::stream::iter(batches.chain([end])).boxed());
+            }
+        }
         let messages = self.queries.clone().execute(request).await.map_err(retry)?.into_inner();
         Ok(decoded(messages, traffic).boxed())
     }

@@ -270,6 +270,7 @@ pub(super) fn fragment_from(fragment: v1::FragmentRequest) -> Result<FragmentReq
             publishes: fragment.publishes,
             inputs: fragment.inputs.into_iter().map(input_from).collect::<Result<_>>()?,
         },
+        is_brief: false,
     })
 }
 

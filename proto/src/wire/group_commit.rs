@@ -2,6 +2,9 @@
 //! together, and their node syncs its log once for them. Who finds a call free goes at once and alone; who comes while all
 //! are under way goes with the others that do, when one of them has ended.
 
+use super::multiplex::{Failed, Multiplexer, REQUEST_BYTES_MAX};
+use super::v1::call::Request;
+use super::v1::call_reply::Answer;
 use super::v1::data_node_client::DataNodeClient;
 use super::{convert, error, v1};
 use crate::{Error, MESSAGE_BYTES_MAX, Reaction, Result, Round, SqlState};
@@ -22,6 +25,7 @@ const ROUNDS_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 4;
 #[derive(Clone)]
 pub(super) struct GroupCommit {
     client: DataNodeClient<Channel>,
+    small_calls: Arc<Multiplexer>,
     queue: Arc<Mutex<Queue>>,
 }
 
@@ -38,8 +42,8 @@ struct Waiting {
 }
 
 impl GroupCommit {
-    pub(super) fn new(client: DataNodeClient<Channel>) -> GroupCommit {
-        GroupCommit { client, queue: Arc::default() }
+    pub(super) fn new(client: DataNodeClient<Channel>, small_calls: Arc<Multiplexer>) -> GroupCommit {
+        GroupCommit { client, small_calls, queue: Arc::default() }
     }
 
     /// # Errors
@@ -59,19 +63,33 @@ impl GroupCommit {
     /// An answer for each.
     async fn send(&self, rounds: Vec<v1::Round>) -> Vec<Result<bool>> {
         let reactions = rounds.iter().map(on_break).collect::<Vec<_>>();
-        match self.client.clone().step_all(v1::StepAllRequest { rounds }).await {
-            Err(status) => {
-                reactions.into_iter().map(|reaction| Err(error::from_status(status.clone(), reaction))).collect()
-            }
+        match self.call(v1::StepAllRequest { rounds }).await {
+            Err(failed) => reactions.into_iter().map(|reaction| Err(failed.clone().into_error(reaction))).collect(),
             Ok(reply) => {
                 let answer = |outcome: v1::RoundOutcome| match outcome.failure {
                     Some(failure) => Err(error::from_failure(failure)),
                     None => Ok(outcome.done),
                 };
-                let mut answers = reply.into_inner().outcomes.into_iter().map(answer).collect::<Vec<_>>();
+                let mut answers = reply.outcomes.into_iter().map(answer).collect::<Vec<_>>();
                 answers.resize(reactions.len(), Err(given_up()));
                 answers
             }
+        }
+    }
+
+    async fn call(&self, request: v1::StepAllRequest) -> Result<v1::StepAllReply, Failed> {
+        if request.encoded_len() > REQUEST_BYTES_MAX {
+            return self
+                .client
+                .clone()
+                .step_all(request)
+                .await
+                .map(tonic::Response::into_inner)
+                .map_err(Failed::Broken);
+        }
+        match self.small_calls.call(Request::StepAll(request)).await? {
+            Some(Answer::Stepped(reply)) => Ok(reply),
+            _ => Err(Failed::Refused(given_up())),
         }
     }
 

@@ -9,6 +9,7 @@ mod error;
 mod flight;
 mod group_commit;
 mod members;
+mod multiplex;
 mod peers;
 pub mod prometheus;
 mod server;

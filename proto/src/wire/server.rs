@@ -4,21 +4,20 @@ use super::convert::Stage;
 use super::members::{members, only};
 use super::v1::data_node_server::{DataNode as Service, DataNodeServer};
 use super::v1::publisher_server::{Publisher as PublisherService, PublisherServer};
-use super::{convert, error, v1};
+use super::{convert, error, multiplex, v1};
 use crate::data_node::{DataNode, FragmentMessage, FragmentStream};
 use crate::ipc::BatchEncoder;
 use crate::tls::{Encryption, Member};
-use crate::{
-    BATCH_BYTES_MAX, CommitSeq, Error, MESSAGE_BYTES_MAX, PROTOCOL, Publisher, Reaction, ReplicaId, SqlState, SubTxn,
-};
+use crate::{BATCH_BYTES_MAX, CommitSeq, Error, MESSAGE_BYTES_MAX, PROTOCOL, Publisher, Reaction, ReplicaId, SqlState};
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt};
+use futures::{FutureExt, Stream, StreamExt};
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tonic::codegen::InterceptedService;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -43,11 +42,12 @@ pub async fn serve_node<N: DataNode + Publisher>(
     encryption: Encryption,
     shutdown: impl Future<Output = ()> + Send,
 ) -> io::Result<()> {
-    let service = DataNodeServer::new(Adapter { node: node.clone() as Arc<dyn DataNode> })
+    let (serving, stopping) = watch::channel(());
+    let service = DataNodeServer::new(Adapter { node: node.clone() as Arc<dyn DataNode>, stopping: stopping.clone() })
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let publisher =
-        PublisherServer::new(Adapter { node: node as Arc<dyn Publisher> }).max_encoding_message_size(MESSAGE_BYTES_MAX);
+    let publisher = PublisherServer::new(Adapter { node: node as Arc<dyn Publisher>, stopping })
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
     tonic::transport::Server::builder()
         .max_concurrent_streams(STREAMS_MAX)
         .http2_max_pending_accept_reset_streams(Some(DROPPED_STREAMS_MAX))
@@ -55,13 +55,15 @@ pub async fn serve_node<N: DataNode + Publisher>(
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
         .add_service(InterceptedService::new(service, only(Member::Coordinator)))
         .add_service(InterceptedService::new(publisher, only(Member::Node)))
-        .serve_with_incoming_shutdown(members(listener, encryption), shutdown)
+        .serve_with_incoming_shutdown(members(listener, encryption), shutdown.map(|()| drop(serving)))
         .await
         .map_err(io::Error::other)
 }
 
 struct Adapter<N: ?Sized> {
     node: Arc<N>,
+    /// Closed when no further calls are taken.
+    stopping: watch::Receiver<()>,
 }
 
 type Reply<T> = Result<Response<T>, Status>;
@@ -103,10 +105,12 @@ impl Service for Adapter<dyn DataNode> {
         empty(self.node.stage(txn, sub, continues, writes).await)
     }
 
-    async fn discard(&self, request: Request<v1::DiscardRequest>) -> Reply<v1::Empty> {
-        let request = request.into_inner();
-        let txn = convert::txn_from(request.txn).map_err(error::to_status)?;
-        empty(self.node.discard(txn, SubTxn(request.from)..SubTxn(request.until)).await)
+    type MultiplexStream = BoxStream<'static, Result<v1::CallReply, Status>>;
+
+    async fn multiplex(&self, request: Request<Streaming<v1::Call>>) -> Reply<Self::MultiplexStream> {
+        let mut stopping = self.stopping.clone();
+        let stopping = async move { drop(stopping.changed().await) };
+        Ok(Response::new(multiplex::serve(Arc::clone(&self.node), request.into_inner(), stopping.boxed())))
     }
 
     async fn stage_and_prepare(&self, request: Request<v1::StageRequest>) -> Reply<v1::Empty> {
@@ -115,14 +119,7 @@ impl Service for Adapter<dyn DataNode> {
     }
 
     async fn step_all(&self, request: Request<v1::StepAllRequest>) -> Reply<v1::StepAllReply> {
-        let rounds = request.into_inner().rounds.into_iter().map(convert::round_from);
-        let rounds = rounds.collect::<crate::Result<Vec<_>>>().map_err(error::to_status)?;
-        let outcome = |outcome: crate::Result<bool>| match outcome {
-            Ok(done) => v1::RoundOutcome { done, failure: None },
-            Err(error) => v1::RoundOutcome { done: false, failure: Some(error::to_failure(error)) },
-        };
-        let outcomes = self.node.step_all(rounds).await.into_iter().map(outcome).collect();
-        Ok(Response::new(v1::StepAllReply { outcomes }))
+        step_all(self.node.as_ref(), request.into_inner()).await.map(Response::new).map_err(error::to_status)
     }
 
     async fn abort(&self, request: Request<v1::TxnRequest>) -> Reply<v1::Empty> {
@@ -233,6 +230,15 @@ impl PublisherService for Adapter<dyn Publisher> {
         let stream = self.node.fetch(request).await.map_err(error::to_status)?;
         Ok(Response::new(encoded(stream).boxed()))
     }
+}
+
+pub(super) async fn step_all(node: &dyn DataNode, request: v1::StepAllRequest) -> crate::Result<v1::StepAllReply> {
+    let rounds = request.rounds.into_iter().map(convert::round_from).collect::<crate::Result<Vec<_>>>()?;
+    let outcome = |outcome: crate::Result<bool>| match outcome {
+        Ok(done) => v1::RoundOutcome { done, failure: None },
+        Err(error) => v1::RoundOutcome { done: false, failure: Some(error::to_failure(error)) },
+    };
+    Ok(v1::StepAllReply { outcomes: node.step_all(rounds).await.into_iter().map(outcome).collect() })
 }
 
 /// Wire messages of each batch; the IPC schema rides with the first, the end of the IPC stream with the metrics.

@@ -114,6 +114,7 @@ pub(crate) fn fragment(snapshot: CommitSeq) -> FragmentRequest {
         partitions: 1,
         now_us: 0,
         shuffle: Default::default(),
+        is_brief: false,
     }
 }
 
