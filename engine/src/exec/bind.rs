@@ -3,7 +3,7 @@
 
 use crate::error::hide;
 use crate::exec::cursor::{ChunkQueue, Cursor, Reading, addresses, blocking, joined, may_wait, times, visit};
-use crate::exec::operators::{Lead, SortBound, Verdict, Windows, coded_type, stretches, with_schema};
+use crate::exec::operators::{self, Lead, SortBound, Verdict, Windows, coded_type, stretches, with_schema};
 use crate::exec::shuffle::{FetchExec, Sources};
 use crate::exec::store::{ChunkRequest, ChunkStore, ScanColumn};
 use crate::fragment::parameter;
@@ -47,7 +47,7 @@ pub(crate) fn bind(
     published: &Sources,
 ) -> Result<Arc<dyn ExecutionPlan>> {
     let values = parameter::decode(&request.values)?;
-    let bound = parameter::instance(plan, &values, &mut |leaf| {
+    let bound = parameter::instance_by(plan, &|node| operators::with_values(node, &values), &mut |leaf| {
         if let Some(rows) = leaf.downcast_ref::<ShuffledRows>() {
             let input = request.shuffle.inputs.iter().find(|input| input.input == rows.input).ok_or_else(|| {
                 let message = format!("fragment that is not told who publishes rows {}", rows.input);
@@ -69,7 +69,7 @@ pub(crate) fn bind(
     });
     let bound = bound?;
     leaves_declare_no_hash(bound.as_ref())?;
-    crate::exec::operators::replace(bound)
+    operators::on_node(bound)
 }
 
 pub(crate) struct BoundScan {

@@ -52,8 +52,11 @@ pub(crate) fn valued(expr: &Expr, values: &[ScalarValue]) -> Result<Expr> {
     Ok(exchanged?.data)
 }
 
-/// The number of a marked literal.
+/// The number of a marked literal or a slot.
 pub(crate) fn number(expr: &Arc<dyn PhysicalExpr>) -> Option<usize> {
+    if let Some(slot) = expr.downcast_ref::<Slot>() {
+        return Some(slot.number);
+    }
     let literal = expr.downcast_ref::<Literal>()?;
     let field = literal.return_field(&Schema::empty()).ok()?;
     field.metadata().get(MARK)?.parse().ok()
@@ -100,9 +103,14 @@ pub(crate) fn places(plan: &dyn ExecutionPlan) -> Vec<&Arc<dyn PhysicalExpr>> {
     projection.into_iter().flat_map(|projection| projection.expr()).map(|column| &column.expr).collect()
 }
 
+/// Whether an operator has parameters.
+pub(crate) fn has_any(plan: &dyn ExecutionPlan) -> bool {
+    places(plan).into_iter().any(|place| !numbers(place).is_empty())
+}
+
 /// `plan` with exchanged parameters, where it has any.
 fn exchanged_in(plan: Arc<dyn ExecutionPlan>, with: &Exchange<'_>) -> Result<Arc<dyn ExecutionPlan>> {
-    if places(plan.as_ref()).into_iter().all(|place| numbers(place).is_empty()) {
+    if !has_any(plan.as_ref()) {
         return Ok(plan);
     }
     if let Some(filter) = plan.downcast_ref::<FilterExec>() {
@@ -126,18 +134,41 @@ pub(crate) fn instance(
     values: &dyn Values,
     leaf: &mut Leaf<'_>,
 ) -> Result<Arc<dyn ExecutionPlan>> {
+    instance_by(plan, &|node| exchanged_in(node, &|number, old| valued_literal(number, old, values)), leaf)
+}
+
+/// The same, where `own` gives each operator its values.
+pub(crate) fn instance_by(
+    plan: &Arc<dyn ExecutionPlan>,
+    own: &dyn Fn(Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>>,
+    leaf: &mut Leaf<'_>,
+) -> Result<Arc<dyn ExecutionPlan>> {
     let children = plan.children();
     if children.is_empty()
         && let Some(exchanged) = leaf(plan)?
     {
         return Ok(exchanged);
     }
-    let children = children.into_iter().map(|child| instance(child, values, leaf)).collect::<Result<Vec<_>>>()?;
-    let own = replace_children_if_necessary(Arc::clone(plan), children)?.reset_state()?;
-    exchanged_in(own, &|number, old| {
-        let value = values.value(number, &old.data_type(&Schema::empty())?)?;
-        Ok(literal(number, value))
-    })
+    let children = children.into_iter().map(|child| instance_by(child, own, leaf)).collect::<Result<Vec<_>>>()?;
+    own(replace_children_if_necessary(Arc::clone(plan), children)?.reset_state()?)
+}
+
+/// `expr` with the values of its parameters.
+pub(crate) fn with_values(
+    expr: &Arc<dyn PhysicalExpr>,
+    schema: &Schema,
+    values: &dyn Values,
+) -> Result<Arc<dyn PhysicalExpr>> {
+    match numbers(expr).is_empty() {
+        true => Ok(Arc::clone(expr)),
+        false => exchanged(expr, schema, &|number, old| valued_literal(number, old, values)),
+    }
+}
+
+fn valued_literal(number: usize, old: &Arc<dyn PhysicalExpr>, values: &dyn Values) -> Result<Arc<dyn PhysicalExpr>> {
+    let value = values.value(number, &old.data_type(&Schema::empty())?)?;
+    // On a node nobody exchanges it again.
+    Ok(if old.is::<Slot>() { Arc::new(Literal::new(value)) } else { literal(number, value) })
 }
 
 /// The values of one run: as planned, or as they came beside a plan.
@@ -271,7 +302,7 @@ fn value(scalar: &Scalar, ty: &DataType) -> Option<ScalarValue> {
     })
 }
 
-/// The place of a parameter in a plan on the wire; on the node a marked literal again.
+/// The place of a parameter in a plan on the wire, and in the plans that a node keeps.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Slot {
     number: usize,
@@ -295,7 +326,7 @@ impl Slot {
         let schema = row.schema();
         let field = schema.fields().first().and_then(|field| Some((field.name().parse().ok()?, field.data_type())));
         let (number, ty) = field.ok_or_else(|| hide(Error::internal("damaged parameter in a fragment")))?;
-        Ok(literal(number, ScalarValue::try_from(ty)?))
+        Ok(Arc::new(Slot { number, ty: ty.clone() }))
     }
 }
 

@@ -11,6 +11,7 @@ use arrow::datatypes::{DataType, IntervalMonthDayNano, IntervalMonthDayNanoType,
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
+use std::cell::Cell;
 use std::sync::Arc;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -35,9 +36,13 @@ fn trunc_types(types: &[DataType]) -> Option<Overload> {
 }
 
 fn date_trunc(call: &Call) -> Result<ArrayRef> {
-    let (fields, values) = (call.array(0)?, call.array(1)?);
-    let fields = fields.as_string::<i32>();
+    let values = call.array(1)?;
     let ty = values.data_type().clone();
+    if let Some(starts) = by_one_field(call, &values)? {
+        return Ok(starts);
+    }
+    let fields = call.array(0)?;
+    let fields = fields.as_string::<i32>();
     let zones = if call.args.len() == 3 { Some(call.array(2)?) } else { None };
     let zone = match (&zones, class(&ty)) {
         (None, Class::Timestamptz) => call.zone()?,
@@ -75,32 +80,79 @@ fn date_trunc(call: &Call) -> Result<ArrayRef> {
             last = Some((name, canonical(name)));
         }
         let field = last.as_ref().map_or("", |(_, field)| field.as_str());
-        let us = times.value(row);
-        let local = zone.to_local(us);
-        let start = match is_finite(us) {
-            true => truncate(field, local).ok_or_else(|| raise(unknown_field(field, &ty)))?,
-            false => us,
-        };
-        // Up to an hour the offset stays; from a day on the start is looked up on the clock.
-        let within_hour = local.saturating_sub(start) < 3_600_000_000 && field != "day";
-        results.push(Some(if within_hour { us - (local - start) } else { zone.to_utc(start) }));
+        let start = start_in(zone, times.value(row), field == "day", |local| truncate(field, local));
+        results.push(Some(start.ok_or_else(|| raise(unknown_field(field, &ty)))?));
     }
     let array = PrimitiveArray::<TimestampMicrosecondType>::from_iter(results);
     Ok(Arc::new(array.with_data_type(call.result.clone())))
 }
 
-/// The start of the field's unit on a wall clock; `None` for an unknown field.
-fn truncate(field: &str, local_us: i64) -> Option<i64> {
-    let unit = match field {
-        "microseconds" => return Some(local_us),
+/// The usual call: times, with one field and one zone for all of them.
+fn by_one_field(call: &Call, values: &ArrayRef) -> Result<Option<ArrayRef>> {
+    let text = |at| call.scalar(at).and_then(|value| value.try_as_str()).flatten();
+    let (Some(field), Some(times)) = (text(0).map(canonical), values.as_primitive_opt::<TimestampMicrosecondType>())
+    else {
+        return Ok(None);
+    };
+    let zone = match (call.args.len(), text(2), class(values.data_type())) {
+        (3, Some(name), _) => Zone::parse(name).map_err(raise)?,
+        (3, None, _) => return Ok(None),
+        (_, _, Class::Timestamptz) => call.zone()?,
+        _ => Zone::UTC,
+    };
+    let unknown = || raise(unknown_field(&field, values.data_type()));
+    let starts: PrimitiveArray<TimestampMicrosecondType> = match unit_us(&field) {
+        Some(unit) if zone.is_utc() => {
+            times.unary(|us| if is_finite(us) { us.wrapping_sub(us.rem_euclid(unit)) } else { us })
+        }
+        Some(unit) => {
+            let cut = |local: i64| Some(local - local.rem_euclid(unit));
+            times.try_unary(|us| start_in(zone, us, unit == DAY_US, cut).ok_or_else(unknown))?
+        }
+        None => {
+            // Times that follow each other mostly are of one day.
+            let last = Cell::new((i64::MIN, None));
+            let cut = |local: i64| {
+                let day = local.div_euclid(DAY_US);
+                if last.get().0 != day {
+                    last.set((day, truncate(&field, local)));
+                }
+                last.get().1
+            };
+            times.try_unary(|us| start_in(zone, us, false, cut).ok_or_else(unknown))?
+        }
+    };
+    Ok(Some(Arc::new(starts.with_data_type(call.result.clone()))))
+}
+
+/// The start of the unit that holds a time; `cut` finds it on the zone's clock, if there is such a unit.
+fn start_in(zone: Zone, us: i64, is_day: bool, cut: impl Fn(i64) -> Option<i64>) -> Option<i64> {
+    if !is_finite(us) {
+        return Some(us);
+    }
+    let local = zone.to_local(us);
+    let start = cut(local)?;
+    // Up to an hour the offset stays; from a day on the start is looked up on the clock.
+    let within_hour = local.saturating_sub(start) < 3_600_000_000 && !is_day;
+    Some(if within_hour { us - (local - start) } else { zone.to_utc(start) })
+}
+
+/// Of the fields whose units are all alike.
+fn unit_us(field: &str) -> Option<i64> {
+    Some(match field {
+        "microseconds" => 1,
         "milliseconds" => 1000,
         "second" => 1_000_000,
         "minute" => 60_000_000,
         "hour" => 3_600_000_000,
         "day" => DAY_US,
-        _ => 0,
-    };
-    if unit != 0 {
+        _ => return None,
+    })
+}
+
+/// The start of the field's unit on a wall clock; `None` for an unknown field.
+fn truncate(field: &str, local_us: i64) -> Option<i64> {
+    if let Some(unit) = unit_us(field) {
         return Some(local_us - local_us.rem_euclid(unit));
     }
     let days = local_us.div_euclid(DAY_US);

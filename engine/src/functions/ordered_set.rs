@@ -12,7 +12,11 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility};
 use proto::{Error, SqlState};
+use std::cmp::Ordering;
 use std::sync::Arc;
+
+/// For more fractions one sort is quicker than a selection for each.
+const SELECTIONS_MAX: usize = 6;
 
 pub fn functions() -> Vec<Arc<AggregateUDF>> {
     [Pick::Mode, Pick::Percentile, Pick::Between]
@@ -166,18 +170,40 @@ impl Values {
         Ok(())
     }
 
+    /// The value at a fraction of floats, of which there are some. Unless they are sorted, it selects the two beside it.
+    fn among(&self, values: &mut [f64], is_sorted: bool, fraction: f64) -> f64 {
+        let place = match self.pick {
+            Pick::Between => fraction * (values.len() - 1) as f64,
+            Pick::Percentile | Pick::Mode => discrete(fraction, values.len()) as f64,
+        };
+        let (below, above) = (place.floor() as usize, place.ceil() as usize);
+        if !is_sorted {
+            let (_, _, later) = values.select_nth_unstable_by(below, |a, b| self.order(a, b));
+            if above > below {
+                later.select_nth_unstable_by(0, |a, b| self.order(a, b));
+            }
+        }
+        if above > below { values[below] + place.fract() * (values[above] - values[below]) } else { values[below] }
+    }
+
+    fn order(&self, a: &f64, b: &f64) -> Ordering {
+        if self.descending { b.total_cmp(a) } else { a.total_cmp(b) }
+    }
+
     /// The value at a fraction of sorted ones, of which there are some.
     fn at(&self, sorted: &ArrayRef, fraction: Option<f64>) -> Result<ScalarValue> {
         let Some(fraction) = fraction else { return ScalarValue::try_from(&self.ty) };
-        if self.pick == Pick::Between {
-            let values = sorted.as_primitive::<Float64Type>();
-            let place = fraction * (values.len() - 1) as f64;
-            let (below, above) = (values.value(place.floor() as usize), values.value(place.ceil() as usize));
-            return Ok(ScalarValue::Float64(Some(below + place.fract() * (above - below))));
-        }
-        let row = ((fraction * sorted.len() as f64).ceil() as usize).clamp(1, sorted.len()) - 1;
-        ScalarValue::try_from_array(sorted, row)
+        ScalarValue::try_from_array(sorted, discrete(fraction, sorted.len()))
     }
+
+    fn sorted(&self) -> Result<ArrayRef> {
+        Ok(sort(&self.all()?, Some(SortOptions { descending: self.descending, nulls_first: false }))?)
+    }
+}
+
+/// The place of the first of so many values that reaches the fraction.
+fn discrete(fraction: f64, count: usize) -> usize {
+    ((fraction * count as f64).ceil() as usize).clamp(1, count) - 1
 }
 
 impl Accumulator for Values {
@@ -188,7 +214,10 @@ impl Accumulator for Values {
         {
             self.set_fractions(fractions)?;
         }
-        self.push(filter(&values[0], &is_not_null(&values[0])?)?)
+        match values[0].logical_null_count() {
+            0 => self.push(Arc::clone(&values[0])),
+            _ => self.push(filter(&values[0], &is_not_null(&values[0])?)?),
+        }
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
@@ -212,25 +241,33 @@ impl Accumulator for Values {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        let options = SortOptions { descending: self.descending, nulls_first: false };
-        let sorted = sort(&self.all()?, Some(options))?;
-        let none = match self.is_list {
-            true => ScalarValue::try_from(&DataType::List(item(&self.ty))),
-            false => ScalarValue::try_from(&self.ty),
-        };
-        match (&self.fractions, self.pick) {
-            _ if sorted.is_empty() => none,
-            (_, Pick::Mode) => ScalarValue::try_from_array(&sorted, longest_run(&sorted)?),
-            (None, _) => none,
-            (Some(fractions), _) if self.is_list => {
-                let values =
-                    fractions.iter().map(|fraction| self.at(&sorted, *fraction)).collect::<Result<Vec<_>>>()?;
-                let values =
-                    if values.is_empty() { new_empty_array(&self.ty) } else { ScalarValue::iter_to_array(values)? };
-                Ok(list_of(values))
+        let fractions = match (&self.fractions, self.pick) {
+            (_, Pick::Mode) if !self.parts.is_empty() => {
+                let sorted = self.sorted()?;
+                return ScalarValue::try_from_array(&sorted, longest_run(&sorted)?);
             }
-            (Some(fractions), _) => self.at(&sorted, fractions[0]),
-        }
+            (Some(fractions), _) if !self.parts.is_empty() => fractions,
+            _ if self.is_list => return ScalarValue::try_from(&DataType::List(item(&self.ty))),
+            _ => return ScalarValue::try_from(&self.ty),
+        };
+        let mut values = if self.ty == DataType::Float64 {
+            let parts = self.parts.iter().map(|part| &part.as_primitive::<Float64Type>().values()[..]);
+            let mut floats = parts.collect::<Vec<_>>().concat();
+            let is_sorted = fractions.len() > SELECTIONS_MAX;
+            if is_sorted {
+                floats.sort_unstable_by(|a, b| self.order(a, b));
+            }
+            let at = |fraction: &Option<f64>| fraction.map(|fraction| self.among(&mut floats, is_sorted, fraction));
+            fractions.iter().map(at).map(ScalarValue::Float64).collect()
+        } else {
+            let sorted = self.sorted()?;
+            fractions.iter().map(|fraction| self.at(&sorted, *fraction)).collect::<Result<Vec<_>>>()?
+        };
+        Ok(match self.is_list {
+            true if values.is_empty() => list_of(new_empty_array(&self.ty)),
+            true => list_of(ScalarValue::iter_to_array(values)?),
+            false => values.swap_remove(0),
+        })
     }
 
     fn size(&self) -> usize {

@@ -139,7 +139,9 @@ impl Join {
         match (&self.on[..], self.filtered) {
             ([], false) => 1,
             ([], true) => 1_000,
-            _ => 100_000,
+            // Unit tests cross the limit, with fewer rows.
+            _ if cfg!(test) => 100_000,
+            _ => 500_000,
         }
     }
 

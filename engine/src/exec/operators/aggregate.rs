@@ -1,141 +1,77 @@
-//! Aggregation that looks a group up once per run of rows, and gives the accumulators whole runs. Stands for an
-//! `AggregateExec` over raw rows, of which it has groups, accumulators, schema and states.
+//! Hash aggregation in all its stages. Over raw rows it looks a group up once per run of rows, and gives the accumulators whole
+//! runs. Stands for an `AggregateExec`, of which it has groups, accumulators, schema and states.
 
 use super::codes::{is_coded, over_codes};
+use super::groups::Groups;
 use super::keys::{Grouped, Keys};
-use super::near_keys::NearKeys;
 use super::overflow::{merged, states_schema};
 use super::states::{Fold, Runs, fold};
-use super::text_keys::TextKeys;
+use super::substitute::{Operator, Run};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
-use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result};
-use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use datafusion::physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr};
-use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
-use datafusion::physical_plan::aggregates::order::{GroupClustering, GroupClusteringMode};
-use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode, aggregate_expressions};
-use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
-use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet};
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
+use datafusion::physical_plan::aggregates::order::GroupClusteringMode;
+use datafusion::physical_plan::aggregates::{
+    AggregateExec, AggregateInputMode, AggregateOutputMode, aggregate_expressions,
 };
+use datafusion::physical_plan::metrics::BaselineMetrics;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
-use std::fmt;
 use std::sync::Arc;
 
-pub(crate) struct RunAggregateExec {
-    /// What it stands for.
-    aggregate: AggregateExec,
-    input: Arc<dyn ExecutionPlan>,
-    metrics: ExecutionPlanMetricsSet,
-}
+/// Groups are numbered in 32 bits. Beyond this many it goes on as if there were no more memory.
+const GROUPS_MAX: usize = 1 << 30;
 
-impl RunAggregateExec {
-    pub fn can_stand_for(aggregate: &AggregateExec) -> bool {
-        let raw_input = matches!(
-            aggregate.mode(),
-            AggregateMode::Partial | AggregateMode::Single | AggregateMode::SinglePartitioned
-        );
+/// Its input has the columns of the aggregate's own; texts may be codes.
+pub(super) struct Aggregation(Arc<AggregateExec>);
+
+impl Aggregation {
+    pub fn of(aggregate: &AggregateExec) -> Option<Aggregation> {
         let groups = aggregate.group_expr();
-        raw_input
-            && !groups.is_empty()
+        let is_plain = !groups.is_empty()
             && groups.is_single()
             && aggregate.limit_options().is_none()
-            && *aggregate.group_clustering_mode() == GroupClusteringMode::None
-    }
-
-    /// `input` has the columns of the aggregate's own; texts may be codes.
-    pub fn new(aggregate: AggregateExec, input: Arc<dyn ExecutionPlan>) -> RunAggregateExec {
-        RunAggregateExec { aggregate, input, metrics: ExecutionPlanMetricsSet::new() }
+            && *aggregate.group_clustering_mode() == GroupClusteringMode::None;
+        is_plain.then(|| Aggregation(Arc::new(aggregate.clone())))
     }
 }
 
-impl fmt::Debug for RunAggregateExec {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RunAggregateExec").field("mode", self.aggregate.mode()).finish_non_exhaustive()
-    }
-}
-
-impl DisplayAs for RunAggregateExec {
-    fn fmt_as(&self, format: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Run")?;
-        self.aggregate.fmt_as(format, f)
-    }
-}
-
-impl ExecutionPlan for RunAggregateExec {
-    fn name(&self) -> &str {
-        "RunAggregateExec"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        self.aggregate.properties()
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        vec![&self.input]
-    }
-
-    fn apply_expressions(
-        &self,
-        look: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
-    ) -> Result<TreeNodeRecursion> {
-        self.aggregate.apply_expressions(look)
-    }
-
-    fn replace_children(
-        self: Arc<Self>,
-        mut children: Vec<Arc<dyn ExecutionPlan>>,
-        _: ReplaceChildrenOptions,
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let input = children.pop().expect("an aggregate has one input");
-        Ok(Arc::new(RunAggregateExec::new(self.aggregate.clone(), input)))
-    }
-
-    fn with_new_children(self: Arc<Self>, children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
-        self.replace_children(children, ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute))
-    }
-
-    fn metrics(&self) -> Option<MetricsSet> {
-        Some(self.metrics.clone_inner())
-    }
-
-    fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let options = &context.session_config().options().execution;
+impl Operator for Aggregation {
+    fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
+        let (aggregate, schema) = (Arc::clone(&self.0), Arc::clone(&run.schema));
+        let options = &run.context.session_config().options().execution;
         // It does not spill itself, but gives its memory back when there is no more.
-        let consumer = MemoryConsumer::new(format!("RunAggregate[{partition}]")).with_can_spill(true);
+        let consumer = MemoryConsumer::new(format!("Aggregate[{}]", run.partition)).with_can_spill(true);
         let mut work = Work {
-            table: Table::new(&self.aggregate, &self.input.schema())?,
-            input: Some(self.input.execute(partition, Arc::clone(&context))?),
+            table: Table::new(&aggregate, &input.schema())?,
+            input: Some(input),
             ready: None,
-            partial: *self.aggregate.mode() == AggregateMode::Partial,
-            aggregate: self.aggregate.clone(),
+            partial: aggregate.mode().output_mode() == AggregateOutputMode::Partial,
+            aggregate: Arc::clone(&aggregate),
             bare: Bare::Undecided { rows: 0 },
             bare_rows: options.skip_partial_aggregation_probe_rows_threshold,
             bare_ratio: options.skip_partial_aggregation_probe_ratio_threshold,
-            batch_rows: context.session_config().batch_size(),
-            reservation: consumer.register(context.memory_pool()),
-            metrics: BaselineMetrics::new(&self.metrics, partition),
+            batch_rows: run.batch_rows(),
+            reservation: consumer.register(run.context.memory_pool()),
+            busy: run.metrics.clone(),
         };
-        if work.partial {
-            return Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), work.batches())));
-        }
-        let (schema, aggregate) = (self.schema(), self.aggregate.clone());
+        let metrics = run.metrics.clone();
         let batches = stream::once(async move {
+            let gives_values = !work.partial;
             let first = work.next().await?;
-            let (schema, overflowed) = (Arc::clone(&work.table.schema), work.partial);
+            let (schema, overflowed) = (Arc::clone(&work.table.schema), gives_values && work.partial);
             let all = stream::iter(first.map(Ok)).chain(work.batches());
             let all: SendableRecordBatchStream = Box::pin(RecordBatchStreamAdapter::new(schema, all));
-            if overflowed { merged(&aggregate, all, context) } else { Ok(all) }
+            if overflowed { merged(&aggregate, all, &run) } else { Ok(all) }
         });
-        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches.try_flatten())))
+        let batches = batches.try_flatten().inspect_ok(move |batch| metrics.record_output(batch.num_rows()));
+        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
     }
 }
 
@@ -148,14 +84,14 @@ struct Work {
     ready: Option<RecordBatch>,
     /// States are wanted, of which a group may have several; or complete groups do not fit.
     partial: bool,
-    aggregate: AggregateExec,
+    aggregate: Arc<AggregateExec>,
     bare: Bare,
     /// After so many rows with more groups per row than this, rows go out as they are.
     bare_rows: usize,
     bare_ratio: f64,
     batch_rows: usize,
     reservation: MemoryReservation,
-    metrics: BaselineMetrics,
+    busy: BaselineMetrics,
 }
 
 /// Nearly every row is its own group: then rows are best passed on, each as the state of its group.
@@ -170,12 +106,11 @@ impl Work {
             if let Some(ready) = self.ready.take() {
                 let rows = ready.num_rows().min(self.batch_rows);
                 self.ready = (rows < ready.num_rows()).then(|| ready.slice(rows, ready.num_rows() - rows));
-                self.metrics.record_output(rows);
                 return Ok(Some(ready.slice(0, rows)));
             }
             let Some(input) = &mut self.input else { return Ok(None) };
             let batch = input.next().await.transpose()?;
-            let metrics = self.metrics.clone();
+            let metrics = self.busy.clone();
             let _busy = metrics.elapsed_compute().timer();
             match (batch, &self.bare) {
                 (None, _) => {
@@ -199,18 +134,19 @@ impl Work {
         self.table.add(batch)?;
         let Bare::Undecided { rows } = &mut self.bare else { return Ok(()) };
         *rows += batch.num_rows();
-        let bare = *rows >= self.bare_rows && self.table.len() as f64 / *rows as f64 > self.bare_ratio;
-        if bare && self.partial {
-            self.bare = Bare::Yes;
-            self.ready = self.table.emit(true)?;
-            self.reservation.free();
-            return Ok(());
+        let is_useless = *rows >= self.bare_rows && self.table.len() as f64 / *rows as f64 > self.bare_ratio;
+        if is_useless && self.partial {
+            return self.pass_on();
         }
         match self.reservation.try_resize(self.table.size()) {
-            Err(DataFusionError::ResourcesExhausted(_)) if self.table.len() > 0 => {
+            Ok(()) if self.table.len() <= GROUPS_MAX => Ok(()),
+            Ok(()) | Err(DataFusionError::ResourcesExhausted(_)) if self.table.len() > 0 => {
                 // Somebody will merge a group's states anyway, or does now.
                 if !self.partial {
                     (self.partial, self.table.schema) = (true, states_schema(&self.aggregate)?);
+                }
+                if self.table.merges {
+                    return self.pass_on();
                 }
                 self.ready = self.table.emit(true)?;
                 self.reservation.try_resize(self.table.size())
@@ -218,12 +154,22 @@ impl Work {
             outcome => outcome,
         }
     }
+
+    /// The groups so far leave, and all further rows by themselves.
+    fn pass_on(&mut self) -> Result<()> {
+        self.bare = Bare::Yes;
+        self.ready = self.table.emit(true)?;
+        self.reservation.free();
+        Ok(())
+    }
 }
 
 /// The groups so far.
 struct Table {
     keys: Keys,
-    groups: Box<dyn GroupValues>,
+    groups: Groups,
+    /// Its rows are states.
+    merges: bool,
     functions: Vec<Function>,
     schema: SchemaRef,
     /// The group of each run, or of each row.
@@ -258,28 +204,22 @@ impl Table {
         };
         let group_by = aggregate.group_expr();
         let arguments = aggregate_expressions(aggregate.aggr_expr(), aggregate.mode(), group_by.num_group_exprs())?;
+        let merges = aggregate.mode().input_mode() == AggregateInputMode::Partial;
         let functions = aggregate.aggr_expr().iter().zip(arguments).zip(aggregate.filter_expr());
         let functions = functions.map(|((function, arguments), filter)| {
             let states = function.state_fields()?;
-            let fold = fold(function, &input);
+            let fold = if merges { None } else { fold(function, &input) };
             let fold = fold.and_then(|fold| Some((fold, states.last()?.data_type().clone())));
             let arguments = arguments.into_iter().map(|argument| over_codes(argument, false));
-            let filter = filter.clone().map(|filter| over_codes(filter, false)).transpose()?;
+            let filter = filter.clone().filter(|_| !merges).map(|filter| over_codes(filter, false)).transpose()?;
             Ok(Function { arguments: arguments.collect::<Result<_>>()?, filter, groups: accumulator(function)?, fold })
         });
-        let grouped = group_by.group_schema(&input)?;
         let keys = group_by.input_exprs().into_iter().map(|key| over_codes(key, true)).collect::<Result<Vec<_>>>()?;
         let types = keys.iter().map(|key| key.data_type(given)).collect::<Result<Vec<_>>>()?;
-        let groups = match types.iter().any(is_coded) {
-            true => TextKeys::groups(&grouped, &types)?,
-            false => {
-                let groups = new_group_values(Arc::clone(&grouped), &GroupClustering::None)?;
-                NearKeys::before(groups, &types.iter().collect::<Vec<_>>())
-            }
-        };
         Ok(Table {
             keys: Keys::new(keys, given),
-            groups,
+            groups: Groups::new(types)?,
+            merges,
             functions: functions.collect::<Result<_>>()?,
             schema: aggregate.schema(),
             found: Vec::new(),
@@ -291,8 +231,11 @@ impl Table {
         if batch.num_rows() == 0 {
             return Ok(());
         }
+        if self.merges {
+            return self.merge(batch);
+        }
         let Grouped { keys, ends } = self.keys.group(batch)?;
-        self.groups.intern(&keys, &mut self.found)?;
+        self.groups.find(&keys, &mut self.found)?;
         self.of_rows.clear();
         let groups_count = self.groups.len();
         for function in &mut self.functions {
@@ -312,6 +255,15 @@ impl Table {
         Ok(())
     }
 
+    fn merge(&mut self, states: &RecordBatch) -> Result<()> {
+        self.groups.find(&self.keys.values(states)?, &mut self.found)?;
+        for function in &mut self.functions {
+            let own = function.input(states)?.arguments;
+            function.groups.merge_batch(&own, &self.found, self.groups.len())?;
+        }
+        Ok(())
+    }
+
     fn len(&self) -> usize {
         self.groups.len()
     }
@@ -319,22 +271,21 @@ impl Table {
     fn size(&self) -> usize {
         let functions = self.functions.iter().map(|function| function.groups.size()).sum::<usize>();
         let indices = (self.found.capacity() + self.of_rows.capacity()) * size_of::<usize>();
-        functions + self.groups.size() + indices
+        functions + self.groups.size_bytes() + indices
     }
 
     /// All groups, which it forgets.
     fn emit(&mut self, states: bool) -> Result<Option<RecordBatch>> {
-        if self.groups.is_empty() {
+        if self.len() == 0 {
             return Ok(None);
         }
-        let mut columns = self.groups.emit(EmitTo::All)?;
+        let mut columns = self.groups.take_keys()?;
         for function in &mut self.functions {
             match states {
                 true => columns.extend(function.groups.state(EmitTo::All)?),
                 false => columns.push(function.groups.evaluate(EmitTo::All)?),
             }
         }
-        self.groups.clear_shrink(0);
         (self.found, self.of_rows) = (Vec::new(), Vec::new());
         Ok(Some(RecordBatch::try_new(Arc::clone(&self.schema), columns)?))
     }
@@ -344,7 +295,10 @@ impl Table {
         let mut columns = self.keys.texts(batch)?;
         for function in &self.functions {
             let input = function.input(batch)?;
-            columns.extend(function.groups.convert_to_state(&input.arguments, input.filter.as_ref())?);
+            columns.extend(match self.merges {
+                true => input.arguments,
+                false => function.groups.convert_to_state(&input.arguments, input.filter.as_ref())?,
+            });
         }
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }

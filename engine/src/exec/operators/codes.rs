@@ -1,8 +1,8 @@
 //! Texts as places in the dictionary of their page, from the scan to the groups: an expression over one text column is computed
-//! once for each entry of a dictionary, groups are found by numbers (`text_keys`), and a text is made where somebody wants
+//! once for each entry of a dictionary, groups are found by numbers (`groups`), and a text is made where somebody wants
 //! it as such.
 
-use super::{Plan, SieveExec};
+use super::{Plan, SieveExec, SubstituteExec};
 use crate::exec::bind::BoundScan;
 use arrow::array::{
     Array, ArrayRef, AsArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array,
@@ -27,13 +27,16 @@ use std::sync::Arc;
 /// Dictionaries whose answers are remembered: each partition is in another row group.
 const DICTIONARIES_MAX: usize = 16;
 
+/// All entries of a dictionary are answered once rows for one in so many have asked: a scan of most rows has more to come.
+const ENTRIES_PER_ROW_MAX: usize = 8;
+
 /// Texts as codes.
 pub(crate) fn coded_type() -> DataType {
     DataType::Dictionary(Box::new(DataType::UInt32), Box::new(DataType::Utf8))
 }
 
 pub(super) fn is_coded(ty: &DataType) -> bool {
-    matches!(ty, DataType::Dictionary(..))
+    matches!(ty, DataType::Dictionary(code, text) if **code == DataType::UInt32 && **text == DataType::Utf8)
 }
 
 /// `plan`, whose scan gives codes for its texts, and so does the plan itself. `None`: it has none, or they are used in a way
@@ -49,7 +52,9 @@ pub(super) fn coded(plan: &Plan) -> Result<Option<Plan>> {
             None => None,
         });
     }
-    let Some(projection) = plan.downcast_ref::<ProjectionExec>() else { return Ok(None) };
+    let Some(projection) = plan.downcast_ref::<ProjectionExec>().filter(|_| !SubstituteExec::is(plan)) else {
+        return Ok(None);
+    };
     let Some(input) = coded(projection.input())? else { return Ok(None) };
     let schema = input.schema();
     let exprs = projection.expr().iter().map(|ProjectionExpr { expr, alias }| {
@@ -84,6 +89,14 @@ pub(super) fn over_codes(
         Ok(Transformed::new(Arc::new(of_entries) as Arc<dyn PhysicalExpr>, true, TreeNodeRecursion::Jump))
     });
     whole.data()
+}
+
+/// The values of an expression; codes where it only makes texts of them.
+pub(super) fn values_or_codes(expr: &Arc<dyn PhysicalExpr>, batch: &RecordBatch) -> Result<ArrayRef> {
+    match expr.downcast_ref::<OfEntries>().filter(|of| of.expr.is::<Column>()) {
+        Some(of) => Ok(Arc::clone(batch.column(of.column))),
+        None => expr.evaluate(batch)?.into_array(batch.num_rows()),
+    }
 }
 
 /// The texts themselves, when `array` has codes of them.
@@ -128,7 +141,7 @@ struct Known {
 
 #[derive(Clone)]
 enum Answers {
-    /// So many rows were answered one by one: as soon as they are as many as there are entries, those are worth it.
+    /// So many rows were answered one by one: when they are many, the entries are worth it.
     Rows(usize),
     /// One for each entry, and one for NULL.
     All(ArrayRef),
@@ -185,11 +198,11 @@ impl OfEntries {
         };
         match answers {
             Answers::All(answers) => return Some(answers),
-            Answers::Rows(rows) if rows >= entries.len() => (),
+            Answers::Rows(rows) if rows * ENTRIES_PER_ROW_MAX >= entries.len() => (),
             Answers::Rows(_) | Answers::Refused => return None,
         }
-        let null = new_null_array(&DataType::Utf8, 1);
-        let answers = concat(&[entries.as_ref(), null.as_ref()]).map_err(Into::into).and_then(|all| self.of(all)).ok();
+        let answers = self.of(Arc::clone(entries)).ok().zip(self.of(new_null_array(&DataType::Utf8, 1)).ok());
+        let answers = answers.and_then(|(entries, null)| concat(&[entries.as_ref(), null.as_ref()]).ok());
         let mut known = self.known.lock();
         if let Some(known) = known.iter_mut().find(|known| is_same(&known.entries, entries)) {
             known.answers = answers.clone().map_or(Answers::Refused, Answers::All);
@@ -218,7 +231,12 @@ impl PhysicalExpr for OfEntries {
         let (keys, null) = (codes.keys(), codes.values().len() as u32);
         let places = match keys.null_count() {
             0 => keys.clone(),
-            _ => UInt32Array::from_iter_values(keys.iter().map(|key| key.unwrap_or(null))),
+            _ => {
+                let mut places = vec![null; keys.len()];
+                let there = keys.nulls().into_iter().flat_map(|nulls| nulls.valid_indices());
+                there.for_each(|row| places[row] = keys.value(row));
+                places.into()
+            }
         };
         Ok(ColumnarValue::Array(match self.as_codes {
             true => Arc::new(DictionaryArray::try_new(places, answers)?),

@@ -1,19 +1,19 @@
 //! Leaves out rows that cannot be among the first of their group: as many as are wanted came before them in the order. What is left
 //! holds the first rows of each group, and others that were met early.
 
+use super::codes::values_or_codes;
+use super::groups::Groups;
 use crate::functions::first_of_group::{BEFORE_KEYS, FIRST_OF_GROUP};
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::SortOptions;
-use arrow::datatypes::{DataType, Field, Schema};
+use arrow::datatypes::{DataType, Schema};
 use arrow::row::{RowConverter, SortField};
 use datafusion::common::float_semantics::normalize_floats;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
-use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group_values};
-use datafusion::physical_plan::aggregates::order::GroupClustering;
 use parking_lot::Mutex;
 use std::collections::BinaryHeap;
 use std::fmt;
@@ -26,14 +26,13 @@ const KEYS_MAX: usize = 256 << 10;
 /// After so many rows it gives up if it has let more than half of them pass.
 const TRIAL_ROWS: usize = 64 << 10;
 
-/// A filter's condition. Each batch is held against it once.
+/// A filter's condition, for one run of one partition. Each batch is held against it once.
 pub(super) struct FirstOfGroup {
     call: Arc<dyn PhysicalExpr>,
     limit: usize,
     group: Vec<Arc<dyn PhysicalExpr>>,
     order: Vec<(Arc<dyn PhysicalExpr>, SortOptions)>,
-    /// One for each partition at work; none knows the rows of the others.
-    resting: Mutex<Vec<Met>>,
+    met: Mutex<Option<Met>>,
 }
 
 impl FirstOfGroup {
@@ -64,14 +63,14 @@ impl FirstOfGroup {
             limit,
             group: group.to_vec(),
             order: order.iter().cloned().zip(options).collect(),
-            resting: Mutex::default(),
+            met: Mutex::default(),
         }))
     }
 }
 
 /// What was met of the groups.
 struct Met {
-    groups: Box<dyn GroupValues>,
+    groups: Groups,
     found: Vec<usize>,
     converter: RowConverter,
     /// The first keys of each group, the last of them on top.
@@ -84,13 +83,10 @@ struct Met {
 
 impl Met {
     fn new(group: &[ArrayRef], order: &[ArrayRef], options: impl Iterator<Item = SortOptions>) -> Result<Met> {
-        let fields =
-            group.iter().enumerate().map(|(at, key)| Field::new(at.to_string(), key.data_type().clone(), true));
-        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
         let keys = order.iter().zip(options);
         let keys = keys.map(|(key, options)| SortField::new_with_options(key.data_type().clone(), options));
         Ok(Met {
-            groups: new_group_values(schema, &GroupClustering::None)?,
+            groups: Groups::new(group.iter().map(|key| key.data_type().clone()).collect())?,
             found: Vec::new(),
             converter: RowConverter::new(keys.collect())?,
             first: Vec::new(),
@@ -102,7 +98,7 @@ impl Met {
     }
 
     fn passing(&mut self, group: &[ArrayRef], order: &[ArrayRef], limit: usize) -> Result<BooleanBuffer> {
-        self.groups.intern(group, &mut self.found)?;
+        self.groups.find(group, &mut self.found)?;
         self.first.resize_with(self.groups.len(), BinaryHeap::new);
         let keys = self.converter.convert_columns(order)?;
         let passing = BooleanBuffer::collect_bool(self.found.len(), |row| {
@@ -124,7 +120,7 @@ impl Met {
         self.passed += passing.count_set_bits();
         if self.keys > KEYS_MAX || (self.rows >= TRIAL_ROWS && self.passed * 2 > self.rows) {
             (self.given_up, self.first) = (true, Vec::new());
-            self.groups.clear_shrink(0);
+            self.groups.take_keys()?;
         }
         Ok(passing)
     }
@@ -140,27 +136,21 @@ impl PhysicalExpr for FirstOfGroup {
     }
 
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
-        let met = self.resting.lock().pop();
-        let all = || ColumnarValue::Scalar(ScalarValue::Boolean(Some(true)));
-        let keys = |expr: &Arc<dyn PhysicalExpr>| {
-            let key = expr.evaluate(batch)?.into_array(batch.num_rows())?;
-            Ok(normalize_floats(&key))
-        };
-        let met = match met {
-            Some(met) if met.given_up => {
-                self.resting.lock().push(met);
-                return Ok(all());
-            }
-            met => met,
-        };
-        let group = self.group.iter().map(keys).collect::<Result<Vec<_>>>()?;
-        let order = self.order.iter().map(|(expr, _)| keys(expr)).collect::<Result<Vec<_>>>()?;
-        let mut met = match met {
+        let mut met = self.met.lock();
+        if met.as_ref().is_some_and(|met| met.given_up) {
+            return Ok(ColumnarValue::Scalar(ScalarValue::Boolean(Some(true))));
+        }
+        let group = self.group.iter().map(|expr| values_or_codes(expr, batch)).collect::<Result<Vec<_>>>()?;
+        let order = self
+            .order
+            .iter()
+            .map(|(expr, _)| Ok(normalize_floats(&expr.evaluate(batch)?.into_array(batch.num_rows())?)));
+        let order = order.collect::<Result<Vec<_>>>()?;
+        let met = match &mut *met {
             Some(met) => met,
-            None => Met::new(&group, &order, self.order.iter().map(|(_, options)| *options))?,
+            none => none.insert(Met::new(&group, &order, self.order.iter().map(|(_, options)| *options))?),
         };
         let passing = met.passing(&group, &order, self.limit)?;
-        self.resting.lock().push(met);
         Ok(ColumnarValue::Array(Arc::new(BooleanArray::new(passing, None))))
     }
 

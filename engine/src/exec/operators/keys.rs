@@ -18,6 +18,9 @@ use std::sync::Arc;
 
 /// Batches with shorter runs, on average, are better looked up row by row.
 const RUN_ROWS_MIN: usize = 4;
+/// After a batch of so many rows without runs, so many batches are not searched for any.
+const PAUSING_ROWS_MIN: usize = 1024;
+const PAUSE_BATCHES: usize = 7;
 /// Rows that are compared with their predecessors before anybody asks for the answer.
 const BLOCK_ROWS: usize = 64;
 
@@ -41,23 +44,36 @@ enum Key {
     },
 }
 
-pub(crate) struct Keys(Vec<Key>);
+pub(crate) struct Keys {
+    keys: Vec<Key>,
+    /// Batches in which nobody looks for runs, because the last had none.
+    pause: usize,
+}
 
 impl Keys {
     pub fn new(keys: impl IntoIterator<Item = Arc<dyn PhysicalExpr>>, input: &Schema) -> Keys {
-        Keys(keys.into_iter().map(|expr| bucket(&expr, input).unwrap_or(Key::Any(expr))).collect())
+        Keys { keys: keys.into_iter().map(|expr| bucket(&expr, input).unwrap_or(Key::Any(expr))).collect(), pause: 0 }
     }
 
-    pub fn group(&self, batch: &RecordBatch) -> Result<Grouped> {
-        let inputs = self.0.iter().map(|key| {
+    pub fn group(&mut self, batch: &RecordBatch) -> Result<Grouped> {
+        if let Some(left) = self.pause.checked_sub(1) {
+            self.pause = left;
+            return Ok(Grouped { keys: self.values(batch)?, ends: None });
+        }
+        let inputs = self.keys.iter().map(|key| {
             let (Key::Any(expr) | Key::Bucket { time: expr, .. }) = key;
             expr.evaluate(batch)?.into_array(batch.num_rows())
         });
         let inputs = inputs.collect::<Result<Vec<_>>>()?;
-        match self.runs(&inputs, batch.num_rows())? {
-            Some(grouped) => Ok(grouped),
-            None => Ok(Grouped { keys: self.values(batch)?, ends: None }),
+        if let Some(grouped) = self.runs(&inputs, batch.num_rows())? {
+            return Ok(grouped);
         }
+        self.pause = if batch.num_rows() >= PAUSING_ROWS_MIN { PAUSE_BATCHES } else { 0 };
+        let keys = self.keys.iter().zip(inputs).map(|(key, input)| match key {
+            Key::Any(_) => Ok(input),
+            Key::Bucket { whole, .. } => whole.evaluate(batch)?.into_array(batch.num_rows()),
+        });
+        Ok(Grouped { keys: keys.collect::<Result<_>>()?, ends: None })
     }
 
     /// The keys of each row, texts as such.
@@ -66,8 +82,8 @@ impl Keys {
     }
 
     /// The keys of each row.
-    fn values(&self, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
-        let exprs = self.0.iter().map(|key| match key {
+    pub fn values(&self, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
+        let exprs = self.keys.iter().map(|key| match key {
             Key::Any(expr) | Key::Bucket { whole: expr, .. } => expr,
         });
         exprs.map(|expr| expr.evaluate(batch)?.into_array(batch.num_rows())).collect()
@@ -76,7 +92,7 @@ impl Keys {
     /// `None` when there are too many.
     fn runs(&self, inputs: &[ArrayRef], rows: usize) -> Result<Option<Grouped>> {
         let (mut ends, most) = (vec![rows as u32], rows / RUN_ROWS_MIN);
-        for (key, input) in self.0.iter().zip(inputs) {
+        for (key, input) in self.keys.iter().zip(inputs) {
             if let Key::Any(_) = key {
                 ends = split(input, &ends, most);
             }
@@ -84,7 +100,7 @@ impl Keys {
                 return Ok(None);
             }
         }
-        for (key, input) in self.0.iter().zip(inputs) {
+        for (key, input) in self.keys.iter().zip(inputs) {
             let Key::Bucket { buckets, .. } = key else { continue };
             let times = input.as_primitive::<TimestampMicrosecondType>();
             if times.null_count() > 0 {
@@ -96,7 +112,7 @@ impl Keys {
             }
         }
         let first = UInt32Array::from_iter_values([0].into_iter().chain(ends.iter().copied()).take(ends.len()));
-        let keys = self.0.iter().zip(inputs).map(|(key, input)| {
+        let keys = self.keys.iter().zip(inputs).map(|(key, input)| {
             let firsts = take(input, &first, None)?;
             let Key::Bucket { buckets, data_type, .. } = key else { return Ok(firsts) };
             let starts = firsts.as_primitive::<TimestampMicrosecondType>();

@@ -1,9 +1,13 @@
-//! Where complete groups go that do not fit into memory: as states into DataFusion's final aggregate, which spills.
+//! Where work goes that does not fit into memory: to DataFusion's operators, which spill. Complete groups go as states into its
+//! final aggregate.
 
+use super::Plan;
+use super::substitute::Run;
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
 use datafusion::execution::TaskContext;
-use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode, AggregateMode};
+use datafusion::physical_plan::metrics::MetricValue;
 use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
 use parking_lot::Mutex;
@@ -11,21 +15,39 @@ use std::fmt;
 use std::sync::Arc;
 
 /// The schema of the aggregate's states.
-pub(crate) fn states_schema(aggregate: &AggregateExec) -> Result<SchemaRef> {
+pub(super) fn states_schema(aggregate: &AggregateExec) -> Result<SchemaRef> {
     let input = Arc::clone(aggregate.input());
-    Ok(of_mode(aggregate, AggregateMode::Partial, input)?.schema())
+    match aggregate.mode().input_mode() {
+        AggregateInputMode::Partial => Ok(input.schema()),
+        AggregateInputMode::Raw => Ok(of_mode(aggregate, AggregateMode::Partial, input)?.schema()),
+    }
 }
 
 /// The groups whose `states` these are; of one group there may be several.
-pub(crate) fn merged(
+pub(super) fn merged(
     aggregate: &AggregateExec,
     states: SendableRecordBatchStream,
-    context: Arc<TaskContext>,
+    run: &Run,
 ) -> Result<SendableRecordBatchStream> {
-    let schema = states.schema();
-    let once = Arc::new(Once { schema: Arc::clone(&schema), states: Mutex::new(Some(states)) });
-    let input = StreamingTableExec::try_new(schema, vec![once], None, vec![], false, None)?;
-    of_mode(aggregate, AggregateMode::Final, Arc::new(input))?.execute(0, context)
+    handed_over(states, run, |input| Ok(Arc::new(of_mode(aggregate, AggregateMode::Final, input)?)))
+}
+
+/// What the operator that `over` makes gives for these rows. What it spills and its time count as the run's.
+pub(super) fn handed_over(
+    rows: SendableRecordBatchStream,
+    run: &Run,
+    over: impl FnOnce(Plan) -> Result<Plan>,
+) -> Result<SendableRecordBatchStream> {
+    let schema = rows.schema();
+    let once = Arc::new(Once { schema: Arc::clone(&schema), rows: Mutex::new(Some(rows)) });
+    let operator = over(Arc::new(StreamingTableExec::try_new(schema, vec![once], None, vec![], false, None)?))?;
+    let output = operator.execute(0, Arc::clone(&run.context))?;
+    for metric in operator.metrics().unwrap_or_default().iter() {
+        if matches!(metric.value(), MetricValue::SpilledBytes(_) | MetricValue::ElapsedCompute(_)) {
+            run.all_metrics.register(Arc::clone(metric));
+        }
+    }
+    Ok(output)
 }
 
 fn of_mode(aggregate: &AggregateExec, mode: AggregateMode, input: Arc<dyn ExecutionPlan>) -> Result<AggregateExec> {
@@ -40,7 +62,7 @@ fn of_mode(aggregate: &AggregateExec, mode: AggregateMode, input: Arc<dyn Execut
 /// A stream as the only partition of a leaf.
 struct Once {
     schema: SchemaRef,
-    states: Mutex<Option<SendableRecordBatchStream>>,
+    rows: Mutex<Option<SendableRecordBatchStream>>,
 }
 
 impl fmt::Debug for Once {
@@ -55,13 +77,12 @@ impl PartitionStream for Once {
     }
 
     fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        self.states.lock().take().expect("its only reader is run once")
+        self.rows.lock().take().expect("its only reader is run once")
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::aggregate::RunAggregateExec;
     use super::*;
     use crate::exec::EngineOptions;
     use crate::exec::executor::runtime;
@@ -92,9 +113,8 @@ mod tests {
         let sum = AggregateExprBuilder::new(sum_udaf(), vec![col("v", &schema).unwrap()]).schema(Arc::clone(&schema));
         let groups = PhysicalGroupBy::new_single(vec![(col("k", &schema).unwrap(), "k".to_owned())]);
         let sums = vec![Arc::new(sum.alias("sum").build().unwrap())];
-        let aggregate =
-            AggregateExec::try_new(AggregateMode::Single, groups, sums, vec![None], Arc::clone(&input) as _, schema);
-        let aggregate = Arc::new(RunAggregateExec::new(aggregate.unwrap(), input));
+        let aggregate = AggregateExec::try_new(AggregateMode::Single, groups, sums, vec![None], input, schema);
+        let aggregate = super::super::on_coordinator(Arc::new(aggregate.unwrap())).unwrap();
 
         let dir = tempfile::tempdir().unwrap();
         let spill = Spill::open(dir.path(), 1 << 30).unwrap();
@@ -102,10 +122,7 @@ mod tests {
             let runtime = runtime(&EngineOptions { memory_bytes: 1 << 20, spill });
             Arc::new(TaskContext::default().with_runtime(runtime))
         };
-        assert!(
-            collect(Arc::clone(&aggregate) as _, with(None)).await.is_err(),
-            "the memory is too large for this test"
-        );
+        assert!(collect(Arc::clone(&aggregate), with(None)).await.is_err(), "the memory is too large for this test");
         let mut found = BTreeMap::new();
         for batch in collect(aggregate, with(Some(spill))).await.unwrap() {
             let [keys, sums] = [0, 1].map(|column| batch.column(column).as_primitive::<Int64Type>().clone());

@@ -3,6 +3,7 @@
 //! some together). A chunk that is dropped while a slow reader is before it ends the query with an error. In place of `SortExec`, which returns
 //! nothing before it has read everything.
 
+use super::SieveExec;
 use crate::exec::bind::BoundScan;
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -10,7 +11,6 @@ use datafusion::execution::TaskContext;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
-use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -83,8 +83,8 @@ pub(super) fn source(plan: &Plan, at: usize) -> Option<(&BoundScan, usize)> {
     if let Some(scan) = plan.downcast_ref::<BoundScan>() {
         return Some((scan, at));
     }
-    let at = if let Some(filter) = plan.downcast_ref::<FilterExec>().filter(|filter| filter.fetch().is_none()) {
-        filter.projection().as_ref().map_or(Some(at), |columns| columns.get(at).copied())?
+    let at = if let Some(sieve) = plan.downcast_ref::<SieveExec>() {
+        sieve.source_of(at)?
     } else {
         plan.downcast_ref::<ProjectionExec>()?.expr().get(at)?.expr.downcast_ref::<Column>()?.index()
     };

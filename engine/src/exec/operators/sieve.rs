@@ -1,86 +1,153 @@
-//! A filter over a scan that keeps batches as they are: predicates were held against them already where the store could,
-//! so most batches pass whole, and these are not copied. In place of `FilterExec`, which gathers its output into full
-//! batches.
+//! A filter that copies no batch which passes whole, as most do: their predicates were held against them already where the store
+//! could. In place of `FilterExec`, which gathers all its output into full batches, and is slow to make for each run of a plan.
 
 use super::codes::{is_coded, over_codes, texts};
+use super::first_of_group::FirstOfGroup;
 use super::in_turn::in_turn;
+use super::substitute::{Operator, Run};
 use super::windows::Windows;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
-use arrow::compute::{filter_record_batch, prep_null_mask_filter};
-use arrow::datatypes::{FieldRef, SchemaRef, TimestampMicrosecondType};
+use arrow::compute::{concat_batches, filter_record_batch, prep_null_mask_filter};
+use arrow::datatypes::{DataType, FieldRef, SchemaRef, TimestampMicrosecondType};
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::TaskContext;
+use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::filter::FilterExec;
-use datafusion::physical_plan::metrics::{BaselineMetrics, ExecutionPlanMetricsSet, MetricsSet};
+use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricsSet};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
-use futures::{StreamExt, future};
+use futures::{StreamExt, TryStreamExt, stream};
 use std::fmt;
 use std::sync::Arc;
 
-pub(crate) struct SieveExec {
+/// Batches that have less than this part of a full one's rows left are gathered.
+const GATHERED_PART: usize = 8;
+
+#[derive(Clone)]
+pub(super) struct Sieve {
     predicate: Arc<dyn PhysicalExpr>,
     /// Places of the input's columns that are passed on.
-    projection: Option<Vec<usize>>,
+    projection: Option<Arc<[usize]>>,
     /// Where to say which rows pass, and the place of their time.
     counted: Option<(Arc<Windows>, usize)>,
+    /// Few rows wait for more.
+    gathers: bool,
+}
+
+impl Sieve {
+    /// In place of `filter`, with this condition. `None` when it has a limit.
+    pub fn of(filter: &FilterExec, predicate: Arc<dyn PhysicalExpr>) -> Option<Sieve> {
+        let projection = filter.projection().as_ref().map(|columns| columns[..].into());
+        filter.fetch().is_none().then_some(Sieve { predicate, projection, counted: None, gathers: true })
+    }
+}
+
+impl Operator for Sieve {
+    fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
+        let predicate = FirstOfGroup::of(&self.predicate).unwrap_or_else(|| in_turn(&self.predicate));
+        let (projection, schema) = (self.projection.clone(), Arc::clone(&run.schema));
+        let rows_min = if self.gathers { (run.batch_rows() / GATHERED_PART).max(1) } else { 1 };
+        // The first partition reads what counts.
+        let counted = self.counted.clone().filter(|_| run.partition == 0);
+        let batches = input.map(move |batch| -> Result<RecordBatch> {
+            let (batch, _busy) = (batch?, run.metrics.elapsed_compute().timer());
+            let batch = as_told(passed(batch, &predicate, projection.as_deref())?, &run.schema)?;
+            run.metrics.record_output(batch.num_rows());
+            if let Some((windows, at)) = &counted {
+                windows.count(batch.column(*at).as_primitive::<TimestampMicrosecondType>().values());
+            }
+            Ok(batch)
+        });
+        let gathered = stream::try_unfold(batches.fuse(), move |mut batches| async move {
+            let (mut few, mut rows) = (Vec::new(), 0);
+            while rows < rows_min
+                && let Some(batch) = batches.try_next().await?
+            {
+                rows += batch.num_rows();
+                few.extend(Some(batch).filter(|batch| batch.num_rows() > 0));
+            }
+            let batch = if few.len() > 1 { Some(concat_batches(few[0].schema_ref(), &few)?) } else { few.pop() };
+            Ok(batch.map(|batch| (batch, batches)))
+        });
+        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, gathered)))
+    }
+}
+
+pub(crate) struct SieveExec {
+    sieve: Sieve,
     input: Arc<dyn ExecutionPlan>,
     properties: Arc<PlanProperties>,
     metrics: ExecutionPlanMetricsSet,
 }
 
 impl SieveExec {
-    /// In place of `filter`, which has no limit.
-    pub fn over(input: Arc<dyn ExecutionPlan>, filter: &FilterExec) -> SieveExec {
-        assert!(filter.fetch().is_none(), "a sieve does nothing but leaving rows out");
-        SieveExec {
-            predicate: Arc::clone(filter.predicate()),
-            projection: filter.projection().as_ref().map(|columns| columns.to_vec()),
-            counted: None,
+    /// As `Sieve::of`.
+    pub fn of(filter: &FilterExec, predicate: Arc<dyn PhysicalExpr>) -> Option<SieveExec> {
+        let (input, properties) = (Arc::clone(filter.input()), Arc::clone(filter.properties()));
+        Some(SieveExec {
+            sieve: Sieve::of(filter, predicate)?,
             input,
-            properties: Arc::clone(filter.properties()),
+            properties,
             metrics: ExecutionPlanMetricsSet::new(),
-        }
+        })
+    }
+
+    /// The same over another input.
+    pub fn over(&self, input: Arc<dyn ExecutionPlan>) -> SieveExec {
+        let (sieve, properties) = (self.sieve.clone(), Arc::clone(&self.properties));
+        SieveExec { sieve, input, properties, metrics: ExecutionPlanMetricsSet::new() }
+    }
+
+    /// The same, and each batch leaves at once.
+    pub fn streaming(mut self) -> SieveExec {
+        self.sieve.gathers = false;
+        self
     }
 
     /// The same, and rows that pass count by their `time` when the scan decides whether there are enough.
-    pub fn counting(&self, windows: &Arc<Windows>, time: &str) -> Result<SieveExec> {
-        let at = self.schema().index_of(time)?;
-        Ok(self.with(Arc::clone(&self.input), Some((Arc::clone(windows), at))))
+    pub fn counting(mut self, windows: &Arc<Windows>, time: &str) -> Result<SieveExec> {
+        self.sieve.counted = Some((Arc::clone(windows), self.schema().index_of(time)?));
+        Ok(self)
     }
 
-    /// The same over an input that has codes in place of texts; they are passed on.
+    /// The same over an input that has codes in place of texts; they are passed on, batch by batch.
     pub fn over_codes(&self, input: Arc<dyn ExecutionPlan>) -> Result<SieveExec> {
         let schema = input.schema();
-        let predicate = over_codes(&self.predicate, &schema, false)?;
-        let schema = match &self.projection {
+        let mut coded = self.in_texts(input)?.streaming();
+        let schema = match &self.sieve.projection {
             Some(columns) => Arc::new(schema.project(columns)?),
             None => schema,
         };
-        let properties = with_schema(&self.properties, schema);
-        Ok(SieveExec { predicate, properties, ..self.with(input, self.counted.clone()) })
+        coded.properties = with_schema(&self.properties, schema);
+        Ok(coded)
     }
 
-    /// The same, with texts in place of the codes it gets.
-    pub fn in_texts(&self, schema: SchemaRef) -> SieveExec {
-        let properties = with_schema(&self.properties, schema);
-        SieveExec { properties, ..self.with(Arc::clone(&self.input), self.counted.clone()) }
+    /// The same over an input that has codes in place of texts; texts are made of the rows that pass.
+    pub fn in_texts(&self, input: Arc<dyn ExecutionPlan>) -> Result<SieveExec> {
+        let mut coded = self.over(input);
+        coded.sieve.predicate = over_codes(&self.sieve.predicate, &coded.input.schema(), false)?;
+        Ok(coded)
     }
 
-    fn with(&self, input: Arc<dyn ExecutionPlan>, counted: Option<(Arc<Windows>, usize)>) -> SieveExec {
-        SieveExec {
-            predicate: Arc::clone(&self.predicate),
-            projection: self.projection.clone(),
-            counted,
-            input,
-            properties: Arc::clone(&self.properties),
-            metrics: ExecutionPlanMetricsSet::new(),
-        }
+    pub fn input(&self) -> &Arc<dyn ExecutionPlan> {
+        &self.input
+    }
+
+    /// The place in the input of one of its columns.
+    pub fn source_of(&self, column: usize) -> Option<usize> {
+        self.sieve.projection.as_ref().map_or(Some(column), |columns| columns.get(column).copied())
+    }
+
+    pub fn looks_at_texts(&self) -> bool {
+        let schema = self.input.schema();
+        let is_text = |at: usize| *schema.field(at).data_type() == DataType::Utf8;
+        (0..schema.fields().len()).any(is_text)
+            && collect_columns(&self.sieve.predicate).iter().any(|column| is_text(column.index()))
     }
 }
 
@@ -90,11 +157,7 @@ pub(crate) fn with_schema(properties: &PlanProperties, schema: SchemaRef) -> Arc
 }
 
 /// The rows of `batch` for which `predicate` is true, in the columns of `projection`.
-fn passed(
-    batch: RecordBatch,
-    predicate: &Arc<dyn PhysicalExpr>,
-    projection: Option<&Vec<usize>>,
-) -> Result<RecordBatch> {
+fn passed(batch: RecordBatch, predicate: &Arc<dyn PhysicalExpr>, projection: Option<&[usize]>) -> Result<RecordBatch> {
     let answer = predicate.evaluate(&batch)?.into_array(batch.num_rows())?;
     let answer = answer.as_boolean();
     let batch = projection.map_or(Ok(batch.clone()), |columns| batch.project(columns))?;
@@ -122,13 +185,13 @@ fn as_told(batch: RecordBatch, schema: &SchemaRef) -> Result<RecordBatch> {
 
 impl fmt::Debug for SieveExec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("SieveExec").field("predicate", &self.predicate).finish_non_exhaustive()
+        f.debug_struct("SieveExec").field("predicate", &self.sieve.predicate).finish_non_exhaustive()
     }
 }
 
 impl DisplayAs for SieveExec {
     fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SieveExec: {}", self.predicate)
+        write!(f, "SieveExec: {}", self.sieve.predicate)
     }
 }
 
@@ -149,7 +212,7 @@ impl ExecutionPlan for SieveExec {
         &self,
         look: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
     ) -> Result<TreeNodeRecursion> {
-        look(&self.predicate)
+        look(&self.sieve.predicate)
     }
 
     fn replace_children(
@@ -157,7 +220,7 @@ impl ExecutionPlan for SieveExec {
         mut children: Vec<Arc<dyn ExecutionPlan>>,
         _: ReplaceChildrenOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        Ok(Arc::new(self.with(children.pop().expect("a filter has one input"), self.counted.clone())))
+        Ok(Arc::new(self.over(children.pop().expect("a filter has one input"))))
     }
 
     fn with_new_children(self: Arc<Self>, children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
@@ -169,25 +232,7 @@ impl ExecutionPlan for SieveExec {
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        let metrics = BaselineMetrics::new(&self.metrics, partition);
-        let (predicate, projection) = (in_turn(&self.predicate), self.projection.clone());
-        // The first partition reads what counts.
-        let counted = self.counted.clone().filter(|_| partition == 0);
-        let schema = self.schema();
-        let batches = self.input.execute(partition, context)?.filter_map(move |batch| {
-            let busy = metrics.elapsed_compute().timer();
-            let batch = batch.and_then(|batch| passed(batch, &predicate, projection.as_ref()));
-            let batch = batch.and_then(|batch| as_told(batch, &schema));
-            busy.done();
-            if let Ok(batch) = &batch {
-                metrics.record_output(batch.num_rows());
-                if let Some((windows, at)) = &counted {
-                    windows.count(batch.column(*at).as_primitive::<TimestampMicrosecondType>().values());
-                }
-            }
-            let empty = batch.as_ref().is_ok_and(|batch| batch.num_rows() == 0);
-            future::ready((!empty).then_some(batch))
-        });
-        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), batches)))
+        let input = self.input.execute(partition, Arc::clone(&context))?;
+        self.sieve.run(input, Run::new(self, &self.metrics, partition, context))
     }
 }

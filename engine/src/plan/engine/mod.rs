@@ -4,7 +4,7 @@ use crate::PgType;
 use crate::continuous::ContinuousDef;
 use crate::error::reveal;
 use crate::exec::executor::{EngineOptions, PARTITIONS_MAX, runtime, task};
-use crate::exec::operators::conditions_in_turn;
+use crate::exec::operators::{conditions_in_turn, on_coordinator};
 use crate::fragment::scan::RelationName;
 use crate::plan::context::{QueryContext, Scope};
 use crate::plan::continuous::{self, Maintenance};
@@ -393,7 +393,8 @@ struct Planned {
 
 impl Planned {
     fn interruptible(self) -> Result<Planned> {
-        Ok(Planned { plan: conditions_in_turn(self.plan).and_then(interruptible).map_err(reveal)?, ..self })
+        let plan = conditions_in_turn(self.plan).and_then(on_coordinator).and_then(interruptible);
+        Ok(Planned { plan: plan.map_err(reveal)?, ..self })
     }
 
     /// Begins when the first is asked for, on the runtime of whoever asks.

@@ -240,8 +240,8 @@ async fn runs_change_no_answer() {
     assert!(wrong.is_empty(), "{} wrong, the first: {}", wrong.len(), wrong[0]);
 }
 
-/// The operator of that name in what the first node runs for `sql`.
-async fn on_first_node(cluster: &Arc<Cluster>, sql: &str, name: &str) -> Option<Arc<dyn ExecutionPlan>> {
+/// The lowest aggregate in what the first node runs for `sql`, if it is ours.
+async fn on_first_node(cluster: &Arc<Cluster>, sql: &str) -> Option<Arc<dyn ExecutionPlan>> {
     let context = cluster.context(true);
     let prepared = cluster.engine.prepare(&statement(sql), &[], &context).unwrap();
     let plan = physical_plan(&cluster.engine, &prepared, &context).await;
@@ -263,13 +263,14 @@ async fn on_first_node(cluster: &Arc<Cluster>, sql: &str, name: &str) -> Option<
             partitions: 2,
             now_us: START_US,
             shuffle: Default::default(),
+            is_brief: false,
         };
         let task = TaskContext::from(&crate::semantics::session_state(&crate::Settings::default(), Default::default()));
         let plan = decode(&request.plan, &task).unwrap();
         let bound = bind(&plan, &request, &store, &clock, None, &Sources::default())?;
         bound.apply(|node| {
-            if node.name() == name {
-                found = Some(Arc::clone(node));
+            if node.name() == "AggregateExec" {
+                found = Some(Arc::clone(node)).filter(crate::exec::operators::SubstituteExec::is);
             }
             Ok(TreeNodeRecursion::Continue)
         })
@@ -279,7 +280,7 @@ async fn on_first_node(cluster: &Arc<Cluster>, sql: &str, name: &str) -> Option<
 }
 
 #[tokio::test]
-async fn aggregations_over_scans_go_by_runs_and_no_others() {
+async fn aggregations_by_one_set_of_keys_are_ours() {
     let cluster = cluster(100, Order::Series, 1);
     for (sql, replaced) in [
         ("SELECT device, avg(temp) FROM conditions GROUP BY device", true),
@@ -288,7 +289,7 @@ async fn aggregations_over_scans_go_by_runs_and_no_others() {
         ("SELECT count(*) FROM conditions", false),
         ("SELECT host, device, count(*) FROM conditions GROUP BY ROLLUP (host, device)", false),
     ] {
-        let found = on_first_node(&cluster, sql, "RunAggregateExec").await;
+        let found = on_first_node(&cluster, sql).await;
         assert_eq!(found.is_some(), replaced, "{sql}");
     }
 }
@@ -301,7 +302,7 @@ async fn partial_groups_that_do_not_fit_into_memory_go_out_early() {
     let mut groups = Vec::new();
     // Too little for any group at all is an error.
     for memory_bytes in [1 << 30, 40_000, 32_000, 25_000, 20_000, 16_000, 12_000] {
-        let operator = on_first_node(&cluster, sql, "RunAggregateExec").await.unwrap();
+        let operator = on_first_node(&cluster, sql).await.unwrap();
         let task = TaskContext::from(&crate::semantics::session_state(&crate::Settings::default(), Default::default()));
         let task = Arc::new(task.with_runtime(runtime(&EngineOptions { memory_bytes, spill: None })));
         let Ok(batches) = collect(operator, task).await else { break };

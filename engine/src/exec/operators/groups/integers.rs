@@ -1,0 +1,284 @@
+//! Numbers for keys of up to 64 bits. While the keys lie near each other, as those of devices and users do, a key is found by
+//! its place in an array; else by open addressing with linear probing.
+
+use super::{PREFETCH_ROWS, SLOTS_PER_KEY_MIN, slots_count, validity};
+use arrow::array::{Array, ArrayData, ArrayRef, AsArray, BooleanArray, make_array};
+use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
+use arrow::datatypes::DataType;
+use datafusion::common::Result;
+use datafusion::common::float_semantics::normalize_floats;
+use std::hint::black_box;
+use std::sync::Arc;
+
+/// An array may have so many cells for each row that was looked up, within these bounds: it has to be cleared and cached.
+const CELLS_PER_ROW: usize = 32;
+const CELLS_MIN: usize = 1 << 10;
+const CELLS_MAX: usize = 2 << 20;
+/// Flipping it makes unsigned keys of signed ones, in the same order.
+const SIGN: u64 = 1 << 63;
+
+/// The values of one column.
+#[derive(Default)]
+pub(super) struct Integers {
+    table: Table,
+    /// The least and the greatest key so far.
+    range: Option<(u64, u64)>,
+}
+
+impl Integers {
+    pub fn takes(ty: &DataType) -> bool {
+        *ty == DataType::Boolean || matches!(ty.primitive_width(), Some(1 | 2 | 4 | 8))
+    }
+
+    pub fn numbers(&mut self, values: &ArrayRef) -> Vec<u32> {
+        let (keys, nulls) = (keys_of(values), values.nulls().filter(|nulls| nulls.null_count() > 0));
+        let widened = |(least, greatest): (u64, u64), key: u64| (least.min(key), greatest.max(key));
+        let before = self.range.unwrap_or((u64::MAX, 0));
+        let range = match nulls {
+            None => keys.iter().copied().fold(before, widened),
+            Some(nulls) => nulls.valid_indices().map(|row| keys[row]).fold(before, widened),
+        };
+        self.range = Some(range).filter(|(least, greatest)| least <= greatest);
+        let (least, greatest) = self.range.unwrap_or((0, 0));
+        let covers = |layout: &Layout| layout.least <= least && greatest - layout.least < layout.cells as u64;
+        let layout = self.table.layout().filter(covers).or_else(|| {
+            // With room on both sides, so that keys which come in their order do not move the others often.
+            let span = usize::try_from(greatest - least).ok().filter(|span| *span < CELLS_MAX)?;
+            let cells = (span + span / 2 + 1).next_power_of_two().min(CELLS_MAX);
+            Some(Layout { least: least.saturating_sub((cells - span - 1) as u64 / 2), low_bits: 0, cells })
+        });
+        self.table.numbers(&keys, nulls, layout)
+    }
+
+    pub fn len(&self) -> usize {
+        self.table.keys.len()
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        self.table.size_bytes()
+    }
+
+    pub fn into_values(self, ty: &DataType) -> Result<ArrayRef> {
+        let Table { keys, null, .. } = self.table;
+        let (values, nulls) = (keys.iter().map(|key| key ^ SIGN), validity(keys.len(), null));
+        let values = match ty.primitive_width() {
+            None => {
+                return Ok(Arc::new(BooleanArray::new(
+                    values.map(|value| value != 0).collect::<BooleanBuffer>(),
+                    nulls,
+                )));
+            }
+            Some(1) => Buffer::from_vec(values.map(|value| value as u8).collect()),
+            Some(2) => Buffer::from_vec(values.map(|value| value as u16).collect()),
+            Some(4) => Buffer::from_vec(values.map(|value| value as u32).collect()),
+            Some(_) => Buffer::from_vec(values.collect()),
+        };
+        Ok(make_array(ArrayData::builder(ty.clone()).len(keys.len()).nulls(nulls).add_buffer(values).build()?))
+    }
+}
+
+/// Equal values have equal keys: -0 is 0.
+fn keys_of(values: &ArrayRef) -> Vec<u64> {
+    let key = |value: i64| value as u64 ^ SIGN;
+    let Some(width) = values.data_type().primitive_width() else {
+        return values.as_boolean().values().iter().map(|value| key(value.into())).collect();
+    };
+    let data = normalize_floats(values).to_data();
+    let rows = data.len();
+    match width {
+        1 => data.buffer::<i8>(0)[..rows].iter().map(|value| key((*value).into())).collect(),
+        2 => data.buffer::<i16>(0)[..rows].iter().map(|value| key((*value).into())).collect(),
+        4 => data.buffer::<i32>(0)[..rows].iter().map(|value| key((*value).into())).collect(),
+        _ => data.buffer::<i64>(0)[..rows].iter().map(|value| key(*value)).collect(),
+    }
+}
+
+/// The combinations of two numbers.
+#[derive(Default)]
+pub(super) struct Pairs(Table);
+
+impl Pairs {
+    /// Each side comes with how many different numbers it has so far.
+    pub fn numbers(&mut self, (left, lefts): (&[u32], usize), (right, rights): (&[u32], usize)) -> Vec<u32> {
+        let keys = left.iter().zip(right).map(|(left, right)| u64::from(*left) << 32 | u64::from(*right));
+        let (lefts, rights) = (lefts.next_power_of_two(), rights.next_power_of_two());
+        let layout = lefts.checked_mul(rights).map(|cells| Layout { least: 0, low_bits: rights.ilog2(), cells });
+        self.0.numbers(&keys.collect::<Vec<_>>(), None, layout)
+    }
+
+    pub fn len(&self) -> usize {
+        self.0.keys.len()
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        self.0.size_bytes()
+    }
+
+    /// The left and right numbers of the wanted pairs; `None`: of all.
+    pub fn halves(self, wanted: Option<&[u32]>) -> (Vec<u32>, Vec<u32>) {
+        let (keys, halves) = (self.0.keys, |key: u64| ((key >> 32) as u32, key as u32));
+        match wanted {
+            Some(wanted) => wanted.iter().map(|number| halves(keys[*number as usize])).unzip(),
+            None => keys.into_iter().map(halves).unzip(),
+        }
+    }
+}
+
+/// Where a key lies in an array.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Layout {
+    least: u64,
+    /// Bits that the lower half of a pair needs. A single key is all in the lower half.
+    low_bits: u32,
+    cells: usize,
+}
+
+impl Layout {
+    fn place(&self, key: u64) -> usize {
+        let key = key - self.least;
+        ((key >> 32) << self.low_bits | key & u64::from(u32::MAX)) as usize
+    }
+}
+
+#[derive(Default)]
+struct Table {
+    /// By number; anything for NULL.
+    keys: Vec<u64>,
+    null: Option<u32>,
+    index: Index,
+    rows_count: usize,
+}
+
+/// Cells and slots hold one more than the number; 0 is empty.
+enum Index {
+    Array(Layout, Vec<u32>),
+    Hash(Vec<(u64, u32)>),
+}
+
+impl Default for Index {
+    fn default() -> Index {
+        Index::Hash(Vec::new())
+    }
+}
+
+impl Table {
+    fn layout(&self) -> Option<Layout> {
+        match self.index {
+            Index::Array(layout, _) => Some(layout),
+            Index::Hash(_) => None,
+        }
+    }
+
+    fn size_bytes(&self) -> usize {
+        let index = match &self.index {
+            Index::Array(_, cells) => size_of_val(&cells[..]),
+            Index::Hash(slots) => size_of_val(&slots[..]),
+        };
+        index + self.keys.capacity() * size_of::<u64>()
+    }
+
+    /// `layout` has a place for all keys, these and earlier ones.
+    fn numbers(&mut self, keys: &[u64], nulls: Option<&NullBuffer>, layout: Option<Layout>) -> Vec<u32> {
+        self.rows_count = self.rows_count.saturating_add(keys.len());
+        let cells_max = self.rows_count.saturating_mul(CELLS_PER_ROW).clamp(CELLS_MIN, CELLS_MAX);
+        match layout.filter(|layout| layout.cells <= cells_max) {
+            Some(layout) if self.layout() != Some(layout) => self.index = self.array(layout),
+            None if self.layout().is_some() => self.index = Index::default(),
+            _ => {}
+        }
+        let mut numbers = vec![0; keys.len()];
+        let mut behind = 0;
+        // NULL gets its number in its turn.
+        let mut look_up = |table: &mut Table, start: usize, end: usize| {
+            if behind < start {
+                numbers[behind..start].fill(table.null());
+            }
+            table.look_up(&keys[start..end], &mut numbers[start..end]);
+            behind = end;
+        };
+        match nulls {
+            None => look_up(self, 0, keys.len()),
+            Some(nulls) => {
+                nulls.valid_slices().for_each(|(start, end)| look_up(self, start, end));
+                look_up(self, keys.len(), keys.len());
+            }
+        }
+        numbers
+    }
+
+    fn null(&mut self) -> u32 {
+        *self.null.get_or_insert_with(|| {
+            self.keys.push(SIGN);
+            self.keys.len() as u32 - 1
+        })
+    }
+
+    fn look_up(&mut self, keys: &[u64], numbers: &mut [u32]) {
+        if let Index::Array(layout, cells) = &mut self.index {
+            let (layout, cells) = (*layout, &mut cells[..]);
+            for (key, number) in keys.iter().zip(numbers) {
+                let cell = &mut cells[layout.place(*key)];
+                if *cell == 0 {
+                    self.keys.push(*key);
+                    *cell = self.keys.len() as u32;
+                }
+                *number = *cell - 1;
+            }
+            return;
+        }
+        for (keys, numbers) in keys.chunks(PREFETCH_ROWS).zip(numbers.chunks_mut(PREFETCH_ROWS)) {
+            let wanted = self.keys.len() + keys.len();
+            if !matches!(&self.index, Index::Hash(slots) if slots.len() >= wanted * SLOTS_PER_KEY_MIN) {
+                self.index = self.hash(slots_count(wanted));
+            }
+            let Index::Hash(slots) = &mut self.index else { unreachable!("it was made above") };
+            black_box(keys.iter().fold(0, |any, key| any | slots[home(*key, slots.len())].1));
+            for (key, number) in keys.iter().zip(numbers) {
+                let slot = slot_of(slots, *key);
+                if slot.1 == 0 {
+                    self.keys.push(*key);
+                    *slot = (*key, self.keys.len() as u32);
+                }
+                *number = slot.1 - 1;
+            }
+        }
+    }
+
+    /// Each key with one more than its number.
+    fn entries(&self) -> impl Iterator<Item = (u64, u32)> {
+        self.keys.iter().copied().zip(1..).filter(|(_, stored)| Some(stored - 1) != self.null)
+    }
+
+    fn array(&self, layout: Layout) -> Index {
+        let mut cells = vec![0; layout.cells];
+        self.entries().for_each(|(key, stored)| cells[layout.place(key)] = stored);
+        Index::Array(layout, cells)
+    }
+
+    fn hash(&self, slots_count: usize) -> Index {
+        let mut slots = vec![(0, 0); slots_count];
+        let mut insert = |entry: (u64, u32)| *slot_of(&mut slots, entry.0) = entry;
+        match &self.index {
+            // In the order of the old slots, which is that of the new ones.
+            Index::Hash(old) if !old.is_empty() => old.iter().copied().filter(|slot| slot.1 != 0).for_each(&mut insert),
+            _ => self.entries().for_each(insert),
+        }
+        Index::Hash(slots)
+    }
+}
+
+/// The first slot in which a key may lie, by the upper bits of a folded multiplication.
+fn home(key: u64, slots_count: usize) -> usize {
+    let product = u128::from(key ^ 0x243f_6a88_85a3_08d3) * 0x9e37_79b9_7f4a_7c15;
+    let hash = (product as u64 ^ (product >> 64) as u64).wrapping_mul(0xd6e8_feb8_6659_fd93);
+    (hash >> (64 - slots_count.ilog2())) as usize
+}
+
+/// The key's slot, or the empty one that is to be.
+fn slot_of(slots: &mut [(u64, u32)], key: u64) -> &mut (u64, u32) {
+    let mut at = home(key, slots.len());
+    while slots[at].1 != 0 && slots[at].0 != key {
+        at = (at + 1) & (slots.len() - 1);
+    }
+    &mut slots[at]
+}

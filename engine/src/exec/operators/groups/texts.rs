@@ -1,0 +1,178 @@
+//! Numbers for texts, by open addressing with linear probing. An entry of a dictionary is looked up when a row first has it.
+
+use super::super::codes::{is_each_once, is_same};
+use super::{PREFETCH_ROWS, SLOTS_PER_KEY_MIN, slots_count, validity};
+use crate::error::hide;
+use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt32Array};
+use arrow::buffer::OffsetBuffer;
+use arrow::datatypes::UInt32Type;
+use datafusion::common::Result;
+use proto::{Error, SqlState};
+use std::hint::black_box;
+use std::sync::Arc;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// An entry of a dictionary that has no number yet.
+const UNKNOWN: u32 = u32::MAX;
+/// One that gets its number with the batch in work.
+const MET: u32 = u32::MAX - 1;
+
+#[derive(Default)]
+pub(super) struct Texts {
+    slots: Vec<Slot>,
+    /// All texts by number, and where each ends; NULL is empty.
+    bytes: Vec<u8>,
+    ends: Vec<i32>,
+    null: Option<u32>,
+    /// The dictionary met last, and the numbers of its entries; behind them that of a row without an entry.
+    dictionary: Option<(ArrayRef, Vec<u32>)>,
+}
+
+/// It says where the text is, which saves a cache miss.
+#[derive(Clone, Copy, Default)]
+struct Slot {
+    hash: u32,
+    /// One more than the number; 0 is empty.
+    stored: u32,
+    start: u32,
+    end: u32,
+}
+
+impl Texts {
+    /// Of texts or codes.
+    ///
+    /// # Errors
+    /// `54000` when the different texts are more than an array holds.
+    pub fn numbers(&mut self, values: &ArrayRef) -> Result<Vec<u32>> {
+        let plain = match values.as_dictionary_opt::<UInt32Type>() {
+            Some(codes) if !is_each_once(codes) => return self.of_codes(codes.keys(), codes.values()),
+            Some(codes) => codes.values().as_string::<i32>(),
+            None => values.as_string::<i32>(),
+        };
+        self.of_rows(plain, plain.len(), |row| row)
+    }
+
+    pub fn len(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub fn size_bytes(&self) -> usize {
+        let entries = self.dictionary.as_ref().map_or(0, |(_, numbers)| numbers.len());
+        size_of_val(&self.slots[..]) + self.bytes.capacity() + (self.ends.capacity() + entries) * size_of::<u32>()
+    }
+
+    pub fn into_values(self) -> Result<ArrayRef> {
+        let nulls = validity(self.ends.len(), self.null);
+        let offsets = OffsetBuffer::new([0].into_iter().chain(self.ends).collect());
+        Ok(Arc::new(StringArray::try_new(offsets, self.bytes.into(), nulls)?))
+    }
+
+    fn of_codes(&mut self, codes: &UInt32Array, entries: &ArrayRef) -> Result<Vec<u32>> {
+        let last = self.dictionary.take().filter(|(last, _)| is_same(last, entries));
+        let (_, mut numbers) = last.unwrap_or_else(|| (Arc::clone(entries), vec![UNKNOWN; entries.len() + 1]));
+        let with_nulls = codes.nulls().filter(|nulls| nulls.null_count() > 0).map(|nulls| {
+            let mut filled = vec![entries.len() as u32; codes.len()];
+            nulls.valid_indices().for_each(|row| filled[row] = codes.value(row));
+            filled
+        });
+        let codes = with_nulls.as_deref().unwrap_or(codes.values());
+        let mut found = codes.iter().map(|code| numbers[*code as usize]).collect::<Vec<_>>();
+        if found.iter().fold(false, |any, number| any | (*number == UNKNOWN)) {
+            // Without a branch, which nothing could predict.
+            let (mut unknown, mut count) = (vec![0; codes.len()], 0);
+            for code in codes {
+                let number = &mut numbers[*code as usize];
+                unknown[count] = *code;
+                count += usize::from(*number == UNKNOWN);
+                *number = (*number).min(MET);
+            }
+            let new = self.of_rows(entries.as_string(), count, |at| unknown[at] as usize)?;
+            unknown.iter().zip(new).for_each(|(code, number)| numbers[*code as usize] = number);
+            found.iter_mut().zip(codes).for_each(|(found, code)| *found = numbers[*code as usize]);
+        }
+        self.dictionary = Some((Arc::clone(entries), numbers));
+        Ok(found)
+    }
+
+    /// The numbers of `count` texts, of which `row` says where they are. A row behind the last is NULL.
+    fn of_rows(&mut self, texts: &StringArray, count: usize, row: impl Fn(usize) -> usize) -> Result<Vec<u32>> {
+        let (offsets, bytes, nulls) = (texts.value_offsets(), texts.value_data(), texts.nulls());
+        let text = |row: usize| {
+            let is_there = row < texts.len() && nulls.is_none_or(|nulls| nulls.is_valid(row));
+            is_there.then(|| &bytes[offsets[row] as usize..offsets[row + 1] as usize])
+        };
+        let (mut numbers, mut block) = (Vec::with_capacity(count), Vec::with_capacity(count.min(PREFETCH_ROWS)));
+        for start in (0..count).step_by(PREFETCH_ROWS) {
+            block.clear();
+            let texts = (start..count.min(start + PREFETCH_ROWS)).map(|at| text(row(at)));
+            block.extend(texts.map(|text| (text, text.map_or(0, |text| (xxh3_64(text) >> 32) as u32))));
+            self.make_room(block.len());
+            self.prefetch(&block);
+            for (text, hash) in &block {
+                numbers.push(match text {
+                    Some(text) => self.number(text, *hash)?,
+                    None => self.null(),
+                });
+            }
+        }
+        Ok(numbers)
+    }
+
+    /// The slots, then the texts that they point to.
+    fn prefetch(&self, block: &[(Option<&[u8]>, u32)]) {
+        if self.len() > PREFETCH_ROWS {
+            let slots = block.iter().map(|(_, hash)| &self.slots[home(*hash, self.slots.len())]);
+            black_box(slots.clone().fold(0, |any, slot| any | slot.stored));
+            black_box(slots.fold(0, |any, slot| any | self.bytes.get(slot.start as usize).copied().unwrap_or(0)));
+        }
+    }
+
+    fn number(&mut self, text: &[u8], hash: u32) -> Result<u32> {
+        let mut at = home(hash, self.slots.len());
+        while let slot @ Slot { stored: 1.., .. } = self.slots[at] {
+            if slot.hash == hash && self.bytes[slot.start as usize..slot.end as usize] == *text {
+                return Ok(slot.stored - 1);
+            }
+            at = (at + 1) & (self.slots.len() - 1);
+        }
+        let start = self.bytes.len();
+        let end = i32::try_from(start + text.len()).map_err(|_| {
+            hide(Error::new(
+                SqlState::PROGRAM_LIMIT_EXCEEDED,
+                "the texts that rows are grouped by have more than 2 GiB",
+            ))
+        })?;
+        self.bytes.extend_from_slice(text);
+        self.ends.push(end);
+        self.slots[at] = Slot { hash, stored: self.ends.len() as u32, start: start as u32, end: end as u32 };
+        Ok(self.ends.len() as u32 - 1)
+    }
+
+    fn null(&mut self) -> u32 {
+        *self.null.get_or_insert_with(|| {
+            self.ends.push(self.bytes.len() as i32);
+            self.ends.len() as u32 - 1
+        })
+    }
+
+    fn make_room(&mut self, more: usize) {
+        let wanted = self.len() + more;
+        if self.slots.len() >= wanted * SLOTS_PER_KEY_MIN {
+            return;
+        }
+        let mut slots = vec![Slot::default(); slots_count(wanted)];
+        for slot in self.slots.iter().filter(|slot| slot.stored != 0) {
+            let mut at = home(slot.hash, slots.len());
+            while slots[at].stored != 0 {
+                at = (at + 1) & (slots.len() - 1);
+            }
+            slots[at] = *slot;
+        }
+        self.slots = slots;
+    }
+}
+
+/// By the upper bits, so that slots keep their order when the table grows.
+fn home(hash: u32, slots_count: usize) -> usize {
+    ((u64::from(hash) * slots_count as u64) >> 32) as usize
+}

@@ -1,0 +1,26 @@
+//! A projection with this run's constants. Making a `ProjectionExec` anew takes longer than computing a few rows.
+
+use super::substitute::{Operator, Run};
+use arrow::array::{RecordBatch, RecordBatchOptions};
+use datafusion::common::Result;
+use datafusion::execution::SendableRecordBatchStream;
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use futures::StreamExt;
+use std::sync::Arc;
+
+pub(super) struct Projection(pub Arc<[Arc<dyn PhysicalExpr>]>);
+
+impl Operator for Projection {
+    fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
+        let (exprs, schema) = (Arc::clone(&self.0), Arc::clone(&run.schema));
+        let batches = input.map(move |batch| {
+            let (batch, _busy) = (batch?, run.metrics.elapsed_compute().timer());
+            let columns = exprs.iter().map(|expr| expr.evaluate(&batch)?.into_array_of_size(batch.num_rows()));
+            let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+            run.metrics.record_output(batch.num_rows());
+            Ok(RecordBatch::try_new_with_options(Arc::clone(&run.schema), columns.collect::<Result<_>>()?, &options)?)
+        });
+        Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
+    }
+}
