@@ -222,3 +222,58 @@ async fn rows_are_locked_in_all_four_strengths() {
         a.run("COMMIT").await;
     }
 }
+
+/// More workers than the rows they prefer: all want the oldest job, and every job is worth a look by each.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn workers_that_skip_locked_jobs_take_each_exactly_once() {
+    const JOBS: i64 = 120;
+    let server = Server::start().await;
+    let session = server.connect().await;
+    session.run("CREATE TABLE jobs (id bigint PRIMARY KEY)").await;
+    session.run(&format!("INSERT INTO jobs SELECT generate_series(1, {JOBS})")).await;
+    let mut workers = Vec::new();
+    for worker in 0..6 {
+        let session = server.connect().await;
+        workers.push(tokio::spawn(async move {
+            let mut done = Vec::new();
+            for turn in 0.. {
+                session.run("BEGIN").await;
+                let next = numbers(&session, "SELECT id FROM jobs ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED").await;
+                let [id] = next[..] else { break };
+                assert_eq!(session.run(&format!("DELETE FROM jobs WHERE id = {id}")).await, 1);
+                // A job that is given back is there for the next look of this worker at the latest.
+                let fails = (worker + turn) % 5 == 0;
+                session.run(if fails { "ROLLBACK" } else { "COMMIT" }).await;
+                done.extend((!fails).then_some(id));
+            }
+            session.run("COMMIT").await;
+            done
+        }));
+    }
+    let mut done = futures::future::try_join_all(workers).await.unwrap().concat();
+    done.sort_unstable();
+    assert_eq!(done, (1..=JOBS).collect::<Vec<_>>());
+    assert_eq!(session.number("SELECT count(*) FROM jobs").await, 0);
+}
+
+/// Sessions queue at a row by its key. One that only named the key, or gave the row back, must not keep the others away.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_row_that_was_not_changed_or_was_given_back_is_free() {
+    let server = Server::start().await;
+    let (a, b) = (server.connect().await, server.connect().await);
+    a.run("CREATE TABLE jobs (id bigint PRIMARY KEY, n bigint); INSERT INTO jobs VALUES (1, 0), (2, 0)").await;
+    b.run("SET lock_timeout = '5s'").await;
+    let harmless = [
+        "UPDATE jobs SET n = 7 WHERE id = 1 AND n < 0",
+        "SAVEPOINT s; UPDATE jobs SET n = 7 WHERE id = 1; ROLLBACK TO s",
+        "SAVEPOINT s; SELECT id FROM jobs ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED; ROLLBACK TO s",
+    ];
+    for statements in harmless {
+        a.run(&format!("BEGIN; {statements}")).await;
+        let first = numbers(&b, "SELECT id FROM jobs ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED").await;
+        assert_eq!(first, [1], "{statements}");
+        assert_eq!(b.run("UPDATE jobs SET n = n + 1 WHERE id = 1").await, 1, "{statements}");
+        a.run("COMMIT").await;
+    }
+    assert_eq!(numbers(&a, "SELECT n FROM jobs ORDER BY id").await, [3, 0]);
+}

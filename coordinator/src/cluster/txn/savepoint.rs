@@ -73,6 +73,7 @@ impl Transaction {
         };
         self.staging.discard(savepoint.sub).await?;
         self.cluster.locks.give_up_rows(self.id.number);
+        self.turns.clear();
         self.view = view;
         self.changes.truncate(savepoint.changes_count);
         let mut released = Vec::new();

@@ -3,7 +3,7 @@
 use super::cluster::Cluster;
 use super::history::Moment;
 use super::listing::Phase;
-use super::locks::{Owner, Waiter};
+use super::locks::{Owner, RowName, RowTurn, Waiter};
 use super::log::unknown_outcome;
 use super::repeats::KEY_BYTES_MAX;
 use super::replicas::{Entry, Touched};
@@ -19,6 +19,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Queues are for transactions of few rows.
+const TURNS_MAX: usize = 64;
 
 /// Dropping it aborts it in the background.
 pub struct Transaction {
@@ -56,6 +59,8 @@ pub struct Transaction {
     /// What of the above goes when the transaction is taken back to a savepoint.
     pub(super) journal: Journal,
     pub(super) staging: Staging,
+    /// In the queues at rows that it holds. Given up when it is dropped: by then snapshots show its commit.
+    pub(super) turns: Vec<RowTurn>,
     /// It need not be durable when `commit` returns.
     pub(super) asynchronous: bool,
     /// What it has read; `None` when that may change before it commits.
@@ -103,6 +108,7 @@ impl Transaction {
             shared: BTreeSet::new(),
             journal: Journal::default(),
             staging: Staging::new(id, waiter),
+            turns: Vec::new(),
             asynchronous: false,
             reads: None,
             key: None,
@@ -143,6 +149,15 @@ impl Transaction {
     /// Its statement has failed: what is on its way waits for nobody any more.
     pub fn give_up_waiting(&mut self) {
         self.staging.give_up_waiting();
+    }
+
+    pub(crate) fn has_turn(&self, row: RowName) -> bool {
+        self.turns.iter().any(|turn| turn.row == row)
+    }
+
+    /// Keeps the turns at rows that it has changed or locked, or some of them.
+    pub(crate) fn keep_turns(&mut self, turns: impl IntoIterator<Item = RowTurn>) {
+        self.turns.extend(turns.into_iter().take(TURNS_MAX - self.turns.len()));
     }
 
     /// Whether there is anything to commit.
@@ -334,6 +349,7 @@ impl Drop for Transaction {
             shared: std::mem::take(&mut self.shared),
             journal: Journal::default(),
             staging,
+            turns: Vec::new(),
             asynchronous: false,
             reads: None,
             key: None,

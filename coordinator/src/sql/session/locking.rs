@@ -10,6 +10,7 @@ use super::relations::Own;
 use super::write::{Start, Target, Writing, parsed_expr};
 use crate::cluster::catalog::Relation;
 use crate::cluster::ingest::{Addresses, Met};
+use crate::cluster::txn::locks::{RowName, RowTurn};
 use crate::service::{Outcome, OutputColumn, Tag};
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, is_not_null, take_record_batch};
@@ -23,6 +24,8 @@ use engine::plan::Memory;
 use engine::plan::target::ADDRESS;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState, WriteKind};
+use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// So many locked rows are passed over in the search for free ones.
@@ -74,6 +77,11 @@ impl Count {
 impl LockingPlan {
     pub fn params(&self) -> Vec<PgType> {
         self.query.params()
+    }
+
+    /// Whether it skips rows at which another statement has the turn, without asking their nodes.
+    fn skips_by_turns(&self) -> bool {
+        self.nonblock == Some(NonBlock::SkipLocked) && matches!(self.targets[..], [(_, WriteKind::Lock)])
     }
 
     pub fn columns(&self) -> Vec<OutputColumn> {
@@ -235,6 +243,8 @@ async fn attempt(
 ) -> Result<(Memory, Vec<RecordBatch>)> {
     let catalog = session.catalog().await;
     let own = plan.targets.iter().map(|(target, _)| target.relation(&catalog, Vec::new())).collect::<Own>();
+    // These may be changed by the time they are tried, and would make the statement begin again.
+    let held = if plan.skips_by_turns() { session.front.cluster.locks().row_queues.taken() } else { HashSet::new() };
     let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
     let memory = session.front.engine.memory("locked rows");
     let mut batches = Vec::new();
@@ -245,7 +255,7 @@ async fn attempt(
     }
     drop(stream);
     let kept = match plan.nonblock {
-        Some(NonBlock::SkipLocked) => free(session, plan, params, batches).await?,
+        Some(NonBlock::SkipLocked) => free(session, plan, params, batches, &held).await?,
         _ => {
             lock(session, plan, &batches, plan.nonblock.is_some()).await?;
             batches
@@ -301,53 +311,96 @@ fn addresses(batch: &RecordBatch, target: usize) -> Result<Addresses> {
     }
 }
 
-/// SKIP LOCKED: the first rows that nobody else holds, now locked. Many are tried together; where one of them is held, by
-/// halves.
+/// SKIP LOCKED: the first rows that nobody else holds, now locked. Others had the turn at `held` when the statement began.
 async fn free(
     session: &mut Session,
     plan: &LockingPlan,
     params: &[ScalarValue],
     batches: Vec<RecordBatch>,
+    held: &HashSet<RowName>,
 ) -> Result<Vec<RecordBatch>> {
-    let (limit, mut offset) = match plan.wanted {
+    let (limit, offset) = match plan.wanted {
         Some((limit, offset)) => (limit.value(params)?, offset.value(params)?),
         None => (u64::MAX, 0),
     };
-    let (mut kept, mut left) = (Vec::new(), limit);
+    let as_count = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
+    // No more than is wanted: what is locked stays so.
+    let (mut missing, mut offset) =
+        (if limit == 0 { 0 } else { as_count(limit.saturating_add(offset)) }, as_count(offset));
+    let mut kept = Vec::new();
     for batch in batches {
-        let mut ranges = vec![(0, batch.num_rows())];
-        let mut locked: Vec<u32> = Vec::new();
-        while let Some((start, end)) = ranges.pop() {
-            if left == 0 || start == end {
-                continue;
+        let mut rows = 0..batch.num_rows();
+        while missing > 0 && !rows.is_empty() {
+            let candidates = candidates(session, plan, &batch, &mut rows, missing, held).await?;
+            let locked = lock_free(session, plan, &batch, candidates).await?;
+            let passed_over = offset.min(locked.len());
+            (missing, offset) = (missing - locked.len(), offset - passed_over);
+            if passed_over < locked.len() {
+                kept.push(taken(&batch, &locked[passed_over..])?);
             }
-            // No more than is wanted: what is locked stays so.
-            let most = usize::try_from(left.saturating_add(offset)).unwrap_or(usize::MAX);
-            let middle = start + most.min(end - start);
-            if middle < end {
-                ranges.push((middle, end));
-            }
-            match lock(session, plan, &[batch.slice(start, middle - start)], true).await {
-                Ok(()) => {
-                    for row in start..middle {
-                        match offset {
-                            0 => (locked.push(row as u32), left -= 1).1,
-                            _ => offset -= 1,
-                        }
-                    }
-                }
-                Err(error) if error.code != SqlState::LOCK_NOT_AVAILABLE => return Err(error),
-                Err(_) if middle - start == 1 => {}
-                Err(_) => {
-                    let half = start + (middle - start) / 2;
-                    ranges.extend([(half, middle), (start, half)]);
-                }
-            }
-        }
-        if !locked.is_empty() {
-            let taken = take_record_batch(&batch, &UInt32Array::from(locked));
-            kept.push(taken.map_err(|error| Error::internal(error.to_string()))?);
         }
     }
     Ok(kept)
+}
+
+/// A row of a batch, with the turn at it.
+type Candidate = (u32, Option<RowTurn>);
+
+/// The next `count` of the `rows` that nobody else is known to hold.
+async fn candidates(
+    session: &mut Session,
+    plan: &LockingPlan,
+    batch: &RecordBatch,
+    rows: &mut std::ops::Range<usize>,
+    count: usize,
+    held: &HashSet<RowName>,
+) -> Result<Vec<Candidate>> {
+    let addresses = addresses(batch, 0)?;
+    if !plan.skips_by_turns() || addresses.len() != batch.num_rows() {
+        return Ok(rows.take(count).map(|row| (row as u32, None)).collect());
+    }
+    let (queues, transaction) = (Arc::clone(&session.front.cluster.locks().row_queues), session.transaction());
+    let transaction = transaction.lock().await;
+    // A join may show one row several times.
+    let mut own = HashSet::new();
+    let candidate = |row: usize| {
+        let name = RowName::Address(addresses.get(row));
+        if own.contains(&name) || transaction.has_turn(name) {
+            return Some((row as u32, None));
+        }
+        let turn = if held.contains(&name) { None } else { queues.try_enter(name) }?;
+        own.insert(name);
+        Some((row as u32, Some(turn)))
+    };
+    Ok(rows.filter_map(candidate).take(count).collect())
+}
+
+/// Those of the rows that could be locked. They are tried together; where one of them is held, by halves.
+async fn lock_free(
+    session: &mut Session,
+    plan: &LockingPlan,
+    batch: &RecordBatch,
+    rows: Vec<Candidate>,
+) -> Result<Vec<u32>> {
+    let (mut tries, mut locked) = (vec![rows], Vec::new());
+    while let Some(mut tried) = tries.pop().filter(|tried| !tried.is_empty()) {
+        let rows = tried.iter().map(|(row, _)| *row).collect::<Vec<_>>();
+        match lock(session, plan, &[taken(batch, &rows)?], true).await {
+            Ok(()) => {
+                locked.extend(rows);
+                session.transaction().lock().await.keep_turns(tried.into_iter().filter_map(|(_, turn)| turn));
+            }
+            Err(error) if error.code != SqlState::LOCK_NOT_AVAILABLE => return Err(error),
+            Err(_) if tried.len() == 1 => {}
+            Err(_) => {
+                let later = tried.split_off(tried.len() / 2);
+                tries.extend([later, tried]);
+            }
+        }
+    }
+    Ok(locked)
+}
+
+fn taken(batch: &RecordBatch, rows: &[u32]) -> Result<RecordBatch> {
+    take_record_batch(batch, &UInt32Array::from(rows.to_vec())).map_err(|error| Error::internal(error.to_string()))
 }

@@ -2,13 +2,15 @@
 //! else wants to change. Nodes find out who holds a row, and say so at once; the waiting is done here, where all who wait
 //! are known, and a deadlock is found as it comes about.
 //!
-//! `core` decides who may go on, `waiter` repeats the calls that were refused. Nothing of it is on disk: transactions and
+//! `core` decides who may go on, `waiter` repeats the calls that were refused, `row_queues` saves most of these at hot rows. Nothing of it is on disk: transactions and
 //! sessions end with their coordinator.
 
 pub(super) mod core;
+mod row_queues;
 mod waiter;
 
 pub use self::core::{AdvisoryKey, Mode, Object, Owner, Term, Wanted};
+pub(crate) use row_queues::{RowName, RowTurn};
 pub(crate) use waiter::Waiter;
 
 use self::core::{Core, Ticket};
@@ -29,6 +31,7 @@ const NAMELESS: u64 = 1 << 32;
 pub struct Locks {
     state: Mutex<State>,
     nameless: AtomicU64,
+    pub(crate) row_queues: Arc<row_queues::RowQueues>,
 }
 
 #[derive(Default)]

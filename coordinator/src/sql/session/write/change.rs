@@ -7,6 +7,7 @@ use super::constants::is_constant;
 use super::foreign_keys::{KeyEvent, referred_columns, take_away};
 use super::new_row::NewRow;
 use super::returning::{FromColumn, Returning};
+use super::row_key::RowKey;
 use super::set::{Assigned, assigned, reads_rows, sets_key};
 use super::target::{Target, Writing};
 use super::triggers::Event;
@@ -37,6 +38,8 @@ pub struct ChangePlan {
     pub writing: Writing,
     pub target: Target,
     query: QueryPlan,
+    /// The only row that it may change.
+    pub(super) row_key: Option<RowKey>,
     /// A row may be met several times.
     joined: bool,
     /// Equal keys may only be looked for when all rows that give theirs up are gone.
@@ -311,6 +314,7 @@ async fn plan(
     };
     Ok(ChangePlan {
         writing: event.writing,
+        row_key: scope.selection.filter(|_| scope.from.is_empty()).and_then(|condition| RowKey::of(&target, condition)),
         target,
         query,
         joined: !scope.from.is_empty(),

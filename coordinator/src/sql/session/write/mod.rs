@@ -4,7 +4,7 @@
 //! `target` the table and its rights · `insert`, `constants` (VALUES without a query), `gather` (many of them in one
 //! write) · `set` SET lists, `element` of their subscripts, `new_row` what they make · `change` UPDATE and DELETE · `merge` · `conflict` ON CONFLICT ·
 //! `returning` · `assign` values to columns · `computed` what each row has of its own ·
-//! `foreign_keys` · `with` parts that write · `view` what goes through one · `rerun` what lost a race ·
+//! `foreign_keys` · `with` parts that write · `view` what goes through one · `rerun` what lost a race, `row_key` avoids most ·
 //! `alone` the only statement of a transaction.
 //!
 //! Invariants
@@ -31,6 +31,7 @@ mod merge;
 mod new_row;
 mod rerun;
 mod returning;
+mod row_key;
 mod set;
 mod target;
 #[cfg(test)]
@@ -304,6 +305,10 @@ pub(super) async fn run(
 ) -> Result<Outcome> {
     session.check_writable(plan.writing().command())?;
     plan.target().check_rights(session, plan.writing()).await?;
+    let turn = match plan {
+        WritePlan::Change(ChangePlan { row_key: Some(key), .. }) => key.turn(session, params).await?,
+        _ => None,
+    };
     let renewed = renewed(session, statement, plan).await?;
     let plan = renewed.as_ref().unwrap_or(plan);
     let mut start = Start::of(session, plan.table(), plan.never_races()).await?;
@@ -321,6 +326,9 @@ pub(super) async fn run(
         };
         match done {
             Ok(done) => {
+                if turn.is_some() && done.rows > 0 {
+                    session.transaction().lock().await.keep_turns(turn);
+                }
                 // They look after their own races.
                 if !session.parts.is_running() {
                     Box::pin(settle(session, false)).await?;
