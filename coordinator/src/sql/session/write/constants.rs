@@ -5,7 +5,7 @@
 //! number that does not fit its column, so that errors are worded in one place.
 //!
 //! Taken: quoted literals, NULL, DEFAULT, numbers for columns of numbers (and whole ones for text), booleans for
-//! booleans, `now()` for `timestamptz`, parameters; each of these also behind a cast to the column's own type.
+//! booleans, `now()` for timestamps, parameters; each of these also behind a cast to the column's own type.
 
 use super::assign::{is_default, parsed_expr};
 use crate::sql::session::define::column_type;
@@ -243,7 +243,9 @@ fn cell<'a>(expr: &'a Expr, ty: &PgType) -> Option<Cell<'a>> {
                 _ => None,
             }
         }
-        Expr::Function(call) => (*ty.unlimited() == PgType::Timestamptz && is_now(call)).then_some(Cell::Now),
+        Expr::Function(call) => {
+            (matches!(ty.unlimited(), PgType::Timestamptz | PgType::Timestamp) && is_now(call)).then_some(Cell::Now)
+        }
         expr => is_default(expr).then_some(Cell::Default),
     }
 }
@@ -393,6 +395,10 @@ fn append(
         }
         Cell::Text(text) => builder.append_text(text.as_bytes())?,
         Cell::Value(value) => builder.append_scalar(value)?,
+        Cell::Now if *ty.unlimited() == PgType::Timestamp => {
+            let local = context.zone.to_local(context.now_us).ok_or_else(|| Error::internal("now is out of range"))?;
+            builder.append_scalar(&ScalarValue::TimestampMicrosecond(Some(local), None))?;
+        }
         Cell::Now => {
             builder.append_scalar(&ScalarValue::TimestampMicrosecond(Some(context.now_us), Some("UTC".into())))?;
         }

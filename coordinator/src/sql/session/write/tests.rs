@@ -240,11 +240,12 @@ const CELLS: &[(&str, &[&str], &[&str])] = &[
             "TIMESTAMP '2024-01-01'",
             "'2024-01-01'::timestamp",
             "'2024-03-31 02:30'",
+            "now()",
+            "CURRENT_TIMESTAMP",
         ],
         &[
             "'x'",
             "1",
-            "now()",
             "'2024-01-01'::date",
             "'2024-01-01'::timestamptz",
             "'2024-13-01'",
