@@ -8,7 +8,7 @@ use super::tree::OutColumn;
 use super::value::{Interval, Row, Value};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
-use engine::types::{TimeLimits, parse_scalar};
+use engine::types::{TimeLimits, parse_scalar, write_decimal, write_float8};
 use proto::{Error, Result, SqlState};
 
 pub(crate) fn is_text(ty: &PgType) -> bool {
@@ -370,28 +370,18 @@ fn quote_field(text: &str) -> String {
     }
 }
 
-fn float_text(f: f64) -> String {
-    match f {
-        f if f.is_nan() => "NaN".to_owned(),
-        f if f.is_infinite() => if f > 0.0 { "Infinity" } else { "-Infinity" }.to_owned(),
-        f if f != 0.0 && !(1e-4..1e15).contains(&f.abs()) => {
-            let text = format!("{f:e}");
-            let (digits, exponent) = text.split_once('e').unwrap_or((&text, "0"));
-            let exponent: i32 = exponent.parse().unwrap_or(0);
-            let sign = if exponent < 0 { '-' } else { '+' };
-            format!("{digits}e{sign}{:02}", exponent.abs())
-        }
-        f => f.to_string(),
-    }
+fn float_text(value: f64) -> String {
+    written(|out| write_float8(value, out))
 }
 
 pub(crate) fn numeric_text(number: i128, scale: u8) -> String {
-    if scale == 0 {
-        return number.to_string();
-    }
-    let digits = format!("{:0>width$}", number.unsigned_abs(), width = scale as usize + 1);
-    let (whole, fraction) = digits.split_at(digits.len() - scale as usize);
-    format!("{}{whole}.{fraction}", if number < 0 { "-" } else { "" })
+    written(|out| write_decimal(number, scale as i8, out))
+}
+
+fn written(write: impl FnOnce(&mut Vec<u8>)) -> String {
+    let mut out = Vec::new();
+    write(&mut out);
+    String::from_utf8_lossy(&out).into_owned()
 }
 
 /// What clients see of a finished result: names in reg* columns, the text of records.
