@@ -138,6 +138,10 @@ pub struct Sql {
     #[arg(long, env = "SERIATIM_HTTP_ADDR", value_name = "HOST:PORT")]
     pub http_addr: Option<SocketAddr>,
 
+    /// The folder whose files superusers may read and write with COPY [default: none]
+    #[arg(long, env = "SERIATIM_COPY_DIR", value_name = "DIR")]
+    pub copy_dir: Option<PathBuf>,
+
     /// How far back BEGIN AS OF SYSTEM TIME and `backup --as-of` can read, up to 12h. Removed rows and dropped chunks stay for
     /// so long
     #[arg(long, default_value = "0s", env = "SERIATIM_HISTORY", value_name = "TIME", value_parser = history)]

@@ -2,6 +2,7 @@
 //! Open the data, bind the ports, say where, lead whenever this coordinator may, close in the opposite order.
 
 use crate::args;
+use crate::copy_dir::CopyDir;
 use crate::health::Standing;
 use crate::http;
 use crate::local_nodes::LocalNodes;
@@ -15,7 +16,7 @@ use coordinator::frontend::Relay;
 use coordinator::frontend::flight::Flight;
 use coordinator::frontend::http::{Http, HttpOptions};
 use coordinator::frontend::pg::{self, ServeOptions};
-use coordinator::service::Cancels;
+use coordinator::service::{Cancels, CopyFiles};
 use coordinator::sql::session::{Front, FrontOptions, Gate};
 use engine::exec::EngineOptions;
 use engine::plan::Engine;
@@ -83,6 +84,7 @@ impl Cluster {
             0 => None,
             bytes_max => Some(Spill::open(&options.data_dir.join("coordinator").join("spill"), bytes_max)?),
         };
+        let copy_dir = options.copy_dir.as_ref().map(|dir| CopyDir::open(dir, &options.data_dir)).transpose()?;
         let threads = std::thread::available_parallelism().map_or(QUERY_PARTITIONS, usize::from);
         let workers = Workers::new(threads, SPILL_READERS).context("cannot start query threads")?;
         let mut serve_options = ServeOptions::new(world.rng.clone());
@@ -118,6 +120,7 @@ impl Cluster {
                 connections_max: options.connections_max,
                 encrypts: tls.is_some(),
                 configuration,
+                copy_files: copy_dir.map(|dir| Arc::new(dir) as Arc<dyn CopyFiles>),
             },
             world,
             spill,

@@ -33,6 +33,7 @@ pub struct ClusterOptions {
     /// Where the only one of them listens; `None`: they do not, and this is no `server`.
     pub node_addr: Option<SocketAddr>,
     pub http_addr: Option<SocketAddr>,
+    pub copy_dir: Option<PathBuf>,
     pub tls: Option<TlsFiles>,
     pub core: txn::ClusterOptions,
 }
@@ -54,6 +55,7 @@ impl ClusterOptions {
             write_memory_bytes: memory::default_write_memory_bytes(machine::memory_bytes()),
             local_nodes: vec![NodeName::from("dn1"), NodeName::from("dn2")],
             http_addr: None,
+            copy_dir: None,
             node_addr: None,
             tls: None,
             core: txn::ClusterOptions::default(),
@@ -88,6 +90,7 @@ impl ClusterOptions {
             query_memory_bytes: args.query_memory.bytes(),
             spill_bytes_max: args.query_memory.spill_bytes_max(),
             http_addr: args.http_addr,
+            copy_dir: args.copy_dir,
             tls: args.tls.open()?,
             core: txn::ClusterOptions {
                 replicas: args.replication.options(),

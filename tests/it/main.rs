@@ -10,7 +10,9 @@
 //!   server answered into `tests/slt`.
 //! - `SERIATIM_SLT`: only the scripts whose name contains it.
 //! - `SERIATIM_COMPAT`: the commit whose data directories `compat::record` writes.
-//! - `SERIATIM_LOAD_SECONDS`: how long `mixed_load` runs. `SERIATIM_FAULTS`: how many machines die in `replicas::servers`.
+//! - `SERIATIM_BINARY`: the server to start instead of the one that is built with the tests, such as a release build.
+//! - `SERIATIM_LOAD_SECONDS`, `SERIATIM_LOAD_PAUSE_MS`: how long and how hard `mixed_load` runs.
+//! - `SERIATIM_FAULTS`: how many machines die in `replicas::servers`.
 //! - `SERIATIM_CLIENTS=1`: also the tests that need psql, and Python with the packages that `.ci/run` installs
 //!   (`SERIATIM_PYTHON`); it sets both.
 //!
@@ -28,6 +30,7 @@ mod container;
 mod continuous;
 mod contract;
 mod copy;
+mod copy_files;
 mod crash;
 mod cut_off;
 mod differential;
@@ -50,6 +53,7 @@ mod link;
 mod locks;
 mod mixed_load;
 mod overload;
+mod pgbench;
 mod psql;
 mod readers;
 mod replicas;

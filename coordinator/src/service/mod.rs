@@ -14,6 +14,7 @@ pub mod audit;
 pub(crate) mod cancel;
 mod configuration;
 mod conversation;
+mod copy_files;
 mod notice;
 mod notification;
 mod offer;
@@ -27,6 +28,7 @@ pub use configuration::{Configuration, ConfigurationFiles, Configured};
 pub use conversation::{
     Authentication, Conversation, Frontdoor, Gathered, REPORTED_PARAMETERS, Startup, TransactionStatus,
 };
+pub use copy_files::{CopyFiles, FileContent};
 pub use notice::{Notice, Severity};
 pub use notification::{Inbox, Notification};
 pub use offer::{OfferRequest, OfferedRows};

@@ -1,6 +1,7 @@
-//! COPY FROM STDIN and COPY TO STDOUT. COPY to or from files of the server is refused.
+//! COPY FROM and COPY TO, between a table or a query and bytes.
 
 use super::Session;
+use super::copy_file::CopyFile;
 use super::filter::RowFilter;
 use super::parse::fold;
 use super::query::rows_of;
@@ -19,7 +20,7 @@ use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::Schema;
 use bytes::Bytes;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{CopySource, CopyTarget, Expr, Statement};
+use datafusion::sql::sqlparser::ast::{CopySource, Expr, Statement};
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 use engine::types::TimeContext;
@@ -38,20 +39,10 @@ pub(super) async fn run(
     let Statement::Copy { source, to, target, legacy_options, .. } = statement else {
         return Err(Error::internal("not a COPY"));
     };
-    match target {
-        CopyTarget::Stdin | CopyTarget::Stdout => {}
-        _ => {
-            return Err(Error::new(
-                SqlState::INSUFFICIENT_PRIVILEGE,
-                "permission denied to COPY to or from a file or a program",
-            )
-            .detail("The server reads and writes no files for its clients.")
-            .hint("COPY to stdout or from stdin, or psql's \\copy command, work for anyone."));
-        }
-    }
+    let file = CopyFile::of(session, target).await?;
     let direction = if *to { CopyDirection::To } else { CopyDirection::From };
     let form = CopyForm::parse(direction, settings, legacy_options)?;
-    match (to, source) {
+    let begun = match (to, source) {
         (true, _) if condition.is_some() => {
             Err(Error::new(SqlState::SYNTAX_ERROR, "WHERE clause not allowed with COPY TO"))
         }
@@ -61,6 +52,10 @@ pub(super) async fn run(
             copy_in(session, &super::define::object_name(table_name), names, form, condition).await
         }
         (false, CopySource::Query(_)) => Err(Error::new(SqlState::SYNTAX_ERROR, "COPY from a query is not possible")),
+    }?;
+    match file {
+        Some(file) => file.finish(begun).await,
+        None => Ok(begun),
     }
 }
 

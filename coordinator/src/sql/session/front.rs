@@ -16,7 +16,7 @@ use crate::jobs::Scheduler;
 use crate::service::access::Claim;
 use crate::service::scram::Verifier;
 use crate::service::{
-    Authentication, Cancels, Configuration, Conversation, Frontdoor, Notice, Startup, Statements, audit,
+    Authentication, Cancels, Configuration, Conversation, CopyFiles, Frontdoor, Notice, Startup, Statements, audit,
 };
 use crate::sql::pgcatalog::SlowQuery;
 use engine::plan::Engine;
@@ -47,6 +47,7 @@ pub struct FrontOptions {
     pub encrypts: bool,
     /// What the server's files say.
     pub configuration: Arc<Configuration>,
+    pub copy_files: Option<Arc<dyn CopyFiles>>,
 }
 
 /// What all sessions of a server share.

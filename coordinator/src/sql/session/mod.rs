@@ -2,7 +2,7 @@
 //!
 //! `front` lets clients in · `parse` text to statements · `variables` which settings there are · `block` the transaction
 //! block, `ending` its end · `dispatch` a statement to whoever runs it: `query` (SELECT; `nodes` is how it reaches them), `explain`, `write/` (INSERT, UPDATE, DELETE),
-//! `copy` (`filter` is its WHERE), `locking` (SELECT … FOR UPDATE), `cursor`, `control` (BEGIN, COMMIT), `savepoint`, `sequences`,
+//! `copy` (`filter` is its WHERE, `copy_file` its files), `locking` (SELECT … FOR UPDATE), `cursor`, `control` (BEGIN, COMMIT), `savepoint`, `sequences`,
 //! `notifications` (LISTEN, NOTIFY), `settings` (SET, SHOW), `prepared` (PREPARE, EXECUTE), `procedure/` (DO), `label` (what a dump says of hypertables), and the
 //! definitions in `define/` (tables, roles, databases, grants); `temporary` tables; `table_rewrite` all rows of a table anew;
 //! `backup` the past, backups and restores; `continuous/` refreshes and retention of continuous aggregates; `job` what jobs run.
@@ -22,6 +22,7 @@ mod continuous;
 mod control;
 mod conversation;
 mod copy;
+mod copy_file;
 mod cursor;
 mod define;
 mod dispatch;

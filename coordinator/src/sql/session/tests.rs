@@ -28,6 +28,7 @@ async fn front() -> (World, Front) {
         partitions: 1,
         connections_max: 100,
         encrypts: false,
+        copy_files: None,
         configuration: Arc::new(crate::service::Configuration::trusting()),
     };
     let cancels = Cancels::new(rng.clone());

@@ -51,6 +51,7 @@ async fn session() -> (World, Session) {
         partitions: 1,
         connections_max: 100,
         encrypts: false,
+        copy_files: None,
         configuration: Arc::new(crate::service::Configuration::trusting()),
     };
     let cancels = Cancels::new(Arc::new(NoRng));
