@@ -22,6 +22,8 @@ pub enum Command {
     Scale(ScaleArgs),
     /// Commits per second and their latency, with one coordinator and with three.
     Commits(CommitsArgs),
+    /// Writers that meet, under PostgreSQL's pgbench: readings with their devices, counters, a queue, transfers.
+    Pgbench(PgbenchArgs),
     /// Writes with one replica and with two, catch-up, a move under load, backup and restore.
     Replicas(ReplicasArgs),
     /// Continuous aggregates: refreshes, queries, the panels of a dashboard, and what they cost a COPY.
@@ -30,6 +32,25 @@ pub enum Command {
     Ticks(EventsArgs),
     /// Ingest by line protocol.
     Lines(LinesArgs),
+}
+
+#[derive(Parser)]
+pub struct PgbenchArgs {
+    /// Connections that write at the same time.
+    #[arg(long, value_delimiter = ',', default_value = "4,16")]
+    pub clients: Vec<u32>,
+    /// Devices, counters and accounts: the fewer, the more often writers meet.
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
+    pub rows: u32,
+    /// Seconds for each script and number of clients.
+    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..))]
+    pub seconds: u64,
+    /// Also this PostgreSQL, e.g. `host=127.0.0.1 port=5432 user=postgres`. Its tables `readings`, `devices`, `counters`, `queue`
+    /// and `accounts` are dropped.
+    #[arg(long)]
+    pub against: Option<String>,
+    #[command(flatten)]
+    pub place: PlaceArgs,
 }
 
 #[derive(Parser)]

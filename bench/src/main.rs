@@ -1,7 +1,7 @@
 //! Measures Seriatim from outside: `cargo run --release -p bench -- tsbs` generates the TSBS devops data, loads it and
 //! times the 15 queries, `events` does the same with visits of a web shop; `--peers` adds DuckDB and ClickHouse on the same
 //! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs,
-//! `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
+//! `pgbench` what writers that meet do, `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
 //! joins, `lines` ingest by line protocol.
 //!
 //! It is not a test and depends on none of our crates: it speaks what clients speak.
@@ -18,6 +18,7 @@ mod flamegraph;
 mod lines;
 mod load;
 mod peers;
+mod pgbench;
 mod profile;
 mod replicas;
 mod report;
@@ -43,6 +44,7 @@ fn main() -> Result<()> {
         Command::Lines(args) => runtime.block_on(lines::run(&args)),
         Command::Scale(args) => runtime.block_on(scale(args)),
         Command::Commits(args) => runtime.block_on(commits(args)),
+        Command::Pgbench(args) => runtime.block_on(pgbench::run(&args)),
         Command::Replicas(args) => runtime.block_on(replicas::run(&args)),
         Command::Aggregates(args) => runtime.block_on(aggregates::run(&args)),
     }
