@@ -182,7 +182,7 @@ async fn a_node_that_is_dead_at_insert_makes_it_fail_whole() {
     let mut cluster = Cluster::start(Shape::Processes).await;
     let session = table(&cluster).await;
     cluster.kill(Member::Node(0));
-    let insert = "INSERT INTO t SELECT timestamptz '2024-02-15 00:00+00', n, n FROM generate_series(0, 199) AS n";
+    let insert = "INSERT INTO t SELECT timestamptz '2024-01-15 00:00+00', n, n FROM generate_series(0, 199) AS n";
     let ended = tokio::time::timeout(NOTICED_WITHIN, session.client.simple_query(insert)).await;
     let error = error_of(&ended.expect("noticed in time").expect_err("one of two nodes is dead"));
     assert!(error.code().code().starts_with("08"), "{}: {}", error.code().code(), error.message());

@@ -1,9 +1,13 @@
-//! Everything at once for a while: rows that come in, dashboards, upserts of a small table, retention and compression. At the
+//! Everything at once for a while: COPY, dashboards, upserts of a small table, retention and compression. At the
 //! end all is there that should be, and memory, open files and logs are what they were half-way.
 //!
-//! `SERIATIM_LOAD_SECONDS` says for how long; 3600 is an hour. It prints what it measured.
+//! `SERIATIM_LOAD_SECONDS` says for how long; 3600 is an hour. `SERIATIM_LOAD_PAUSE_MS`: how long each client rests between its
+//! statements, which it otherwise does not. It prints what it measured.
 
 use crate::cluster::{Cluster, Session, Shape};
+use bytes::Bytes;
+use futures::SinkExt;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -42,19 +46,39 @@ fn at(minute: u64) -> String {
     format!("timestamptz '2024-01-01 00:00+00' + interval '{minute} minutes'")
 }
 
+fn knob(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |number| number.parse().unwrap())
+}
+
+async fn rest() {
+    match knob("SERIATIM_LOAD_PAUSE_MS", 0) {
+        0 => {}
+        pause => tokio::time::sleep(Duration::from_millis(pause)).await,
+    }
+}
+
+async fn copy_minute(session: &Session, minute: u64) {
+    let time = session.value(&format!("SELECT {}", at(minute))).await;
+    let rows: String = (1..=ROWS_PER_MINUTE).map(|n| format!("{time},{},{n}\n", n % DEVICES)).collect();
+    let mut sink = pin!(session.client.copy_in::<_, Bytes>("COPY t FROM STDIN (FORMAT csv)").await.unwrap());
+    sink.send(rows.into()).await.unwrap();
+    assert_eq!(sink.finish().await.unwrap(), ROWS_PER_MINUTE);
+}
+
 /// Repeats a statement until it is enough; how often it ran.
 async fn repeat(session: Session, enough: Arc<AtomicBool>, statement: impl Fn(u64) -> String) -> u64 {
     let mut runs = 0;
     while !enough.load(Ordering::Relaxed) {
         session.rows(&statement(runs)).await;
         runs += 1;
+        rest().await;
     }
     runs
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_mixed_load_leaves_everything_as_large_as_it_was() {
-    let seconds = std::env::var("SERIATIM_LOAD_SECONDS").map_or(SECONDS, |seconds| seconds.parse().unwrap());
+    let seconds = knob("SERIATIM_LOAD_SECONDS", SECONDS);
     let cluster = Cluster::start(Shape::Processes).await;
     let session = cluster.connect().await;
     session.run("CREATE TABLE t (time timestamptz NOT NULL, device integer, v double precision)").await;
@@ -68,9 +92,9 @@ async fn a_mixed_load_leaves_everything_as_large_as_it_was() {
     let writing = tokio::spawn(async move {
         while !stop.load(Ordering::Relaxed) {
             let minute = now.load(Ordering::Relaxed);
-            let rows = format!("generate_series(1, {ROWS_PER_MINUTE}) AS n");
-            writer.run(&format!("INSERT INTO t SELECT {}, n % {DEVICES}, n FROM {rows}", at(minute))).await;
+            copy_minute(&writer, minute).await;
             now.store(minute + 1, Ordering::Relaxed);
+            rest().await;
         }
     });
     let upsert = |run: u64| {

@@ -387,7 +387,8 @@ pub fn node_name(index: usize) -> String {
 
 /// The binary, with nothing of the developer's environment that it would read.
 pub fn binary() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_seriatim"));
+    let mut command =
+        Command::new(std::env::var_os("SERIATIM_BINARY").unwrap_or(env!("CARGO_BIN_EXE_seriatim").into()));
     command.env_remove("SERIATIM_SUPERUSER_PASSWORD").env_remove(FAILPOINT);
     command
 }
