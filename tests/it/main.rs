@@ -11,7 +11,7 @@
 //! - `SERIATIM_SLT`: only the scripts whose name contains it.
 //! - `SERIATIM_COMPAT`: the commit whose data directories `compat::record` writes.
 //! - `SERIATIM_BINARY`: the server to start instead of the one that is built with the tests, such as a release build.
-//! - `SERIATIM_LOAD_SECONDS`, `SERIATIM_LOAD_PAUSE_MS`: how long and how hard `mixed_load` runs.
+//! - `SERIATIM_LOAD_SECONDS`, `SERIATIM_LOAD_RATE`: how long and how hard `mixed_load` runs.
 //! - `SERIATIM_FAULTS`: how many machines die in `replicas::servers`.
 //! - `SERIATIM_CLIENTS=1`: also the tests that need psql, and Python with the packages that `.ci/run` installs
 //!   (`SERIATIM_PYTHON`); it sets both.

@@ -1,8 +1,8 @@
 //! Everything at once for a while: COPY, dashboards, upserts of a small table, retention and compression. At the
 //! end all is there that should be, and memory, open files and logs are what they were half-way.
 //!
-//! `SERIATIM_LOAD_SECONDS` says for how long; 3600 is an hour. `SERIATIM_LOAD_PAUSE_MS`: how long each client rests between its
-//! statements, which it otherwise does not. It prints what it measured.
+//! `SERIATIM_LOAD_SECONDS` says for how long; 3600 is an hour. `SERIATIM_LOAD_RATE`: statements a second of each client,
+//! else as many as it can. It prints what it measured.
 
 use crate::cluster::{Cluster, Session, Shape};
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use tokio::time::Interval;
 
 const SECONDS: u64 = 20;
 /// Of simulated time; each has so many rows.
@@ -50,10 +51,19 @@ fn knob(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |number| number.parse().unwrap())
 }
 
-async fn rest() {
-    match knob("SERIATIM_LOAD_PAUSE_MS", 0) {
-        0 => {}
-        pause => tokio::time::sleep(Duration::from_millis(pause)).await,
+/// Keeps a client to its rate of statements, if it has one.
+struct Pace(Option<Interval>);
+
+impl Pace {
+    fn new() -> Pace {
+        let rate = u32::try_from(knob("SERIATIM_LOAD_RATE", 0)).unwrap();
+        Pace(Duration::from_secs(1).checked_div(rate).map(tokio::time::interval))
+    }
+
+    async fn next(&mut self) {
+        if let Some(ticks) = &mut self.0 {
+            ticks.tick().await;
+        }
     }
 }
 
@@ -67,11 +77,11 @@ async fn copy_minute(session: &Session, minute: u64) {
 
 /// Repeats a statement until it is enough; how often it ran.
 async fn repeat(session: Session, enough: Arc<AtomicBool>, statement: impl Fn(u64) -> String) -> u64 {
-    let mut runs = 0;
+    let (mut runs, mut pace) = (0, Pace::new());
     while !enough.load(Ordering::Relaxed) {
         session.rows(&statement(runs)).await;
         runs += 1;
-        rest().await;
+        pace.next().await;
     }
     runs
 }
@@ -90,11 +100,12 @@ async fn a_mixed_load_leaves_everything_as_large_as_it_was() {
 
     let (writer, stop, now) = (cluster.connect().await, Arc::clone(&enough), Arc::clone(&written));
     let writing = tokio::spawn(async move {
+        let mut pace = Pace::new();
         while !stop.load(Ordering::Relaxed) {
             let minute = now.load(Ordering::Relaxed);
             copy_minute(&writer, minute).await;
             now.store(minute + 1, Ordering::Relaxed);
-            rest().await;
+            pace.next().await;
         }
     });
     let upsert = |run: u64| {

@@ -4,10 +4,10 @@
 
 use crate::cluster::{Cluster, Shape, free_addrs, scratch_dir};
 use crate::psql::{clients_wanted, run, text};
-use std::net::{SocketAddr, TcpStream};
+use std::io::{BufRead, BufReader};
+use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
-use std::process::{Child, Command};
-use std::time::Duration;
+use std::process::{Child, Command, Stdio};
 
 const CLIENTS: i64 = 6;
 const EACH: i64 = 10;
@@ -77,10 +77,10 @@ async fn clients_of_pgbouncer_share_sessions_between_transactions() {
     if file.metadata().unwrap().uid() == 0 {
         command.args(["-u", "nobody"]);
     }
-    let _pgbouncer = PgBouncer(command.arg("-q").arg(&file).spawn().expect("pgbouncer is installed"));
-    for _ in (0..300).take_while(|_| TcpStream::connect(pool).is_err()) {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    let mut pgbouncer = PgBouncer(command.arg(&file).stderr(Stdio::piped()).spawn().expect("pgbouncer is installed"));
+    let mut log = BufReader::new(pgbouncer.0.stderr.take().unwrap()).lines().map_while(Result::ok);
+    assert!(log.any(|line| line.contains("process up")), "pgbouncer has ended");
+    std::thread::spawn(move || log.for_each(drop));
     // Rows made by the server, and foreign keys. Prepared statements would need a session each.
     balances_agree_after_all_scripts(&cluster, pool, "-i -I dtGvpf", &["simple", "extended"]).await;
 }
