@@ -12,6 +12,7 @@
 //! - `SERIATIM_COMPAT`: the commit whose data directories `compat::record` writes.
 //! - `SERIATIM_BINARY`: the server to start instead of the one that is built with the tests, such as a release build.
 //! - `SERIATIM_LOAD_SECONDS`, `SERIATIM_LOAD_RATE`: how long and how hard `mixed_load` runs.
+//! - `SERIATIM_FULL_SIZE`: `capacity` runs at the size that the docs speak of.
 //! - `SERIATIM_FAULTS`: how many machines die in `replicas::servers`.
 //! - `SERIATIM_CLIENTS=1`: also the tests that need psql, and Python with the packages that `.ci/run` installs
 //!   (`SERIATIM_PYTHON`); it sets both.
@@ -23,6 +24,7 @@
 mod backup;
 mod bad_input;
 mod bank;
+mod capacity;
 mod clients;
 mod cluster;
 mod compat;
