@@ -290,6 +290,12 @@ impl PartialEq for KnownSchema {
 }
 
 impl TableDef {
+    /// Whether rows are checked and followed up alike in both.
+    pub fn has_rules_of(&self, other: &TableDef) -> bool {
+        (&self.checks, &self.triggers) == (&other.checks, &other.triggers)
+            && (&self.foreign_keys, &self.referenced_by) == (&other.foreign_keys, &other.referenced_by)
+    }
+
     pub fn column(&self, name: &str) -> Option<&ColumnDef> {
         self.columns.iter().find(|column| column.name == name)
     }

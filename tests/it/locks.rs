@@ -15,7 +15,7 @@ pub async fn until_one_waits(watcher: &Session) {
 }
 
 /// Runs the statement in a task of its own: the answer's SQLSTATE, empty for none.
-fn begun(session: Session, sql: &'static str) -> tokio::task::JoinHandle<(Session, String)> {
+pub fn begun(session: Session, sql: &'static str) -> tokio::task::JoinHandle<(Session, String)> {
     tokio::spawn(async move {
         let code = session.code(sql).await;
         (session, code)

@@ -58,6 +58,7 @@ mod overload;
 mod pgbench;
 mod psql;
 mod readers;
+mod redefinition;
 mod replicas;
 mod security;
 mod serializable;

@@ -78,3 +78,4 @@ pub use savepoint::Savepoint;
 pub use sequence::{Sequence, Snapshot};
 pub use serializable::Reads;
 pub use transaction::Transaction;
+pub use writes::redefined;

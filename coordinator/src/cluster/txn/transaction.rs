@@ -12,7 +12,7 @@ use super::sequence::Snapshot;
 use super::serializable::Reads;
 use crate::cluster::catalog::{CatalogChange, CatalogState};
 use crate::cluster::ingest::Staging;
-use engine::KeyDef;
+use engine::{KeyDef, TableDef};
 use futures::FutureExt;
 use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId, TxnId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -185,6 +185,13 @@ impl Transaction {
         }
         self.snapshot = snapshot;
         Ok(())
+    }
+
+    /// The table as this transaction found it and as it is now, if another has changed it since.
+    pub fn redefined(&self, table: TableId) -> Option<(Arc<TableDef>, Arc<TableDef>)> {
+        let newest = self.cluster.catalog.current();
+        let (known, newest) = (self.base.table_by_id(table)?, newest.table_by_id(table)?);
+        (!Arc::ptr_eq(known, newest) && known != newest).then(|| (Arc::clone(known), Arc::clone(newest)))
     }
 
     /// Before it reads rows. A commit shows in the catalog a moment before it does in snapshots: in between, a table that it has filled

@@ -113,6 +113,10 @@ impl Transaction {
 
     /// An address means something only to the replica that was read. The others get what that one says of the row.
     async fn claims(&mut self, table: &TableDef, rows: &Addresses, kind: WriteKind) -> Result<Vec<Block>> {
+        // A successor would lack the values of columns that the statement does not know.
+        if self.view.table_by_id(table.id).is_some_and(|now| now.next_column > table.next_column) {
+            return Err(redefined(&table.name));
+        }
         self.follow_replicas().await?;
         let mut blocks = Blocks::default();
         let mut to_identify = BTreeMap::<NodeName, (Vec<Arc<ChunkDef>>, Vec<ChunkWrite>)>::new();
@@ -214,6 +218,12 @@ impl Transaction {
         }
         Ok(chunk)
     }
+}
+
+/// For a statement that was planned for the table as it was before.
+pub fn redefined(table: &str) -> Error {
+    let text = format!("could not serialize access due to a concurrent change of table \"{table}\"");
+    Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("The transaction might succeed if retried.")
 }
 
 /// The statement can run again, and reads another one then.

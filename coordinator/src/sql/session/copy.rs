@@ -232,6 +232,9 @@ impl Target {
         condition: Option<&Expr>,
     ) -> Result<Target> {
         let table = writable_table(session, name, Writing::Insert).await?;
+        session.lock_for_rows(&table, Mode::RowExclusive).await?;
+        // As it is after the wait.
+        let table = writable_table(session, name, Writing::Insert).await?;
         session.lock_table(&table, Mode::RowExclusive, true).await?;
         let mut columns = target_columns(&table, names.clone())?;
         let is_computed = |column: &ColumnDef| matches!(column.source, ColumnSource::Computed(_));

@@ -138,7 +138,9 @@ pub(super) async fn execute(
             (SharedPlan::Write(_), _) => Err(Error::internal("a plan to write of a statement that does not")),
         },
         (_, Some(Plan::With(plan))) => Box::pin(write::run_with(session, plan, &params)).await,
-        (_, Some(Plan::Locking(plan))) => Box::pin(locking::run(session, plan, &params)).await,
+        (Command::Sql(Statement::Query(query)), Some(Plan::Locking(plan))) => {
+            Box::pin(locking::run(session, query, plan, &params)).await
+        }
         (Command::Sql(statement), Some(Plan::Write(plan))) => write::run(session, statement, plan, &params).await,
         (Command::Sql(statement), Some(Plan::Explain(plan))) => {
             Box::pin(explain::run(session, statement, plan, &params)).await

@@ -7,7 +7,7 @@ use super::Session;
 use super::define::object_name;
 use super::query::{self, QueryPlan};
 use super::relations::Own;
-use super::write::{Start, Target, Writing, parsed_expr};
+use super::write::{Start, Target, Writing, is_unchanged, parsed_expr};
 use crate::cluster::catalog::Relation;
 use crate::cluster::ingest::{Addresses, Met};
 use crate::cluster::txn::locks::{RowName, RowTurn};
@@ -217,13 +217,19 @@ fn some_more(query: &mut Query) -> Result<Option<(Count, Count)>> {
 
 /// # Errors
 /// `55P03` for NOWAIT; `40001`, `40P01`, and those of the query.
-pub(super) async fn run(session: &mut Session, plan: &LockingPlan, params: &[ScalarValue]) -> Result<Outcome> {
+pub(super) async fn run(
+    session: &mut Session,
+    query: &Query,
+    plan: &LockingPlan,
+    params: &[ScalarValue],
+) -> Result<Outcome> {
     let shares = plan.targets.iter().all(|(_, kind)| *kind == WriteKind::Share);
     session.check_writable(if shares { "SELECT FOR SHARE" } else { "SELECT FOR UPDATE" })?;
     let tables = plan.targets.iter().map(|(target, _)| &*target.table).collect::<Vec<_>>();
     let mut start = Start::of_locking(session, &tables).await?;
     let (memory, batches) = loop {
-        match attempt(session, plan, params).await {
+        let renewed = renewed(session, query, plan).await?;
+        match attempt(session, renewed.as_ref().unwrap_or(plan), params).await {
             Ok(locked) => break locked,
             Err(error) => start.again(session, error, false).await?,
         }
@@ -234,6 +240,19 @@ pub(super) async fn run(session: &mut Session, plan: &LockingPlan, params: &[Sca
         Ok(batch)
     });
     Ok(Outcome::Rows { columns, stream: stream.boxed(), tag: Tag::Counted("SELECT".into()) })
+}
+
+/// The query planned anew, if one of its tables has changed.
+async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Result<Option<LockingPlan>> {
+    let catalog = session.catalog().await;
+    if plan.targets.iter().all(|(target, _)| is_unchanged(&catalog, &target.table)) {
+        return Ok(None);
+    }
+    let declared = plan.params().into_iter().map(Some).collect::<Vec<_>>();
+    match Box::pin(prepare(session, query, &declared)).await? {
+        Some(renewed) if renewed.columns() == plan.columns() => Ok(Some(renewed)),
+        _ => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")),
+    }
 }
 
 async fn attempt(

@@ -4,7 +4,7 @@
 //! block, `ending` its end · `dispatch` a statement to whoever runs it: `query` (SELECT; `nodes` is how it reaches them), `explain`, `write/` (INSERT, UPDATE, DELETE),
 //! `copy` (`filter` is its WHERE, `copy_file` its files), `locking` (SELECT … FOR UPDATE), `cursor`, `control` (BEGIN, COMMIT), `savepoint`, `sequences`,
 //! `notifications` (LISTEN, NOTIFY), `settings` (SET, SHOW), `prepared` (PREPARE, EXECUTE), `procedure/` (DO), `label` (what a dump says of hypertables), and the
-//! definitions in `define/` (tables, roles, databases, grants); `temporary` tables; `table_rewrite` all rows of a table anew;
+//! definitions in `define/` (tables, roles, databases, grants); `temporary` tables; `table_locks`; `table_rewrite` all rows of a table anew;
 //! `backup` the past, backups and restores; `continuous/` refreshes and retention of continuous aggregates; `job` what jobs run.
 //!
 //! It is not where SQL is understood (`engine`), rows are routed (`ingest`) or transactions decided (`txn`).
@@ -54,6 +54,7 @@ mod sequences;
 mod settings;
 mod shape;
 mod system;
+mod table_locks;
 mod table_rewrite;
 mod temporary;
 #[cfg(test)]
@@ -70,7 +71,7 @@ pub(crate) use system::{System, bytes_of};
 pub use variables::{SERVER_VERSION, Variables, check_setting};
 
 use crate::cluster::catalog::{CatalogState, Relation};
-use crate::cluster::txn::locks::{Mode, Object, Owner, Term, Wanted};
+use crate::cluster::txn::locks::{Owner, Term, Wanted};
 use crate::cluster::txn::{Cluster, Reads, Snapshot, Transaction};
 use crate::service::{Cancels, Configuration, Notice, Statements};
 use block::{Block, Isolation};
@@ -159,27 +160,6 @@ impl Session {
         let mut transaction = transaction.lock().await;
         transaction.set_lock_timeout(limit);
         Term::Transaction(transaction.id().number)
-    }
-
-    /// Takes a lock on a table till the transaction ends. Each statement that writes does so first.
-    ///
-    /// # Errors
-    /// `55P03`, at once when it must not wait; `40P01` for a deadlock.
-    pub(crate) async fn lock_table(&mut self, table: &TableDef, mode: Mode, waits: bool) -> Result<()> {
-        let term = self.transaction_term().await;
-        let (locks, limit) = (self.front.cluster.locks().clone(), self.lock_timeout());
-        let object = Object::Table(table.id);
-        let wanted = Wanted { owner: self.lock_owner(), object, mode, term };
-        if waits {
-            return locks.acquire(wanted, limit).await;
-        }
-        match locks.try_acquire(&wanted)? {
-            true => Ok(()),
-            false => {
-                let text = format!("could not obtain lock on relation \"{}\"", table.name);
-                Err(Error::new(SqlState::LOCK_NOT_AVAILABLE, text))
-            }
-        }
     }
 
     /// The open transaction, begun now if there is none.

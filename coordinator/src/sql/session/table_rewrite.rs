@@ -41,8 +41,7 @@ impl Session {
         statement: &Statement,
         changes: Vec<CatalogChange>,
     ) -> Result<u64> {
-        self.lock_table(table, Mode::AccessExclusive, true).await?;
-        self.refresh().await?;
+        self.exclude_writers(table, Mode::AccessExclusive).await?;
         let would_lose = |aggregate: &std::sync::Arc<engine::continuous::ContinuousDef>| {
             aggregate.materialized_only
                 || !aggregate.coverage.archived.is_empty()

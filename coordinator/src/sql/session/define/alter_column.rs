@@ -37,7 +37,13 @@ pub async fn add_column(session: &mut Session, table: &TableDef, ast: &ColumnAst
     with_column.columns.push(column);
     let sequences = sequence::of_table(session, &catalog, &mut with_column, numbered(ast, id)?.into_iter().collect())?;
     let place = with_column.columns.len() - 1;
-    let has_rows = !catalog.chunks(table.id).is_empty();
+    let added = &with_column.columns[place];
+    let needs_values = added.default.is_some() || !added.nullable || added.source != ColumnSource::default();
+    if needs_values && catalog.chunks(table.id).is_empty() {
+        // Its first rows may be under way.
+        session.exclude_writers(table, Mode::ShareRowExclusive).await?;
+    }
+    let has_rows = !session.catalog().await.chunks(table.id).is_empty();
     let filling = match (has_rows, &with_column.columns[place]) {
         (false, _) => Filling::None,
         (true, column) => filling(session, column).await?,
@@ -62,7 +68,7 @@ pub async fn add_column(session: &mut Session, table: &TableDef, ast: &ColumnAst
     }
     checks::check_computed(session, &with_column).await?;
     if filling == Filling::Each {
-        session.lock_table(table, Mode::AccessExclusive, true).await?;
+        session.exclude_writers(table, Mode::AccessExclusive).await?;
         let name = with_column.columns[place].name.clone();
         give_each(session, &with_column, &name).await?;
         if is_required {

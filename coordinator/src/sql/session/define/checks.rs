@@ -285,8 +285,7 @@ pub async fn first_row(
     items: &str,
     clauses: &str,
 ) -> Result<Option<Vec<String>>> {
-    session.lock_table(table, Mode::ShareRowExclusive, true).await?;
-    session.refresh().await?;
+    session.exclude_writers(table, Mode::ShareRowExclusive).await?;
     let name = format!("{}.{}", quoted(&table.schema), quoted(&table.name));
     let sql = format!("SELECT {items} FROM {name} AS {} {clauses} LIMIT 1", quoted(&table.name));
     let Some(Command::Sql(statement)) = parse(&sql)?.pop().map(|parsed| parsed.command) else {

@@ -9,9 +9,10 @@ use super::computed::RowRules;
 use super::constants::Rows;
 use super::rerun::Start;
 use super::triggers::Event;
-use super::{WritePlan, inserted, is_unchanged};
+use super::{WritePlan, Writing, inserted, is_unchanged};
 use crate::cluster::catalog::CatalogState;
 use crate::cluster::ingest::check_nulls;
+use crate::cluster::txn::locks::Mode;
 use crate::service::{Gathered, Prepared};
 use crate::sql::session::Session;
 use crate::sql::session::conversation::parsed_of;
@@ -64,9 +65,13 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
         session.note_activity(&prepared.statement.text);
     }
     session.check_writable("INSERT")?;
+    let table = &plan.target.table;
+    if session.group.is_none() {
+        plan.target.check_rights(session, Writing::Insert).await?;
+        session.lock_for_rows(table, Mode::RowExclusive).await?;
+    }
     let catalog = session.catalog().await;
     let context = session.times()?;
-    let table = &plan.target.table;
     match &session.group {
         Some(group) if !Arc::ptr_eq(&group.plan, body) => return Ok(None),
         Some(group) if !Arc::ptr_eq(&group.catalog, &catalog) || group.context != context => return Ok(None),
@@ -95,7 +100,7 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
 pub async fn write(session: &mut Session) -> Result<()> {
     let Some(mut group) = session.group.take() else { return Ok(()) };
     let batch = group.rows.take(Shape::new(&group.table, group.context).schema())?;
-    let mut start = Start::of(session, &group.table, group.table.keys.is_empty()).await?;
+    let mut start = Start::from_here(session, group.table.keys.is_empty()).await?;
     loop {
         match super::insert::store(session, &group.table, batch.clone()).await {
             Err(error) => start.again(session, error, false).await?,

@@ -4,7 +4,7 @@
 //! `target` the table and its rights · `insert`, `constants` (VALUES without a query), `gather` (many of them in one
 //! write) · `set` SET lists, `element` of their subscripts, `new_row` what they make · `change` UPDATE and DELETE · `merge` · `conflict` ON CONFLICT ·
 //! `returning` · `assign` values to columns · `computed` what each row has of its own ·
-//! `foreign_keys` · `with` parts that write · `view` what goes through one · `rerun` what lost a race, `row_key` avoids most ·
+//! `foreign_keys` · `with` parts that write · `view` what goes through one · `renewal` of plans · `rerun` what lost a race, `row_key` avoids most ·
 //! `alone` the only statement of a transaction.
 //!
 //! Invariants
@@ -16,6 +16,7 @@
 //!   is alone in its transaction may leave that to the commit.
 //! - Who meets a row that an open transaction changes waits for its end (`txn::locks`). A statement that lost against it
 //!   runs again on a new snapshot (`rerun`), and tells the client nothing before it has won.
+//! - Each run has a plan for the table as it is once the statement has its lock: a row keeps columns that were added meanwhile.
 
 mod alone;
 mod assign;
@@ -29,6 +30,7 @@ pub(super) mod gather;
 mod insert;
 mod merge;
 mod new_row;
+mod renewal;
 mod rerun;
 mod returning;
 mod row_key;
@@ -45,6 +47,7 @@ pub(super) use assign::{Shape, assigns, fitted, parsed_expr, parsed_query, quote
 pub(super) use computed::{RowExpressions, RowRules, applied};
 pub(super) use constants::is_constant;
 pub(super) use foreign_keys::PendingKeys;
+pub(super) use renewal::{is_current, is_unchanged};
 pub(super) use rerun::Start;
 pub(super) use target::{Target, Writing, writable_table};
 pub(super) use triggers::{Event, Fired, check as check_trigger};
@@ -55,11 +58,8 @@ pub(super) use with::{
 
 use super::define::object_name;
 use super::dispatch::done;
-use super::parse::{Command, Parsed};
 use super::query::QueryPlan;
-use super::relations::find;
 use super::{Session, query};
-use crate::cluster::catalog::{CatalogState, Relation};
 use crate::service::{Outcome, OutputColumn, Tag};
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
@@ -75,9 +75,9 @@ use futures::StreamExt;
 use insert::{InsertPlan, Way};
 use merge::MergePlan;
 use proto::{Error, Result, SqlState};
+use renewal::renew;
 use returning::Returning;
 use std::borrow::Cow;
-use std::sync::Arc;
 
 /// A statement that writes, and the WITH in front of it.
 pub(super) struct Write<'a> {
@@ -309,11 +309,13 @@ pub(super) async fn run(
         WritePlan::Change(ChangePlan { row_key: Some(key), .. }) => key.turn(session, params).await?,
         _ => None,
     };
-    let renewed = renewed(session, statement, plan).await?;
-    let plan = renewed.as_ref().unwrap_or(plan);
-    let mut start = Start::of(session, plan.table(), plan.never_races()).await?;
-    session.begin_alone(plan).await;
+    let mut renewed = None;
+    renew(session, statement, plan, &mut renewed).await?;
+    let mut start = Start::from_here(session, renewed.as_ref().unwrap_or(plan).never_races()).await?;
+    session.begin_alone(renewed.as_ref().unwrap_or(plan)).await;
+    let prepared = plan;
     loop {
+        let plan = renewed.as_ref().unwrap_or(prepared);
         let done = match plan {
             WritePlan::Insert(plan) => insert::run(session, inserted(statement)?, plan, params).await,
             WritePlan::Change(plan) => Box::pin(change::run(session, plan, params)).await,
@@ -339,6 +341,7 @@ pub(super) async fn run(
                 session.pending_keys.lock().forget_statement();
                 session.fired.lock().clear();
                 start.again(session, error, plan.upserts()).await.map_err(|error| plan.blamed(error))?;
+                renew(session, statement, prepared, &mut renewed).await?;
             }
         }
     }
@@ -349,54 +352,6 @@ fn inserted(statement: &Statement) -> Result<&Insert> {
         Some(Write { body: Body::Insert(insert), .. }) => Ok(insert),
         _ => Err(Error::internal("a plan to insert of a statement that does not")),
     }
-}
-
-/// The statement planned anew, if its table has another shape than when it was prepared.
-async fn renewed(session: &mut Session, statement: &Statement, plan: &WritePlan) -> Result<Option<WritePlan>> {
-    let catalog = session.catalog().await;
-    if is_unchanged(&catalog, plan.table()) {
-        return Ok(None);
-    }
-    let write = Write::of(statement)?.ok_or_else(|| Error::internal("a plan to write of a statement that does not"))?;
-    let declared = plan.params().into_iter().map(Some).collect::<Vec<_>>();
-    let renewed = Box::pin(prepare(session, &write, &declared)).await?;
-    match renewed.columns() == plan.columns() {
-        true => Ok(Some(renewed)),
-        false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")),
-    }
-}
-
-/// Whether the statement's names mean to this session what they meant when its plan was made.
-pub(super) async fn is_current(
-    session: &mut Session,
-    catalog: &Arc<CatalogState>,
-    statement: &Parsed,
-    plan: &WritePlan,
-) -> bool {
-    let Command::Sql(statement) = &statement.command else { return false };
-    let Ok(Some(name)) = Write::of(statement).map(|write| write.and_then(|write| write.table_name())) else {
-        return false;
-    };
-    let path = session.search_path();
-    let found = find(catalog, &session.database, &path, name.0.as_deref(), &name.1);
-    if !matches!(found, Some(Relation::Table(table)) if table.id == plan.table().id) {
-        return false;
-    }
-    let mut current = is_unchanged(catalog, plan.table());
-    for query in plan.queries() {
-        current = current && query::is_current(session, catalog, query).await;
-    }
-    current
-}
-
-/// Whether a plan for the table as it was is good for it as it is.
-fn is_unchanged(catalog: &CatalogState, before: &TableDef) -> bool {
-    let rules = |table: &TableDef| (table.checks.clone(), table.foreign_keys.clone(), table.referenced_by.clone());
-    let is_same = |now: &TableDef| {
-        let same = (&now.columns, &now.keys, &now.hypertable) == (&before.columns, &before.keys, &before.hypertable);
-        same && now.triggers == before.triggers && rules(now) == rules(before)
-    };
-    catalog.table_by_id(before.id).is_some_and(|now| is_same(now))
 }
 
 async fn outcome(session: &mut Session, plan: &WritePlan, params: &[ScalarValue], written: Done) -> Result<Outcome> {

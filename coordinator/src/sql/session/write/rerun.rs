@@ -4,7 +4,6 @@
 use crate::cluster::txn::Savepoint;
 use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
-use crate::sql::session::block::{Isolation, State};
 use engine::TableDef;
 use proto::{Error, Result, SqlState};
 use std::time::Duration;
@@ -36,7 +35,7 @@ impl Start {
     /// # Errors
     /// Of the table's lock; of rows still on their way to the nodes.
     pub async fn of(session: &mut Session, table: &TableDef, unseen: bool) -> Result<Start> {
-        session.lock_table(table, Mode::RowExclusive, true).await?;
+        session.lock_for_rows(table, Mode::RowExclusive).await?;
         Start::from_here(session, unseen).await
     }
 
@@ -46,12 +45,13 @@ impl Start {
     /// As `of`.
     pub async fn of_locking(session: &mut Session, tables: &[&TableDef]) -> Result<Start> {
         for table in tables {
-            session.lock_table(table, Mode::RowShare, true).await?;
+            session.lock_for_rows(table, Mode::RowShare).await?;
         }
         Start::from_here(session, false).await
     }
 
-    async fn from_here(session: &mut Session, unseen: bool) -> Result<Start> {
+    /// Of a statement that has its locks.
+    pub(super) async fn from_here(session: &mut Session, unseen: bool) -> Result<Start> {
         let transaction = session.transaction();
         let mut transaction = transaction.lock().await;
         let place = match transaction.has_changes() {
@@ -67,8 +67,7 @@ impl Start {
     /// # Errors
     /// The statement's own; of a node that was lost.
     pub async fn again(&mut self, session: &mut Session, error: Error, upserts: bool) -> Result<()> {
-        let isolated = session.block.characteristics.isolation != Isolation::ReadCommitted;
-        let may_look_anew = !isolated || session.block.state == State::Implicit;
+        let may_look_anew = session.may_look_anew();
         let lost = match error.code {
             SqlState::SERIALIZATION_FAILURE => may_look_anew && self.races < RACES_MAX,
             SqlState::UNIQUE_VIOLATION => upserts && may_look_anew && self.races < DUPLICATES_MAX,

@@ -1,0 +1,83 @@
+//! Locks on tables, and what a statement must know once it has one: whoever had the table before may have changed its
+//! definition or its rows.
+//!
+//! A transaction that keeps its snapshot cannot look again. It fails with `40001` where it would write by old rules, or check
+//! old rows.
+
+use super::Session;
+use super::block::{Isolation, State};
+use crate::cluster::txn::locks::{Mode, Object, Wanted};
+use engine::{ColumnDef, ColumnSource, TableDef};
+use proto::{Error, Result, SqlState};
+
+impl Session {
+    /// Takes a lock on a table till the transaction ends.
+    ///
+    /// # Errors
+    /// `55P03`, at once when it must not wait; `40P01` for a deadlock.
+    pub(crate) async fn lock_table(&mut self, table: &TableDef, mode: Mode, waits: bool) -> Result<()> {
+        let term = self.transaction_term().await;
+        let (locks, limit) = (self.front.cluster.locks().clone(), self.lock_timeout());
+        let object = Object::Table(table.id);
+        let wanted = Wanted { owner: self.lock_owner(), object, mode, term };
+        if waits {
+            return locks.acquire(wanted, limit).await;
+        }
+        match locks.try_acquire(&wanted)? {
+            true => Ok(()),
+            false => {
+                let text = format!("could not obtain lock on relation \"{}\"", table.name);
+                Err(Error::new(SqlState::LOCK_NOT_AVAILABLE, text))
+            }
+        }
+    }
+
+    /// Whether the current statement may take a new snapshot and catalog.
+    pub(super) fn may_look_anew(&self) -> bool {
+        self.block.characteristics.isolation == Isolation::ReadCommitted || self.block.state == State::Implicit
+    }
+
+    /// Before rows of the table are written or locked. The session's catalog then has the definition that counts, which may be
+    /// another than `table`.
+    ///
+    /// # Errors
+    /// As `lock_table`; `40001`.
+    pub(super) async fn lock_for_rows(&mut self, table: &TableDef, mode: Mode) -> Result<()> {
+        self.lock_table(table, mode, true).await?;
+        let transaction = self.transaction();
+        let mut transaction = transaction.lock().await;
+        match transaction.redefined(table.id) {
+            None => Ok(()),
+            Some(_) if self.may_look_anew() => transaction.refresh(),
+            Some((known, newest)) if takes_rows_of(&newest, &known) => Ok(()),
+            Some(_) => Err(crate::cluster::txn::redefined(&table.name)),
+        }
+    }
+
+    /// Before all rows of the table are checked or written again: waits for its writers, and sees what they wrote.
+    ///
+    /// # Errors
+    /// As `lock_table`.
+    pub(super) async fn exclude_writers(&mut self, table: &TableDef, mode: Mode) -> Result<()> {
+        self.lock_table(table, mode, true).await?;
+        let transaction = self.transaction();
+        let mut transaction = transaction.lock().await;
+        if self.may_look_anew() {
+            return transaction.refresh();
+        }
+        let reads = transaction.reads();
+        reads.note_table(table.id);
+        reads.note_chunks(transaction.catalog().chunks(table.id).iter().map(|chunk| chunk.id));
+        Ok(())
+    }
+}
+
+/// Whether rows that were made for `known` are right for `newest`.
+fn takes_rows_of(newest: &TableDef, known: &TableDef) -> bool {
+    let fits = |column: &ColumnDef| match known.columns.iter().find(|old| old.id == column.id) {
+        Some(old) => old.ty == column.ty && (column.nullable || !old.nullable),
+        None if column.missing.is_some() => true,
+        None => column.nullable && column.default.is_none() && column.source == ColumnSource::default(),
+    };
+    newest.columns.iter().all(fits) && newest.has_rules_of(known)
+}
