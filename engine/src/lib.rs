@@ -32,6 +32,7 @@ mod hyperfunctions;
 pub mod placement;
 pub mod plan;
 pub mod resources;
+pub mod security;
 pub mod semantics;
 pub mod settings;
 mod subquery;

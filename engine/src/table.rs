@@ -267,6 +267,8 @@ pub struct TableDef {
     /// `None` unless it is a materialized view.
     #[serde(default)]
     pub query: Option<StoredQuery>,
+    #[serde(default)]
+    pub security: crate::security::RowSecurity,
     pub comment: Option<String>,
     #[serde(skip)]
     pub known_schema: KnownSchema,
@@ -292,7 +294,7 @@ impl PartialEq for KnownSchema {
 impl TableDef {
     /// Whether rows are checked and followed up alike in both.
     pub fn has_rules_of(&self, other: &TableDef) -> bool {
-        (&self.checks, &self.triggers) == (&other.checks, &other.triggers)
+        (&self.checks, &self.triggers, &self.security) == (&other.checks, &other.triggers, &other.security)
             && (&self.foreign_keys, &self.referenced_by) == (&other.foreign_keys, &other.referenced_by)
     }
 

@@ -33,9 +33,17 @@ CREATE TRIGGER checks BEFORE INSERT OR UPDATE ON devices FOR EACH ROW EXECUTE FU
 CREATE PROCEDURE rename(device int, new text) LANGUAGE plpgsql AS $$ BEGIN UPDATE devices SET name = new WHERE id = device; END $$;
 CALL rename(1, 'A2');
 CREATE MATERIALIZED VIEW highest AS SELECT device, max(v) AS v FROM \"Plant\".readings GROUP BY device;
+CREATE POLICY cheap ON devices FOR SELECT TO pg_monitor USING (price < current_setting('app.price')::numeric);
+CREATE POLICY known ON \"Plant\".readings AS RESTRICTIVE USING (device IN (SELECT id FROM devices)) WITH CHECK (v >= 0);
+ALTER TABLE devices ENABLE ROW LEVEL SECURITY;
+GRANT SELECT (id, name), UPDATE (ip) ON devices TO pg_monitor WITH GRANT OPTION;
+REVOKE ALL ON FUNCTION name_of(int) FROM PUBLIC; GRANT EXECUTE ON FUNCTION name_of(int) TO pg_monitor;
 ";
 
-const QUESTIONS: [&str; 9] = [
+const QUESTIONS: [&str; 12] = [
+    "SELECT tablename, policyname, permissive, roles, cmd, with_check IS NULL, rowsecurity FROM pg_policies JOIN pg_tables USING (tablename) ORDER BY 2",
+    "SELECT attname, attacl FROM pg_attribute WHERE attrelid = 'devices'::regclass AND attacl IS NOT NULL ORDER BY attnum",
+    "SELECT proacl FROM pg_proc WHERE proname = 'name_of'",
     "SELECT id, name, state, ip, meta, price, twice, load FROM devices ORDER BY id",
     "SELECT time, device, v, tags FROM \"Plant\".readings ORDER BY time",
     "SELECT * FROM busy ORDER BY name COLLATE \"C\"",

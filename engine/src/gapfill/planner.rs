@@ -11,6 +11,7 @@ use crate::functions::raise;
 use crate::functions::scalar::{session_now, session_zone};
 use crate::functions::time_bucket::Width;
 use crate::functions::types::{Class, class};
+use crate::security::{BarrierPlanner, without_barriers};
 use crate::semantics::{is_finite, order};
 use crate::subquery::ApplyPlanner;
 use arrow::array::{RecordBatch, RecordBatchOptions};
@@ -51,8 +52,9 @@ fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session) -> BoxFuture<'a,
             Arc::new(GapFillPlanner),
             Arc::new(ApplyPlanner),
             Arc::new(AsOfPlanner),
+            Arc::new(BarrierPlanner),
         ]);
-        planner.create_physical_plan(with_own_nodes(plan)?.as_ref(), session).await
+        without_barriers(planner.create_physical_plan(with_own_nodes(plan)?.as_ref(), session).await?)
     })
 }
 

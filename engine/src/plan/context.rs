@@ -49,6 +49,8 @@ pub enum Relation {
         /// How its constants are read; `None`: as the session reads them.
         reading: Option<crate::semantics::Reading>,
     },
+    /// A table or view of which the reader may see a part.
+    Restricted(Arc<crate::security::Restricted>),
     /// A catalog view, materialised by the caller.
     Rows(RecordBatch),
     /// A table whose rows are to be changed: like `Table`, with the addresses of its rows (`target::ADDRESS`).
@@ -67,6 +69,7 @@ impl Relation {
     pub fn table(&self) -> Option<&Arc<TableDef>> {
         match self {
             Relation::Table { def, .. } | Relation::Target { def, .. } | Relation::Changed { def, .. } => Some(def),
+            Relation::Restricted(part) => part.table.as_ref(),
             Relation::View { .. } | Relation::Rows(_) => None,
         }
     }

@@ -13,6 +13,7 @@ pub(super) enum Used {
     Target(Arc<TableDef>),
     Changed(SchemaRef),
     View(String, Option<crate::semantics::Reading>),
+    Restricted(Arc<crate::security::Restricted>),
     Rows(SchemaRef),
 }
 
@@ -22,6 +23,7 @@ pub(super) fn used((name, relation): (RelationName, Relation)) -> (RelationName,
         Relation::Target { def, .. } => Used::Target(def),
         Relation::Changed { schema, .. } => Used::Changed(schema),
         Relation::View { sql, reading } => Used::View(sql, reading),
+        Relation::Restricted(part) => Used::Restricted(part),
         Relation::Rows(rows) => Used::Rows(rows.schema()),
     };
     (name, used)
@@ -35,6 +37,7 @@ pub(super) fn is_unchanged((name, before): &(RelationName, Used), scope: &Scope)
         (Used::Target(a), Some(Relation::Target { def: b, .. })) => same_table(a, &b),
         (Used::Changed(a), Some(Relation::Changed { schema: b, .. })) => *a == b,
         (Used::View(a, read), Some(Relation::View { sql: b, reading })) => *a == b && *read == reading,
+        (Used::Restricted(a), Some(Relation::Restricted(b))) => *a == b,
         (Used::Rows(a), Some(Relation::Rows(b))) => *a == b.schema(),
         _ => false,
     }

@@ -61,7 +61,8 @@ fn relation_of(plan: &LogicalPlan, index: usize) -> Option<String> {
 /// For output columns that are a table's, which one. Only looks through the outermost projections; elsewhere a field
 /// that still carries a column id was passed through unchanged, but its table is not told.
 fn origins(plan: &LogicalPlan, scope: &Scope) -> Vec<Option<(TableId, ColumnId)>> {
-    let tables: Vec<_> = scope.used().into_iter().filter_map(|(_, relation)| relation.table().cloned()).collect();
+    let mut tables: Vec<_> = scope.used().into_iter().filter_map(|(_, relation)| relation.table().cloned()).collect();
+    tables.dedup_by_key(|table| table.id);
     let origin = |column: Column, field: &Field| {
         let id = ColumnId(field.metadata().get(FIELD_ID)?.parse().ok()?);
         let [table] = &tables[..] else { return None };

@@ -9,6 +9,7 @@ use crate::plan::context::{Relation, Scope};
 use crate::plan::provider::{HypertableProvider, RowsProvider};
 use crate::plan::target::{CHANGED, ChangedRows};
 use crate::resources::stack::roomy;
+use crate::security::check_columns;
 use crate::semantics::{QueryMemory, rewrite, session_state};
 use crate::{PgType, Settings};
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
@@ -72,6 +73,9 @@ impl<'a> Planner<'a> {
     /// `INDETERMINATE_DATATYPE` for a parameter that appears with a hole in the numbering.
     pub fn plan(&self, statement: &Statement, param_types: &[Option<PgType>]) -> proto::Result<Planned> {
         let plan = self.logical(statement, param_types).map_err(reveal)?;
+        if self.scope.used().iter().any(|(_, used)| matches!(used, Relation::Restricted(_))) {
+            check_columns(&plan).map_err(reveal)?;
+        }
         let params = parameters(&plan, param_types).map_err(reveal)??;
         let plan = typed(plan, &params).map_err(reveal)?;
         Ok(Planned { plan, params })
@@ -120,20 +124,25 @@ impl<'a> Planner<'a> {
         sql: &str,
         reading: Option<&crate::semantics::Reading>,
     ) -> Result<LogicalPlan> {
-        if self.depth.fetch_add(1, Ordering::Relaxed) >= VIEW_DEPTH_MAX {
-            let message = format!("view \"{}\" is nested more than {VIEW_DEPTH_MAX} deep", name.1);
-            return Err(hide(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message)));
-        }
         let mut statements = Parser::parse_sql(&PostgreSqlDialect {}, sql)?;
         let (Some(statement), true) = (statements.pop(), statements.is_empty()) else {
             return Err(hide(Error::internal(format!("view \"{}\" is not one query", name.1))));
         };
-        let plan = roomy(|| self.logical(&statement, &[]));
-        self.depth.fetch_sub(1, Ordering::Relaxed);
+        let plan = self.nested(name, &statement);
         match reading {
             Some(reading) => reading.read(plan?, self.state.config_options(), self.scope.context.settings.now_us),
             None => plan,
         }
+    }
+
+    fn nested(&self, name: &RelationName, statement: &Statement) -> Result<LogicalPlan> {
+        if self.depth.fetch_add(1, Ordering::Relaxed) >= VIEW_DEPTH_MAX {
+            let message = format!("view \"{}\" is nested more than {VIEW_DEPTH_MAX} deep", name.1);
+            return Err(hide(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message)));
+        }
+        let plan = roomy(|| self.logical(statement, &[]));
+        self.depth.fetch_sub(1, Ordering::Relaxed);
+        plan
     }
 
     fn source(&self, relation: RelationName) -> Result<Arc<dyn TableSource>> {
@@ -151,6 +160,10 @@ impl<'a> Planner<'a> {
             Some(Relation::View { sql, reading }) => {
                 let plan = self.view(&relation, &sql, reading.as_ref())?;
                 Ok(provider_as_source(Arc::new(datafusion::datasource::ViewTable::new(plan, Some(sql)))))
+            }
+            Some(Relation::Restricted(part)) => {
+                let plan = part.over(self.nested(&relation, &part.query)?)?;
+                Ok(provider_as_source(Arc::new(datafusion::datasource::ViewTable::new(plan, None))))
             }
             None => {
                 let full = match &relation.0 {

@@ -5,6 +5,7 @@
 use super::circular::CircularEqualities;
 use super::constants::LongConstants;
 use super::first_rows::FirstRows;
+use crate::security::PastBarrier;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
@@ -27,8 +28,13 @@ pub fn optimizer_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     let ours: Arc<dyn OptimizerRule + Send + Sync> = Arc::new(DistinctsByGroup::default());
     let rules = Optimizer::new().rules.into_iter().filter(|rule| !OF_SUBQUERIES.contains(&rule.name()));
     let rules = rules.map(|rule| if rule.name() == ours.name() { Arc::clone(&ours) } else { rule });
-    let ours: [Arc<dyn OptimizerRule + Send + Sync>; 4] =
-        [Arc::new(LongConstants), Arc::new(CircularEqualities), Arc::new(UnionNames), Arc::new(FirstRows)];
+    let ours: [Arc<dyn OptimizerRule + Send + Sync>; 5] = [
+        Arc::new(PastBarrier),
+        Arc::new(LongConstants),
+        Arc::new(CircularEqualities),
+        Arc::new(UnionNames),
+        Arc::new(FirstRows),
+    ];
     rules.chain(ours).collect()
 }
 

@@ -79,9 +79,19 @@ impl CatalogState {
             C::GrantRole { role, member } => self.grant_role(role, member),
             C::RevokeRole { role, member } => {
                 self.role(role)?;
-                self.edit_role(member)?.member_of.remove(role);
+                let member = self.edit_role(member)?;
+                member.member_of.remove(role);
+                member.admin_of.remove(role);
                 Ok(())
             }
+            C::SetAdminOption { role, member, held } => {
+                let member = self.edit_role(member)?;
+                member.admin_of.remove(role);
+                member.admin_of.extend(member.member_of.get(role).filter(|_| *held).cloned());
+                Ok(())
+            }
+            C::AddGrant { object, grant } => self.add_grant(*object, grant),
+            C::RemoveGrant { object, grant, cascade } => self.remove_grant(*object, grant, *cascade),
             C::AddNode(node) => self.add_node(node),
             C::AlterNode { name, alteration } => self.alter_node(name, alteration),
             C::DropNode(name) => self.drop_node(name),
@@ -294,6 +304,8 @@ impl CatalogState {
         set(&mut role.create_db, alteration.create_db);
         set(&mut role.create_role, alteration.create_role);
         set(&mut role.inherit, alteration.inherit);
+        set(&mut role.bypass_rls, alteration.bypass_rls);
+        set(&mut role.replication, alteration.replication);
         role.connection_limit = alteration.connection_limit.unwrap_or(role.connection_limit);
         role.valid_until_us = alteration.valid_until_us.unwrap_or(role.valid_until_us);
         if let Some(verifier) = &alteration.verifier {
@@ -328,14 +340,6 @@ impl CatalogState {
         detail.extend(jobs.map(|job| format!("owner of job {}", job.id)));
         let functions = self.functions.values().filter(|own| own.owner == name);
         detail.extend(functions.map(|own| format!("owner of function {}", own.signature())));
-        for (id, grants) in self.grants.iter() {
-            if grants.0.iter().any(|(held_by, _)| *held_by == grantee) {
-                detail.push(match self.relation_by_id(*id) {
-                    Some(found) => format!("privileges for {} {}", found.kind(), found.name()),
-                    None => format!("privileges for relation {id}"),
-                });
-            }
-        }
         detail.extend(self.rights_held(name));
         if !detail.is_empty() {
             let text = format!("role \"{name}\" cannot be dropped because some objects depend on it");
@@ -345,6 +349,7 @@ impl CatalogState {
         roles.remove(name);
         roles.values_mut().filter(|role| role.member_of.contains(name)).for_each(|role| {
             Arc::make_mut(role).member_of.remove(name);
+            Arc::make_mut(role).admin_of.remove(name);
         });
         Ok(())
     }

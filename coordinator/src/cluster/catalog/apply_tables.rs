@@ -3,6 +3,7 @@
 use super::apply_constraints::check_partitioned;
 use super::change::{CatalogChange, ColumnAlteration, CommentTarget};
 use super::errors;
+use super::grants::{Grant, Securable};
 use super::objects::ViewDef;
 use super::state::{CatalogState, Relation};
 use engine::{ChunkDef, ColumnDef, Compression, Hypertable, IndexItem, TableDef};
@@ -98,16 +99,19 @@ impl CatalogState {
                 Ok(())
             }
             C::Grant { relation, grantee, privilege } => {
-                self.relation_by_id(*relation).ok_or_else(|| errors::no_relation(*relation))?;
-                self.check_grantee(grantee)?;
-                let grants = Arc::make_mut(&mut self.grants).entry(*relation).or_default();
-                Arc::make_mut(grants).0.insert((grantee.clone(), *privilege));
-                Ok(())
+                self.add_grant(Securable::Relation(*relation), &Grant::plain(grantee.clone(), *privilege))
             }
             C::Revoke { relation, grantee, privilege } => {
-                self.relation_by_id(*relation).ok_or_else(|| errors::no_relation(*relation))?;
-                let grants = Arc::make_mut(&mut self.grants).entry(*relation).or_default();
-                Arc::make_mut(grants).0.remove(&(grantee.clone(), *privilege));
+                self.remove_grant(Securable::Relation(*relation), &Grant::plain(grantee.clone(), *privilege), true)
+            }
+            C::PutPolicy { table, policy } => self.put_policy(*table, policy),
+            C::DropPolicy { table, policy } => {
+                self.edit_table(*table).map(|table| table.security.policies.retain(|other| other.oid != *policy))
+            }
+            C::SetRowSecurity { table, is_enabled, is_forced } => {
+                let security = &mut self.edit_table(*table)?.security;
+                security.is_enabled = is_enabled.unwrap_or(security.is_enabled);
+                security.is_forced = is_forced.unwrap_or(security.is_forced);
                 Ok(())
             }
             C::SetComment { target, text } => self.set_comment(target, text),
@@ -203,6 +207,10 @@ impl CatalogState {
             let keys = other.foreign_keys.iter().filter(|key| key.references == id);
             detail.extend(keys.map(|key| format!("constraint {} on table {} depends on {what}", key.name, other.name)));
         }
+        let policies = self.policies().filter(|(table, policy)| table.id != id && policy.reads.contains(&id));
+        detail.extend(
+            policies.map(|(table, policy)| format!("policy {} on table {} depends on {what}", policy.name, table.name)),
+        );
         if detail.is_empty() {
             return Ok(());
         }
@@ -266,6 +274,7 @@ impl CatalogState {
             }
         }
         self.forget_foreign_keys(id, |key| key.columns.contains(&column));
+        self.edit_grants(Securable::Relation(id))?.0.retain(|grant| grant.column != Some(column));
         self.owned_sequences(id, Some(column)).iter().for_each(|sequence| self.forget_sequence(sequence.id));
         let table = self.edit_table(id)?;
         table.columns.retain(|other| other.id != column);

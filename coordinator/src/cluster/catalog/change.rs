@@ -4,6 +4,7 @@ use super::chunks::ChunkKey;
 use super::domains::DomainDef;
 use super::enums::EnumDef;
 use super::functions::FunctionDef;
+use super::grants::{Grant, Securable};
 use super::jobs::{Job, JobRuns};
 use super::objects::{Database, Extension, Grantee, NodeDef, Privilege, Role, Schema, ViewDef};
 use super::replicas::ReplicaChange;
@@ -11,6 +12,7 @@ use super::rights::{DefaultGrant, Right};
 use super::sequences::{SequenceDef, SequencePosition};
 use super::state::CatalogState;
 use engine::continuous::{ContinuousDef, Coverage};
+use engine::security::PolicyDef;
 use engine::{
     CheckDef, ChunkDef, ColumnDef, ColumnSource, Compression, ForeignKeyDef, Hypertable, IndexDef, KeyDef, PgType,
     TableDef, TriggerDef,
@@ -334,6 +336,38 @@ pub enum CatalogChange {
         run: super::JobRun,
         runs: JobRuns,
     },
+    /// In the place of `Grant`, which earlier logs have.
+    AddGrant {
+        object: Securable,
+        grant: Grant,
+    },
+    /// In the place of `Revoke`. With `is_grantable` only the option goes.
+    RemoveGrant {
+        object: Securable,
+        grant: Grant,
+        cascade: bool,
+    },
+    SetAdminOption {
+        role: String,
+        member: String,
+        held: bool,
+    },
+    /// In the place of the one with its oid, if there is one.
+    PutPolicy {
+        table: TableId,
+        policy: PolicyDef,
+    },
+    /// By oid.
+    DropPolicy {
+        table: TableId,
+        policy: u32,
+    },
+    /// `None` leaves it as it is.
+    SetRowSecurity {
+        table: TableId,
+        is_enabled: Option<bool>,
+        is_forced: Option<bool>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -359,6 +393,8 @@ pub struct RoleAlteration {
     pub create_db: Option<bool>,
     pub create_role: Option<bool>,
     pub inherit: Option<bool>,
+    pub bypass_rls: Option<bool>,
+    pub replication: Option<bool>,
     pub connection_limit: Option<i32>,
     #[serde(default, with = "present")]
     pub valid_until_us: Option<Option<i64>>,

@@ -1,6 +1,7 @@
 //! Functions and procedures that users have made.
 
 use super::errors;
+use super::grants::Grants;
 use super::state::CatalogState;
 use engine::PgType;
 use proto::{Result, SqlState};
@@ -35,6 +36,8 @@ pub struct FunctionDef {
     pub is_trigger: bool,
     /// A query, or statements.
     pub body: String,
+    #[serde(default = "Grants::of_new_function")]
+    pub grants: Grants,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -49,6 +52,10 @@ impl FunctionDef {
     /// Whether its query can take the place of a call.
     pub fn is_query(&self) -> bool {
         self.language == "sql" && !self.is_procedure
+    }
+
+    pub fn kind(&self) -> &'static str {
+        if self.is_procedure { "procedure" } else { "function" }
     }
 
     /// How many arguments a call may have.
@@ -99,10 +106,8 @@ impl CatalogState {
     }
 
     pub(super) fn alter_function(&mut self, def: &FunctionDef) -> Result<()> {
-        match self.functions.contains_key(&def.oid) {
-            true => self.create_function(def),
-            false => Err(errors::changed_meanwhile("the function")),
-        }
+        let known = self.functions.get(&def.oid).ok_or_else(|| errors::changed_meanwhile("the function"))?;
+        self.create_function(&FunctionDef { grants: known.grants.clone(), ..def.clone() })
     }
 
     pub(super) fn drop_function(&mut self, oid: u32) -> Result<()> {

@@ -26,6 +26,9 @@ pub struct Database {
     pub rights: Option<Rights>,
     #[serde(default)]
     pub default_grants: BTreeSet<DefaultGrant>,
+    /// The roles whose new functions not everybody may call.
+    #[serde(default)]
+    pub private_makers: BTreeSet<String>,
 }
 
 impl Database {
@@ -51,6 +54,7 @@ impl Database {
             comment: None,
             rights: Some(everybody([Right::Connect, Right::Temporary])),
             default_grants: BTreeSet::new(),
+            private_makers: BTreeSet::new(),
         }
     }
 }
@@ -90,6 +94,15 @@ pub struct Role {
     /// Microseconds since 1970-01-01 UTC.
     pub valid_until_us: Option<i64>,
     pub member_of: BTreeSet<String>,
+    /// Those of them that it may grant to others.
+    #[serde(default)]
+    pub admin_of: BTreeSet<String>,
+    /// Row-level policies do not apply to it.
+    #[serde(default)]
+    pub bypass_rls: bool,
+    /// Only shown: there is no replication protocol.
+    #[serde(default)]
+    pub replication: bool,
     /// `ALTER ROLE … SET`.
     pub settings: Settings,
     /// `ALTER ROLE … IN DATABASE … SET`, by database.
@@ -112,6 +125,9 @@ impl Role {
             connection_limit: -1,
             valid_until_us: None,
             member_of: BTreeSet::new(),
+            admin_of: BTreeSet::new(),
+            bypass_rls: false,
+            replication: false,
             settings: Settings::new(),
             database_settings: BTreeMap::new(),
             comment: None,
@@ -197,10 +213,12 @@ pub enum Privilege {
     Trigger,
     /// Of a sequence.
     Usage,
+    /// Of a function.
+    Execute,
 }
 
 impl Privilege {
-    pub const ALL: [Privilege; 8] = [
+    pub const OF_TABLES: [Privilege; 7] = [
         Privilege::Select,
         Privilege::Insert,
         Privilege::Update,
@@ -208,29 +226,29 @@ impl Privilege {
         Privilege::Truncate,
         Privilege::References,
         Privilege::Trigger,
-        Privilege::Usage,
     ];
+    pub const OF_COLUMNS: [Privilege; 4] =
+        [Privilege::Select, Privilege::Insert, Privilege::Update, Privilege::References];
+    pub const OF_SEQUENCES: [Privilege; 3] = [Privilege::Select, Privilege::Update, Privilege::Usage];
 
-    /// As GRANT names it, in any case.
+    /// As GRANT names it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Privilege::Select => "select",
+            Privilege::Insert => "insert",
+            Privilege::Update => "update",
+            Privilege::Delete => "delete",
+            Privilege::Truncate => "truncate",
+            Privilege::References => "references",
+            Privilege::Trigger => "trigger",
+            Privilege::Usage => "usage",
+            Privilege::Execute => "execute",
+        }
+    }
+
+    /// In any case.
     pub fn named(name: &str) -> Option<Privilege> {
-        Privilege::ALL.into_iter().find(|privilege| format!("{privilege:?}").eq_ignore_ascii_case(name))
-    }
-
-    pub fn is_of_sequences(self) -> bool {
-        matches!(self, Privilege::Select | Privilege::Update | Privilege::Usage)
-    }
-}
-
-/// What was granted on a table or view. The owner needs no grant.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Grants(pub BTreeSet<(Grantee, Privilege)>);
-
-impl Grants {
-    pub fn allows(&self, role: &str, privilege: Privilege) -> bool {
-        let mut held = self.0.iter().filter(|(_, granted)| *granted == privilege);
-        held.any(|(grantee, _)| match grantee {
-            Grantee::Public => true,
-            Grantee::Role(name) => name == role,
-        })
+        let mut all = Privilege::OF_TABLES.into_iter().chain([Privilege::Usage, Privilege::Execute]);
+        all.find(|privilege| privilege.name().eq_ignore_ascii_case(name))
     }
 }

@@ -5,6 +5,7 @@
 //! until somebody grants or revokes.
 
 use super::errors;
+use super::grants::{Grant, Grants};
 use super::objects::{Grantee, Privilege, Role};
 use super::state::CatalogState;
 use proto::{Result, TableId};
@@ -36,7 +37,7 @@ pub struct DefaultGrant {
     pub maker: String,
     /// `None`: wherever they are made.
     pub schema: Option<String>,
-    /// Else tables and views.
+    /// Else tables and views, or with `Privilege::Execute` functions.
     pub of_sequences: bool,
     pub grantee: Grantee,
     pub privilege: Privilege,
@@ -85,7 +86,7 @@ impl CatalogState {
         if rights.contains(&(Grantee::Public, wanted)) || self.role(role).is_ok_and(|role| role.superuser) {
             return true;
         }
-        let held = self.memberships(role);
+        let held = self.inherited(role);
         self.is_owner(&held, owner, database)
             || held.iter().any(|role| rights.contains(&(Grantee::Role(role.clone()), wanted)))
     }
@@ -109,7 +110,7 @@ impl CatalogState {
         let found = self.databases.get(database).and_then(|database| database.schemas.get(schema));
         let Some(found) = found else { return true };
         let reads_all = || {
-            let held = self.memberships(role);
+            let held = self.inherited(role);
             wanted == Right::Usage
                 && held.iter().any(|role| matches!(role.as_str(), "pg_read_all_data" | "pg_write_all_data"))
         };
@@ -126,7 +127,7 @@ impl CatalogState {
     /// Whether a role may grant and revoke there.
     pub fn owns_schema(&self, role: &str, database: &str, schema: &str) -> bool {
         let found = self.databases.get(database).and_then(|database| database.schemas.get(schema));
-        let held = self.memberships(role);
+        let held = self.inherited(role);
         found.is_some_and(|schema| self.is_owner(&held, &schema.owner, database))
             || self.role(role).is_ok_and(|role| role.superuser)
     }
@@ -161,7 +162,15 @@ impl CatalogState {
     pub(super) fn set_default_grant(&mut self, database: &str, grant: &DefaultGrant, held: bool) -> Result<()> {
         self.role(&grant.maker)?;
         self.check_grantee(&grant.grantee)?;
-        let defaults = &mut self.edit_database(database)?.default_grants;
+        let found = self.edit_database(database)?;
+        if (grant.privilege, &grant.grantee, &grant.schema) == (Privilege::Execute, &Grantee::Public, &None) {
+            match held {
+                true => found.private_makers.remove(&grant.maker),
+                false => found.private_makers.insert(grant.maker.clone()),
+            };
+            return Ok(());
+        }
+        let defaults = &mut found.default_grants;
         match held {
             true => defaults.insert(grant.clone()),
             false => defaults.remove(grant),
@@ -177,14 +186,27 @@ impl CatalogState {
         let is_meant = |grant: &&DefaultGrant| {
             grant.maker == owner
                 && grant.of_sequences == of_sequences
+                && grant.privilege != Privilege::Execute
                 && grant.schema.as_deref().is_none_or(|name| name == schema)
         };
         let granted = database.default_grants.iter().filter(is_meant);
-        let granted = granted.map(|grant| (grant.grantee.clone(), grant.privilege)).collect::<Vec<_>>();
+        let granted = granted.map(|grant| Grant::plain(grant.grantee.clone(), grant.privilege)).collect::<Vec<_>>();
         if !granted.is_empty() {
             let grants = Arc::make_mut(&mut self.grants).entry(relation).or_default();
             Arc::make_mut(grants).0.extend(granted);
         }
+    }
+
+    /// What a function that the role makes there is granted.
+    pub fn function_defaults(&self, database: &str, schema: &str, maker: &str) -> Result<Grants> {
+        let database = self.database(database)?;
+        let is_meant = |grant: &&DefaultGrant| {
+            (grant.maker.as_str(), grant.privilege) == (maker, Privilege::Execute)
+                && grant.schema.as_deref().is_none_or(|name| name == schema)
+        };
+        let grantees = database.default_grants.iter().filter(is_meant).map(|grant| grant.grantee.clone());
+        let everybody = (!database.private_makers.contains(maker)).then_some(Grantee::Public);
+        Ok(Grants(grantees.chain(everybody).map(|grantee| Grant::plain(grantee, Privilege::Execute)).collect()))
     }
 
     /// What keeps a role from being dropped: what it was granted here, or promised.
@@ -198,10 +220,18 @@ impl CatalogState {
             }
             let schemas = database.schemas.iter().filter(|(_, schema)| has(&schema.rights));
             held.extend(schemas.map(|(name, _)| format!("privileges for schema {name}")));
-            if database.default_grants.iter().any(|grant| grant.maker == role || grant.grantee == grantee) {
+            if database.private_makers.contains(role)
+                || database.default_grants.iter().any(|grant| grant.maker == role || grant.grantee == grantee)
+            {
                 held.push(format!("default privileges in database {}", database.name));
             }
+            let granted = self.granted(&database.name).filter(|object| self.grants(*object).names(role));
+            held.extend(granted.map(|object| format!("privileges for {}", self.described(object))));
         }
+        let policies = self.policies().filter(|(_, policy)| policy.roles.iter().any(|name| name == role));
+        held.extend(
+            policies.map(|(table, policy)| format!("target of policy {} on table {}", policy.name, table.name)),
+        );
         held
     }
 }

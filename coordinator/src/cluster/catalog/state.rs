@@ -5,8 +5,9 @@ use super::domains::DomainDef;
 use super::enums::EnumDef;
 use super::errors;
 use super::functions::FunctionDef;
+use super::grants::Grants;
 use super::jobs::{FIRST_USER_JOB, Job, JobRuns};
-use super::objects::{ColumnNames, Database, Extension, Grantee, Grants, NodeDef, Privilege, Role, Settings, ViewDef};
+use super::objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Role, Settings, ViewDef};
 use super::rights::predefined_role;
 use super::sequences::SequenceDef;
 use engine::{StoredQuery, TableDef};
@@ -82,7 +83,7 @@ pub enum Relation<'a> {
     Sequence(&'a Arc<SequenceDef>),
 }
 
-impl Relation<'_> {
+impl<'a> Relation<'a> {
     pub fn id(&self) -> TableId {
         match self {
             Relation::Table(table) => table.id,
@@ -109,7 +110,7 @@ impl Relation<'_> {
         }
     }
 
-    pub fn owner(&self) -> &str {
+    pub fn owner(&self) -> &'a str {
         match self {
             Relation::Table(table) => &table.owner,
             Relation::View(view) => &view.owner,
@@ -246,11 +247,25 @@ impl CatalogState {
 
     /// `role` itself, and all roles it is directly or indirectly a member of.
     pub fn memberships(&self, role: &str) -> Vec<String> {
+        self.roles_above(role, |_| true)
+    }
+
+    /// Those of them whose privileges it has without SET ROLE.
+    pub fn inherited(&self, role: &str) -> Vec<String> {
+        self.roles_above(role, |role| role.inherit)
+    }
+
+    fn roles_above(&self, role: &str, passes: impl Fn(&Role) -> bool) -> Vec<String> {
         let mut held = vec![role.to_owned()];
         let mut next = 0;
         while let Some(name) = held.get(next).cloned() {
             next += 1;
-            let above = self.role(&name).map(|role| role.member_of.clone()).unwrap_or_default();
+            let above = self
+                .role(&name)
+                .ok()
+                .filter(|role| passes(role))
+                .map(|role| role.member_of.clone())
+                .unwrap_or_default();
             above.into_iter().for_each(|name| {
                 if !held.contains(&name) {
                     held.push(name);
@@ -270,7 +285,7 @@ impl CatalogState {
 
     /// Whether `role` may place chunks on the node.
     pub fn may_use_node(&self, role: &str, node: &NodeDef) -> bool {
-        let held = self.memberships(role);
+        let held = self.inherited(role);
         let superuser = self.roles.get(role).is_some_and(|role| role.superuser);
         superuser
             || held.contains(&node.owner)
@@ -316,32 +331,6 @@ impl CatalogState {
     pub fn stored_readers(&self, relation: TableId) -> impl Iterator<Item = (&Arc<TableDef>, &StoredQuery)> {
         let queries = self.tables.values().filter_map(|table| Some((table, table.query.as_ref()?)));
         queries.filter(move |(_, query)| query.reads.contains_key(&relation))
-    }
-
-    pub fn grants(&self, relation: TableId) -> &Grants {
-        static NONE: LazyLock<Grants> = LazyLock::new(Grants::default);
-        self.grants.get(&relation).map_or(&NONE, |grants| grants)
-    }
-
-    /// Of all relations that have some.
-    pub fn all_grants(&self) -> impl Iterator<Item = (TableId, &Arc<Grants>)> {
-        self.grants.iter().map(|(id, grants)| (*id, grants))
-    }
-
-    /// Whether `role` may do this to the relation: superuser, owner, or granted.
-    pub fn may(&self, role: &str, relation: TableId, privilege: Privilege) -> bool {
-        let Some(found) = self.relation_by_id(relation) else { return false };
-        let owner = found.owner();
-        let held = self.memberships(role);
-        let grants = self.grants(relation);
-        self.roles.get(role).is_some_and(|role| role.superuser)
-            || held.iter().any(|role| role == owner)
-            || held.iter().any(|role| grants.allows(role, privilege))
-            || held.iter().any(|role| match role.as_str() {
-                "pg_read_all_data" => privilege == Privilege::Select,
-                "pg_write_all_data" => matches!(privilege, Privilege::Insert | Privilege::Update | Privilege::Delete),
-                _ => false,
-            })
     }
 
     /// Empty for a table without chunks, and for a table that is not there.

@@ -57,6 +57,7 @@ pub(crate) fn conditions(oid: u32, nodes: &[&str]) -> TableDef {
         referenced_by: Default::default(),
         query: None,
         comment: None,
+        security: Default::default(),
         known_schema: Default::default(),
     }
 }

@@ -50,11 +50,26 @@ pub(crate) fn default(kind: char, owner: &str) -> Vec<String> {
     of_all.into_iter().chain(of_owner).collect()
 }
 
-/// Grantor, grantee (empty for everybody) and privilege of each letter.
-pub(crate) fn exploded(item: &str) -> Vec<(String, String, &'static str)> {
+/// One letter of an item.
+pub(crate) struct Exploded {
+    pub grantor: String,
+    /// Empty for everybody.
+    pub grantee: String,
+    pub privilege: &'static str,
+    pub is_grantable: bool,
+}
+
+fn parts(item: &str) -> Option<[&str; 3]> {
+    let (granted, grantor) = item.rsplit_once('/')?;
+    granted.rsplit_once('=').map(|(grantee, letters)| [grantee, letters, grantor])
+}
+
+pub(crate) fn exploded(item: &str) -> Vec<Exploded> {
     let unquoted = |name: &str| name.trim_matches('"').replace("\"\"", "\"");
-    let Some((granted, grantor)) = item.rsplit_once('/') else { return Vec::new() };
-    let Some((grantee, letters)) = granted.rsplit_once('=') else { return Vec::new() };
-    let named = letters.chars().filter_map(|letter| LETTERS.iter().find(|(known, _)| *known == letter));
-    named.map(|(_, privilege)| (unquoted(grantor), unquoted(grantee), *privilege)).collect()
+    let Some([grantee, letters, grantor]) = parts(item) else { return Vec::new() };
+    let held = LETTERS.iter().filter(|(letter, _)| letters.contains(*letter)).map(|(letter, privilege)| {
+        let is_grantable = letters.contains(&format!("{letter}*"));
+        Exploded { grantor: unquoted(grantor), grantee: unquoted(grantee), privilege, is_grantable }
+    });
+    held.collect()
 }

@@ -47,6 +47,9 @@ pub struct Role {
     pub connection_limit: i32,
     pub valid_until_us: Option<i64>,
     pub member_of: Vec<String>,
+    pub admin_of: Vec<String>,
+    pub bypass_rls: bool,
+    pub replication: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -206,12 +209,12 @@ pub trait SystemCatalog {
     fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes;
     fn database_bytes(&self, name: &str) -> u64;
     fn activity(&self) -> Vec<Activity>;
-    /// Of a table, view or sequence; `None` when nothing was granted.
-    fn relation_acl(&self, oid: u32) -> Option<Vec<String>> {
-        let _ = oid;
+    /// Of a relation, of its column at a place, or of a function; `None` when nothing was granted.
+    fn acl(&self, oid: u32, column: Option<usize>) -> Option<Vec<String>> {
+        let _ = (oid, column);
         None
     }
-    /// Role, schema, `r` or `S`, and what is granted on relations it makes.
+    /// Role, schema, `r`, `S` or `f`, and what is granted on those it makes.
     fn default_acls(&self) -> Vec<(String, Option<String>, char, Vec<String>)> {
         Vec::new()
     }

@@ -17,8 +17,7 @@ enum Kind {
 fn kind(command: &Command) -> Kind {
     let statement = match command {
         Command::Sql(statement) => statement,
-        Command::ServerUsage { .. }
-        | Command::Membership { .. }
+        Command::Grant(_)
         | Command::DefaultPrivileges(_)
         | Command::Backup(BackupCommand::AsOf { .. } | BackupCommand::Catalog | BackupCommand::BeginRestore)
         | Command::Owned { .. } => return Kind::Rights,
@@ -50,10 +49,17 @@ fn kind(command: &Command) -> Kind {
         | Statement::Delete(_)
         | Statement::Merge(_)
         | Statement::Truncate(_) => Kind::Change,
-        Statement::Grant(_) | Statement::Revoke(_) | Statement::CreateRole(_) | Statement::AlterRole { .. } => {
+        Statement::CreatePolicy(_)
+        | Statement::AlterPolicy(_)
+        | Statement::DropPolicy(_)
+        | Statement::CreateRole(_)
+        | Statement::AlterRole { .. } => Kind::Rights,
+        Statement::Drop { object_type: ObjectType::Role | ObjectType::User, .. } => Kind::Rights,
+        Statement::AlterTable(alter)
+            if alter.operations.iter().any(|one| one.to_string().ends_with("ROW LEVEL SECURITY")) =>
+        {
             Kind::Rights
         }
-        Statement::Drop { object_type: ObjectType::Role | ObjectType::User, .. } => Kind::Rights,
         _ => Kind::Definition,
     }
 }

@@ -6,8 +6,8 @@ use super::filter::RowFilter;
 use super::parse::fold;
 use super::query::rows_of;
 use super::write::{
-    Event, RowExpressions, RowRules, Shape, Writing, applied, fitted, is_constant, parsed_expr, quoted, target_columns,
-    writable_table,
+    self, Event, RowExpressions, RowRules, Shape, Writing, applied, fitted, is_constant, parsed_expr, quoted,
+    target_columns,
 };
 use crate::cluster::catalog::Relation;
 use crate::cluster::ingest::copy::{
@@ -231,10 +231,11 @@ impl Target {
         names: Vec<String>,
         condition: Option<&Expr>,
     ) -> Result<Target> {
-        let table = writable_table(session, name, Writing::Insert).await?;
+        let table = write::Target::named(session, name, None, Writing::Insert).await?.table;
         session.lock_for_rows(&table, Mode::RowExclusive).await?;
         // As it is after the wait.
-        let table = writable_table(session, name, Writing::Insert).await?;
+        let mut target = write::Target::named(session, name, None, Writing::Insert).await?;
+        let table = Arc::clone(&target.table);
         session.lock_table(&table, Mode::RowExclusive, true).await?;
         let mut columns = target_columns(&table, names.clone())?;
         let is_computed = |column: &ColumnDef| matches!(column.source, ColumnSource::Computed(_));
@@ -244,6 +245,9 @@ impl Target {
             return Err(Error::new(SqlState::new("42P10"), text).detail(detail));
         }
         columns.retain(|column| !is_computed(column));
+        target.note_written(Writing::Insert, &columns);
+        target.check_rights(session).await?;
+        target.refuse_policies(session, "COPY FROM").await?;
         let defaults = defaults(session, &table, &columns).await?;
         let filter = match condition {
             Some(condition) => Some(RowFilter::prepare(session, &table, condition).await?),

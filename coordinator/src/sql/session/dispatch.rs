@@ -159,15 +159,10 @@ pub(super) async fn execute(
         (Command::Fetch { cursor, direction, moves }, _) => {
             Box::pin(cursor::fetch(session, cursor, *direction, *moves)).await
         }
-        (Command::ServerUsage { grant, servers, grantees }, _) => {
-            Box::pin(define::grant::server_usage(session, *grant, servers, grantees)).await
-        }
+        (Command::Grant(granting), _) => Box::pin(define::grant::run(session, granting)).await,
         (Command::DefaultPrivileges(alter), _) => Box::pin(define::default_privileges(session, alter)).await,
         (Command::Owned { roles, to, cascade }, _) => {
             Box::pin(define::owned(session, roles, to.as_ref(), *cascade)).await
-        }
-        (Command::Membership { grant, roles, members }, _) => {
-            Box::pin(define::grant::membership(session, *grant, roles, members)).await
         }
         (Command::TableOptions { table, if_exists, options }, _) => {
             Box::pin(define::set_table_options(session, table, *if_exists, options)).await

@@ -99,7 +99,7 @@ pub(super) async fn prepare(
     declared: &[Option<PgType>],
 ) -> Result<Option<LockingPlan>> {
     let [first, ..] = &query.locks[..] else { return Ok(None) };
-    let mut query = query.clone();
+    let (asked, mut query) = (query, query.clone());
     let locks = std::mem::take(&mut query.locks);
     let SetExpr::Select(select) = &mut *query.body else {
         return Err(refused(first, "UNION/INTERSECT/EXCEPT"));
@@ -107,7 +107,12 @@ pub(super) async fn prepare(
     check(select, first)?;
     let named = query.with.iter().flat_map(|with| &with.cte_tables).map(|cte| cte.alias.name.value.clone());
     let named = named.collect::<Vec<_>>();
-    let targets = targets(session, select, &locks, &named).await?;
+    let mut targets = targets(session, select, &locks, &named).await?;
+    for (target, _) in &mut targets {
+        target.note_read(Vec::new());
+        target.note_read_by(asked);
+        target.note_shown(&select.projection);
+    }
     if targets.is_empty() {
         return Ok(None);
     }
@@ -123,8 +128,7 @@ pub(super) async fn prepare(
         Some(NonBlock::SkipLocked) => some_more(&mut query)?,
         _ => None,
     };
-    let catalog = session.catalog().await;
-    let own = targets.iter().map(|(target, _)| target.relation(&catalog, Vec::new())).collect::<Own>();
+    let own = relations(session, &targets).await?;
     let statement = Statement::Query(Box::new(query));
     let query = query::prepare_with(session, &statement, declared, &own).await.map_err(|error| match error.code {
         SqlState::GROUPING_ERROR => refused(first, "aggregate functions"),
@@ -185,7 +189,6 @@ async fn targets(
         let item = TableWithJoins { relation: factor.clone(), joins: Vec::new() };
         let target = Target::of(session, &item, Writing::Update).await?;
         let Some(lock) = clause_of(locks, &target) else { continue };
-        target.check_readable(session).await?;
         *factor = target.in_from_clause()?.swap_remove(0).relation;
         found.push((target, if lock.lock_type == LockType::Share { WriteKind::Share } else { WriteKind::Lock }));
     }
@@ -242,6 +245,17 @@ pub(super) async fn run(
     Ok(Outcome::Rows { columns, stream: stream.boxed(), tag: Tag::Counted("SELECT".into()) })
 }
 
+/// # Errors
+/// `42501`; of policies.
+async fn relations(session: &mut Session, targets: &[(Target, WriteKind)]) -> Result<Own> {
+    let mut own = Own::new();
+    for (target, _) in targets {
+        target.check_rights(session).await?;
+        own.extend(target.own(session).await?);
+    }
+    Ok(own)
+}
+
 /// The query planned anew, if one of its tables has changed.
 async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Result<Option<LockingPlan>> {
     let catalog = session.catalog().await;
@@ -260,8 +274,7 @@ async fn attempt(
     plan: &LockingPlan,
     params: &[ScalarValue],
 ) -> Result<(Memory, Vec<RecordBatch>)> {
-    let catalog = session.catalog().await;
-    let own = plan.targets.iter().map(|(target, _)| target.relation(&catalog, Vec::new())).collect::<Own>();
+    let own = relations(session, &plan.targets).await?;
     // These may be changed by the time they are tried, and would make the statement begin again.
     let held = if plan.skips_by_turns() { session.front.cluster.locks().row_queues.taken() } else { HashSet::new() };
     let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;

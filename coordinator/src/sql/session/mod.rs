@@ -4,7 +4,7 @@
 //! block, `ending` its end · `dispatch` a statement to whoever runs it: `query` (SELECT; `nodes` is how it reaches them), `explain`, `write/` (INSERT, UPDATE, DELETE),
 //! `copy` (`filter` is its WHERE, `copy_file` its files), `locking` (SELECT … FOR UPDATE), `cursor`, `control` (BEGIN, COMMIT), `savepoint`, `sequences`,
 //! `notifications` (LISTEN, NOTIFY), `settings` (SET, SHOW), `prepared` (PREPARE, EXECUTE), `procedure/` (DO), `label` (what a dump says of hypertables), and the
-//! definitions in `define/` (tables, roles, databases, grants); `temporary` tables; `table_locks`; `table_rewrite` all rows of a table anew;
+//! definitions in `define/` (tables, roles, databases, grants); `temporary` tables; `policies` row-level security; `table_locks`; `table_rewrite` all rows of a table anew;
 //! `backup` the past, backups and restores; `continuous/` refreshes and retention of continuous aggregates; `job` what jobs run.
 //!
 //! It is not where SQL is understood (`engine`), rows are routed (`ingest`) or transactions decided (`txn`).
@@ -42,6 +42,7 @@ mod own_functions;
 mod own_types;
 mod parameters;
 mod parse;
+mod policies;
 mod prepared;
 mod privileges;
 mod procedure;
@@ -282,7 +283,7 @@ impl Session {
         let owner = self.front.activity.lock().get(&pid).map(|other| other.user.clone());
         catalog.role(user).is_ok_and(|role| role.superuser)
             || owner.is_some_and(|owner| {
-                let held = catalog.memberships(user);
+                let held = catalog.inherited(user);
                 let is_superuser = catalog.role(&owner).is_ok_and(|role| role.superuser);
                 held.contains(&owner) || (!is_superuser && held.iter().any(|role| role == "pg_signal_backend"))
             })

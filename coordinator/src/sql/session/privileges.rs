@@ -1,8 +1,8 @@
 //! Who may do what, as clients ask for it and as the catalogs show it.
 
-use crate::cluster::catalog::{CatalogState, Grantee, Privilege, Right, Rights};
+use crate::cluster::catalog::{CatalogState, Database, Grantee, Grants, Privilege, Right, Rights, Securable};
 use crate::sql::pgcatalog::acl;
-use proto::{NodeName, TableId};
+use proto::{ColumnId, NodeName, TableId};
 use std::collections::BTreeMap;
 
 /// Of the catalogs; everybody reads the others.
@@ -22,8 +22,8 @@ pub(super) const SUPERUSERS_ONLY: [&str; 13] = [
     "pg_user_mapping",
 ];
 
-/// Whether a role holds a privilege, or may give it to others. `object` is a kind and a name, which is an oid for relations of
-/// users.
+/// Whether a role holds a privilege, or may give it to others. `object` is a kind and a name, which is an oid for relations and
+/// functions of users. A `column` is the relation's oid and its place, with a dot between them.
 pub(super) fn has(
     catalog: &CatalogState,
     database: &str,
@@ -31,51 +31,150 @@ pub(super) fn has(
     (object, name): (&str, &str),
     (privilege, to_grant): (&str, bool),
 ) -> bool {
-    let is_superuser = catalog.role(role).is_ok_and(|role| role.superuser);
-    let relation = name.parse().ok().and_then(|oid| catalog.relation_by_id(TableId(oid)));
-    if to_grant && !is_superuser {
-        // Nobody was given that.
-        let owner = match object {
-            "schema" => return catalog.owns_schema(role, database, name),
-            "database" => catalog.database(name).ok().map(|database| database.owner.clone()),
-            _ => relation.map(|relation| relation.owner().to_owned()),
-        };
-        return owner.is_some_and(|owner| catalog.memberships(role).contains(&owner));
-    }
+    let is_superuser = catalog.is_superuser(role);
     let right = match privilege {
-        "CONNECT" => Some(Right::Connect),
-        "TEMP" | "TEMPORARY" => Some(Right::Temporary),
-        "CREATE" => Some(Right::Create),
-        "USAGE" => Some(Right::Usage),
-        _ => None,
+        "CONNECT" => Right::Connect,
+        "TEMP" | "TEMPORARY" => Right::Temporary,
+        "CREATE" => Right::Create,
+        _ => Right::Usage,
     };
-    match (object, right) {
-        ("database", Some(right)) => return catalog.may_in_database(role, name, right),
-        ("schema", Some(right)) => return catalog.may_in_schema(role, database, name, right),
-        _ => {}
-    }
-    let wanted = match privilege {
-        "SELECT" => Privilege::Select,
-        "INSERT" => Privilege::Insert,
-        "UPDATE" => Privilege::Update,
-        "DELETE" => Privilege::Delete,
-        "TRUNCATE" => Privilege::Truncate,
-        "REFERENCES" => Privilege::References,
-        "TRIGGER" => Privilege::Trigger,
-        "USAGE" if object == "server" => {
-            let node = catalog.node(&NodeName(name.to_owned()));
-            return node.is_ok_and(|node| catalog.may_use_node(role, node));
+    match (object, to_grant) {
+        ("rows", _) => {
+            let table = name.parse().ok().and_then(|oid| catalog.table_by_id(TableId(oid)));
+            table.is_none_or(|table| !catalog.is_under_policies(role, table))
         }
-        "USAGE" if object == "sequence" => Privilege::Usage,
-        "SET" | "ALTER SYSTEM" | "CREATE" => return is_superuser,
-        "USAGE" if object == "wrapper" => return is_superuser,
-        // Of functions, types and languages: everybody has that.
-        _ => return true,
-    };
-    match relation {
-        Some(found) => catalog.may(role, found.id(), wanted),
-        None => is_superuser || (wanted == Privilege::Select && !SUPERUSERS_ONLY.contains(&name)),
+        _ if is_superuser => privilege != "RULE",
+        ("role", true) => catalog
+            .memberships(role)
+            .iter()
+            .any(|held| catalog.role(held).is_ok_and(|held| held.admin_of.contains(name))),
+        ("role", false) if privilege == "MEMBER" => catalog.memberships(role).iter().any(|held| held == name),
+        ("role", false) => catalog.acts_as(role, name),
+        ("schema", true) => catalog.owns_schema(role, database, name),
+        ("schema", false) => catalog.may_in_schema(role, database, name, right),
+        ("database", true) => catalog.database(name).is_ok_and(|database| catalog.acts_as(role, &database.owner)),
+        ("database", false) => catalog.may_in_database(role, name, right),
+        ("server", _) => catalog.node(&NodeName(name.to_owned())).is_ok_and(|node| match to_grant {
+            true => catalog.acts_as(role, &node.owner),
+            false => catalog.may_use_node(role, node),
+        }),
+        ("table" | "sequence" | "column" | "any column" | "function", _) => {
+            let Some(privilege) = Privilege::named(privilege) else { return false };
+            let of_system = matches!(privilege, Privilege::Select | Privilege::Execute)
+                && !to_grant
+                && !SUPERUSERS_ONLY.contains(&name);
+            has_granted(catalog, role, (object, name), privilege, to_grant).unwrap_or(of_system)
+        }
+        ("type" | "language", _) => !to_grant,
+        _ => false,
     }
+}
+
+/// `None` for what is no user's.
+fn has_granted(
+    catalog: &CatalogState,
+    role: &str,
+    (kind, name): (&str, &str),
+    privilege: Privilege,
+    to_grant: bool,
+) -> Option<bool> {
+    let (oid, place) = name.split_once('.').map_or((name, None), |(oid, place)| (oid, place.parse::<usize>().ok()));
+    let object = securable(catalog, oid.parse().ok()?)?;
+    let has = |column| match to_grant {
+        true => {
+            catalog.owner_of(object).is_some_and(|owner| catalog.acts_as(role, owner))
+                || catalog.grants(object).grantor(&catalog.inherited(role), privilege, column).is_some()
+        }
+        false => catalog.may_on(role, object, privilege, column),
+    };
+    let columns = (0..).map_while(|place| column_at(catalog, object, place));
+    Some(
+        has(place.and_then(|place| column_at(catalog, object, place)))
+            || (kind == "any column" && columns.map(Some).any(has)),
+    )
+}
+
+fn securable(catalog: &CatalogState, oid: u32) -> Option<Securable> {
+    [Securable::Relation(TableId(oid)), Securable::Function(oid)]
+        .into_iter()
+        .find(|object| catalog.owner_of(*object).is_some())
+}
+
+fn column_at(catalog: &CatalogState, object: Securable, place: usize) -> Option<ColumnId> {
+    let Securable::Relation(id) = object else { return None };
+    catalog.relation_by_id(id)?.column_names().get(place).map(|(id, _)| *id)
+}
+
+/// As `relacl` and `proacl` show it, or with a place `attacl`; `None` where nothing was granted or revoked.
+pub(super) fn granted_acl(catalog: &CatalogState, oid: u32, place: Option<usize>) -> Option<Vec<String>> {
+    let object = securable(catalog, oid)?;
+    let (owner, grants) = (catalog.owner_of(object)?, catalog.grants(object));
+    let (all, usual) = match object {
+        Securable::Function(_) => (acl::all_letters('f'), Grants::of_new_function()),
+        Securable::Relation(id) if catalog.sequences().any(|sequence| sequence.id == id) => {
+            (acl::all_letters('s'), Grants::default())
+        }
+        Securable::Relation(_) => (acl::all_letters('r'), Grants::default()),
+    };
+    if *grants == usual {
+        return None;
+    }
+    let column = match place {
+        Some(place) => Some(column_at(catalog, object, place)?),
+        None => None,
+    };
+    let mut held = BTreeMap::<_, String>::new();
+    for one in all.chars() {
+        for grant in grants.0.iter().filter(|grant| grant.column == column && letter(grant.privilege) == one) {
+            let letters = held.entry((&grant.grantor, name_of(&grant.grantee))).or_default();
+            letters.extend([one].into_iter().chain(grant.is_grantable.then_some('*')));
+        }
+    }
+    if held.is_empty() && usual.0.is_empty() {
+        return None;
+    }
+    let others = held
+        .iter()
+        .map(|((grantor, grantee), letters)| acl::item(grantee, letters, grantor.as_deref().unwrap_or(owner)));
+    let mut items =
+        column.is_none().then(|| acl::item(owner, all, owner)).into_iter().chain(others).collect::<Vec<_>>();
+    if !usual.0.is_empty() {
+        // A function had the item for everybody first.
+        items.sort_by_key(|item| !item.starts_with('='));
+    }
+    Some(items)
+}
+
+pub(super) fn name_of(grantee: &Grantee) -> &str {
+    match grantee {
+        Grantee::Public => "",
+        Grantee::Role(name) => name,
+    }
+}
+
+/// Role, schema, kind of object, and what is granted on those that it makes.
+pub(super) fn default_acls(database: &Database) -> Vec<(String, Option<String>, char, Vec<String>)> {
+    let mut groups =
+        database.private_makers.iter().map(|maker| ((maker, &None, 'f'), Vec::new())).collect::<BTreeMap<_, _>>();
+    for grant in &database.default_grants {
+        let kind = match (grant.privilege, grant.of_sequences) {
+            (Privilege::Execute, _) => 'f',
+            (_, true) => 'S',
+            (_, false) => 'r',
+        };
+        groups.entry((&grant.maker, &grant.schema, kind)).or_default().push((&grant.grantee, letter(grant.privilege)));
+    }
+    let row = |((maker, schema, kind), granted): ((&String, &Option<String>, char), Vec<_>)| {
+        let mut items = listed(maker, acl::all_letters(kind.to_ascii_lowercase()), granted.into_iter());
+        if schema.is_some() {
+            // In a schema these are added to what holds everywhere, where the owner's are.
+            items.remove(0);
+        } else if kind == 'f' && !database.private_makers.contains(maker) {
+            items.insert(0, acl::item("", "X", maker));
+        }
+        (maker.clone(), schema.clone(), kind, items)
+    };
+    groups.into_iter().map(row).collect()
 }
 
 /// Who may do what, as `nspacl` and `datacl` show it.
@@ -93,17 +192,13 @@ pub(super) fn listed<'a>(owner: &str, all: &str, granted: impl Iterator<Item = (
     let mut held = BTreeMap::<&Grantee, String>::new();
     granted.for_each(|(grantee, letter)| held.entry(grantee).or_default().push(letter));
     let others = held.into_iter().map(|(grantee, letters)| {
-        let name = match grantee {
-            Grantee::Public => "",
-            Grantee::Role(name) => name,
-        };
         let letters = all.chars().filter(|letter| letters.contains(*letter)).collect::<String>();
-        acl::item(name, &letters, owner)
+        acl::item(name_of(grantee), &letters, owner)
     });
     std::iter::once(acl::item(owner, all, owner)).chain(others).collect()
 }
 
-pub(super) fn letter(privilege: Privilege) -> char {
+fn letter(privilege: Privilege) -> char {
     match privilege {
         Privilege::Select => 'r',
         Privilege::Insert => 'a',
@@ -113,5 +208,6 @@ pub(super) fn letter(privilege: Privilege) -> char {
         Privilege::References => 'x',
         Privilege::Trigger => 't',
         Privilege::Usage => 'U',
+        Privilege::Execute => 'X',
     }
 }

@@ -211,7 +211,7 @@ fn output_column(catalog: &CatalogState, column: &engine::plan::OutputColumn) ->
 }
 
 /// One statement's view of the world.
-async fn context(
+pub(super) async fn context(
     session: &mut Session,
     catalog: &Arc<CatalogState>,
     own: &Own,
@@ -406,8 +406,16 @@ pub(super) async fn columns_of(session: &mut Session, sql: &str) -> Result<Vec<P
     let Some(Parsed { command: Command::Sql(statement), .. }) = parse(sql)?.pop() else {
         return Err(Error::internal("not a query"));
     };
-    let catalog = session.catalog().await;
-    let (context, _) = context(session, &catalog, &Own::default()).await?;
+    check_types(session, statement).await
+}
+
+/// The same of a statement.
+///
+/// # Errors
+/// As [`prepare`].
+pub(super) async fn check_types(session: &mut Session, mut statement: Statement) -> Result<Vec<PgType>> {
+    let (system, context) = surroundings(session).await?;
+    pgcatalog::fold_constant_calls(&mut statement, &system)?;
     let prepared = session.front.engine.prepare(&statement, &[], &context)?;
     Ok(prepared.columns().iter().map(|column| column.ty.clone()).collect())
 }
@@ -434,8 +442,9 @@ pub(super) async fn explained(
 ) -> Result<Explained> {
     if let QueryPlan::Engine { prepared, .. } = plan {
         let catalog = session.catalog().await;
-        let (context, _) = context(session, &catalog, own).await?;
-        return session.front.engine.explain(prepared, params, &context, options).await;
+        let (context, relations) = context(session, &catalog, own).await?;
+        let explained = session.front.engine.explain(prepared, params, &context, options).await?;
+        return relations.check_readable(session.current_user()).map(|()| explained);
     }
     let mut explained =
         Explained { root: PlanNode::new(Title::new("Catalog Scan")), planning: Duration::ZERO, execution: None };

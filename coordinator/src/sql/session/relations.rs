@@ -6,15 +6,17 @@
 //! had when it was made.
 
 use super::parse::shown_frames;
+use super::policies::{Policies, check_not_circular, selection};
 use super::temporary;
-use crate::cluster::catalog::{CatalogState, ColumnNames, Privilege, Relation as Found};
+use crate::cluster::catalog::{CatalogState, ColumnNames, Privilege, Relation as Found, Securable};
 use crate::cluster::txn::{ChangeView, Reads, ReplicaChoice};
 use crate::sql::pgcatalog::{self, SystemCatalog};
-use datafusion::sql::sqlparser::ast::{Ident, ObjectName, ObjectNamePart};
+use datafusion::sql::sqlparser::ast::{Expr, Ident, ObjectName, ObjectNamePart, Value};
 use engine::TableDef;
 use engine::continuous::ContinuousDef;
 use engine::functions::sequences::Sequences;
 use engine::plan::{Aggregates, Relation, Relations};
+use engine::security::{PolicyCommand, Restricted};
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use std::collections::BTreeMap;
@@ -33,6 +35,8 @@ pub(super) struct StatementRelations<S> {
     changes: ChangeView,
     /// Every table and view the statement named, for the check of its rights; those a view named with its owner.
     named: Mutex<Vec<(TableId, Option<String>)>>,
+    /// Why a policy could not be applied; its table then shows no rows.
+    failure: Mutex<Option<Error>>,
     /// Of a SERIALIZABLE transaction.
     reads: Option<Arc<Reads>>,
     sequences: Option<Arc<dyn Sequences>>,
@@ -46,9 +50,21 @@ impl<S: SystemCatalog> StatementRelations<S> {
         system: S,
         (replicas, changes): (ReplicaChoice, ChangeView),
     ) -> Self {
-        let (own, named) = (Own::default(), Mutex::default());
+        let (own, named, failure) = (Own::default(), Mutex::default(), Mutex::default());
         let (database, reads, sequences) = (database.to_owned(), None, None);
-        StatementRelations { own, catalog, database, search_path, system, replicas, changes, named, reads, sequences }
+        StatementRelations {
+            own,
+            catalog,
+            database,
+            search_path,
+            system,
+            replicas,
+            changes,
+            named,
+            failure,
+            reads,
+            sequences,
+        }
     }
 
     /// Tables that the statement reads are noted here.
@@ -89,21 +105,54 @@ impl<S: SystemCatalog> StatementRelations<S> {
             let text = format!("permission denied for schema {}", found.place().1);
             return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
         }
-        let may = |id: TableId, reader: &str| self.catalog.may(reader, id, Privilege::Select);
+        let may = |id: TableId, reader: &str| self.catalog.may_with_columns(reader, id, Privilege::Select, &[]);
         match named.iter().find(|(id, owner)| !may(*id, owner.as_deref().unwrap_or(role))) {
-            None => Ok(()),
-            Some((id, _)) => {
-                let found = self.catalog.relation_by_id(*id);
-                let named = found.map(|found| format!("{} {}", found.kind(), found.name()));
-                let what = named.unwrap_or_else(|| format!("relation {id}"));
-                Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied for {what}")))
-            }
+            None => self.failure.lock().clone().map_or(Ok(()), Err),
+            Some((id, _)) => Err(self.catalog.denied(Securable::Relation(*id))),
         }
     }
 
-    fn found(&self, found: Found<'_>, reader: Option<String>) -> Relation {
-        self.named.lock().push((found.id(), reader));
-        self.opened(found)
+    /// As much of it as the reader may see.
+    fn found(&self, found: Found<'_>, reader: Reader) -> Relation {
+        let (owner, sees_all_rows) = match reader {
+            Reader::Session => (None, false),
+            Reader::Role(role) => (Some(role), false),
+            Reader::Aggregate(owner) => (Some(owner), true),
+            Reader::System => return self.opened(found),
+        };
+        let role = owner.clone().unwrap_or_else(|| self.system.current_user());
+        self.named.lock().push((found.id(), owner));
+        let table = if let Found::Table(table) = found { Some(table) } else { None };
+        let guarded = table.filter(|table| !sees_all_rows && self.catalog.is_under_policies(&role, table));
+        let object = Securable::Relation(found.id());
+        let mut hidden =
+            if self.catalog.may(&role, found.id(), Privilege::Select) { Vec::new() } else { found.column_names() };
+        hidden.retain(|(id, _)| !self.catalog.may_on(&role, object, Privilege::Select, Some(*id)));
+        if guarded.is_none() && hidden.is_empty() {
+            return self.opened(found);
+        }
+        let source = unchecked_name(found.id());
+        let visible = |table: &Arc<TableDef>| {
+            check_not_circular(&self.catalog, table.id, &role)?;
+            let policies = Policies::of(&self.catalog, table, &role, &self.system)?;
+            policies.map(|policies| policies.visible("*", &source, &[PolicyCommand::Select], &self.system)).transpose()
+        };
+        let where_all =
+            |all: bool| selection("*", &source, found.name(), (!all).then(|| Expr::value(Value::Boolean(false))));
+        let query = match guarded.map_or(Ok(None), visible) {
+            Ok(query) => query.map_or_else(|| where_all(true), Ok),
+            Err(error) => {
+                self.failure.lock().get_or_insert(error);
+                where_all(false)
+            }
+        };
+        Relation::Restricted(Arc::new(Restricted {
+            query: query.expect("a SELECT of all columns reads back"),
+            table: table.cloned(),
+            hides_rows: guarded.is_some(),
+            hidden_columns: hidden.into_iter().map(|(_, name)| name).collect(),
+            shown_as: self.catalog.described(object),
+        }))
     }
 
     fn opened(&self, found: Found<'_>) -> Relation {
@@ -131,23 +180,25 @@ impl<S: SystemCatalog> StatementRelations<S> {
     }
 
     /// What a view names. While it is made, it is not known and its maker reads.
-    fn bound(
-        &self,
-        schema: &str,
-        name: &str,
-        open: impl Fn(Found<'_>, Option<String>) -> Relation,
-    ) -> Option<Relation> {
+    fn bound(&self, schema: &str, name: &str, open: impl Fn(Found<'_>, Reader) -> Relation) -> Option<Relation> {
         let view = schema.strip_prefix(PRIVATE)?.parse().ok().and_then(|id| self.catalog.relation_by_id(TableId(id)));
         let now = name.strip_suffix(NOW);
         let found = self.catalog.relation_by_id(TableId(now.unwrap_or(name).parse().ok()?))?;
         let (reads, owner) = match view {
             Some(Found::View(view)) => (&view.reads, &view.owner),
             Some(Found::Table(table)) => (&table.query.as_ref()?.reads, &table.owner),
-            _ => return Some(open(found, None)),
+            _ if schema == UNCHECKED => return Some(open(found, Reader::System)),
+            _ => {
+                return Some(open(
+                    found,
+                    schema.strip_prefix(AS_ROLE).map_or(Reader::Session, |role| Reader::Role(role.to_owned())),
+                ));
+            }
         };
         let (then, current) = (reads.get(&found.id())?, found.column_names());
         if now.is_some() || *then == current {
-            return Some(open(found, Some(owner.clone())));
+            let is_aggregate = view.is_some_and(|view| self.catalog.aggregates().contains_key(&view.id()));
+            return Some(open(found, if is_aggregate { Reader::Aggregate } else { Reader::Role }(owner.clone())));
         }
         let quoted = |name: &str| Ident::with_quote('"', name).to_string();
         let kept = then.iter().filter_map(|(id, name)| {
@@ -166,6 +217,48 @@ impl<S: SystemCatalog> StatementRelations<S> {
 const PRIVATE: char = '\0';
 /// Behind an oid: with the columns there are now.
 const NOW: &str = " now";
+/// The schema of relations that are read whole, whoever asks.
+const UNCHECKED: &str = "\0unchecked";
+/// Before a role's name: the schema of relations as it sees them.
+const AS_ROLE: &str = "\0@";
+
+/// Whose rights count.
+enum Reader {
+    Session,
+    Role(String),
+    /// The owner of a continuous aggregate, whose partials are of all rows.
+    Aggregate(String),
+    System,
+}
+
+/// For queries of our own that must see all rows, such as the check of a new constraint.
+pub(super) fn unchecked_name(relation: TableId) -> String {
+    format!("\"{UNCHECKED}\".\"{}\"", relation.0)
+}
+
+pub(super) fn is_unchecked(name: &(Option<String>, String)) -> bool {
+    name.0.as_deref() == Some(UNCHECKED)
+}
+
+/// Bound SQL that reads with the rights of this role.
+pub(super) fn read_as(bound: &str, role: &str) -> String {
+    bound.replace(&format!("\"{PRIVATE}\"."), &format!("{}.", super::write::quoted(&format!("{AS_ROLE}{role}"))))
+}
+
+/// The relations that bound SQL names.
+pub(super) fn bound_in_text(bound: &str) -> Vec<TableId> {
+    let names = bound.split(PRIVATE).skip(1).filter_map(|behind| behind.split('"').nth(2)?.parse().ok());
+    names.map(TableId).collect()
+}
+
+/// Bound SQL with the names that its relations have now.
+pub(super) fn with_names(catalog: &CatalogState, bound: &str) -> String {
+    let found = bound_in_text(bound).into_iter().filter_map(|id| catalog.relation_by_id(id));
+    found.fold(bound.to_owned(), |text, found| {
+        let (_, schema, name) = found.place();
+        text.replace(&bound_name(found.id()).to_string(), &[schema, name].map(pgcatalog::quote_ident).join("."))
+    })
+}
 
 fn private_schema(view: Option<TableId>) -> String {
     view.map_or_else(|| PRIVATE.to_string(), |view| format!("{PRIVATE}{}", view.0))
@@ -310,7 +403,7 @@ impl<S: SystemCatalog + Send + Sync> Relations for StatementRelations<S> {
         let of_partials =
             || self.catalog.relation_by_id(by_partials(&self.catalog, &self.database, schema, name)?.view);
         match find(&self.catalog, &self.database, &self.search_path, schema, name).or_else(of_partials) {
-            Some(found) => Some(self.found(found, None)),
+            Some(found) => Some(self.found(found, Reader::Session)),
             None => {
                 let rows = pgcatalog::relation(schema, name, &self.system).ok()??;
                 Some(Relation::Rows(rows.to_batch().ok()?))

@@ -4,20 +4,19 @@
 use super::cursor::Declared;
 use super::front::Shared;
 use super::privileges;
-use super::relations::shown_query;
+use super::relations::{shown_query, with_names};
 use super::temporary::with_own;
 use super::variables::SERVER_VERSION;
 use super::{Session, Variables};
 use crate::cluster::catalog::{
-    CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Relation, Right, SequenceDef,
-    SequencePosition, everybody, predefined,
+    CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition,
+    everybody, predefined,
 };
 use crate::cluster::txn::locks::Object;
 use crate::cluster::txn::{ListedReplica, ListedTransaction};
 use crate::jobs::History;
 use crate::service::Statements;
 use crate::service::access::Line;
-use crate::sql::pgcatalog::acl;
 use crate::sql::pgcatalog::{
     Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor,
     PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View,
@@ -80,16 +79,9 @@ pub(crate) fn bytes_of(stats: &ChunkStats) -> u64 {
     stats.disk_bytes + stats.delta_bytes
 }
 
-fn grantee_text(grantee: &Grantee) -> &str {
-    match grantee {
-        Grantee::Public => "",
-        Grantee::Role(name) => name,
-    }
-}
-
 /// Whether `user` may see what a role runs.
 fn sees_statements(catalog: &CatalogState, user: &str) -> impl Fn(&String) -> bool {
-    let memberships = catalog.memberships(user);
+    let memberships = catalog.inherited(user);
     let sees_all = catalog.role(user).is_ok_and(|role| role.superuser)
         || memberships.iter().any(|role| role == "pg_read_all_stats");
     move |role| sees_all || memberships.contains(role)
@@ -102,7 +94,13 @@ impl SystemCatalog for System {
             .tables()
             .filter(|table| table.database == self.database && self.catalog.aggregate_in(table.id).is_none());
         let shown = |table: &Arc<TableDef>| match &table.query {
-            None => Arc::clone(table),
+            None if table.security.policies.is_empty() => Arc::clone(table),
+            None => {
+                let mut table = TableDef::clone(table);
+                let conditions = table.security.policies.iter_mut().flat_map(|policy| policy.conditions_mut());
+                conditions.for_each(|text| *text = with_names(&self.catalog, text));
+                Arc::new(table)
+            }
             Some(query) => {
                 let texts = (query.sql.as_str(), query.bound.as_str());
                 let sql = shown_query(&self.catalog, &self.search_path(), texts, &query.reads);
@@ -186,6 +184,10 @@ impl SystemCatalog for System {
                 connection_limit: role.connection_limit,
                 valid_until_us: role.valid_until_us,
                 member_of: role.member_of.iter().cloned().collect(),
+                admin_of: role.admin_of.iter().cloned().collect(),
+                // The first role owns what a fresh cluster has, and may do everything.
+                bypass_rls: role.bypass_rls || role.oid == 10,
+                replication: role.replication || role.oid == 10,
             })
             .collect()
     }
@@ -217,7 +219,7 @@ impl SystemCatalog for System {
                 up: self.front.cluster.node_up(&node.name),
                 acl: (!node.usage.is_empty()).then(|| {
                     let granted =
-                        node.usage.iter().map(|grantee| format!("{}=U/{}", grantee_text(grantee), node.owner));
+                        node.usage.iter().map(|grantee| format!("{}=U/{}", privileges::name_of(grantee), node.owner));
                     [format!("{0}=U/{0}", node.owner)].into_iter().chain(granted).collect()
                 }),
             })
@@ -367,31 +369,12 @@ impl SystemCatalog for System {
         self.front.cluster.transactions()
     }
 
-    fn relation_acl(&self, oid: u32) -> Option<Vec<String>> {
-        let found = self.catalog.relation_by_id(TableId(oid))?;
-        let grants = &self.catalog.grants(found.id()).0;
-        let kind = if matches!(found, Relation::Sequence(_)) { 's' } else { 'r' };
-        let granted = grants.iter().map(|(grantee, privilege)| (grantee, privileges::letter(*privilege)));
-        (!grants.is_empty()).then(|| privileges::listed(found.owner(), acl::all_letters(kind), granted))
+    fn acl(&self, oid: u32, column: Option<usize>) -> Option<Vec<String>> {
+        privileges::granted_acl(&self.catalog, oid, column)
     }
 
     fn default_acls(&self) -> Vec<(String, Option<String>, char, Vec<String>)> {
-        let Ok(database) = self.catalog.database(&self.database) else { return Vec::new() };
-        let mut groups = BTreeMap::<_, Vec<_>>::new();
-        for grant in &database.default_grants {
-            let key = (&grant.maker, &grant.schema, grant.of_sequences);
-            groups.entry(key).or_default().push((&grant.grantee, privileges::letter(grant.privilege)));
-        }
-        let row = |(maker, schema, of_sequences): (&String, &Option<String>, bool), granted: Vec<_>| {
-            let (kind, all) = if of_sequences { ('S', acl::all_letters('s')) } else { ('r', acl::all_letters('r')) };
-            let mut items = privileges::listed(maker, all, granted.into_iter());
-            if schema.is_some() {
-                // In a schema these are added to what holds everywhere, where the owner's are.
-                items.remove(0);
-            }
-            (maker.clone(), schema.clone(), kind, items)
-        };
-        groups.into_iter().map(|(key, granted)| row(key, granted)).collect()
+        self.catalog.database(&self.database).map_or_else(|_| Vec::new(), |database| privileges::default_acls(database))
     }
 
     fn access_lines(&self) -> Vec<Line> {

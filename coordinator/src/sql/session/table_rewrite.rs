@@ -4,6 +4,7 @@
 use super::Session;
 use super::parse::{Command, parse};
 use super::query::rows_of;
+use super::relations::unchecked_name;
 use super::write::{Shape, quoted};
 use crate::cluster::catalog::CatalogChange;
 use crate::cluster::txn::locks::Mode;
@@ -24,7 +25,7 @@ impl Session {
         items: &str,
         changes: Vec<CatalogChange>,
     ) -> Result<()> {
-        let sql = format!("SELECT {items} FROM {}.{}", quoted(&table.schema), quoted(&table.name));
+        let sql = format!("SELECT {items} FROM {} AS {}", unchecked_name(table.id), quoted(&table.name));
         let Some(Command::Sql(statement)) = parse(&sql)?.pop().map(|parsed| parsed.command) else {
             return Err(Error::internal("a SELECT reads back as a statement"));
         };

@@ -203,6 +203,7 @@ mod tests {
             referenced_by: Default::default(),
             query: None,
             comment: None,
+            security: Default::default(),
             known_schema: Default::default(),
         }
     }

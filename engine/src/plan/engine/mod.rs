@@ -284,7 +284,8 @@ impl Engine {
             options.optimizer.enable_round_robin_repartition = false;
             options.optimizer.repartition_file_scans = false;
         }
-        let logical = match unchanged(prepared, &scope) {
+        let is_as_prepared = unchanged(prepared, &scope);
+        let logical = match is_as_prepared {
             true => prepared.plan.clone(),
             false => self.planned_anew(prepared, &state, &scope)?,
         };
@@ -302,7 +303,7 @@ impl Engine {
                 return self.over_partials(analyzed, &state, &scope).await;
             }
         }
-        let marked = match joins == Joins::Hashed && prepared.templates.is_wanted() {
+        let marked = match is_as_prepared && joins == Joins::Hashed && prepared.templates.is_wanted() {
             true => marked(&logical, &params, &state, &scope)?,
             false => None,
         };

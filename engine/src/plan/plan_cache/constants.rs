@@ -55,7 +55,7 @@ pub(crate) fn mark(plan: LogicalPlan, params: &[ScalarValue], scope: &Scope) -> 
     let tables = scope.used().into_iter().all(|(_, used)| match used {
         Relation::Table { .. } | Relation::View { .. } => true,
         Relation::Target { only, .. } => only.is_empty(),
-        Relation::Rows(_) | Relation::Changed { .. } => false,
+        Relation::Rows(_) | Relation::Changed { .. } | Relation::Restricted(_) => false,
     });
     // An operator of our own may hold what it found in a condition.
     if !tables

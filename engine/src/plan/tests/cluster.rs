@@ -288,6 +288,7 @@ pub fn hypertable(id: u32, name: &str, nodes: &[&str], days: i64) -> TableDef {
         referenced_by: Default::default(),
         query: None,
         comment: None,
+        security: Default::default(),
         known_schema: Default::default(),
     }
 }

@@ -104,6 +104,7 @@ pub(super) fn table(nodes: &[NodeName]) -> TableDef {
         referenced_by: Default::default(),
         query: None,
         comment: None,
+        security: Default::default(),
         known_schema: Default::default(),
     }
 }

@@ -4,11 +4,12 @@
 //! value as it is, `text*` anything in its text form, `text[]*` any array as an array of texts; a result `$1` has the
 //! first argument's type and `$1[]` that type's element. A leading `~` lets NULL arguments in.
 //!
-//! Rooms: `session` and `objects` exist for the catalogs alone; `text`, `times` and `arrays` are general, DataFusion has its own;
+//! Rooms: `session`, `privileges` and `objects` exist for the catalogs alone; `text`, `times` and `arrays` are general, DataFusion has its own;
 //! `sets` return rows.
 
 mod arrays;
 pub(crate) mod objects;
+mod privileges;
 mod session;
 pub(crate) mod sets;
 mod text;
@@ -94,6 +95,7 @@ static SCALARS: LazyLock<HashMap<&'static str, Vec<ScalarFunction>>> = LazyLock:
     let mut functions: HashMap<_, Vec<_>> = HashMap::new();
     for (table, catalog_only) in [
         (session::FUNCTIONS, true),
+        (privileges::FUNCTIONS, true),
         (objects::FUNCTIONS, true),
         (text::FUNCTIONS, false),
         (times::FUNCTIONS, false),

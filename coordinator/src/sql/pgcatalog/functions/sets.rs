@@ -47,12 +47,12 @@ pub(super) const FUNCTIONS: &[(&str, bool, EvalSet)] = &[
     ("aclexplode(text[]) table grantor oid, grantee oid, privilege_type text, is_grantable bool", true, |ctx, args| {
         let mut rows = Vec::new();
         for item in args[0].elements() {
-            for (grantor, grantee, privilege) in acl::exploded(item.as_str()) {
+            for acl::Exploded { grantor, grantee, privilege, is_grantable } in acl::exploded(item.as_str()) {
                 let mut oid = |name: String| match name.is_empty() {
                     true => Value::Int(0),
                     false => ctx.lookup_value("pg_authid", "rolname", &Value::text(name), "oid").unwrap_or(Value::Null),
                 };
-                rows.push(vec![oid(grantor), oid(grantee), Value::text(privilege), Value::Bool(false)]);
+                rows.push(vec![oid(grantor), oid(grantee), Value::text(privilege), Value::Bool(is_grantable)]);
             }
         }
         Ok(rows)

@@ -50,6 +50,7 @@ fn commented(catalog: &dyn SystemCatalog) -> BTreeSet<u32> {
         there.extend(table.checks.iter().map(|check| check.oid));
         there.extend(table.foreign_keys.iter().map(|key| key.oid));
         there.extend(table.keys.iter().map(|key| oids::constraint(key.oid)));
+        there.extend(table.security.policies.iter().map(|policy| policy.oid));
         there.extend(table.triggers.iter().map(|trigger| trigger.oid));
     }
     there

@@ -50,10 +50,8 @@ fn roles(relation: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             ("rolconnlimit", int(role.connection_limit)),
             ("rolvaliduntil", role.valid_until_us.map_or(Value::Null, Value::Timestamp)),
         ]);
-        // The first role owns what a fresh cluster has, and may do everything.
-        let first = Value::Bool(role.oid == 10);
-        fill.set(&mut row, "rolreplication", first.clone());
-        fill.set(&mut row, "rolbypassrls", first);
+        fill.set(&mut row, "rolreplication", Value::Bool(role.replication));
+        fill.set(&mut row, "rolbypassrls", Value::Bool(role.bypass_rls));
         // Verifiers are never shown, not even to superusers.
         let password = if relation == "pg_roles" { Value::text("********") } else { Value::Null };
         fill.set(&mut row, "rolpassword", password);
@@ -78,8 +76,8 @@ fn users(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("usesysid", int(role.oid)),
             ("usecreatedb", Value::Bool(role.create_db)),
             ("usesuper", Value::Bool(role.superuser)),
-            ("userepl", Value::Bool(role.oid == 10)),
-            ("usebypassrls", Value::Bool(role.oid == 10)),
+            ("userepl", Value::Bool(role.replication)),
+            ("usebypassrls", Value::Bool(role.bypass_rls)),
             ("passwd", Value::text("********")),
             ("valuntil", role.valid_until_us.map_or(Value::Null, Value::Timestamp)),
         ])
@@ -92,7 +90,12 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for role in catalog.roles() {
         rows.extend(role.member_of.iter().map(|group| {
-            fill.row([("roleid", Value::Int(oids.oid(group))), ("member", int(role.oid)), ("grantor", int(10))])
+            fill.row([
+                ("roleid", Value::Int(oids.oid(group))),
+                ("member", int(role.oid)),
+                ("grantor", int(10)),
+                ("admin_option", Value::Bool(role.admin_of.contains(group))),
+            ])
         }));
     }
     rows

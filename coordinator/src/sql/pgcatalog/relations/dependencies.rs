@@ -18,6 +18,7 @@ pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Op
             let mut rows = sequences::dependencies(fill, catalog);
             rows.extend(of_defaults(fill, catalog));
             rows.extend(of_views(fill, catalog));
+            rows.extend(of_policies(fill, catalog));
             rows.extend(members(fill, catalog));
             rows
         }
@@ -47,6 +48,17 @@ fn of_defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 rows.push(needs(fill, default(), sequence, "n"));
                 rows.push(needs(fill, default(), table.id, "a"));
             }
+        }
+    }
+    rows
+}
+
+fn of_policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for table in catalog.tables() {
+        for policy in &table.security.policies {
+            rows.push(needs(fill, ("pg_policy", int(policy.oid)), table.id, "a"));
+            rows.extend(policy.reads.iter().map(|read| needs(fill, ("pg_policy", int(policy.oid)), *read, "n")));
         }
     }
     rows

@@ -110,6 +110,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         let set = [
             ("proowner", Value::Int(roles.oid(&own.owner))),
             ("prosrc", Value::text(&own.body)),
+            ("proacl", catalog.acl(own.oid, None).map_or(Value::Null, Value::texts)),
             ("prokind", char(if own.is_procedure { 'p' } else { 'f' })),
             ("proparallel", char('u')),
             ("procost", Value::Float(100.0)),

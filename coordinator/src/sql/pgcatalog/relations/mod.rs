@@ -16,6 +16,7 @@ mod model;
 mod objects;
 pub(crate) mod oids;
 mod programs;
+mod security;
 mod sequences;
 mod standard;
 mod timescale;
@@ -44,10 +45,11 @@ pub(crate) fn rows(def: &Arc<RelationDef>, catalog: &dyn SystemCatalog) -> Vec<R
             .or_else(|| sequences::rows(name, &fill, catalog))
             .or_else(|| dependencies::rows(name, &fill, catalog))
             .or_else(|| views::rows(name, &fill, catalog))
+            .or_else(|| security::rows(name, &fill, catalog))
             .unwrap_or_else(|| recorded(def)),
         ("information_schema", name) => {
             let rows = standard::rows(name, &fill, catalog).or_else(|| sequences::rows(name, &fill, catalog));
-            rows.unwrap_or_default()
+            rows.or_else(|| security::rows(name, &fill, catalog)).unwrap_or_default()
         }
         ("_timescaledb_catalog", name) => timescaledb_catalog::rows(name, &fill, catalog).unwrap_or_default(),
         ("timescaledb_information", "continuous_aggregates") => continuous::aggregates(&fill, catalog),

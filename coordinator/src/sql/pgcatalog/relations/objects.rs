@@ -96,7 +96,11 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("relpersistence", char(if class.schema.starts_with("pg_temp_") { 't' } else { 'p' })),
         ];
         set.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
-        if let Some(acl) = catalog.relation_acl(class.oid) {
+        if let What::Table(table) = &class.what {
+            fill.set(&mut row, "relrowsecurity", Value::Bool(table.security.is_enabled));
+            fill.set(&mut row, "relforcerowsecurity", Value::Bool(table.security.is_forced));
+        }
+        if let Some(acl) = catalog.acl(class.oid, None) {
             fill.set(&mut row, "relacl", Value::texts(acl));
         }
         row
@@ -184,7 +188,11 @@ fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 index.columns.iter().map(column).collect()
             }
         };
-        rows.extend(columns.iter().enumerate().map(|(at, attribute)| attribute_row(fill, class.oid, at, attribute)));
+        for (at, attribute) in columns.iter().enumerate() {
+            let mut row = attribute_row(fill, class.oid, at, attribute);
+            fill.set(&mut row, "attacl", catalog.acl(class.oid, Some(at)).map_or(Value::Null, Value::texts));
+            rows.push(row);
+        }
     }
     rows
 }

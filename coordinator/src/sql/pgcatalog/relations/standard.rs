@@ -22,8 +22,10 @@ pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Op
         "information_schema_catalog_name" => {
             vec![fill.row([("catalog_name", Value::text(catalog.current_database()))])]
         }
-        "enabled_roles" | "applicable_roles" if name == "enabled_roles" => {
-            vec![fill.row([("role_name", Value::text(catalog.current_user()))])]
+        "enabled_roles" => {
+            let is_held = |role: &String| catalog.has_privilege(&catalog.current_user(), "role", role, "USAGE", false);
+            let held = catalog.roles().into_iter().map(|role| role.name).filter(is_held);
+            held.map(|role| fill.row([("role_name", Value::text(role))])).collect()
         }
         _ => return super::constraints::rows(name, fill, catalog),
     })

@@ -31,7 +31,7 @@ fn tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("hasindexes", Value::Bool(has_index)),
             ("hasrules", Value::Bool(false)),
             ("hastriggers", Value::Bool(has_trigger)),
-            ("rowsecurity", Value::Bool(false)),
+            ("rowsecurity", Value::Bool(matches!(&class.what, What::Table(table) if table.security.is_enabled))),
         ])
     });
     rows.collect()

@@ -68,6 +68,7 @@ fn table(id: u32, name: &str, columns: Vec<ColumnDef>) -> TableDef {
         referenced_by: Default::default(),
         query: None,
         comment: None,
+        security: Default::default(),
         known_schema: Default::default(),
     }
 }
@@ -157,6 +158,9 @@ impl SystemCatalog for Tutorial {
             connection_limit: -1,
             valid_until_us: None,
             member_of: Vec::new(),
+            admin_of: Vec::new(),
+            bypass_rls: all,
+            replication: all,
         };
         vec![role(10, "postgres", true), role(16384, "testuser", false)]
     }

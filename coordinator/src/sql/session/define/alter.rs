@@ -92,7 +92,16 @@ async fn alter_one(session: &mut Session, table: &TableDef, operation: &AlterTab
     let catalog = session.catalog().await;
     let relation = catalog.relation_by_id(table.id).ok_or_else(|| Error::internal("the table was found"))?;
     if let Some(change) = of_any_relation(session, &relation, operation) {
-        return session.change(change?).await;
+        let change = change?;
+        if let CatalogChange::RenameRelation { name, .. } = &change {
+            for beside in super::policy::renaming_table(table, name)? {
+                session.change(beside).await?;
+            }
+        }
+        return session.change(change).await;
+    }
+    if let Some(change) = super::policy::switch(table, operation) {
+        return session.change(change).await;
     }
     match operation {
         AlterTableOperation::AddColumn { column_def, if_not_exists, .. } => {

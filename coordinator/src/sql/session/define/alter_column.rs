@@ -3,6 +3,7 @@
 use super::checks;
 use super::column_type::change_type;
 use super::columns::{checked_name, column, column_type, numbered};
+use super::policy;
 use super::sequence::{self, Numbered, bound_default, settings};
 use super::table::{column_of, no_column};
 use super::{foreign_keys, keys, skip_or, view};
@@ -12,6 +13,7 @@ use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::parse::{Command, fold, parse};
 use crate::sql::session::prepared;
+use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{self, Write, parsed_expr, quoted};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Expr, Ident, Value as Literal};
@@ -28,6 +30,7 @@ pub async fn add_column(session: &mut Session, table: &TableDef, ast: &ColumnAst
         return Ok(());
     }
     let catalog = session.catalog().await;
+    policy::check_new_name(&catalog, table, &column.name)?;
     if let Some(text) = &column.default
         && let Some(bound) = bound_default(session, &catalog, &parsed_expr(text)?)?
     {
@@ -148,6 +151,7 @@ pub async fn drop_columns(
     for name in names.iter().map(fold) {
         match table.column(&name) {
             Some(column) => {
+                policy::drop_with_column(session, table, &name, cascade).await?;
                 for change in foreign_keys::dropping_column(session, table, column, cascade).await? {
                     session.change(change).await?;
                 }
@@ -168,7 +172,9 @@ pub async fn rename_column(session: &mut Session, table: &TableDef, old: &str, n
     let missing = || Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist"));
     let column = table.column(old).ok_or_else(missing)?.id;
     let name = checked_name(new)?;
-    let beside = checks::renaming(table, old, &name)?;
+    let beside =
+        [checks::renaming(table, old, &name)?, policy::renaming(&*session.catalog().await, table, old, &name)?]
+            .concat();
     session.change(CatalogChange::RenameColumn { table: table.id, column, name }).await?;
     for change in beside {
         session.change(change).await?;
@@ -273,8 +279,7 @@ async fn add_identity(session: &mut Session, table: &TableDef, column: &ColumnDe
 
 /// Gives every row the column's default, or what is computed for it.
 async fn give_each(session: &mut Session, table: &TableDef, column: &str) -> Result<()> {
-    let (schema, name, column) = (quoted(&table.schema), quoted(&table.name), quoted(column));
-    let sql = format!("UPDATE {schema}.{name} SET {column} = DEFAULT");
+    let sql = format!("UPDATE {} SET {} = DEFAULT", unchecked_name(table.id), quoted(column));
     let Some(Command::Sql(statement)) = parse(&sql)?.pop().map(|parsed| parsed.command) else {
         return Err(Error::internal("an UPDATE reads back as a statement"));
     };

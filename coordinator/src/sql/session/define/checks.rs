@@ -10,6 +10,7 @@ use crate::sql::session::Session;
 use crate::sql::session::filter::has_query;
 use crate::sql::session::parse::{Command, fold, parse};
 use crate::sql::session::query::rows_of;
+use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{RowExpressions, parsed_expr, quoted};
 use arrow::array::AsArray;
 use datafusion::logical_expr::Volatility;
@@ -286,8 +287,7 @@ pub async fn first_row(
     clauses: &str,
 ) -> Result<Option<Vec<String>>> {
     session.exclude_writers(table, Mode::ShareRowExclusive).await?;
-    let name = format!("{}.{}", quoted(&table.schema), quoted(&table.name));
-    let sql = format!("SELECT {items} FROM {name} AS {} {clauses} LIMIT 1", quoted(&table.name));
+    let sql = format!("SELECT {items} FROM {} AS {} {clauses} LIMIT 1", unchecked_name(table.id), quoted(&table.name));
     let Some(Command::Sql(statement)) = parse(&sql)?.pop().map(|parsed| parsed.command) else {
         return Err(unserved("this condition"));
     };

@@ -5,6 +5,7 @@ use super::checks::{self, first_row, mentions};
 use super::columns::column_type;
 use super::{foreign_keys, keys};
 use crate::cluster::catalog::{CatalogChange, ColumnAlteration, ColumnNames};
+use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
 use crate::sql::session::filter::has_query;
 use crate::sql::session::write::{assigns, parsed_expr, parsed_query, quoted, sql_type};
@@ -30,6 +31,8 @@ pub async fn change_type(
     check_cast(column, &ty, using)?;
     check_column(table, column, &ty)?;
     check_views(session, table, column).await?;
+    super::policy::check_retyping(&*session.catalog().await, table, &column.name)?;
+    session.exclude_writers(table, Mode::AccessExclusive).await?;
     let alteration = ColumnAlteration { ty: Some(ty.clone()), ..ColumnAlteration::default() };
     let change = CatalogChange::AlterColumn { table: table.id, column: column.id, alteration };
     let has_rows = !session.catalog().await.chunks(table.id).is_empty();

@@ -197,6 +197,10 @@ async fn make(
 ) -> Result<()> {
     let catalog = session.catalog().await;
     let (source, owner) = source_of(&catalog, view)?;
+    if former.is_none() && matches!(source, Relation::Table(table) if table.security.is_enabled) {
+        let text = "cannot create continuous aggregate on hypertable with row security";
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+    }
     let lower = catalog.aggregates().get(&source.id());
     // Its retention will wait for the aggregate, and queries of it will be answered from there.
     session

@@ -103,6 +103,9 @@ pub async fn drop_dependants(session: &mut Session, relation: TableId, cascade: 
             order.push(reader);
         }
     }
+    for id in &order {
+        super::policy::drop_readers(session, *id).await?;
+    }
     for id in order.into_iter().skip(1).rev() {
         let Some(found) = catalog.relation_by_id(id) else { continue };
         session.notice(Notice::notice(format!("drop cascades to {} {}", found.kind(), found.name())));

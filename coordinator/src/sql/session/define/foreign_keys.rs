@@ -5,11 +5,13 @@ use super::columns::{checked_name, unserved};
 use super::names::free_name;
 use super::{no_relation, object_name};
 use crate::cluster::catalog::{CatalogChange, CatalogState, Privilege, Relation};
+use crate::cluster::txn::locks::Mode;
 use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::query::prepare_with;
 use crate::sql::session::relations::Own;
+use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{parsed_query, quoted};
 use datafusion::sql::sqlparser::ast::{
     ColumnDef as ColumnAst, ColumnOption, ConstraintReferenceMatchKind, DeferrableInitial, ForeignKeyConstraint,
@@ -61,7 +63,12 @@ pub async fn resolved(session: &mut Session, table: &TableDef, wanted: &ForeignK
         let text = format!("cannot have FOREIGN KEY constraints to hypertable \"{}\"", referenced.name);
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
     }
-    if referenced.id != table.id && !catalog.may(session.current_user(), referenced.id, Privilege::References) {
+    let named =
+        wanted.referred_columns.iter().filter_map(|name| Some(referenced.column(&fold(name))?.id)).collect::<Vec<_>>();
+    let used = referenced.primary_key().filter(|_| named.is_empty()).map_or(&named, |key| &key.columns);
+    if referenced.id != table.id
+        && !catalog.may_with_columns(session.current_user(), referenced.id, Privilege::References, used)
+    {
         let text = format!("permission denied for table {}", referenced.name);
         return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
     }
@@ -157,6 +164,7 @@ fn action(wanted: Option<ReferentialAction>) -> ReferenceAction {
 /// # Errors
 /// `23503` for a row that is there and refers to nothing.
 pub async fn check_rows(session: &mut Session, table: &TableDef, key: &ForeignKeyDef) -> Result<()> {
+    session.exclude_writers(table, Mode::ShareRowExclusive).await?;
     let catalog = session.catalog().await;
     if catalog.chunks(table.id).is_empty() {
         return Ok(());
@@ -171,7 +179,7 @@ pub async fn check_rows(session: &mut Session, table: &TableDef, key: &ForeignKe
     let there = own.iter().map(|name| format!("{} IS NOT NULL", column(name))).collect::<Vec<_>>().join(" AND ");
     let equal = own.iter().zip(&others).map(|(own, other)| format!("\0r.{} = {}", quoted(other), column(own)));
     let equal = equal.collect::<Vec<_>>().join(" AND ").replace('\0', "");
-    let other = format!("{}.{}", quoted(&referenced.schema), quoted(&referenced.name));
+    let other = unchecked_name(referenced.id);
     let clauses = format!("WHERE {there} AND NOT EXISTS (SELECT 1 FROM {other} AS r WHERE {equal})");
     let items = own.iter().map(|name| format!("{}::text", column(name))).collect::<Vec<_>>().join(", ");
     let Some(values) = first_row(session, table, &items, &clauses).await? else { return Ok(()) };

@@ -13,8 +13,8 @@ use crate::sql::session::temporary;
 use crate::sql::timescale;
 use datafusion::sql::sqlparser::ast::{
     AlterFunction, AlterFunctionOperation, ArgMode, CreateFunction, CreateFunctionBody, DataType, Expr,
-    FunctionBehavior, FunctionCalledOnNull, FunctionDesc, FunctionReturnType, FunctionSecurity, ObjectName,
-    OperateFunctionArg, Value,
+    FunctionBehavior, FunctionCalledOnNull, FunctionDesc, FunctionReturnType, FunctionSecurity, OperateFunctionArg,
+    Value,
 };
 use engine::PgType;
 use proto::{Error, Result, SqlState};
@@ -85,6 +85,7 @@ pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure
     };
     let database = session.database.clone();
     let def = FunctionDef {
+        grants: catalog.function_defaults(&database, &schema, &owner)?,
         oid,
         database,
         schema,
@@ -226,16 +227,6 @@ pub async fn alter(session: &mut Session, alter: &AlterFunction) -> Result<&'sta
     }
     session.change(CatalogChange::AlterFunction(def)).await?;
     Ok("ALTER FUNCTION")
-}
-
-/// # Errors
-/// `42883`.
-pub async fn check_exists(session: &mut Session, name: &ObjectName, types: &[DataType]) -> Result<()> {
-    let catalog = session.catalog().await;
-    let args = (!types.is_empty()).then(|| types.iter().cloned().map(OperateFunctionArg::unnamed).collect());
-    let wanted = FunctionDesc { name: name.clone(), args };
-    let is_there = pgcatalog::is_function(&object_name(name).1) || found(session, &catalog, &wanted)?.is_some();
-    if is_there { Ok(()) } else { Err(missing(&wanted)) }
 }
 
 pub fn missing(wanted: &FunctionDesc) -> Error {

@@ -1,40 +1,75 @@
-//! GRANT and REVOKE: on tables, on foreign servers (data nodes), of roles. Those on databases and schemas are in `rights`.
+//! GRANT and REVOKE: on relations, their columns, functions and foreign servers (data nodes), and of roles. Those on databases and
+//! schemas are in `rights`.
 
-use super::{function, object_name, rights};
-use crate::cluster::catalog::{CatalogChange, Grantee, Privilege, Relation};
+use super::{function, no_relation, rights};
+use crate::cluster::catalog::{CatalogChange, CatalogState, Grant, Grantee, Privilege, Relation, Securable};
 use crate::service::{Notice, Outcome};
+use crate::sql::pgcatalog;
 use crate::sql::session::Session;
-use datafusion::sql::sqlparser::ast::{
-    Action, Grant, GrantObjects, Grantee as GranteeAst, GranteesType, ObjectName, Privileges, Revoke,
-};
-use proto::{Error, NodeName, Result, SqlState, TableId};
+use crate::sql::session::dispatch::done;
+use crate::sql::session::parse::{Granted, Granting, Objects};
+use proto::{ColumnId, Error, NodeName, Result, SqlState};
 
-pub async fn server_usage(
-    session: &mut Session,
-    grant: bool,
-    servers: &[String],
-    grantees: &[String],
-) -> Result<Outcome> {
-    for server in servers {
-        let catalog = session.catalog().await;
-        let node = catalog.node(&NodeName(server.clone()))?;
-        session.check_owner_of("foreign server", server, &node.owner).await?;
-        for grantee in grantees {
-            let grantee = checked_grantee(session, grantee).await?;
-            let name = NodeName(server.clone());
-            session
-                .change(match grant {
-                    true => CatalogChange::GrantNode { name, grantee },
-                    false => CatalogChange::RevokeNode { name, grantee },
-                })
-                .await?;
+/// As the statement lists them.
+pub(super) type Privileges = [(String, Vec<String>)];
+
+pub async fn run(session: &mut Session, granting: &Granting) -> Result<Outcome> {
+    let tag = if granting.grant { "GRANT" } else { "REVOKE" };
+    session.check_writable(tag)?;
+    let mut grantees = Vec::new();
+    for name in &granting.grantees {
+        grantees.push(checked_grantee(session, name).await?);
+    }
+    let (privileges, objects) = match &granting.subject {
+        Granted::Privileges(privileges, objects) => (privileges, objects),
+        Granted::Roles(roles) => {
+            memberships(session, granting, roles, &grantees).await?;
+            return done(format!("{tag} ROLE"));
+        }
+    };
+    if let Some(name) = &granting.granted_by
+        && checked_grantee(session, name).await? != Grantee::Role(session.current_user().to_owned())
+    {
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "grantor must be current user"));
+    }
+    if granting.grant && granting.option && grantees.contains(&Grantee::Public) {
+        return Err(invalid("grant options can only be granted to roles".to_owned()));
+    }
+    match objects {
+        Objects::Named(kind @ ("schema" | "database" | "foreign server"), names) => {
+            if granting.option {
+                warn_without_effect(
+                    session,
+                    &format!("grant options on a {kind}"),
+                    "Only its owner grants and revokes.",
+                );
+                if !granting.grant {
+                    return done(tag);
+                }
+            }
+            for (_, name) in names {
+                match *kind {
+                    "schema" => rights::on_schema(session, granting.grant, privileges, name, &grantees).await?,
+                    "database" => rights::on_database(session, granting.grant, privileges, name, &grantees).await?,
+                    _ => on_server(session, granting.grant, privileges, name, &grantees).await?,
+                }
+            }
+        }
+        Objects::Named(kind @ ("language" | "type" | "domain" | "tablespace"), _) => {
+            chosen(privileges, kind, &[(if *kind == "tablespace" { "create" } else { "usage" }, ())])?;
+            warn_without_effect(session, &format!("privileges on {kind}s"), "Every role may use them.");
+        }
+        _ => {
+            for object in securables(session, objects).await? {
+                on_object(session, granting, privileges, object, &grantees).await?;
+            }
         }
     }
-    Ok(Outcome::Done { tag: tag(grant).to_owned() })
+    done(tag)
 }
 
-pub(super) fn tag(grant: bool) -> &'static str {
-    if grant { "GRANT" } else { "REVOKE" }
+fn invalid(text: String) -> Error {
+    Error::new(SqlState::new("0LP01"), text)
 }
 
 pub(super) async fn checked_grantee(session: &mut Session, name: &str) -> Result<Grantee> {
@@ -47,149 +82,218 @@ pub(super) async fn checked_grantee(session: &mut Session, name: &str) -> Result
     }
 }
 
-pub async fn membership(session: &mut Session, grant: bool, roles: &[String], members: &[String]) -> Result<Outcome> {
-    session.check_writable("GRANT")?;
+/// Those of the `known` privileges of a kind of object that the statement names.
+///
+/// # Errors
+/// `0LP01` for one that the kind does not have, `42601` for one that nothing has.
+pub(super) fn chosen<T: Copy>(privileges: &Privileges, kind: &str, known: &[(&str, T)]) -> Result<Vec<T>> {
+    let mut found = Vec::new();
+    for (name, columns) in privileges {
+        if !columns.is_empty() {
+            return Err(invalid("column privileges are only valid for relations".to_owned()));
+        }
+        let named = known.iter().filter(|(known, _)| name == "all" || known == name).map(|(_, one)| *one);
+        let count = found.len();
+        found.extend(named);
+        if found.len() > count {
+            continue;
+        }
+        return Err(
+            match Privilege::named(name).is_some() || ["create", "connect", "temp", "temporary"].contains(&&**name) {
+                true => invalid(format!("invalid privilege type {} for {kind}", name.to_uppercase())),
+                false => Error::new(SqlState::SYNTAX_ERROR, format!("unrecognized privilege type \"{name}\"")),
+            },
+        );
+    }
+    Ok(found)
+}
+
+/// The same of privileges on relations and functions.
+pub(super) fn chosen_of(
+    privileges: &Privileges,
+    kind: &str,
+    known: &[Privilege],
+    grant: bool,
+) -> Result<Vec<Privilege>> {
+    let known = known.iter().map(|privilege| (privilege.name(), *privilege)).collect::<Vec<_>>();
+    let found = chosen(privileges, kind, &known)?;
+    // Earlier releases kept these for ALL on any relation.
+    let is_all = !grant && privileges[0].0 == "all" && !["column", "function"].contains(&kind);
+    Ok(if is_all { [&Privilege::OF_TABLES[..], &[Privilege::Usage]].concat() } else { found })
+}
+
+/// Whoever revokes a right must not believe that something is protected now.
+pub(super) fn warn_without_effect(session: &mut Session, what: &str, hint: &str) {
+    session.notice(Notice::warning(SqlState::new("01000"), format!("{what} have no effect")).hint(hint));
+}
+
+/// Who has a privilege himself is told that he cannot pass it on.
+pub(super) fn warn_not_passed_on(session: &mut Session, name: &str, grant: bool, is_partly: bool) {
+    let (code, done) = if grant { ("01007", "were granted") } else { ("01006", "could be revoked") };
+    let text = format!("{} privileges {done} for \"{name}\"", if is_partly { "not all" } else { "no" });
+    session.notice(Notice::warning(SqlState::new(code), text));
+}
+
+async fn on_server(
+    session: &mut Session,
+    grant: bool,
+    privileges: &Privileges,
+    name: &str,
+    grantees: &[Grantee],
+) -> Result<()> {
+    chosen(privileges, "foreign server", &[("usage", ())])?;
+    let (catalog, node) = (session.catalog().await, NodeName(name.to_owned()));
+    session.check_owner_of("foreign server", name, &catalog.node(&node)?.owner).await?;
+    for grantee in grantees.iter().cloned() {
+        let name = node.clone();
+        let change = match grant {
+            true => CatalogChange::GrantNode { name, grantee },
+            false => CatalogChange::RevokeNode { name, grantee },
+        };
+        session.change(change).await?;
+    }
+    Ok(())
+}
+
+async fn memberships(session: &mut Session, granting: &Granting, roles: &[String], members: &[Grantee]) -> Result<()> {
     let catalog = session.catalog().await;
     let user = catalog.role(session.current_user())?;
     for role in roles {
         let target = catalog.role(role)?;
-        if !user.superuser && (target.superuser || !user.create_role) {
+        let held = catalog.memberships(&user.name);
+        let is_admin = held.iter().any(|held| catalog.role(held).is_ok_and(|held| held.admin_of.contains(role)));
+        if !user.superuser && (target.superuser || !(user.create_role || is_admin)) {
             let message = format!("must have admin option on role \"{role}\"");
             return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
         }
         for member in members {
-            catalog.role(member)?;
+            let Grantee::Role(member) = member else { return catalog.role("public").map(drop) };
             let (role, member) = (role.clone(), member.clone());
-            session
-                .change(match grant {
-                    true => CatalogChange::GrantRole { role, member },
-                    false => CatalogChange::RevokeRole { role, member },
-                })
-                .await?;
+            if granting.grant {
+                session.change(CatalogChange::GrantRole { role: role.clone(), member: member.clone() }).await?;
+            }
+            if granting.option {
+                session.change(CatalogChange::SetAdminOption { role, member, held: granting.grant }).await?;
+            } else if !granting.grant {
+                session.change(CatalogChange::RevokeRole { role, member }).await?;
+            }
         }
     }
-    Ok(Outcome::Done { tag: if grant { "GRANT ROLE" } else { "REVOKE ROLE" }.to_owned() })
+    Ok(())
 }
 
-pub async fn grant(session: &mut Session, grant: &Grant) -> Result<&'static str> {
-    on_objects(session, true, &grant.privileges, grant.objects.as_ref(), &grant.grantees).await
+async fn securables(session: &mut Session, objects: &Objects) -> Result<Vec<Securable>> {
+    let (catalog, mut found) = (session.catalog().await, Vec::new());
+    let is_of = |kind: &str, is_procedure: bool| kind == "routine" || is_procedure == (kind == "procedure");
+    let is_not =
+        |name: &str, kind: &str| Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a {kind}"));
+    match objects {
+        Objects::Named(kind, names) => {
+            for name in names {
+                match session.find(&catalog, name).ok_or_else(|| no_relation(name))? {
+                    Relation::Table(_) | Relation::View(_) if *kind == "sequence" => return Err(is_not(&name.1, kind)),
+                    relation => found.push(Securable::Relation(relation.id())),
+                }
+            }
+        }
+        Objects::Routines(kind, all) => {
+            for wanted in all {
+                match function::found(session, &catalog, wanted)? {
+                    Some(own) if is_of(kind, own.is_procedure) => found.push(Securable::Function(own.oid)),
+                    Some(own) => return Err(is_not(&own.signature(), kind)),
+                    None if pgcatalog::is_function(&super::object_name(&wanted.name).1) => {
+                        warn_without_effect(session, "privileges on built-in functions", "Every role may call them.");
+                    }
+                    None => return Err(function::missing(wanted)),
+                }
+            }
+        }
+        Objects::InSchemas(kind, schemas) => {
+            for name in schemas {
+                let schema = catalog.database(&session.database)?.schemas.get(name);
+                let missing = || Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
+                let relations =
+                    schema.ok_or_else(missing)?.relations.values().filter_map(|id| catalog.relation_by_id(*id));
+                if ["table", "sequence"].contains(kind) {
+                    let meant = relations.filter(|one| matches!(one, Relation::Sequence(_)) == (*kind == "sequence"));
+                    found.extend(meant.map(|one| Securable::Relation(one.id())));
+                } else {
+                    let meant = catalog.functions(&session.database);
+                    let meant = meant.filter(|own| own.schema == *name && is_of(kind, own.is_procedure));
+                    found.extend(meant.map(|own| Securable::Function(own.oid)));
+                }
+            }
+        }
+    }
+    Ok(found)
 }
 
-pub async fn revoke(session: &mut Session, revoke: &Revoke) -> Result<&'static str> {
-    on_objects(session, false, &revoke.privileges, revoke.objects.as_ref(), &revoke.grantees).await
-}
-
-async fn on_objects(
-    session: &mut Session,
-    grant: bool,
+/// Each privilege on the whole or on one column.
+fn wanted(
+    catalog: &CatalogState,
     privileges: &Privileges,
-    objects: Option<&GrantObjects>,
-    grantees: &[GranteeAst],
-) -> Result<&'static str> {
-    session.check_writable(tag(grant))?;
-    let mut roles = Vec::new();
-    for grantee in grantees {
-        roles.push(checked_grantee(session, &grantee_name(grantee)).await?);
-    }
-    let relations = match objects {
-        Some(GrantObjects::Tables(names) | GrantObjects::Views(names)) => relations(session, names).await?,
-        Some(GrantObjects::AllTablesInSchema { schemas }) => relations_in(session, schemas, false).await?,
-        Some(GrantObjects::Sequences(names)) => relations(session, names).await?,
-        Some(GrantObjects::AllSequencesInSchema { schemas }) => relations_in(session, schemas, true).await?,
-        Some(GrantObjects::Schemas(names)) => {
-            return rights::on_schemas(session, grant, privileges, names, &roles).await;
-        }
-        Some(GrantObjects::Databases(names)) => {
-            return rights::on_databases(session, grant, privileges, names, &roles).await;
-        }
-        Some(GrantObjects::Function { name, arg_types }) => {
-            function::check_exists(session, name, arg_types).await?;
-            warn_without_effect(session, "functions");
-            return Ok(tag(grant));
-        }
-        Some(GrantObjects::AllFunctionsInSchema { schemas }) => {
-            let catalog = session.catalog().await;
-            let known = &catalog.database(&session.database)?.schemas;
-            if let Some(name) = schemas.iter().map(|name| object_name(name).1).find(|name| !known.contains_key(name)) {
-                return Err(Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist")));
-            }
-            warn_without_effect(session, "functions");
-            return Ok(tag(grant));
-        }
-        _ => return Err(Error::unsupported(format!("{} on this kind of object", tag(grant)))),
-    };
-    let privileges = privileges_of(privileges)?;
-    for relation in relations {
-        for grantee in &roles {
-            for privilege in &privileges {
-                let (grantee, privilege) = (grantee.clone(), *privilege);
-                session
-                    .change(match grant {
-                        true => CatalogChange::Grant { relation, grantee, privilege },
-                        false => CatalogChange::Revoke { relation, grantee, privilege },
-                    })
-                    .await?;
-            }
+    object: Securable,
+    grant: bool,
+) -> Result<Vec<(Privilege, Option<ColumnId>)>> {
+    let relation = if let Securable::Relation(id) = object { catalog.relation_by_id(id) } else { None };
+    let mut all = Vec::new();
+    for (name, columns) in privileges {
+        let (kind, known) = match relation {
+            None => ("function", &[Privilege::Execute][..]),
+            Some(Relation::Sequence(_)) => ("sequence", &Privilege::OF_SEQUENCES[..]),
+            Some(_) if columns.is_empty() => ("table", &Privilege::OF_TABLES[..]),
+            Some(_) => ("column", &Privilege::OF_COLUMNS[..]),
+        };
+        let named = (name.clone(), if kind == "column" { Vec::new() } else { columns.clone() });
+        let privileges = chosen_of(&[named], kind, known, grant)?;
+        let Some(relation) = relation.filter(|_| !columns.is_empty()) else {
+            all.extend(privileges.into_iter().map(|privilege| (privilege, None)));
+            continue;
+        };
+        for column in columns {
+            let (id, _) = relation.column_names().into_iter().find(|(_, name)| name == column).ok_or_else(|| {
+                let text = format!("column \"{column}\" of relation \"{}\" does not exist", relation.name());
+                Error::new(SqlState::UNDEFINED_COLUMN, text)
+            })?;
+            all.extend(privileges.iter().map(|privilege| (*privilege, Some(id))));
         }
     }
-    Ok(tag(grant))
+    Ok(all)
 }
 
-/// Whoever revokes a right must not believe that something is protected now.
-pub(super) fn warn_without_effect(session: &mut Session, kind: &str) {
-    let notice = Notice::warning(SqlState::new("01000"), format!("privileges on {kind} have no effect yet"));
-    session.notice(
-        notice.hint("Every role may use them. Privileges on databases, schemas, tables, views and sequences are kept."),
-    );
-}
-
-fn grantee_name(grantee: &GranteeAst) -> String {
-    match (&grantee.grantee_type, &grantee.name) {
-        (GranteesType::Public, _) | (_, None) => "public".to_owned(),
-        (_, Some(name)) => name.to_string().to_lowercase().replace('"', ""),
+async fn on_object(
+    session: &mut Session,
+    granting: &Granting,
+    privileges: &Privileges,
+    object: Securable,
+    grantees: &[Grantee],
+) -> Result<()> {
+    let (catalog, user) = (session.catalog().await, session.current_user().to_owned());
+    let owner = catalog.owner_of(object).ok_or_else(|| Error::internal("it was found"))?;
+    let (held, grants) = (catalog.inherited(&user), catalog.grants(object));
+    let (wanted, mut passed_count) = (wanted(&catalog, privileges, object, granting.grant)?, 0);
+    for (privilege, column) in wanted.iter().copied() {
+        let grantor = match catalog.acts_as(&user, owner) {
+            true => None,
+            false if let Some(grantor) = grants.grantor(&held, privilege, column) => Some(grantor.clone()),
+            false if grants.0.iter().any(|grant| grants.allow(&held, grant.privilege, grant.column)) => continue,
+            false => return Err(catalog.denied(object)),
+        };
+        passed_count += 1;
+        // An owner has everything.
+        let is_owner = |grantee: &&Grantee| granting.grant && matches!(grantee, Grantee::Role(name) if name == owner);
+        for grantee in grantees.iter().filter(|grantee| !is_owner(grantee)).cloned() {
+            let grant = Grant { grantee, privilege, column, grantor: grantor.clone(), is_grantable: granting.option };
+            let change = match granting.grant {
+                true => CatalogChange::AddGrant { object, grant },
+                false => CatalogChange::RemoveGrant { object, grant, cascade: granting.cascade },
+            };
+            session.change(change).await?;
+        }
     }
-}
-
-async fn relations(session: &mut Session, names: &[ObjectName]) -> Result<Vec<TableId>> {
-    let catalog = session.catalog().await;
-    let mut found = Vec::new();
-    for name in names.iter().map(object_name) {
-        let relation = session.find(&catalog, &name).ok_or_else(|| super::no_relation(&name))?;
-        session.check_owner_of(relation.kind(), &name.1, relation.owner()).await?;
-        found.push(relation.id());
+    if passed_count == 0 || (passed_count < wanted.len() && privileges[0].0 != "all") {
+        let described = catalog.described(object);
+        warn_not_passed_on(session, described.rsplit(' ').next().unwrap_or_default(), granting.grant, passed_count > 0);
     }
-    Ok(found)
-}
-
-/// Tables and views, or sequences.
-async fn relations_in(session: &mut Session, schemas: &[ObjectName], of_sequences: bool) -> Result<Vec<TableId>> {
-    let catalog = session.catalog().await;
-    let database = catalog.database(&session.database)?;
-    let mut found = Vec::new();
-    for schema in schemas {
-        let schema = object_name(schema).1;
-        let known = database
-            .schemas
-            .get(&schema)
-            .ok_or_else(|| Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")))?;
-        let is_sequence = |id: &TableId| matches!(catalog.relation_by_id(*id), Some(Relation::Sequence(_)));
-        found.extend(known.relations.values().copied().filter(|id| is_sequence(id) == of_sequences));
-    }
-    Ok(found)
-}
-
-fn privileges_of(privileges: &Privileges) -> Result<Vec<Privilege>> {
-    let Privileges::Actions(actions) = privileges else { return Ok(Privilege::ALL.to_vec()) };
-    let one = |action: &Action| match action {
-        Action::Select { columns: None } => Ok(Privilege::Select),
-        Action::Insert { columns: None } => Ok(Privilege::Insert),
-        Action::Update { columns: None } => Ok(Privilege::Update),
-        Action::Delete => Ok(Privilege::Delete),
-        Action::Truncate => Ok(Privilege::Truncate),
-        Action::References { columns: None } => Ok(Privilege::References),
-        Action::Trigger => Ok(Privilege::Trigger),
-        Action::Usage => Ok(Privilege::Usage),
-        other => Err(Error::unsupported(format!("privilege {other}"))),
-    };
-    actions.iter().map(one).collect()
+    Ok(())
 }

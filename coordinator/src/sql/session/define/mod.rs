@@ -5,7 +5,7 @@
 //! `foreign_keys` · `sequence` and what takes numbers from one, `identity` · `index` · `names` where none is given · `table`
 //! CREATE, TRUNCATE · `alter`, `alter_column`, `column_type` · `relation` other names and owners · `drop` tables and views ·
 //! `view` views, `bound` their queries, `materialized`, `continuous` · `enumeration`, `domain` types · `function` · `trigger` · `database` databases, schemas, extensions ·
-//! `role` roles and their passwords · `grant` rights.
+//! `role` roles and their passwords · `grant`, `rights` privileges · `policy` row-level security.
 
 mod alter;
 mod alter_column;
@@ -27,6 +27,7 @@ mod index;
 mod keys;
 mod materialized;
 mod names;
+mod policy;
 mod relation;
 mod rights;
 mod role;
@@ -209,8 +210,9 @@ pub(super) async fn run(session: &mut Session, statement: &Statement) -> Result<
         Statement::DropExtension(drop) => database::drop_extension(session, drop).await?,
         Statement::CreateRole(create) => role::create(session, create).await?,
         Statement::AlterRole { name, operation } => role::alter(session, name, operation).await?,
-        Statement::Grant(grant) => grant::grant(session, grant).await?,
-        Statement::Revoke(revoke) => grant::revoke(session, revoke).await?,
+        Statement::CreatePolicy(create) => policy::create(session, create).await?,
+        Statement::AlterPolicy(alter) => policy::alter(session, alter).await?,
+        Statement::DropPolicy(drop) => policy::drop(session, drop).await?,
         Statement::Comment { object_type, object_name, comment, if_exists } => {
             comment::comment(session, object_type, object_name, comment.clone(), *if_exists).await?
         }
@@ -349,10 +351,7 @@ impl Session {
     }
 
     pub(crate) async fn check_owner_of(&mut self, kind: &str, name: &str, owner: &str) -> Result<()> {
-        let catalog = self.catalog().await;
-        let user = self.current_user();
-        let superuser = catalog.role(user).is_ok_and(|role| role.superuser);
-        match superuser || catalog.memberships(user).iter().any(|role| role == owner) {
+        match self.catalog().await.acts_as(self.current_user(), owner) {
             true => Ok(()),
             false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be owner of {kind} {name}"))),
         }

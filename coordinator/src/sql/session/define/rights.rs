@@ -1,94 +1,59 @@
 //! GRANT and REVOKE on databases and schemas, ALTER DEFAULT PRIVILEGES, and what a role leaves behind: REASSIGN and DROP OWNED.
 
-use super::grant::{checked_grantee, tag};
-use super::{drop, object_name, sequence};
+use super::grant::{Privileges, checked_grantee, chosen, chosen_of, warn_not_passed_on, warn_without_effect};
+use super::{drop, sequence};
 use crate::cluster::catalog::{
-    CatalogChange, CatalogState, DefaultGrant, DomainDef, EnumDef, FunctionDef, Grantee, Privilege, Relation, Right,
+    CatalogChange, CatalogState, DefaultGrant, DomainDef, EnumDef, FunctionDef, Grant, Grantee, Privilege, Relation,
+    Right,
 };
-use crate::service::{Notice, Outcome};
+use crate::service::Outcome;
 use crate::sql::session::Session;
 use crate::sql::session::dispatch::done;
 use crate::sql::session::parse::DefaultPrivileges;
-use datafusion::sql::sqlparser::ast::{Action, ObjectName, Privileges};
+use engine::security::PolicyDef;
 use proto::{Error, Result, SqlState};
 
-/// # Errors
-/// `0LP01` for a privilege that the kind of object does not have.
-fn rights_of(privileges: &Privileges, kind: &str, known: &[Right]) -> Result<Vec<Right>> {
-    let Privileges::Actions(actions) = privileges else { return Ok(known.to_vec()) };
-    let right = |action: &Action| {
-        let right = match action {
-            Action::Connect => Some(Right::Connect),
-            Action::Temporary => Some(Right::Temporary),
-            Action::Create { .. } => Some(Right::Create),
-            Action::Usage => Some(Right::Usage),
-            _ => None,
-        };
-        right.filter(|right| known.contains(right)).ok_or_else(|| {
-            let text = format!("invalid privilege type {action} for {kind}");
-            Error::new(SqlState::new("0LP01"), text)
-        })
-    };
-    actions.iter().map(right).collect()
-}
-
-pub(super) async fn on_schemas(
+pub(super) async fn on_schema(
     session: &mut Session,
     grant: bool,
     privileges: &Privileges,
-    names: &[ObjectName],
+    name: &String,
     grantees: &[Grantee],
-) -> Result<&'static str> {
-    let rights = rights_of(privileges, "schema", &[Right::Usage, Right::Create])?;
-    for name in names {
-        let (database, name) = (session.database.clone(), object_name(name).1);
-        let catalog = session.catalog().await;
-        if !catalog.database(&database)?.schemas.contains_key(&name) {
-            return Err(Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist")));
-        }
-        let user = session.current_user().to_owned();
-        if !catalog.owns_schema(&user, &database, &name) {
-            let has_any =
-                [Right::Usage, Right::Create].iter().any(|r| catalog.may_in_schema(&user, &database, &name, *r));
-            not_passed_on(session, "schema", &name, has_any, grant)?;
-            continue;
-        }
-        change(session, (&database, Some(&name)), grant, &rights, grantees).await?;
+) -> Result<()> {
+    let rights = chosen(privileges, "schema", &[("usage", Right::Usage), ("create", Right::Create)])?;
+    let (catalog, database) = (session.catalog().await, session.database.clone());
+    if !catalog.database(&database)?.schemas.contains_key(name) {
+        return Err(Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist")));
     }
-    Ok(tag(grant))
+    let user = session.current_user();
+    if catalog.owns_schema(user, &database, name) {
+        return change(session, (&database, Some(name)), grant, &rights, grantees).await;
+    }
+    if ![Right::Usage, Right::Create].iter().any(|right| catalog.may_in_schema(user, &database, name, *right)) {
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied for schema {name}")));
+    }
+    warn_not_passed_on(session, name, grant, false);
+    Ok(())
 }
 
-pub(super) async fn on_databases(
+pub(super) async fn on_database(
     session: &mut Session,
     grant: bool,
     privileges: &Privileges,
-    names: &[ObjectName],
+    name: &str,
     grantees: &[Grantee],
-) -> Result<&'static str> {
-    let rights = rights_of(privileges, "database", &[Right::Connect, Right::Temporary, Right::Create])?;
-    for name in names {
-        let name = object_name(name).1;
-        let owner = session.catalog().await.database(&name)?.owner.clone();
-        if session.check_owner_of("database", &name, &owner).await.is_err() {
-            not_passed_on(session, "database", &name, true, grant)?;
-            continue;
-        }
-        change(session, (&name, None), grant, &rights, grantees).await?;
+) -> Result<()> {
+    let known = [
+        ("connect", Right::Connect),
+        ("temp", Right::Temporary),
+        ("temporary", Right::Temporary),
+        ("create", Right::Create),
+    ];
+    let (rights, catalog) = (chosen(privileges, "database", &known)?, session.catalog().await);
+    if catalog.acts_as(session.current_user(), &catalog.database(name)?.owner) {
+        return change(session, (name, None), grant, &rights, grantees).await;
     }
-    Ok(tag(grant))
-}
-
-/// Who has a right himself is told that he cannot pass it on.
-///
-/// # Errors
-/// `42501` for who has none.
-fn not_passed_on(session: &mut Session, kind: &str, name: &str, has_any: bool, grant: bool) -> Result<()> {
-    if !has_any {
-        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied for {kind} {name}")));
-    }
-    let (code, done) = if grant { ("01007", "granted") } else { ("01006", "revoked") };
-    let text = format!("no privileges could be {done} for \"{name}\"").replace("could be granted", "were granted");
-    session.notice(Notice::warning(SqlState::new(code), text));
+    warn_not_passed_on(session, name, grant, false);
     Ok(())
 }
 
@@ -127,26 +92,17 @@ pub async fn default_privileges(session: &mut Session, alter: &DefaultPrivileges
             return Err(Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")));
         }
     }
-    let of_sequences = match alter.objects.as_str() {
-        "tables" => false,
-        "sequences" => true,
-        // Every role may use those.
-        "functions" | "routines" | "types" => {
-            super::grant::warn_without_effect(session, &alter.objects);
+    let (kind, known) = match alter.objects.as_str() {
+        "tables" => ("relation", &Privilege::OF_TABLES[..]),
+        "sequences" => ("sequence", &Privilege::OF_SEQUENCES[..]),
+        "functions" | "routines" => ("function", &[Privilege::Execute][..]),
+        "types" => {
+            warn_without_effect(session, "privileges on types", "Every role may use them.");
             return done("ALTER DEFAULT PRIVILEGES");
         }
         other => return Err(Error::unsupported(format!("ALTER DEFAULT PRIVILEGES … ON {}", other.to_uppercase()))),
     };
-    let named = |name: &String| {
-        let found = Privilege::named(name).filter(|privilege| !of_sequences || privilege.is_of_sequences());
-        let text =
-            format!("invalid privilege type {} for {}", name.to_uppercase(), alter.objects.trim_end_matches('s'));
-        found.ok_or_else(|| Error::new(SqlState::new("0LP01"), text))
-    };
-    let privileges = match alter.privileges.is_empty() {
-        true => Privilege::ALL.into_iter().filter(|one| !of_sequences || one.is_of_sequences()).collect(),
-        false => alter.privileges.iter().map(named).collect::<Result<Vec<_>>>()?,
-    };
+    let (privileges, of_sequences) = (chosen_of(&alter.privileges, kind, known, alter.grant)?, kind == "sequence");
     let schemas = match alter.schemas.is_empty() {
         true => vec![None],
         false => alter.schemas.iter().cloned().map(Some).collect(),
@@ -279,14 +235,25 @@ fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Ve
     changes.extend(enums.map(|own| CatalogChange::DropEnum(own.ty.oid)));
     let domains = catalog.domains(database).filter(|own| own.owner == role);
     changes.extend(domains.map(|own| CatalogChange::DropDomain(own.oid)));
-    for (relation, grants) in catalog.all_grants() {
-        if catalog.relation_by_id(relation).is_some_and(|relation| relation.place().0 == database) {
-            let granted = grants.0.iter().filter(|(grantee, _)| *grantee == own);
-            changes.extend(granted.map(|(grantee, privilege)| {
-                let (grantee, privilege) = (grantee.clone(), *privilege);
-                CatalogChange::Revoke { relation, grantee, privilege }
-            }));
-        }
+    for object in catalog.granted(database).filter(|object| catalog.owner_of(*object) != Some(role)) {
+        let granted = catalog.grants(object).0.iter().filter(|grant| grant.grantee == own);
+        let whole = granted.map(|grant| Grant { is_grantable: false, ..grant.clone() });
+        changes.extend(whole.map(|grant| CatalogChange::RemoveGrant { object, grant, cascade: true }));
+    }
+    for (table, policy) in catalog
+        .policies()
+        .filter(|(table, policy)| table.database == database && policy.roles.iter().any(|name| name == role))
+    {
+        let roles = policy.roles.iter().filter(|name| *name != role).cloned().collect::<Vec<_>>();
+        changes.push(match roles.is_empty() {
+            true => CatalogChange::DropPolicy { table: table.id, policy: policy.oid },
+            false => CatalogChange::PutPolicy { table: table.id, policy: PolicyDef { roles, ..policy.clone() } },
+        });
+    }
+    if found.private_makers.contains(role) {
+        let (maker, privilege) = (role.to_owned(), Privilege::Execute);
+        let grant = DefaultGrant { maker, schema: None, of_sequences: false, grantee: Grantee::Public, privilege };
+        changes.push(CatalogChange::SetDefaultGrant { database: database.to_owned(), grant, held: true });
     }
     let of_database = found.rights.iter().flatten().map(|right| (None, right));
     let of_schemas = found

@@ -23,6 +23,8 @@ pub async fn create(session: &mut Session, create: &CreateRole) -> Result<&'stat
         create_db: create.create_db,
         create_role: create.create_role,
         inherit: create.inherit,
+        bypass_rls: create.bypassrls,
+        replication: create.replication,
         connection_limit: create.connection_limit.as_ref(),
         valid_until: create.valid_until.as_ref(),
     };
@@ -40,6 +42,8 @@ pub async fn create(session: &mut Session, create: &CreateRole) -> Result<&'stat
         role.create_db = alteration.create_db.unwrap_or(role.create_db);
         role.create_role = alteration.create_role.unwrap_or(role.create_role);
         role.inherit = alteration.inherit.unwrap_or(role.inherit);
+        role.bypass_rls = alteration.bypass_rls.unwrap_or(false);
+        role.replication = alteration.replication.unwrap_or(false);
         role.connection_limit = alteration.connection_limit.unwrap_or(role.connection_limit);
         role.valid_until_us = alteration.valid_until_us.flatten();
         session.change(CatalogChange::CreateRole(role)).await?;
@@ -48,6 +52,11 @@ pub async fn create(session: &mut Session, create: &CreateRole) -> Result<&'stat
         }
         for below in create.role.iter().chain(&create.user).chain(&create.admin) {
             session.change(CatalogChange::GrantRole { role: name.clone(), member: fold(below) }).await?;
+        }
+        for admin in &create.admin {
+            session
+                .change(CatalogChange::SetAdminOption { role: name.clone(), member: fold(admin), held: true })
+                .await?;
         }
     }
     Ok("CREATE ROLE")
@@ -62,6 +71,8 @@ struct Options<'a> {
     create_db: Option<bool>,
     create_role: Option<bool>,
     inherit: Option<bool>,
+    bypass_rls: Option<bool>,
+    replication: Option<bool>,
     connection_limit: Option<&'a Expr>,
     valid_until: Option<&'a Expr>,
 }
@@ -81,6 +92,8 @@ impl Options<'_> {
             create_db: self.create_db,
             create_role: self.create_role,
             inherit: self.inherit,
+            bypass_rls: self.bypass_rls,
+            replication: self.replication,
             connection_limit: connection_limit.transpose()?,
             valid_until_us,
         })
@@ -128,6 +141,9 @@ fn valid_until(session: &Session, expr: &Expr) -> Result<Option<i64>> {
 async fn check_creator(session: &mut Session, what: &str, options: &Options<'_>) -> Result<()> {
     let catalog = session.catalog().await;
     let user = catalog.role(session.current_user())?;
+    if options.bypass_rls == Some(true) && !user.superuser {
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "must be superuser to change bypassrls attribute"));
+    }
     let needs_superuser = options.superuser == Some(true);
     match (user.superuser, needs_superuser, user.create_role) {
         (true, ..) | (false, false, true) => Ok(()),
@@ -156,14 +172,15 @@ pub async fn alter(session: &mut Session, name: &Ident, operation: &AlterRoleOpe
                     create_db: None,
                     create_role: None,
                     inherit: None,
+                    bypass_rls: None,
+                    replication: None,
                     connection_limit: None,
                     valid_until: None,
                     ..
                 }
             );
             if !(only_password && name == session.current_user()) {
-                let demands =
-                    Options { superuser: options.superuser.or(role.superuser.then_some(true)), ..Options::default() };
+                let demands = Options { superuser: options.superuser.or(role.superuser.then_some(true)), ..options };
                 check_creator(session, "alter role", &demands).await?;
             }
             let alteration = options.resolve(session)?;
@@ -227,8 +244,8 @@ fn collected(options: &[RoleOption]) -> Options<'_> {
             RoleOption::Inherit(on) => all.inherit = Some(*on),
             RoleOption::ConnectionLimit(limit) => all.connection_limit = Some(limit),
             RoleOption::ValidUntil(until) => all.valid_until = Some(until),
-            // Neither row security nor streaming replication exists here to be bypassed or used.
-            RoleOption::BypassRLS(_) | RoleOption::Replication(_) => {}
+            RoleOption::BypassRLS(on) => all.bypass_rls = Some(*on),
+            RoleOption::Replication(on) => all.replication = Some(*on),
         }
     }
     all

@@ -203,6 +203,7 @@ pub fn new_table(session: &Session, schema: String, name: String) -> TableDef {
         referenced_by: Default::default(),
         query: None,
         comment: None,
+        security: Default::default(),
         known_schema: Default::default(),
     }
 }
@@ -292,7 +293,16 @@ pub async fn truncate(session: &mut Session, truncate: &Truncate) -> Result<&'st
     session.check_writable("TRUNCATE TABLE")?;
     let mut tables = Vec::new();
     for target in &truncate.table_names {
-        let table = owned(session, &object_name(&target.name), truncate.if_exists).await?;
+        let (catalog, name) = (session.catalog().await, object_name(&target.name));
+        let table = match session.find(&catalog, &name) {
+            Some(Relation::Table(table)) if catalog.may(session.current_user(), table.id, Privilege::Truncate) => {
+                Some(Arc::clone(table))
+            }
+            Some(Relation::Table(table)) => {
+                return Err(catalog.denied(crate::cluster::catalog::Securable::Relation(table.id)));
+            }
+            _ => owned(session, &name, truncate.if_exists).await?,
+        };
         if let Some(view) = table.iter().find(|table| table.query.is_some()) {
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", view.name)));
         }

@@ -47,6 +47,7 @@ pub async fn create(session: &mut Session, create: &CreateTrigger) -> Result<&'s
     let arguments = body.func_desc.args.iter().flatten().map(constant).collect::<Result<_>>()?;
     let called = FunctionDesc { name: body.func_desc.name.clone(), args: Some(Vec::new()) };
     let function = found(session, &catalog, &called)?.ok_or_else(|| missing(&called))?;
+    session.check_callable(&catalog, &function)?;
     if !function.is_trigger {
         let text = format!("function {} must return type trigger", function.name);
         return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, text));

@@ -35,7 +35,7 @@ pub(super) fn find(
         let mut fitting = named.filter(|def| def.takes(count));
         if let Some(found) = fitting.next() {
             return match fitting.next() {
-                None => Ok(Some(Arc::clone(found))),
+                None => session.check_callable(catalog, found).map(|()| Some(Arc::clone(found))),
                 Some(_) => Err(Error::unsupported("a choice between functions by the types of arguments")),
             };
         }

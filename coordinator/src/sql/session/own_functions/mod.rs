@@ -13,7 +13,7 @@ mod run;
 pub use bound::bound;
 pub use run::{Parameters, call};
 
-use crate::cluster::catalog::{CatalogState, FunctionDef};
+use crate::cluster::catalog::{CatalogState, FunctionDef, Privilege, Right, Securable};
 use crate::service::{OutputColumn, Prepared};
 use crate::sql::session::Session;
 use crate::sql::session::dispatch::{self, Plan};
@@ -72,6 +72,19 @@ impl Queries {
 }
 
 impl Session {
+    /// # Errors
+    /// `42501` without the right to use its schema and to execute it.
+    pub(super) fn check_callable(&self, catalog: &CatalogState, def: &FunctionDef) -> Result<()> {
+        let (role, function) = (self.current_user(), Securable::Function(def.oid));
+        if !catalog.may_in_schema(role, &def.database, &def.schema, Right::Usage) {
+            return Err(Error::new(
+                SqlState::INSUFFICIENT_PRIVILEGE,
+                format!("permission denied for schema {}", def.schema),
+            ));
+        }
+        if catalog.may_on(role, function, Privilege::Execute, None) { Ok(()) } else { Err(catalog.denied(function)) }
+    }
+
     /// The queries of all functions that may be called, where they are not known yet.
     async fn bind_functions(&mut self, catalog: &CatalogState, text: &str) -> Result<()> {
         let all = catalog.functions(&self.database).cloned().collect::<Vec<_>>();

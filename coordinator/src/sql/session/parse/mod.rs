@@ -11,6 +11,7 @@ mod comment;
 mod domain;
 mod element;
 mod frames;
+mod grant;
 mod into;
 mod like;
 mod materialized;
@@ -33,6 +34,7 @@ pub use backup::BackupCommand;
 pub use comment::Commented;
 pub use element::PUT;
 pub use frames::shown_frames;
+pub use grant::{Granted, Granting, Objects};
 pub use like::{Copied, LikeTable};
 pub use overriding::Overriding;
 pub use relation::{RelationChange, RelationKind};
@@ -72,18 +74,7 @@ pub enum IdentityChange {
 #[expect(clippy::large_enum_variant, reason = "nearly every command is a statement, and each is kept behind one Arc")]
 pub enum Command {
     Sql(Statement),
-    /// `GRANT|REVOKE USAGE ON FOREIGN SERVER a, b TO|FROM c`; an empty grantee list never occurs.
-    ServerUsage {
-        grant: bool,
-        servers: Vec<String>,
-        grantees: Vec<String>,
-    },
-    /// `GRANT|REVOKE a, b TO|FROM c`.
-    Membership {
-        grant: bool,
-        roles: Vec<String>,
-        members: Vec<String>,
-    },
+    Grant(Granting),
     /// `ALTER TABLE t SET (name = value, …)`, whose names may have a dot.
     TableOptions {
         table: (Option<String>, String),

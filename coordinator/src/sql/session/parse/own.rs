@@ -32,7 +32,7 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
     let mut words = Words { tokens, next: 0 };
     for (keyword, grant) in [("GRANT", true), ("REVOKE", false)] {
         if words.take(keyword) {
-            return grant_of(words, grant);
+            return super::grant::command(words, grant);
         }
     }
     for (keyword, read) in [("CREATE", sequence::create as fn(Words<'_>) -> _), ("ALTER", sequence::alter)] {
@@ -134,28 +134,6 @@ pub(super) fn unknown_namespace(tokens: &[&TokenWithSpan]) -> Option<Error> {
         words.next += 1;
     }
     None
-}
-
-fn grant_of(mut words: Words<'_>, grant: bool) -> Option<Command> {
-    let to = if grant { "TO" } else { "FROM" };
-    let usage = words.take_all(&["USAGE", "ON", "FOREIGN", "SERVER"])
-        || words.take_all(&["ALL", "ON", "FOREIGN", "SERVER"])
-        || words.take_all(&["ALL", "PRIVILEGES", "ON", "FOREIGN", "SERVER"]);
-    let objects = words.names()?;
-    if !words.take(to) {
-        return None;
-    }
-    let grantees = words.names()?;
-    let done = words.is_done()
-        || words.take_all(&["WITH", "GRANT", "OPTION"])
-        || words.take_all(&["WITH", "ADMIN", "OPTION"])
-        || words.take("CASCADE")
-        || words.take("RESTRICT");
-    match (done && words.is_done(), usage) {
-        (false, _) => None,
-        (true, true) => Some(Command::ServerUsage { grant, servers: objects, grantees }),
-        (true, false) => Some(Command::Membership { grant, roles: objects, members: grantees }),
-    }
 }
 
 /// `[LANGUAGE plpgsql] 'block'`, in either order.
@@ -374,25 +352,6 @@ mod tests {
         let mut parsed = parse(sql).unwrap();
         assert_eq!(parsed.len(), 1, "{sql}");
         parsed.remove(0).command
-    }
-
-    #[test]
-    fn the_tutorials_grant_is_read() {
-        let Command::ServerUsage { grant, servers, grantees } =
-            one("GRANT USAGE ON FOREIGN SERVER dn1, dn2 to testuser;")
-        else {
-            panic!("another command");
-        };
-        assert!(grant);
-        assert_eq!((servers, grantees), (vec!["dn1".to_owned(), "dn2".to_owned()], vec!["testuser".to_owned()]));
-    }
-
-    #[test]
-    fn roles_and_tables_are_told_apart_in_grants() {
-        assert!(matches!(one("GRANT a TO b"), Command::Membership { grant: true, .. }));
-        assert!(matches!(one("REVOKE a FROM b"), Command::Membership { grant: false, .. }));
-        assert!(matches!(one("GRANT SELECT ON t TO b"), Command::Sql(Statement::Grant(_))));
-        assert!(matches!(one("GRANT CREATE ON SCHEMA public TO b"), Command::Sql(Statement::Grant(_))));
     }
 
     #[test]

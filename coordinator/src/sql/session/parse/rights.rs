@@ -1,6 +1,7 @@
 //! Statements about rights that sqlparser does not know: ALTER DEFAULT PRIVILEGES, REASSIGN OWNED, DROP OWNED.
 
 use super::Command;
+use super::grant::{grantees, privileges};
 use super::words::Words;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -10,8 +11,8 @@ pub struct DefaultPrivileges {
     /// Empty for all.
     pub schemas: Vec<String>,
     pub grant: bool,
-    /// Empty for all.
-    pub privileges: Vec<String>,
+    /// As in `Granted`.
+    pub privileges: Vec<(String, Vec<String>)>,
     /// `tables`, `sequences`, ….
     pub objects: String,
     pub grantees: Vec<String>,
@@ -31,10 +32,7 @@ pub(super) fn default_privileges(mut words: Words<'_>) -> Option<Command> {
     if words.take_all(&["GRANT", "OPTION", "FOR"]) {
         return Some(Command::Refused { what: "REVOKE GRANT OPTION FOR" });
     }
-    let privileges = match words.take_all(&["ALL", "PRIVILEGES"]) || words.take("ALL") {
-        true => Vec::new(),
-        false => words.names()?,
-    };
+    let privileges = privileges(&mut words)?;
     let objects = words.take("ON").then(|| words.name())??;
     if !words.take(if grant { "TO" } else { "FROM" }) {
         return None;
@@ -46,18 +44,6 @@ pub(super) fn default_privileges(mut words: Words<'_>) -> Option<Command> {
     let done = words.is_done() || words.take("CASCADE") || words.take("RESTRICT");
     let alter = DefaultPrivileges { makers, schemas, grant, privileges, objects, grantees };
     (done && words.is_done()).then_some(Command::DefaultPrivileges(alter))
-}
-
-/// `GROUP` before a role says nothing.
-fn grantees(words: &mut Words<'_>) -> Option<Vec<String>> {
-    let mut grantees = Vec::new();
-    loop {
-        words.take("GROUP");
-        grantees.push(words.name()?);
-        if !words.take_token(&datafusion::sql::sqlparser::tokenizer::Token::Comma) {
-            return Some(grantees);
-        }
-    }
 }
 
 /// Behind `REASSIGN OWNED` or `DROP OWNED`.

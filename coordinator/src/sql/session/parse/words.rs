@@ -84,11 +84,16 @@ impl Words<'_> {
     }
 
     pub fn names(&mut self) -> Option<Vec<String>> {
-        let mut names = vec![self.name()?];
+        self.list(Words::name)
+    }
+
+    /// One or more, with commas between them.
+    pub fn list<T>(&mut self, mut item: impl FnMut(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+        let mut items = vec![item(self)?];
         while self.take_token(&Token::Comma) {
-            names.push(self.name()?);
+            items.push(item(self)?);
         }
-        Some(names)
+        Some(items)
     }
 
     pub fn take_token(&mut self, token: &Token) -> bool {

@@ -7,14 +7,16 @@ use super::constants::is_constant;
 use super::foreign_keys::{KeyEvent, referred_columns, take_away};
 use super::new_row::NewRow;
 use super::returning::{FromColumn, Returning};
+use super::row_checks::RowChecks;
 use super::row_key::RowKey;
-use super::set::{Assigned, assigned, reads_rows, sets_key};
+use super::set::{Assigned, assigned, sets_key};
 use super::target::{Target, Writing};
 use super::triggers::Event;
 use super::{Done, Kept};
 use crate::cluster::ingest::{Addresses, Met};
 use crate::cluster::txn::Transaction;
 use crate::sql::session::Session;
+use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
 use crate::sql::session::relations::Own;
 use arrow::array::{RecordBatch, UInt32Array};
@@ -24,6 +26,7 @@ use datafusion::sql::sqlparser::ast::{
     Delete, Expr, FromTable, Ident, SelectItem, SetExpr, Statement, TableWithJoins, Update, UpdateTableFromKind, With,
 };
 use engine::plan::{PlanNode, Title};
+use engine::security::PolicyCommand;
 use engine::{ColumnDef, PgType};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState};
@@ -131,6 +134,19 @@ impl Scope<'_> {
         Ok(Statement::Query(Box::new(query)))
     }
 
+    /// Notes what the statement reads of the target, and looks at its rights.
+    async fn check_reads(
+        &self,
+        session: &mut Session,
+        target: &mut Target,
+        returning: Option<&[SelectItem]>,
+    ) -> Result<()> {
+        self.selection.into_iter().for_each(|condition| target.note_read_by(condition));
+        target.note_read_by(self.from);
+        target.note_shown(returning.unwrap_or_default());
+        target.check_rights(session).await
+    }
+
     /// What the relations beside the target have.
     pub async fn columns(
         &self,
@@ -197,14 +213,14 @@ pub(super) async fn update(
             return Err(Error::new(SqlState::SYNTAX_ERROR, "FROM comes after SET"));
         }
     };
-    let target = Target::of(session, &update.table, Writing::Update).await?;
+    let mut target = Target::of(session, &update.table, Writing::Update).await?;
     let scope = Scope { with, from, selection: update.selection.as_ref() };
     let mut declared = declared.to_vec();
     let assigned = assigned(&target, &update.assignments, &mut declared)?;
-    if reads_rows(&assigned) || scope.selection.is_some() || update.returning.is_some() || !from.is_empty() {
-        target.check_readable(session).await?;
-    }
-    let own = target.own(session).await;
+    target.note_written(Writing::Update, assigned.iter().map(|assigned| &assigned.column));
+    assigned.iter().for_each(|assigned| target.note_read_by(&assigned.value));
+    scope.check_reads(session, &mut target, update.returning.as_deref()).await?;
+    let own = target.own(session).await?;
     let computed = assigned.iter().filter(|assigned| !is_constant(&assigned.value, &assigned.column.ty, &declared));
     let computed = computed.collect::<Vec<_>>();
     if !computed.is_empty() {
@@ -253,13 +269,11 @@ pub(super) async fn delete(
     if !delete.order_by.is_empty() || delete.limit.is_some() || delete.output.is_some() || !delete.tables.is_empty() {
         return Err(Error::new(SqlState::SYNTAX_ERROR, "ORDER BY, LIMIT and OUTPUT are not part of DELETE"));
     }
-    let target = Target::of(session, item, Writing::Delete).await?;
+    let mut target = Target::of(session, item, Writing::Delete).await?;
     let using = delete.using.as_deref().unwrap_or_default();
     let scope = Scope { with, from: using, selection: delete.selection.as_ref() };
-    if scope.selection.is_some() || delete.returning.is_some() || !using.is_empty() {
-        target.check_readable(session).await?;
-    }
-    let own = target.own(session).await;
+    scope.check_reads(session, &mut target, delete.returning.as_deref()).await?;
+    let own = target.own(session).await?;
     let (new, read) = NewRow::of(&target, &[], &[])?;
     let catalog = session.catalog().await;
     let referred = referred_columns(&catalog, &target.table);
@@ -341,10 +355,14 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
     begin(session, rules.as_ref()).await?;
     let transaction = session.transaction();
     let collect = plan.sets_key || transaction.lock().await.has_rows();
-    let own = plan.target.own(session).await;
+    let own = plan.target.own(session).await?;
     let context = session.times()?;
     let constants = plan.new.constants(table, params, &context)?;
     let params = &params[..plan.query.params().len()];
+    let checks = match plan.writing {
+        Writing::Update => RowChecks::of(session, &plan.target, PolicyCommand::Update, Clause::Check).await?,
+        Writing::Insert | Writing::Delete | Writing::Merge => RowChecks::default(),
+    };
     let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
     let shape = Shape::new(table, context);
     let mut kept = Kept::new(session, plan.returning.is_some());
@@ -389,6 +407,9 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
                 old = old.as_ref().map(|old| taken(old, &places)).transpose()?;
             }
             rules.written(old.as_ref(), new.as_ref(), false)?;
+        }
+        if let Some(new) = &new {
+            checks.check(new).await?;
         }
         rows += addresses.len() as u64;
         if !plan.referred.is_empty() {

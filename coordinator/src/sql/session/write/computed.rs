@@ -28,17 +28,23 @@ pub(in crate::sql::session) struct RowExpressions {
     front: Arc<Shared>,
     prepared: Arc<Prepared>,
     context: QueryContext,
+    /// What sub-queries among them read.
+    others: Option<Arc<dyn Relations>>,
 }
 
-/// Nothing but the rows in question is there to be read.
+/// The rows in question, and mostly nothing else to be read.
 struct Incoming {
     rows: RecordBatch,
+    others: Option<Arc<dyn Relations>>,
     sequences: Option<Arc<dyn Sequences>>,
 }
 
 impl Relations for Incoming {
     fn relation(&self, schema: Option<&str>, name: &str) -> Option<Relation> {
-        (schema.is_none() && name == INCOMING).then(|| Relation::Rows(self.rows.clone()))
+        match schema.is_none() && name == INCOMING {
+            true => Some(Relation::Rows(self.rows.clone())),
+            false => self.others.as_ref()?.relation(schema, name),
+        }
     }
 
     fn sequences(&self) -> Option<Arc<dyn Sequences>> {
@@ -63,6 +69,27 @@ impl RowExpressions {
         items: Vec<Expr>,
         has_old: bool,
     ) -> Result<RowExpressions> {
+        RowExpressions::planned(session, table, items, has_old, None).await
+    }
+
+    /// With sub-queries, for the current statement only.
+    ///
+    /// # Errors
+    /// Also of the rights to read what they name.
+    pub async fn with_queries(session: &mut Session, table: &TableDef, items: Vec<Expr>) -> Result<RowExpressions> {
+        let catalog = session.catalog().await;
+        let (_, others) = query::context(session, &catalog, &Vec::new()).await?;
+        let expressions = RowExpressions::planned(session, table, items, false, Some(others.clone())).await?;
+        others.check_readable(session.current_user()).map(|()| expressions)
+    }
+
+    async fn planned(
+        session: &mut Session,
+        table: &TableDef,
+        items: Vec<Expr>,
+        has_old: bool,
+        others: Option<Arc<dyn Relations>>,
+    ) -> Result<RowExpressions> {
         let sql = format!("SELECT {} FROM {} AS {}", quoted(NUMBER), quoted(INCOMING), quoted(&table.name));
         let mut query = parsed_query(&sql)?;
         if let SetExpr::Select(select) = &mut *query.body {
@@ -75,15 +102,16 @@ impl RowExpressions {
         let sequences = context.relations.sequences();
         let empty = RecordBatch::new_empty(table.schema());
         let rows = numbered(&beside_old(&empty, has_old.then_some(&empty))?)?;
-        let context = QueryContext { relations: Arc::new(Incoming { rows, sequences }), ..context };
+        let context =
+            QueryContext { relations: Arc::new(Incoming { rows, others: others.clone(), sequences }), ..context };
         let prepared = Arc::new(session.front.engine.prepare(&statement, &[], &context)?);
-        Ok(RowExpressions { front: session.front.clone(), prepared, context })
+        Ok(RowExpressions { front: session.front.clone(), prepared, context, others })
     }
 
     /// The same for a later statement of the session.
     pub async fn again(&self, session: &mut Session) -> Result<RowExpressions> {
         let (_, context) = query::surroundings(session).await?;
-        Ok(RowExpressions { front: self.front.clone(), prepared: Arc::clone(&self.prepared), context })
+        Ok(RowExpressions { front: self.front.clone(), prepared: Arc::clone(&self.prepared), context, others: None })
     }
 
     /// The type of an expression, by its place.
@@ -97,7 +125,7 @@ impl RowExpressions {
     /// Of evaluating them.
     pub async fn values(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
         let sequences = self.context.relations.sequences();
-        let incoming = Arc::new(Incoming { rows: numbered(rows)?, sequences });
+        let incoming = Arc::new(Incoming { rows: numbered(rows)?, others: self.others.clone(), sequences });
         // A query of its own: the one that was prepared has looked its rows up, and there were none.
         let context = QueryContext { relations: incoming, query: self.front.next_query(), ..self.context.clone() };
         let result = self.front.engine.run(&self.prepared, &[], &context).await?;

@@ -7,13 +7,15 @@
 
 use super::assign::{Shape, parsed_expr, parsed_query, quoted};
 use super::computed::{RowRules, begin, refer};
+use super::row_checks::RowChecks;
 use super::set::{assigned, new_row, sets_key};
-use super::target::{Target, Writing, writable_table};
+use super::target::{Target, Writing};
 use super::triggers::Event;
 use super::{Done, Kept};
 use crate::cluster::ingest::{self, Addresses};
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
+use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
 use crate::sql::session::relations::Own;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, UInt32Array};
@@ -26,6 +28,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 use engine::plan::target::{INCOMING, Narrowing};
 use engine::plan::{PlanNode, Relation, Value};
+use engine::security::PolicyCommand;
 use engine::{KeyDef, KeyKind, PgType, TableDef};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState};
@@ -36,7 +39,7 @@ use std::sync::Arc;
 pub(in crate::sql::session) const NUMBER: &str = "\0n";
 /// So many different values of a column are looked for one by one; of more, their range.
 const VALUES_FEW: usize = 16;
-/// Of DO UPDATE's query: number, address, whether WHERE holds; then the row as it is to be and, for triggers, as it is.
+/// Of DO UPDATE's query: number, address, whether WHERE holds; then the row as it is to be and, for triggers and policies, as it is.
 const ROW_FROM: usize = 5;
 
 pub struct Conflict {
@@ -53,7 +56,7 @@ impl Conflict {
     /// `42P10` when no key is meant, and what PostgreSQL reports for SET and WHERE.
     pub async fn prepare(
         session: &mut Session,
-        target: &Target,
+        target: &mut Target,
         on: &OnConflict,
         declared: &[Option<PgType>],
     ) -> Result<Conflict> {
@@ -69,24 +72,26 @@ impl Conflict {
                 return Err(Error::new(SqlState::SYNTAX_ERROR, text).hint("For example, ON CONFLICT (column_name)."));
             }
             OnConflictAction::DoUpdate(update) => {
-                let name = (Some(target.table.schema.clone()), target.table.name.clone());
-                writable_table(session, &name, Writing::Update).await?;
                 let assigned = assigned(target, &update.assignments, &mut declared)?;
+                target.note_written(Writing::Update, assigned.iter().map(|assigned| &assigned.column));
+                assigned.iter().for_each(|assigned| target.note_read_by(&assigned.value));
+                target.note_read_by(&update.selection);
                 for (name, _) in engine::plan::target::ADDRESS {
                     items.push(parsed_expr(&target.column(name))?);
                 }
                 items.push(update.selection.clone().map_or_else(|| parsed_expr("TRUE"), Ok)?);
                 items.extend(new_row(target, &assigned)?);
                 event.set = assigned.iter().map(|assigned| assigned.column.id).collect();
-                if has_triggers(&target.table, &event) {
+                if needs_old(&target.table, &event) {
                     items.extend(new_row(target, &[])?);
                 }
                 (true, sets_key(&target.table, &assigned))
             }
         };
-        if updates || on.conflict_target.is_some() {
-            target.check_readable(session).await?;
+        if on.conflict_target.is_some() {
+            target.note_read(keys[0].columns.clone());
         }
+        target.check_rights(session).await?;
         let mut arbiters = Vec::with_capacity(keys.len());
         for key in keys {
             let query = query::prepare_with(session, &join(target, &key, items.clone())?, &declared, &own).await?;
@@ -250,8 +255,11 @@ impl Conflict {
             shape.fit(&taken(&columns, &updated)?)
         };
         let mut new = part(ROW_FROM)?;
+        let mut old = needs_old(table, &self.event).then(|| part(ROW_FROM + width)).transpose()?;
+        if let Some(old) = &old {
+            RowChecks::of(session, target, PolicyCommand::Update, Clause::Using).await?.check(old).await?;
+        }
         if let Some(rules) = rules {
-            let mut old = has_triggers(table, &self.event).then(|| part(ROW_FROM + width)).transpose()?;
             let left = rules.left(session, old.as_ref(), Some(new)).await?;
             new = left.rows;
             if let Some(kept) = left.places {
@@ -265,6 +273,7 @@ impl Conflict {
             }
             rules.written(old.as_ref(), Some(&new), false)?;
         }
+        RowChecks::of(session, target, PolicyCommand::Update, Clause::Check).await?.check(&new).await?;
         let inserted = places.iter().copied().filter(|place| *place < first).collect::<UInt32Array>();
         let all = super::concat(&shape.schema(), &[under(&shape, rows)?, new])?;
         Ok(Written { removed: Some(removed), inserted: taken(rows, &inserted)?, rows: taken(&all, &places.into())? })
@@ -272,8 +281,8 @@ impl Conflict {
 }
 
 /// Whether the row as it was is wanted.
-fn has_triggers(table: &TableDef, event: &Event) -> bool {
-    table.triggers.iter().any(|trigger| event.fires(trigger))
+fn needs_old(table: &TableDef, event: &Event) -> bool {
+    table.security.is_enabled || table.triggers.iter().any(|trigger| event.fires(trigger))
 }
 
 /// What WHERE says is a boolean.

@@ -359,7 +359,7 @@ async fn change_referring(
     gone: &RecordBatch,
     value: Option<&str>,
 ) -> Result<()> {
-    let target = Target { table: Arc::clone(table), alias: "r".to_owned(), through_view: false };
+    let target = Target::of_system(Arc::clone(table), "r");
     let address = engine::plan::target::ADDRESS.iter().map(|(name, _)| target.column(name));
     let item = |column: &ColumnDef| match value {
         Some(value) if key.columns.contains(&column.id) => {

@@ -9,7 +9,7 @@ use super::computed::RowRules;
 use super::constants::Rows;
 use super::rerun::Start;
 use super::triggers::Event;
-use super::{WritePlan, Writing, inserted, is_unchanged};
+use super::{WritePlan, inserted, is_unchanged};
 use crate::cluster::catalog::CatalogState;
 use crate::cluster::ingest::check_nulls;
 use crate::cluster::txn::locks::Mode;
@@ -53,6 +53,7 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
     let insert = inserted(statement)?;
     // What is computed of rows is computed for each statement.
     if super::constants::rows_count(insert) != 1
+        || plan.target.table.security.is_enabled
         || RowRules::of(session, &plan.target.table, Some(&Event::INSERT)).await?.is_some()
     {
         return Ok(None);
@@ -67,7 +68,7 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
     session.check_writable("INSERT")?;
     let table = &plan.target.table;
     if session.group.is_none() {
-        plan.target.check_rights(session, Writing::Insert).await?;
+        plan.target.check_rights(session).await?;
         session.lock_for_rows(table, Mode::RowExclusive).await?;
     }
     let catalog = session.catalog().await;

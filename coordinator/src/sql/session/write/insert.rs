@@ -9,20 +9,22 @@ use super::computed::{RowRules, begin, check_given, inserted, refer};
 use super::conflict::Conflict;
 use super::constants::{Constants, Rows, rows_count};
 use super::returning::Returning;
-use super::target::{Target, Writing, reads, writable_table};
+use super::row_checks::RowChecks;
+use super::target::{Target, Writing, reads};
 use super::triggers::Event;
 use super::{Done, Kept};
 use crate::sql::session::Session;
 use crate::sql::session::define::object_name;
-use crate::sql::session::parse::{Overriding, fold};
+use crate::sql::session::parse::Overriding;
+use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::bound_relation;
 use arrow::array::RecordBatch;
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{
     Expr, Insert, OnInsert, Parens, Query, SelectItem, SetExpr, Statement, TableFactor, TableObject, With,
 };
 use engine::plan::{PlanNode, Title};
+use engine::security::PolicyCommand;
 use engine::semantics::returns_rows;
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use futures::StreamExt;
@@ -136,10 +138,8 @@ pub(super) async fn prepare(
     let TableObject::TableName(name) = &insert.table else {
         return Err(Error::unsupported("INSERT into a function"));
     };
-    let table = writable_table(session, &object_name(name), Writing::Insert).await?;
-    let alias = insert.table_alias.as_ref().map_or_else(|| table.name.clone(), |alias| fold(&alias.alias));
-    let through_view = bound_relation(&object_name(name)).is_some();
-    let target = Target { table, alias, through_view };
+    let alias = insert.table_alias.as_ref().map(|alias| &alias.alias);
+    let mut target = Target::named(session, &object_name(name), alias, Writing::Insert).await?;
     let targets = target_columns(&target.table, insert.columns.iter().map(|name| object_name(name).1).collect())?;
     let mut declared = declared.to_vec();
     let source = typed_source(insert.source.as_deref(), &targets, &mut declared)?;
@@ -154,6 +154,9 @@ pub(super) async fn prepare(
         }
     };
     check_width(width, targets.len(), insert)?;
+    target.note_written(Writing::Insert, &targets[..width]);
+    target.note_shown(insert.returning.as_deref().unwrap_or_default());
+    target.check_rights(session).await?;
     let overriding = Overriding::of(insert);
     check_made_by_table(insert.source.as_deref(), &targets[..width], overriding)?;
     if way == Way::Shortest
@@ -171,14 +174,11 @@ pub(super) async fn prepare(
     let mut declared = source.params().into_iter().map(Some).collect::<Vec<_>>();
     let conflict = match &insert.on {
         None => None,
-        Some(OnInsert::OnConflict(on)) => Some(Conflict::prepare(session, &target, on, &declared).await?),
+        Some(OnInsert::OnConflict(on)) => Some(Conflict::prepare(session, &mut target, on, &declared).await?),
         Some(_) => return Err(Error::new(SqlState::SYNTAX_ERROR, "ON DUPLICATE KEY is not PostgreSQL's")),
     };
     if let Some(params) = conflict.as_ref().and_then(Conflict::params) {
         declared = params.into_iter().map(Some).collect();
-    }
-    if insert.returning.is_some() {
-        target.check_readable(session).await?;
     }
     let returning = match &insert.returning {
         Some(items) => Some(Returning::prepare(session, items, &target, &[], &declared).await?),
@@ -318,6 +318,7 @@ pub(super) async fn run(
             let rules = RowRules::of(session, &plan.target.table, Some(&Event::INSERT)).await?;
             begin(session, rules.as_ref()).await?;
             let rows = inserted(session, rules.as_ref(), rows).await?;
+            RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?.check(&rows).await?;
             refer(rules.as_ref(), &rows)?;
             let kept = Kept::new(session, false);
             kept.count(&rows)?;
@@ -369,6 +370,7 @@ async fn run_query(
     let runs_statements = rules.as_ref().is_some_and(|rules| rules.triggers().runs_before_rows());
     let reads_own = (reads_target || runs_statements) && transaction.lock().await.has_rows();
     let collect = plan.conflict.is_some() || reads_own;
+    let checks = RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?;
     let source_params = &params[..query.params().len()];
     let (_, mut stream) = query::rows(session, query, source_params).await?;
     let shape = Shape::new(table, session.times()?);
@@ -383,6 +385,7 @@ async fn run_query(
         if let Some(conflict) = &plan.conflict {
             let rows = super::concat(&shape.schema(), &batches)?;
             let rows = inserted(session, rules.as_ref(), rows).await?;
+            checks.check(&rows).await?;
             return conflict.run(session, &plan.target, rows, params, kept).await;
         }
         stream = futures::stream::iter(batches.into_iter().map(Ok)).boxed();
@@ -390,6 +393,7 @@ async fn run_query(
     let mut rows = 0;
     while let Some(batch) = stream.next().await {
         let batch = inserted(session, rules.as_ref(), shape.fit(&batch?)?).await?;
+        checks.check(&batch).await?;
         refer(rules.as_ref(), &batch)?;
         kept.keep(&batch)?;
         rows += transaction.lock().await.write(table, batch).await?;

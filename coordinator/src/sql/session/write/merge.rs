@@ -87,16 +87,23 @@ pub(super) async fn prepare(
         return Err(Error::unsupported("RETURNING of a MERGE"));
     }
     let item = TableWithJoins { relation: merge.table.clone(), joins: Vec::new() };
-    let target = Target::of(session, &item, Writing::Merge).await?;
+    let mut target = Target::of(session, &item, Writing::Merge).await?;
     let mut declared = declared.to_vec();
     let clauses = merge.clauses.iter().map(|clause| read(&target, clause, &mut declared));
     let mut clauses = clauses.collect::<Result<Vec<_>>>()?;
     check_reachable(&clauses)?;
     let actions = clauses.iter().map(|clause| clause.action).collect::<Vec<_>>();
-    for writing in actions.iter().flatten() {
-        target.check_rights(session, *writing).await?;
+    target.note_read_by(&*merge.on);
+    for clause in &clauses {
+        if let Some(writing) = clause.action {
+            target.note_written(writing, clause.assigned.iter().map(|assigned| &assigned.column));
+        }
+        let exprs = clause.assigned.iter().map(|assigned| &assigned.value).chain(&clause.predicate);
+        exprs.filter(|_| clause.is_matched).for_each(|expr| target.note_read_by(expr));
     }
-    let own = target.own(session).await;
+    target.check_rights(session).await?;
+    target.refuse_policies(session, "MERGE").await?;
+    let own = target.own(session).await?;
     if clauses.iter().any(|clause| !clause.is_matched) {
         let from = [TableWithJoins { relation: merge.source.clone(), joins: Vec::new() }];
         let source = Scope { with, from: &from, selection: None };
@@ -313,10 +320,8 @@ fn joined(
 /// rolled back.
 pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[ScalarValue]) -> Result<Done> {
     let table = &plan.target.table;
-    for writing in plan.actions.iter().flatten() {
-        plan.target.check_rights(session, *writing).await?;
-    }
-    let own = plan.target.own(session).await;
+    plan.target.refuse_policies(session, "MERGE").await?;
+    let own = plan.target.own(session).await?;
     let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
     if !table.triggers.is_empty() {
         return Err(Error::unsupported("MERGE into a table with triggers"));

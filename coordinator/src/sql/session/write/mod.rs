@@ -3,7 +3,7 @@
 //!
 //! `target` the table and its rights · `insert`, `constants` (VALUES without a query), `gather` (many of them in one
 //! write) · `set` SET lists, `element` of their subscripts, `new_row` what they make · `change` UPDATE and DELETE · `merge` · `conflict` ON CONFLICT ·
-//! `returning` · `assign` values to columns · `computed` what each row has of its own ·
+//! `returning` · `assign` values to columns · `computed` what each row has of its own · `row_checks` policies ·
 //! `foreign_keys` · `with` parts that write · `view` what goes through one · `renewal` of plans · `rerun` what lost a race, `row_key` avoids most ·
 //! `alone` the only statement of a transaction.
 //!
@@ -33,6 +33,7 @@ mod new_row;
 mod renewal;
 mod rerun;
 mod returning;
+mod row_checks;
 mod row_key;
 mod set;
 mod target;
@@ -49,7 +50,7 @@ pub(super) use constants::is_constant;
 pub(super) use foreign_keys::PendingKeys;
 pub(super) use renewal::{is_current, is_unchanged};
 pub(super) use rerun::Start;
-pub(super) use target::{Target, Writing, writable_table};
+pub(super) use target::{Target, Writing};
 pub(super) use triggers::{Event, Fired, check as check_trigger};
 pub(super) use view::{through as through_view, updatable_columns};
 pub(super) use with::{
@@ -304,7 +305,7 @@ pub(super) async fn run(
     params: &[ScalarValue],
 ) -> Result<Outcome> {
     session.check_writable(plan.writing().command())?;
-    plan.target().check_rights(session, plan.writing()).await?;
+    plan.target().check_rights(session).await?;
     let turn = match plan {
         WritePlan::Change(ChangePlan { row_key: Some(key), .. }) => key.turn(session, params).await?,
         _ => None,
@@ -425,11 +426,11 @@ pub(super) async fn explained(
             (plan.node(), query::explained(session, source, &[], &Vec::new(), options).await?)
         }
         WritePlan::Change(plan) => {
-            let own = plan.target.own(session).await;
+            let own = plan.target.own(session).await?;
             (plan.node(), query::explained(session, plan.query(), &[], &own, options).await?)
         }
         WritePlan::Merge(plan) => {
-            let own = plan.target.own(session).await;
+            let own = plan.target.own(session).await?;
             (plan.node(), query::explained(session, plan.query(), &[], &own, options).await?)
         }
     };

@@ -6,7 +6,7 @@ use super::element;
 use super::new_row::cast_to;
 use super::target::Target;
 use crate::sql::session::define::object_name;
-use datafusion::sql::sqlparser::ast::{Assignment, AssignmentTarget, CastKind, Expr, ObjectName, Query, SetExpr};
+use datafusion::sql::sqlparser::ast::{Assignment, AssignmentTarget, Expr, ObjectName, Query, SetExpr};
 use engine::{ColumnDef, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 
@@ -128,13 +128,4 @@ pub fn new_row(target: &Target, assigned: &[Assigned]) -> Result<Vec<Expr>> {
 pub fn sets_key(table: &TableDef, assigned: &[Assigned]) -> bool {
     let is_set = |id: &ColumnId| assigned.iter().any(|assigned| assigned.column.id == *id);
     table.keys.iter().any(|key| key.columns.iter().any(is_set))
-}
-
-/// Whether the values are read out of rows.
-pub fn reads_rows(assigned: &[Assigned]) -> bool {
-    let is_constant = |value: &Expr| match value {
-        Expr::Cast { expr, kind: CastKind::Cast | CastKind::DoubleColon, .. } => matches!(**expr, Expr::Value(_)),
-        other => matches!(other, Expr::Value(_)),
-    };
-    assigned.iter().any(|assigned| !is_constant(&assigned.value) && !is_default(&assigned.value))
 }

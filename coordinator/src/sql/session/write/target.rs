@@ -1,17 +1,22 @@
 //! The table a statement writes to: whether it may, and how the statement's query names it.
 
 use super::assign::{parsed_query, quoted};
-use crate::cluster::catalog::{CatalogState, Privilege, Relation as Found};
-use crate::sql::session::Session;
+use crate::cluster::catalog::{CatalogState, Privilege, Relation as Found, Securable};
 use crate::sql::session::define::{no_relation, object_name};
 use crate::sql::session::parse::fold;
-use crate::sql::session::relations::{Own, bound_relation, find};
-use datafusion::sql::sqlparser::ast::{Query, SetExpr, TableFactor, TableWithJoins};
-use engine::TableDef;
-use engine::ast::visit_relations;
+use crate::sql::session::policies::Policies;
+use crate::sql::session::relations::{Own, bound_relation, find, is_unchecked};
+use crate::sql::session::{Session, System};
+use datafusion::sql::sqlparser::ast::{
+    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Query, Select, SelectItem,
+    SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TableWithJoins, Visitor,
+};
+use engine::ast::{self, Tree, visit_relations};
 use engine::plan::Relation;
-use engine::plan::target::{Narrowing, TARGET};
-use proto::{Error, Result, SqlState};
+use engine::plan::target::{ADDRESS, Narrowing, TARGET};
+use engine::security::{PolicyCommand, Restricted};
+use engine::{ColumnDef, TableDef};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -58,7 +63,7 @@ impl Writing {
 ///
 /// # Errors
 /// `42P01`, `55000` for a view, `42501`, `25006`.
-pub async fn writable_table(
+async fn writable_table(
     session: &mut Session,
     name: &(Option<String>, String),
     writing: Writing,
@@ -88,38 +93,69 @@ pub async fn writable_table(
         }
         None => return Err(no_relation(name)),
     };
-    match bound.and_then(|(view, _)| catalog.relation_by_id(view)) {
-        Some(view) if !catalog.may(view.owner(), table.id, writing.privilege()) => {
-            let text = format!("permission denied for table {}", table.name);
-            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
-        }
-        Some(_) => {}
-        None => check_right(session, &catalog, &table, writing.privilege())?,
-    }
+    check_right(session, &catalog, &table, Actor::of(name), writing.privilege(), &[])?;
     Ok(table)
 }
 
-fn check_right(session: &Session, catalog: &CatalogState, table: &TableDef, privilege: Privilege) -> Result<()> {
-    if !catalog.may_reach(session.current_user(), table.id) {
-        let text = format!("permission denied for schema {}", table.schema);
-        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+/// Whose rights count.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Actor {
+    Session,
+    /// Its owner's. Those on the view were looked at when the statement was read.
+    View(TableId),
+    /// Of a foreign key or a definition, which may do everything.
+    System,
+}
+
+impl Actor {
+    fn of(name: &(Option<String>, String)) -> Actor {
+        match bound_relation(name) {
+            _ if is_unchecked(name) => Actor::System,
+            Some((view, _)) => Actor::View(view),
+            None => Actor::Session,
+        }
     }
-    match catalog.may(session.current_user(), table.id, privilege) {
-        true => Ok(()),
-        false => {
-            let text = format!("permission denied for table {}", table.name);
-            Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text))
+
+    fn role<'a>(self, session: &'a Session, catalog: &'a CatalogState) -> Option<&'a str> {
+        match self {
+            Actor::System => None,
+            Actor::View(view) if let Some(view) = catalog.relation_by_id(view) => Some(view.owner()),
+            Actor::Session | Actor::View(_) => Some(session.current_user()),
         }
     }
 }
+
+/// On all these columns; where none is given, on any.
+fn check_right(
+    session: &Session,
+    catalog: &CatalogState,
+    table: &TableDef,
+    actor: Actor,
+    privilege: Privilege,
+    columns: &[ColumnId],
+) -> Result<()> {
+    let Some(role) = actor.role(session, catalog) else { return Ok(()) };
+    if actor == Actor::Session && !catalog.may_reach(role, table.id) {
+        let text = format!("permission denied for schema {}", table.schema);
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+    }
+    match catalog.may_with_columns(role, table.id, privilege, columns) {
+        true => Ok(()),
+        false => Err(catalog.denied(Securable::Relation(table.id))),
+    }
+}
+
+/// Behind the name of a target whose rows go through policies: all of them.
+const ALL_ROWS: &str = "\0all";
 
 /// The table a statement changes, under the name it has there.
 #[derive(Debug, Clone)]
 pub struct Target {
     pub table: Arc<TableDef>,
     pub alias: String,
-    /// Through a view: rights were looked at when its statement was read.
-    pub through_view: bool,
+    actor: Actor,
+    /// The privileges that the statement takes, each on its columns.
+    needs: Vec<(Privilege, Vec<ColumnId>)>,
 }
 
 impl Target {
@@ -129,30 +165,101 @@ impl Target {
             let text = format!("{} changes one table", writing.command());
             return Err(Error::new(SqlState::SYNTAX_ERROR, text));
         };
-        let table = writable_table(session, &object_name(name), writing).await?;
-        let alias = alias.as_ref().map_or_else(|| table.name.clone(), |alias| fold(&alias.name));
-        Ok(Target { table, alias, through_view: bound_relation(&object_name(name)).is_some() })
+        Target::named(session, &object_name(name), alias.as_ref().map(|alias| &alias.name), writing).await
     }
 
-    /// Rows are looked at before they are changed: that takes the right to read them.
-    pub async fn check_readable(&self, session: &mut Session) -> Result<()> {
-        if self.through_view {
-            return Ok(());
+    /// # Errors
+    /// As `writable_table`.
+    pub async fn named(
+        session: &mut Session,
+        name: &(Option<String>, String),
+        alias: Option<&Ident>,
+        writing: Writing,
+    ) -> Result<Target> {
+        let table = writable_table(session, name, writing).await?;
+        let alias = alias.map_or_else(|| table.name.clone(), fold);
+        Ok(Target { table, alias, actor: Actor::of(name), needs: vec![(writing.privilege(), Vec::new())] })
+    }
+
+    /// Of the action of a foreign key.
+    pub fn of_system(table: Arc<TableDef>, alias: &str) -> Target {
+        Target { table, alias: alias.to_owned(), actor: Actor::System, needs: Vec::new() }
+    }
+
+    /// The statement gives values to these columns.
+    pub fn note_written<'a>(&mut self, writing: Writing, columns: impl IntoIterator<Item = &'a ColumnDef>) {
+        self.needs.push((writing.privilege(), columns.into_iter().map(|column| column.id).collect()));
+    }
+
+    /// The statement reads these columns; with none, it sees that rows are there.
+    pub fn note_read(&mut self, columns: Vec<ColumnId>) {
+        self.needs.push((Privilege::Select, columns));
+    }
+
+    /// The statement reads the columns that this part of it names. A name that may be another relation's counts.
+    pub fn note_read_by(&mut self, part: &(impl Tree + ?Sized)) {
+        let mut names = Names { target: self, read: Vec::new() };
+        let _ = ast::visit(part, &mut names);
+        let Names { read, .. } = names;
+        if !read.is_empty() {
+            self.note_read(read);
         }
-        let catalog = session.catalog().await;
-        check_right(session, &catalog, &self.table, Privilege::Select)
     }
 
-    /// Rights may have changed since the statement was prepared.
+    /// The same of a select list or RETURNING, where `*` is the target too.
+    pub fn note_shown(&mut self, items: &[SelectItem]) {
+        self.note_read_by(items);
+        if items.iter().any(|item| matches!(item, SelectItem::Wildcard(_)) || self.is_expanded_by(item)) {
+            self.note_read(self.all_columns());
+        }
+    }
+
+    fn all_columns(&self) -> Vec<ColumnId> {
+        self.table.columns.iter().map(|column| column.id).collect()
+    }
+
+    /// Its own, or that of the row which ON CONFLICT has in its place.
+    fn has_name(&self, name: &str) -> bool {
+        name == self.alias || name == "excluded"
+    }
+
+    fn is_expanded_by(&self, item: &SelectItem) -> bool {
+        matches!(item, SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) if self.has_name(&object_name(name).1))
+    }
+
+    pub fn is_read(&self) -> bool {
+        self.needs.iter().any(|(privilege, _)| *privilege == Privilege::Select)
+    }
+
+    /// Whose rights and policies count; `None`: nobody's.
+    pub fn role(&self, session: &Session, catalog: &CatalogState) -> Option<String> {
+        self.actor.role(session, catalog).map(str::to_owned)
+    }
+
+    /// Each time the statement runs: rights may have changed, and its plan may have been another role's.
     ///
     /// # Errors
     /// `42501`.
-    pub async fn check_rights(&self, session: &mut Session, writing: Writing) -> Result<()> {
-        if self.through_view {
-            return Ok(());
-        }
+    pub async fn check_rights(&self, session: &mut Session) -> Result<()> {
         let catalog = session.catalog().await;
-        check_right(session, &catalog, &self.table, writing.privilege())
+        let check = |(privilege, columns): &(_, Vec<_>)| {
+            check_right(session, &catalog, &self.table, self.actor, *privilege, columns)
+        };
+        self.needs.iter().try_for_each(check)
+    }
+
+    /// # Errors
+    /// `0A000` where policies apply.
+    pub async fn refuse_policies(&self, session: &mut Session, what: &str) -> Result<()> {
+        let catalog = session.catalog().await;
+        match self.actor.role(session, &catalog).is_some_and(|role| catalog.is_under_policies(role, &self.table)) {
+            true => Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                format!("{what} not supported with row-level security"),
+            )
+            .hint("Use INSERT statements instead.")),
+            false => Ok(()),
+        }
     }
 
     /// One of its columns in SQL.
@@ -180,10 +287,78 @@ impl Target {
         ((Some(TARGET.to_owned()), self.table.name.clone()), relation)
     }
 
-    /// What a query over all its rows reads beside the catalog's relations.
-    pub async fn own(&self, session: &mut Session) -> Own {
+    /// What a query over the rows that the statement may change reads beside the catalog's relations.
+    ///
+    /// # Errors
+    /// Of the table's policies.
+    pub async fn own(&self, session: &mut Session) -> Result<Own> {
         let catalog = session.catalog().await;
-        vec![self.relation(&catalog, Vec::new())]
+        let (name, all) = self.relation(&catalog, Vec::new());
+        let Some(role) = self.actor.role(session, &catalog).filter(|role| catalog.is_under_policies(role, &self.table))
+        else {
+            return Ok(vec![(name, all)]);
+        };
+        let system = System::new(session, catalog.clone());
+        let policies =
+            Policies::of(&catalog, &self.table, role, &system)?.ok_or_else(|| Error::internal("policies apply"))?;
+        let own = if self.needs[0].0 == Privilege::Delete { PolicyCommand::Delete } else { PolicyCommand::Update };
+        let commands = [own, PolicyCommand::Select];
+        let columns = self.table.columns.iter().map(|column| column.name.as_str()).chain(ADDRESS.map(|(name, _)| name));
+        let (items, whole) = (columns.map(quoted).collect::<Vec<_>>().join(", "), format!("{}{ALL_ROWS}", name.1));
+        let source = format!("{}.{}", quoted(TARGET), quoted(&whole));
+        let part = Restricted {
+            query: policies.visible(&items, &source, &commands[..=usize::from(self.is_read())], &system)?,
+            table: Some(Arc::clone(&self.table)),
+            hides_rows: true,
+            hidden_columns: Vec::new(),
+            shown_as: String::new(),
+        };
+        Ok(vec![((name.0.clone(), whole), all), (name, Relation::Restricted(Arc::new(part)))])
+    }
+}
+
+/// Finds the columns of a target that a part of a statement names.
+struct Names<'a> {
+    target: &'a Target,
+    read: Vec<ColumnId>,
+}
+
+impl Names<'_> {
+    fn note_all(&mut self, is_meant: bool) {
+        if is_meant {
+            self.read = self.target.all_columns();
+        }
+    }
+}
+
+impl Visitor for Names<'_> {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
+        self.note_all(select.projection.iter().any(|item| self.target.is_expanded_by(item)));
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
+        let target = self.target;
+        let column = |name: &Ident| target.table.column(&fold(name)).map(|column| column.id);
+        match expr {
+            Expr::Identifier(name) => {
+                self.read.extend(column(name));
+                self.note_all(column(name).is_none() && target.has_name(&fold(name)));
+            }
+            Expr::CompoundIdentifier(path) => {
+                let behind = path.windows(2).filter(|pair| target.has_name(&fold(&pair[0])));
+                self.read.extend(behind.filter_map(|pair| column(&pair[1])).chain(column(&path[0])));
+            }
+            Expr::QualifiedWildcard(name, _) => self.note_all(target.has_name(&object_name(name).1)),
+            Expr::Function(Function { args: FunctionArguments::List(list), .. }) => {
+                let is_whole = |arg: &FunctionArg| matches!(arg, FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) if target.has_name(&object_name(name).1));
+                self.note_all(list.args.iter().any(is_whole));
+            }
+            _ => {}
+        }
+        ControlFlow::Continue(())
     }
 }
 

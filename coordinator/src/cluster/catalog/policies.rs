@@ -1,0 +1,39 @@
+//! Row-level policies in the catalog, and whom they apply to.
+
+use super::errors;
+use super::objects::Grantee;
+use super::state::CatalogState;
+use engine::TableDef;
+use engine::security::PolicyDef;
+use proto::{Error, Result, SqlState, TableId};
+
+impl CatalogState {
+    /// Of all databases, with their tables.
+    pub fn policies(&self) -> impl Iterator<Item = (&TableDef, &PolicyDef)> {
+        self.tables.values().flat_map(|table| table.security.policies.iter().map(move |policy| (&**table, policy)))
+    }
+
+    /// Whether the role sees and writes only the rows that the table's policies allow.
+    pub fn is_under_policies(&self, role: &str, table: &TableDef) -> bool {
+        table.security.is_enabled
+            && !self.role(role).is_ok_and(|role| role.superuser || role.bypass_rls)
+            && (table.security.is_forced || !self.acts_as(role, &table.owner))
+    }
+
+    pub(super) fn put_policy(&mut self, table: TableId, policy: &PolicyDef) -> Result<()> {
+        policy.roles.iter().try_for_each(|role| self.check_grantee(&Grantee::Role(role.clone())))?;
+        if let Some(gone) = policy.reads.iter().find(|read| self.relation_by_id(**read).is_none()) {
+            return Err(errors::no_relation(*gone));
+        }
+        let table = self.edit_table(table)?;
+        let policies = &mut table.security.policies;
+        if policies.iter().any(|other| other.name == policy.name && other.oid != policy.oid) {
+            let text = format!("policy \"{}\" for table \"{}\" already exists", policy.name, table.name);
+            return Err(Error::new(SqlState::DUPLICATE_OBJECT, text));
+        }
+        policies.retain(|other| other.oid != policy.oid);
+        policies.insert(policies.partition_point(|other| other.name < policy.name), policy.clone());
+        self.oid_taken(policy.oid);
+        Ok(())
+    }
+}

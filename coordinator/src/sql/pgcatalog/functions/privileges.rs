@@ -1,0 +1,136 @@
+//! `has_table_privilege` and its family.
+
+use super::session::database_name;
+use super::{Eval, quote_ident};
+use crate::sql::pgcatalog::run::{Context, column_of};
+use crate::sql::pgcatalog::value::Value;
+use engine::PgType;
+use proto::{Error, Result, SqlState};
+
+pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
+    ("pg_has_role(text*, text*, text?) bool", |ctx, args| privilege(ctx, "role", args)),
+    ("has_any_column_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "any column", args)),
+    ("has_column_privilege(text*, text*, text*, text?) bool", |ctx, args| privilege(ctx, "column", args)),
+    ("has_table_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "table", args)),
+    ("has_schema_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "schema", args)),
+    ("has_database_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "database", args)),
+    ("has_function_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "function", args)),
+    ("has_sequence_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "sequence", args)),
+    ("has_server_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "server", args)),
+    ("has_foreign_data_wrapper_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "wrapper", args)),
+    ("has_tablespace_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "tablespace", args)),
+    ("has_type_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "type", args)),
+    ("has_language_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "language", args)),
+    ("has_parameter_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "parameter", args)),
+    ("row_security_active(text*) bool", |ctx, args| {
+        let table = ctx.parse_reg(&PgType::Regclass, args[0].as_str())?.to_string();
+        Ok(Value::Bool(!ctx.catalog.has_privilege(&ctx.catalog.current_user(), "rows", &table, "", false)))
+    }),
+];
+
+/// Roles are given by name or by oid. One that is not there has what everybody has.
+///
+/// # Errors
+/// `42704` for an unknown name.
+fn role_name(ctx: &mut Context, given: &str) -> Result<String> {
+    match given.parse::<i64>() {
+        Ok(oid) => Ok(ctx
+            .lookup_value("pg_roles", "oid", &Value::Int(oid), "rolname")
+            .map_or_else(String::new, |name| name.as_str().to_owned())),
+        Err(_) if given == "public" || ctx.catalog.roles().iter().any(|role| role.name == given) => {
+            Ok(given.to_owned())
+        }
+        Err(_) => Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("role \"{given}\" does not exist"))),
+    }
+}
+
+/// `([role,] object, [column,] privilege)`.
+fn privilege(ctx: &mut Context, object: &str, args: &[Value]) -> Result<Value> {
+    let mut args = args.to_vec();
+    let column = (object == "column").then(|| args.remove(args.len() - 2));
+    let (role, name, wanted) = match &args[..] {
+        [name, wanted] => (ctx.catalog.current_user(), name, wanted),
+        [role, name, wanted] => (role_name(ctx, role.as_str())?, name, wanted),
+        _ => return Ok(Value::Null),
+    };
+    let wanted = wanted.as_str().split(',').map(|one| asked(object, one)).collect::<Result<Vec<_>>>()?;
+    let Some(name) = object_name(ctx, object, name, column.as_ref())? else { return Ok(Value::Null) };
+    let holds = |asked: &Asked| ctx.catalog.has_privilege(&role, object, &name, &asked.privilege, asked.to_grant);
+    Ok(Value::Bool(wanted.iter().any(holds)))
+}
+
+/// As `SystemCatalog::has_privilege` takes it; `None` for a number that nothing has.
+fn object_name(ctx: &mut Context, object: &str, given: &Value, column: Option<&Value>) -> Result<Option<String>> {
+    let text = given.as_str();
+    let (relation, field, oid) = match (object, text.parse::<i64>()) {
+        ("table" | "sequence" | "column" | "any column", _) => {
+            ("pg_class", "relname", ctx.parse_reg(&PgType::Regclass, text)?)
+        }
+        ("function", _) => ("pg_proc", "proname", ctx.parse_reg(&PgType::Regproc, text)?),
+        ("schema", Ok(oid)) => ("pg_namespace", "nspname", oid),
+        ("schema", _) => ("pg_namespace", "nspname", ctx.parse_reg(&PgType::Regnamespace, &quote_ident(text))?),
+        ("database", Ok(oid)) => ("pg_database", "datname", oid),
+        ("database", _) => return database_name(ctx, given).map(Some),
+        ("server", Ok(oid)) => ("pg_foreign_server", "srvname", oid),
+        ("role", _) => return role_name(ctx, text).map(Some),
+        _ => return Ok(Some(text.to_owned())),
+    };
+    let Some(name) = ctx.lookup_value(relation, "oid", &Value::Int(oid), field) else { return Ok(None) };
+    if object == "sequence" && ctx.lookup_value(relation, "oid", &Value::Int(oid), "relkind") != Some(Value::text("S"))
+    {
+        return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", name.as_str())));
+    }
+    let mut place = String::new();
+    if let Some(column) = column.map(Value::as_str) {
+        let (columns, field) =
+            (ctx.lookup("pg_attribute", "attrelid", &Value::Int(oid)), column_of("pg_attribute", "attname"));
+        let found = match column.parse::<i64>() {
+            Ok(number) => usize::try_from(number - 1).ok().filter(|at| *at < columns.len()),
+            Err(_) => Some(columns.iter().position(|row| row[field].as_str() == column).ok_or_else(|| {
+                let text = format!("column \"{column}\" of relation \"{}\" does not exist", name.as_str());
+                Error::new(SqlState::UNDEFINED_COLUMN, text)
+            })?),
+        };
+        let Some(found) = found else { return Ok(None) };
+        place = format!(".{found}");
+    }
+    // Several may have its name.
+    let is_own = ["pg_class", "pg_proc"].contains(&relation) && oid >= FIRST_OWN_OID;
+    Ok(Some(if is_own { format!("{oid}{place}") } else { name.as_str().to_owned() }))
+}
+
+/// System relations have smaller ones.
+const FIRST_OWN_OID: i64 = 16384;
+
+struct Asked {
+    privilege: String,
+    /// `WITH GRANT OPTION`.
+    to_grant: bool,
+}
+
+/// # Errors
+/// `22023` for what is no privilege on such an object.
+fn asked(object: &str, text: &str) -> Result<Asked> {
+    let upper = text.trim().to_ascii_uppercase();
+    let bare = upper.strip_suffix(" WITH GRANT OPTION").or_else(|| upper.strip_suffix(" WITH ADMIN OPTION"));
+    let (privilege, to_grant) = bare.map_or((upper.as_str(), false), |privilege| (privilege, true));
+    let known: &[&str] = match object {
+        "table" => &["SELECT", "INSERT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER", "RULE"],
+        "column" | "any column" => &["SELECT", "INSERT", "UPDATE", "REFERENCES"],
+        "role" => &["USAGE", "MEMBER"],
+        "sequence" => &["USAGE", "SELECT", "UPDATE"],
+        "schema" => &["CREATE", "USAGE"],
+        "database" => &["CREATE", "TEMPORARY", "TEMP", "CONNECT"],
+        "function" => &["EXECUTE"],
+        "tablespace" => &["CREATE"],
+        "parameter" => &["SET", "ALTER SYSTEM"],
+        _ => &["USAGE"],
+    };
+    match known.contains(&privilege) {
+        true => Ok(Asked { privilege: privilege.to_owned(), to_grant }),
+        false => {
+            let text = format!("unrecognized privilege type: \"{}\"", text.trim());
+            Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text))
+        }
+    }
+}

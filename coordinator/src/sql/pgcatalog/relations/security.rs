@@ -1,0 +1,150 @@
+//! Row-level policies, and the views of the standard on who was granted what.
+
+use super::model::{Names, What, classes};
+use super::objects::{char, int};
+use super::standard::yes_or_no;
+use crate::sql::pgcatalog::acl;
+use crate::sql::pgcatalog::functions::objects::enclosed;
+use crate::sql::pgcatalog::schema::Filler;
+use crate::sql::pgcatalog::system::SystemCatalog;
+use crate::sql::pgcatalog::value::{Row, Value};
+use engine::TableDef;
+use engine::security::{PolicyCommand, PolicyDef};
+
+pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
+    let each_policy = |row: &dyn Fn(&TableDef, &PolicyDef) -> Row| {
+        let tables = catalog.tables();
+        tables.iter().flat_map(|table| table.security.policies.iter().map(|policy| row(table, policy))).collect()
+    };
+    Some(match name {
+        "pg_policy" => each_policy(&|table, policy| stored_policy(fill, &Names::roles(catalog), table, policy)),
+        "pg_policies" => each_policy(&|table, policy| shown_policy(fill, table, policy)),
+        "table_privileges" | "role_table_grants" => relation_grants(fill, catalog, false),
+        "column_privileges" | "role_column_grants" => relation_grants(fill, catalog, true),
+        "routine_privileges" | "role_routine_grants" => routine_grants(fill, catalog),
+        _ => return None,
+    })
+}
+
+fn command(policy: &PolicyDef) -> (char, &'static str) {
+    match policy.command {
+        PolicyCommand::All => ('*', "ALL"),
+        PolicyCommand::Select => ('r', "SELECT"),
+        PolicyCommand::Insert => ('a', "INSERT"),
+        PolicyCommand::Update => ('w', "UPDATE"),
+        PolicyCommand::Delete => ('d', "DELETE"),
+    }
+}
+
+fn condition(text: Option<&String>) -> Value {
+    Value::opt_text(text.map(|text| enclosed(text, false)))
+}
+
+fn stored_policy(fill: &Filler, roles: &Names, table: &TableDef, policy: &PolicyDef) -> Row {
+    let everybody = policy.roles.is_empty().then_some(0);
+    fill.row([
+        ("oid", int(policy.oid)),
+        ("polname", Value::text(&policy.name)),
+        ("polrelid", int(table.id.0)),
+        ("polcmd", char(command(policy).0)),
+        ("polpermissive", Value::Bool(policy.is_permissive)),
+        ("polroles", Value::array(policy.roles.iter().map(|role| roles.oid(role)).chain(everybody).map(Value::Int))),
+        ("polqual", condition(policy.using.as_ref())),
+        ("polwithcheck", condition(policy.check.as_ref())),
+    ])
+}
+
+fn shown_policy(fill: &Filler, table: &TableDef, policy: &PolicyDef) -> Row {
+    let mut roles =
+        policy.roles.iter().map(String::as_str).chain(policy.roles.is_empty().then_some("public")).collect::<Vec<_>>();
+    roles.sort_unstable();
+    fill.row([
+        ("schemaname", Value::text(&table.schema)),
+        ("tablename", Value::text(&table.name)),
+        ("policyname", Value::text(&policy.name)),
+        ("permissive", Value::text(if policy.is_permissive { "PERMISSIVE" } else { "RESTRICTIVE" })),
+        ("roles", Value::texts(roles)),
+        ("cmd", Value::text(command(policy).1)),
+        ("qual", condition(policy.using.as_ref())),
+        ("with_check", condition(policy.check.as_ref())),
+    ])
+}
+
+/// A row for each privilege among the items that concerns the session's role. `object` has the other columns.
+fn granted(
+    fill: &Filler,
+    catalog: &dyn SystemCatalog,
+    owner: &str,
+    items: &[String],
+    object: &[(&str, Value)],
+) -> Vec<Row> {
+    let (user, mut rows) = (catalog.current_user(), Vec::new());
+    let is_own = |role: &str| catalog.has_privilege(&user, "role", role, "USAGE", false);
+    for one in items.iter().flat_map(|item| acl::exploded(item)) {
+        if one.grantee.is_empty() || is_own(&one.grantee) || is_own(&one.grantor) {
+            let mut row = fill.row([
+                ("is_grantable", yes_or_no(one.is_grantable || one.grantee == owner)),
+                ("grantee", Value::text(if one.grantee.is_empty() { "PUBLIC" } else { &one.grantee })),
+                ("grantor", Value::text(one.grantor)),
+                ("privilege_type", Value::text(one.privilege)),
+            ]);
+            object.iter().for_each(|(name, value)| fill.set(&mut row, name, value.clone()));
+            rows.push(row);
+        }
+    }
+    rows
+}
+
+fn relation_grants(fill: &Filler, catalog: &dyn SystemCatalog, of_columns: bool) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for class in classes(catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'v')) {
+        let columns = match &class.what {
+            What::Table(table) => table.columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>(),
+            What::View(columns) => columns.iter().map(|(name, _)| name.clone()).collect(),
+            _ => continue,
+        };
+        let items = catalog.acl(class.oid, None).unwrap_or_else(|| acl::default('r', &class.owner));
+        let object = |last| {
+            let place = [
+                ("table_catalog", catalog.current_database()),
+                ("table_schema", class.schema.clone()),
+                ("table_name", class.name.clone()),
+            ];
+            place.into_iter().chain(last).map(|(name, text)| (name, Value::text(text))).collect::<Vec<_>>()
+        };
+        if !of_columns {
+            for mut row in granted(fill, catalog, &class.owner, &items, &object(None)) {
+                let is_select = row.iter().any(|value| *value == Value::text("SELECT"));
+                fill.set(&mut row, "with_hierarchy", yes_or_no(is_select));
+                rows.push(row);
+            }
+            continue;
+        }
+        let others = ["DELETE", "TRUNCATE", "TRIGGER"].map(Value::text);
+        for (place, name) in columns.into_iter().enumerate() {
+            let items = [items.clone(), catalog.acl(class.oid, Some(place)).unwrap_or_default()].concat();
+            let mut of_column = granted(fill, catalog, &class.owner, &items, &object(Some(("column_name", name))));
+            of_column.retain(|row| !others.contains(&row[6]));
+            let firsts = (0..of_column.len()).filter(|at| !of_column[..*at].contains(&of_column[*at]));
+            rows.extend(firsts.map(|at| of_column[at].clone()));
+        }
+    }
+    rows
+}
+
+fn routine_grants(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for own in catalog.own_functions() {
+        let items = catalog.acl(own.oid, None).unwrap_or_else(|| acl::default('f', &own.owner));
+        let object = [
+            ("specific_catalog", catalog.current_database()),
+            ("specific_schema", own.schema.clone()),
+            ("specific_name", format!("{}_{}", own.name, own.oid)),
+            ("routine_catalog", catalog.current_database()),
+            ("routine_schema", own.schema.clone()),
+            ("routine_name", own.name.clone()),
+        ];
+        rows.extend(granted(fill, catalog, &own.owner, &items, &object.map(|(name, text)| (name, Value::text(text)))));
+    }
+    rows
+}
