@@ -43,7 +43,7 @@ pub use chunk::{ChunkDef, Replica, ReplicaState};
 pub use hyperfunctions::is_hyperfunction;
 pub use settings::{AggregateUse, Settings, Shuffling};
 pub use table::{
-    CheckDef, ColumnDef, ColumnSource, Compression, ForeignKeyDef, Hypertable, IndexDef, IndexItem, KeyDef, KeyKind,
-    Ordering, ReferenceAction, SpaceDimension, StoredQuery, TableDef, TriggerDef,
+    CheckDef, ColumnDef, ColumnSource, Compression, Dimension, ForeignKeyDef, Hypertable, IndexDef, IndexItem, KeyDef,
+    KeyKind, Ordering, Partitioning, ReferenceAction, SpaceDimension, StoredQuery, TableDef, TriggerDef,
 };
 pub use types::PgType;

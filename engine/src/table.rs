@@ -67,6 +67,9 @@ pub struct Hypertable {
     /// Slice width: microseconds for time types (dates too), plain units for integers.
     pub slicing: TimeSlicing,
     pub space: Option<SpaceDimension>,
+    /// Those that were added beyond `space`. They bind keys and columns as TimescaleDB's do, and cut no chunks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub further: Vec<Dimension>,
     pub distributed: bool,
     pub replication_factor: u16,
     pub data_nodes: Vec<NodeName>,
@@ -107,10 +110,39 @@ impl Compression {
 }
 
 impl Hypertable {
-    /// The space column first, then time.
+    /// All dimensions, in the order of their numbers.
+    pub fn declared(&self) -> impl Iterator<Item = Dimension> {
+        let time = Dimension { column: self.time_column, partitioning: Partitioning::Range(self.slicing.width()) };
+        let hashed = |space: &SpaceDimension| Dimension {
+            column: space.column,
+            partitioning: Partitioning::Hash(space.partitions),
+        };
+        [time].into_iter().chain(self.space.as_ref().map(hashed)).chain(self.further.iter().copied())
+    }
+
+    /// `None` for a column that is no dimension.
+    pub fn partitioning_of(&self, column: ColumnId) -> Option<Partitioning> {
+        self.declared().find(|dimension| dimension.column == column).map(|dimension| dimension.partitioning)
+    }
+
+    /// The columns that place a row: the space column first, then time.
     pub fn dimensions(&self) -> impl Iterator<Item = ColumnId> {
         self.space.as_ref().map(|space| space.column).into_iter().chain([self.time_column])
     }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct Dimension {
+    pub column: ColumnId,
+    pub partitioning: Partitioning,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub enum Partitioning {
+    /// Into slices of this width.
+    Range(i64),
+    /// Into so many partitions.
+    Hash(u16),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -101,6 +101,7 @@ impl SqlState {
     pub const INTERNAL_ERROR: SqlState = SqlState::new("XX000");
     pub const DATA_CORRUPTED: SqlState = SqlState::new("XX001");
     pub const HYPERTABLE_NOT_EXIST: SqlState = SqlState::new("TS001");
+    pub const DIMENSION_NOT_EXIST: SqlState = SqlState::new("TS002");
     pub const HYPERTABLE_EXISTS: SqlState = SqlState::new("TS110");
     pub const HYPERTABLE_NOT_DISTRIBUTED: SqlState = SqlState::new("TS111");
     /// A dimension needs the constraint.

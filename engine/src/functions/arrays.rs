@@ -32,6 +32,8 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new(FLATTEN, flat_types, flat).field(flat_list).udf(),
         Function::new("array_subscript", subscript_types, subscript).field(element_field).udf(),
         Function::new("array_dims", one_list, dimensions).udf(),
+        Function::new("array_length", length_types, length).udf(),
+        Function::new("array_ndims", count_types, dimension_count).udf(),
         Function::new("even_array", one_list_back, even).field(same_list).udf(),
         Function::new("array_range", range_types, range).field(same_list).udf(),
         Function::new("array_contains", two_lists, |call| compared(call, contains)).operator("@>").udf(),
@@ -68,23 +70,55 @@ fn one_list_back(types: &[DataType]) -> Option<Overload> {
     one_list(types).map(|_| Overload::new(types, types[0].clone()))
 }
 
-/// `[1:2][1:3]`; NULL of an array without elements.
+/// How long the array of a row is in each dimension; `None` when it is NULL or has no elements.
+fn extents(lists: &ArrayRef, row: usize) -> Option<Vec<usize>> {
+    let (mut list, mut extents) = (lists.slice(row, 1), Vec::new());
+    while let Some(found) = list.as_list_opt::<i32>() {
+        list = found.iter().next().flatten().filter(|elements| !elements.is_empty())?;
+        extents.push(list.len());
+    }
+    (!extents.is_empty()).then_some(extents)
+}
+
+/// `[1:2][1:3]`
 fn dimensions(call: &Call) -> Result<ArrayRef> {
     let lists = call.array(0)?;
-    let text = |row: usize| {
-        let (mut list, mut text) = (lists.slice(row, 1), String::new());
-        while let DataType::List(_) = list.data_type() {
-            let found = list.as_list::<i32>();
-            if found.is_empty() || found.is_null(0) || found.value(0).is_empty() {
-                return None;
-            }
-            let elements = found.value(0);
-            text.push_str(&format!("[1:{}]", elements.len()));
-            list = elements;
-        }
-        Some(text)
-    };
+    let text = |row| Some(extents(&lists, row)?.iter().map(|length| format!("[1:{length}]")).collect::<String>());
     Ok(Arc::new((0..call.rows).map(text).collect::<StringArray>()))
+}
+
+fn count_types(types: &[DataType]) -> Option<Overload> {
+    one_list(types).map(|_| Overload::new(types, DataType::Int32))
+}
+
+fn dimension_count(call: &Call) -> Result<ArrayRef> {
+    let lists = call.array(0)?;
+    Ok(Arc::new((0..call.rows).map(|row| Some(extents(&lists, row)?.len() as i32)).collect::<Int32Array>()))
+}
+
+/// The dimension may be left out, and is the first then.
+fn length_types(types: &[DataType]) -> Option<Overload> {
+    let (list, dimension) = types.split_first()?;
+    let is_number = |ty: &DataType| ty.is_integer() || ty.is_null() || is_textual(ty);
+    let fits = (element(list).is_some() || list.is_null()) && dimension.len() <= 1 && dimension.iter().all(is_number);
+    fits.then(|| Overload::new([vec![list.clone()], vec![DataType::Int64; dimension.len()]].concat(), DataType::Int32))
+}
+
+fn length(call: &Call) -> Result<ArrayRef> {
+    let lists = call.array(0)?;
+    let dimensions = (call.args.len() > 1).then(|| call.array(1)).transpose()?;
+    let length = |row| {
+        let dimension = match &dimensions {
+            Some(given) => given.is_valid(row).then(|| given.as_primitive::<Int64Type>().value(row))?,
+            None => 1,
+        };
+        let outer = lists.as_list_opt::<i32>().filter(|outer| outer.is_valid(row))?;
+        match dimension {
+            1 => Some(outer.value_length(row)).filter(|length| *length > 0),
+            _ => Some(*extents(&lists, row)?.get(usize::try_from(dimension).ok()?.checked_sub(1)?)? as i32),
+        }
+    };
+    Ok(Arc::new((0..call.rows).map(length).collect::<Int32Array>()))
 }
 
 fn flat_types(types: &[DataType]) -> Option<Overload> {

@@ -36,12 +36,13 @@ fn field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
     Ok(Some(Arc::new(Field::new("array", list_of(args.arg_fields[0].data_type(), &element), true))))
 }
 
-/// With as many dimensions as `from`; one when that is a text.
+/// With as many dimensions as `from`; as declared when that is a text.
 fn list_of(from: &DataType, element: &PgType) -> DataType {
     match from {
         DataType::List(item) if matches!(item.data_type(), DataType::List(_)) => {
             DataType::List(Arc::new(Field::new("item", list_of(item.data_type(), element), true)))
         }
+        DataType::List(_) => PgType::Array(Box::new(element.innermost().0.clone())).arrow(),
         _ => PgType::Array(Box::new(element.clone())).arrow(),
     }
 }
@@ -50,7 +51,7 @@ fn evaluate(call: &Call) -> Result<ArrayRef> {
     let (value, element) = (call.array(0)?, element(call.scalar(1))?);
     let (zone, now_us) = (call.zone()?, session_now(call.config));
     match value.data_type() {
-        DataType::List(_) => elements(&value, &element, zone, now_us),
+        DataType::List(_) => elements(&value, element.innermost().0, zone, now_us),
         _ => {
             let texts = cast(&value, &DataType::Utf8)?;
             literal::parse_array(texts.as_string(), &PgType::Array(Box::new(element)), zone, now_us).map_err(raise)

@@ -4,7 +4,7 @@ use super::date_arithmetic::DAY_US;
 use super::scalar::{Call, Function, Overload, raise, session_now};
 use super::types::{Class, INTERVAL, TIMESTAMP, class, timestamptz};
 use crate::semantics::Zone;
-use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray, TimestampMicrosecondArray};
+use arrow::array::{ArrayRef, AsArray, PrimitiveArray, TimestampMicrosecondArray};
 use arrow::datatypes::{DataType, IntervalMonthDayNanoType, TimestampMicrosecondType};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::functions::math::random;
@@ -58,35 +58,26 @@ fn zone_and_time(types: &[DataType]) -> Option<Overload> {
 }
 
 fn timezone(call: &Call) -> Result<ArrayRef> {
-    let (zones, times) = (call.array(0)?, call.array(1)?);
+    let (zones, times) = (zones_of(&call.array(0)?)?, call.array(1)?);
     let to_local = class(call.result) == Class::Timestamp;
-    let times = times.as_primitive::<TimestampMicrosecondType>();
-    let convert = |zone: Zone, us: i64| if to_local { zone.to_local(us) } else { zone.to_utc(us) };
-    let mut results: Vec<Option<i64>> = Vec::with_capacity(call.rows);
-    let mut last: Option<(String, Zone)> = None;
-    for row in 0..call.rows {
-        if zones.is_null(row) || times.is_null(row) {
-            results.push(None);
-            continue;
-        }
-        let zone = match zones.data_type() {
-            DataType::Interval(_) => interval_zone(zones.as_primitive::<IntervalMonthDayNanoType>().value(row))?,
-            _ => {
-                let name = zones.as_string::<i32>().value(row);
-                match &last {
-                    Some((cached, zone)) if cached == name => *zone,
-                    _ => {
-                        let zone = Zone::parse(name).map_err(raise)?;
-                        last = Some((name.to_owned(), zone));
-                        zone
-                    }
-                }
-            }
-        };
-        results.push(Some(convert(zone, times.value(row))));
-    }
-    let array = PrimitiveArray::<TimestampMicrosecondType>::from_iter(results);
+    let convert = |(zone, us): (Zone, i64)| if to_local { zone.to_local(us) } else { zone.to_utc(us) };
+    let pairs = zones.into_iter().zip(times.as_primitive::<TimestampMicrosecondType>());
+    let array =
+        PrimitiveArray::<TimestampMicrosecondType>::from_iter(pairs.map(|(zone, us)| zone.zip(us).map(convert)));
     Ok(Arc::new(array.with_data_type(call.result.clone())))
+}
+
+/// Of names or of intervals.
+pub(super) fn zones_of(zones: &ArrayRef) -> Result<Vec<Option<Zone>>> {
+    if let Some(intervals) = zones.as_primitive_opt::<IntervalMonthDayNanoType>() {
+        return intervals.iter().map(|interval| interval.map(interval_zone).transpose()).collect();
+    }
+    let mut last = None;
+    let mut zone = |name| match last {
+        Some((cached, zone)) if cached == name => Ok(zone),
+        _ => Ok(last.insert((name, Zone::parse(name).map_err(raise)?)).1),
+    };
+    zones.as_string::<i32>().iter().map(|name| name.map(&mut zone).transpose()).collect()
 }
 
 fn interval_zone(value: arrow::datatypes::IntervalMonthDayNano) -> Result<Zone> {

@@ -4,6 +4,7 @@
 //! the session (zone, `now()`) is read from the configuration or folded into the plan.
 
 pub mod arithmetic;
+mod array_block;
 mod array_edit;
 pub mod arrays;
 mod avg;
@@ -41,8 +42,9 @@ pub mod lengthening;
 mod limited_time;
 mod math;
 mod moments;
+pub(crate) mod money;
 mod narrowed;
-pub mod network;
+pub(crate) mod network;
 mod numeric;
 mod ordered_set;
 mod output;
@@ -62,6 +64,7 @@ mod substring;
 mod sum;
 mod text;
 pub mod time_bucket;
+pub(crate) mod time_with_zone;
 mod to_char;
 mod to_char_number;
 mod to_number;

@@ -2,12 +2,12 @@
 //! PostgreSQL has not, and some that show its insides.
 
 use super::{
-    arithmetic, array_edit, arrays, avg, bookend, bytes, cast, cast_array, clock, column_type, date_arithmetic,
-    date_makers, date_parts, date_trunc, encoding, enumeration, excluded, extremes, first_of_group, floats, gapfill,
-    histogram, identity, integers, interval_arithmetic, json, json_build, json_edit, json_path, json_rows, lengthening,
-    limited_time, math, narrowed, network, numeric, ordered_set, overlaps, planned, quantified, regexp, row_text,
-    sequences, series, spread, string_agg, subquery, substring, sum, text, time_bucket, to_char, to_number, typed_text,
-    undefined,
+    arithmetic, array_block, array_edit, arrays, avg, bookend, bytes, cast, cast_array, clock, column_type,
+    date_arithmetic, date_makers, date_parts, date_trunc, encoding, enumeration, excluded, extremes, first_of_group,
+    floats, gapfill, histogram, identity, integers, interval_arithmetic, json, json_build, json_edit, json_path,
+    json_rows, lengthening, limited_time, math, money, narrowed, network, numeric, ordered_set, overlaps, planned,
+    quantified, regexp, row_text, sequences, series, spread, string_agg, subquery, substring, sum, text, time_bucket,
+    time_with_zone, to_char, to_number, typed_text, undefined,
 };
 use datafusion::execution::SessionStateDefaults;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -29,7 +29,7 @@ const SCALARS: &[&str] = &[
     "coalesce", "greatest", "least", "nullif",
     // arrays
     "array_append", "array_cat", "array_concat", "array_element", "array_has", "array_has_all",
-    "array_has_any", "array_length", "array_max", "array_min", "array_ndims", "array_position", "array_positions",
+    "array_has_any", "array_max", "array_min", "array_position", "array_positions",
     "array_prepend", "array_remove_all", "array_replace_all", "array_slice",
     "cardinality", "make_array", "string_to_array", "array_distinct", "array_any_value", "array_sort",
     // the planner itself calls these
@@ -72,6 +72,7 @@ impl Registry {
         let ours = [
             arithmetic::functions(),
             arrays::functions(),
+            array_block::functions(),
             array_edit::functions(),
             bytes::functions(),
             cast::functions(),
@@ -99,6 +100,7 @@ impl Registry {
             lengthening::functions(),
             limited_time::functions(),
             math::functions(),
+            money::functions(),
             network::functions(),
             numeric::functions(),
             to_number::functions(),
@@ -113,6 +115,7 @@ impl Registry {
             substring::functions(),
             text::functions(),
             time_bucket::functions(),
+            time_with_zone::functions(),
             to_char::functions(),
             typed_text::functions(),
             undefined::functions(),

@@ -5,10 +5,12 @@
 use super::float_moments::{self, Sliding};
 use super::intervals::IntervalSum;
 use super::moments::{self, Moment};
+use super::money::MoneySum;
 use super::scalar::{no_function, raise};
 use super::types::{Class, INTERVAL, NUMERIC, class};
 use super::widened::{Wide, WideGroups};
-use arrow::datatypes::{DataType, FieldRef};
+use crate::PgType;
+use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::Result;
 use datafusion::functions_aggregate::sum::sum_udaf;
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
@@ -47,6 +49,8 @@ fn types(ty: &DataType) -> Option<(DataType, DataType)> {
             _ => (ty.clone(), NUMERIC),
         },
         Class::Interval => (INTERVAL, INTERVAL),
+        // Money, or `return_field` refuses it.
+        Class::Text => (DataType::Utf8, DataType::Utf8),
         _ => return None,
     })
 }
@@ -54,6 +58,7 @@ fn types(ty: &DataType) -> Option<(DataType, DataType)> {
 /// Which accumulator does the work.
 enum Way {
     Interval,
+    Money,
     /// Numerics of any scale, and all DISTINCT ones without a scale that the plan knows.
     Moments,
     /// DataFusion's, whose result and state are of this type. It takes what `argument` says.
@@ -66,6 +71,7 @@ enum Way {
 fn way(argument: &DataType, result: &DataType, is_distinct: bool) -> Way {
     match (argument, result) {
         (_, DataType::Interval(_)) => Way::Interval,
+        (_, DataType::Utf8) => Way::Money,
         // Decimals whose sum may need more than 38 digits. The precision tells `Numbers` stored columns from others.
         (DataType::Decimal128(precision, scale), &NUMERIC) if !is_distinct => {
             let state = DataType::Decimal256(precision + 38, *scale);
@@ -118,6 +124,17 @@ impl AggregateUDFImpl for Sum {
         Ok(self.types(types)?.1)
     }
 
+    fn return_field(&self, arguments: &[FieldRef]) -> Result<FieldRef> {
+        let types = arguments.iter().map(|field| field.data_type().clone()).collect::<Vec<_>>();
+        match self.return_type(&types)? {
+            DataType::Utf8 if PgType::from_field(&arguments[0]) != Some(PgType::Money) => {
+                Err(raise(no_function("sum", &types)))
+            }
+            DataType::Utf8 => Ok(Arc::new(PgType::Money.field("sum", true))),
+            result => Ok(Arc::new(Field::new("sum", result, true))),
+        }
+    }
+
     fn state_fields(&self, args: StateFieldsArgs) -> Result<Vec<FieldRef>> {
         let argument = args.input_fields[0].data_type();
         match way(argument, args.return_field.data_type(), args.is_distinct) {
@@ -127,12 +144,15 @@ impl AggregateUDFImpl for Sum {
                 sum_udaf().state_fields(StateFieldsArgs { return_field, ..args })
             }
             Way::Interval => sum_udaf().state_fields(args),
+            Way::Money => Ok(vec![Arc::new(Field::new(format!("{}[sum]", args.name), DataType::Utf8, true))]),
         }
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         Ok(match way_of(&args) {
             Way::Interval => Box::new(IntervalSum::default()),
+            Way::Money if args.is_distinct => return Err(raise(proto::Error::unsupported("sum(DISTINCT) of money"))),
+            Way::Money => Box::new(MoneySum::default()),
             Way::Moments => moments::accumulator(Moment::Sum, args.is_distinct),
             Way::Theirs { state, argument } => {
                 let (return_field, result) = (with_type(&args.return_field, state), args.return_type().clone());
@@ -143,7 +163,7 @@ impl AggregateUDFImpl for Sum {
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
-        !matches!(args.return_field.data_type(), DataType::Interval(_)) && !args.is_distinct
+        !matches!(args.return_field.data_type(), DataType::Interval(_) | DataType::Utf8) && !args.is_distinct
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {

@@ -1,9 +1,9 @@
 //! Types that are text in Arrow: a cast to `uuid`, `jsonb`, `varchar(n)` checks and shapes the text, and names the type in
 //! the result's metadata.
 
-use super::scalar::{Call, Function, Overload, raise};
+use super::scalar::{Call, Function, Overload, raise, session_now};
 use crate::PgType;
-use crate::semantics::{Zone, literal};
+use crate::semantics::literal;
 use crate::types::PG_TYPE;
 use arrow::array::{ArrayRef, AsArray};
 use arrow::datatypes::{DataType, Field, FieldRef};
@@ -41,5 +41,5 @@ fn evaluate(call: &Call) -> Result<ArrayRef> {
     if ty == PgType::Text {
         return Ok(texts);
     }
-    literal::parse_array(texts.as_string::<i32>(), &ty, Zone::UTC, 0).map_err(raise)
+    literal::parse_array(texts.as_string::<i32>(), &ty, call.zone()?, session_now(call.config)).map_err(raise)
 }

@@ -142,6 +142,25 @@ fn rewrite(expr: Expr, schema: &DFSchema, session: Session) -> Result<Transforme
         let typed = rewrite(plain, schema, session)?.data;
         return Ok(Transformed::yes(call("limited_time", vec![typed, lit(declared.to_string())])));
     }
+    let given = PgType::from_field(&inner.to_field(schema)?.1).filter(PgType::has_own_text);
+    let is_string = |ty: &PgType| class(&ty.arrow()) == Class::Text && !ty.has_own_text();
+    let has_cast = match (&given, &declared, class(&from)) {
+        (Some(PgType::Money), PgType::Numeric(_), _) => {
+            let digits = Box::new(call(crate::functions::money::DIGITS, vec![*inner]));
+            return Ok(Transformed::yes(rewrite(Expr::Cast(Cast { expr: digits, field }), schema, session)?.data));
+        }
+        (None, PgType::Timetz, Class::Time | Class::Timestamptz) => {
+            return Ok(Transformed::yes(call("timetz_of", vec![*inner])));
+        }
+        (Some(PgType::Timetz), PgType::Time, _) | (None, PgType::Money, Class::Integer | Class::Numeric) => true,
+        (Some(given @ (PgType::Money | PgType::Timetz)), declared, _) => given == declared || is_string(declared),
+        (_, PgType::Money | PgType::Timetz, from) => matches!(from, Class::Text | Class::Unknown),
+        _ => true,
+    };
+    if !has_cast {
+        let from = given.map_or_else(|| type_name(&from), |given| given.to_string());
+        return Err(raise(Error::new(CANNOT_COERCE, format!("cannot cast type {from} to {declared}"))));
+    }
     // An address becomes text with the length of its network, and a network loses the host.
     if class(to) == Class::Text && matches!(own_text(&inner, schema), Some(PgType::Inet | PgType::Cidr)) {
         match declared {
@@ -185,6 +204,7 @@ fn by_element(from: &DataType, to: &DataType) -> bool {
         (from, DataType::List(_)) if class(from) == Class::Text => true,
         (DataType::List(from), DataType::List(to)) => match (from.data_type(), to.data_type()) {
             (DataType::List(_), DataType::List(_)) => by_element(from.data_type(), to.data_type()),
+            (DataType::List(_), _) | (_, DataType::List(_)) => true,
             (from, to) if class(from) == class(to) => false,
             (from, to) => from != to && !from.is_null(),
         },

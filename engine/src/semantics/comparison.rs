@@ -4,15 +4,17 @@
 use super::array_types;
 use super::equality::{key_function, key_of, orders_only};
 use super::numerics::{comparable, constant_number, numeric_key};
-use super::operands::{Pair, Planned, is_unknown, same_time_type};
+use super::operands::{Pair, Planned, is_unknown, operand_type, same_time_type};
 use crate::PgType;
-use crate::functions::call;
+use crate::functions::arrays::{FLATTEN, innermost};
 use crate::functions::types::{Class, class};
+use crate::functions::{call, raise};
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::expr::{Cast, Placeholder};
 use datafusion::logical_expr::{Expr, ExprSchemable, Operator, lit};
 use datafusion::sql::sqlparser::ast::BinaryOperator;
+use proto::Error;
 use std::sync::Arc;
 
 /// The type of an expression that is text in Arrow only.
@@ -70,7 +72,12 @@ fn both_as(pair: Pair, ty: &PgType, schema: &DFSchema) -> Pair {
     Pair { left, right, left_type: ty.arrow(), right_type: ty.arrow() }
 }
 
-pub(super) fn compare(pair: Pair, op: Operator, schema: &DFSchema) -> Result<Planned> {
+pub(super) fn compare(mut pair: Pair, op: Operator, schema: &DFSchema) -> Result<Planned> {
+    if matches!(pair.classes(), (Class::Text, Class::Time) | (Class::Time, Class::Text))
+        && [&pair.left, &pair.right].iter().any(|side| own_text(side, schema) == Some(PgType::Timetz))
+    {
+        pair = both_as(pair, &PgType::Timetz, schema);
+    }
     if let Some(ty) = common_text(&pair, schema) {
         let by_value = matches!(op, Operator::Eq | Operator::NotEq);
         let key = key_function(&ty).filter(|key| !(by_value && orders_only(key)));
@@ -164,7 +171,9 @@ pub fn padded(expr: Expr, schema: &DFSchema) -> Expr {
 }
 
 /// `@>`, `<@` and `&&`, between arrays.
-pub(super) fn arrays(op: &BinaryOperator, pair: Pair) -> Result<Planned> {
+pub(super) fn arrays(op: &BinaryOperator, pair: Pair, schema: &DFSchema) -> Result<Planned> {
+    let (left, right) = (flat(pair.left, schema), flat(pair.right, schema));
+    let pair = Pair { left_type: operand_type(&left, schema)?, right_type: operand_type(&right, schema)?, left, right };
     let pair = match pair.classes() {
         (Class::List, Class::Unknown) => {
             let ty = pair.left_type.clone();
@@ -185,8 +194,12 @@ pub(super) fn arrays(op: &BinaryOperator, pair: Pair) -> Result<Planned> {
 }
 
 /// An untyped array or value beside ANY and ALL has the type of the other side.
-pub fn quantified(args: &mut [Expr], schema: &DFSchema) {
-    let [value, array, ..] = args else { return };
+///
+/// # Errors
+/// 0A000 for `<` and its like between values that are not sorted as their texts are.
+pub fn quantified(args: &mut [Expr], schema: &DFSchema) -> Result<()> {
+    let [value, array, operator] = args else { return Ok(()) };
+    *array = flat(std::mem::take(array), schema);
     let type_of = |expr: &Expr| match is_unknown(expr) {
         true => None,
         false => expr.to_field(schema).ok().and_then(|(_, field)| PgType::from_field(&field)),
@@ -195,6 +208,19 @@ pub fn quantified(args: &mut [Expr], schema: &DFSchema) {
         (Some(ty), None) => *array = read_as(array.clone(), &PgType::Array(Box::new(ty))),
         (None, Some(PgType::Array(element))) => *value = read_as(value.clone(), &element),
         _ => {}
+    }
+    let is_sorted_by_key = type_of(value).as_ref().and_then(key_function).is_some_and(orders_only);
+    match is_sorted_by_key && ["<", "<=", ">", ">="].map(lit).contains(operator) {
+        true => Err(raise(Error::unsupported("an order comparison of this type with ANY or ALL of an array"))),
+        false => Ok(()),
+    }
+}
+
+/// With one dimension, where only the elements count.
+fn flat(array: Expr, schema: &DFSchema) -> Expr {
+    match array.get_type(schema).is_ok_and(|ty| innermost(&ty).1 > 1) {
+        true => call(FLATTEN, vec![array]),
+        false => array,
     }
 }
 

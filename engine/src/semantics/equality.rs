@@ -1,4 +1,4 @@
-//! `interval`, `jsonb`, addresses, enums and computed `numeric`: their equal values may be written differently (`1 day` and `24:00:00`, `1`
+//! `interval`, `jsonb`, addresses, enums, `money`, `timetz` and computed `numeric`: their equal values may be written differently (`1 day` and `24:00:00`, `1`
 //! and `1.0`), and Arrow sorts neither as PostgreSQL does. Where values are compared, sorted or grouped, a key takes their
 //! place that Arrow compares rightly; a group shows the first of its values.
 
@@ -6,7 +6,9 @@ use super::comparison::read_as;
 use super::numerics::{NUMERIC_KEY, numeric_key};
 use crate::PgType;
 use crate::functions::enumeration::ENUM_KEY;
+use crate::functions::money::CENTS;
 use crate::functions::network::INET_KEY;
+use crate::functions::time_with_zone::TIMETZ_KEY;
 use crate::functions::types::{NUMERIC, is_exact};
 use crate::functions::{FUNCTIONS, call, raise};
 use arrow::datatypes::Field;
@@ -32,13 +34,15 @@ pub fn key_function(ty: &PgType) -> Option<&'static str> {
         PgType::Jsonb => Some("jsonb_key"),
         PgType::Inet | PgType::Cidr => Some(INET_KEY),
         PgType::Enum(_) => Some(ENUM_KEY),
+        PgType::Money => Some(CENTS),
+        PgType::Timetz => Some(TIMETZ_KEY),
         _ => None,
     }
 }
 
 /// Whether equal values are written alike, so that a key is needed only where they are sorted.
 pub fn orders_only(key: &str) -> bool {
-    [INET_KEY, ENUM_KEY].contains(&key)
+    [INET_KEY, ENUM_KEY, CENTS, TIMETZ_KEY].contains(&key)
 }
 
 /// The call of a type's `key_function`.
@@ -220,6 +224,11 @@ fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     Ok(match expr {
         Expr::WindowFunction(window) if extreme(window.fun.name(), &window.params.args) => {
             return Err(raise(Error::unsupported("min and max of this type as window functions")));
+        }
+        Expr::AggregateFunction(aggregate)
+            if aggregate.func.name() == "percentile_disc" && extreme("min", &aggregate.params.args) =>
+        {
+            return Err(raise(Error::unsupported("percentile_disc of this type")));
         }
         // The first in the order of keys.
         Expr::AggregateFunction(mut aggregate) if extreme(aggregate.func.name(), &aggregate.params.args) => {

@@ -5,16 +5,16 @@ use super::aggregates;
 use super::argument::argument;
 use super::arithmetic::{divide, minus, modulo, plus, times};
 use super::array_types;
-use super::comparison::{arrays, bytes_first, compare, concat, matches, quantified};
-use super::equality::extreme;
+use super::comparison::{arrays, bytes_first, compare, concat, matches, own_text, quantified, read_as};
+use super::equality::{extreme, key_function, orders_only};
 use super::filters::within_argument;
 use super::json;
 use super::labels::labelled;
-use super::network;
 use super::numerics::numeric_arguments;
 use super::operands::{Pair, Planned, give_type, operand_type};
 use super::rewrite::{INTEGER_LITERAL, LABELLED_CAST};
 use super::untyped::{UNIFORM, comparable, nullif, settled, unified};
+use super::{money, network, time_with_zone};
 use crate::functions::bytes::OF_TEXT;
 use crate::functions::quantified::{ALL, ANY};
 use crate::functions::scalar::{no_function, raise, type_name};
@@ -72,8 +72,17 @@ impl ExprPlanner for PgOperators {
                 {
                     return Ok(PlannerResult::Planned(found));
                 }
+                // The call would forget what its text was, and with it how it is sorted.
+                if let Some(own) = raw
+                    .args
+                    .iter()
+                    .find_map(|arg| own_text(arg, schema))
+                    .filter(|ty| key_function(ty).is_some_and(orders_only))
+                {
+                    return Ok(PlannerResult::Planned(read_as(call(name, raw.args), &own)));
+                }
             }
-            ANY | ALL => quantified(&mut raw.args, schema),
+            ANY | ALL => quantified(&mut raw.args, schema)?,
             "encode" | "get_byte" => bytes_first(&mut raw.args),
             name => {
                 json::arguments(name, &mut raw.args, schema)?;
@@ -171,7 +180,7 @@ fn without_hook(name: &str, args: &[Expr], schema: &DFSchema) -> Result<Option<E
         (planned::NOT_DISTINCT, [left, right]) => Some(distinct(left, Operator::IsNotDistinctFrom, right, schema)),
         (planned::ARGUMENT, [value, cast, function]) => Some(argument(value, cast, function, schema)?),
         (planned::MERGED, [_, _]) => unified(args.to_vec(), schema).into_iter().next(),
-        _ => None,
+        (name, args) => time_with_zone::called(name, args, schema)?,
     })
 }
 
@@ -246,6 +255,9 @@ fn plan(op: &BinaryOperator, pair: Pair, schema: &DFSchema) -> Result<Planned> {
         Ok(planned) => return Ok(planned),
         Err(pair) => pair,
     };
+    if let Some(expr) = money::plan(op, &pair, schema)?.or_else(|| time_with_zone::plan(op, &pair, schema)) {
+        return Ok(Planned::Expr(expr));
+    }
     match op {
         BinaryOperator::Plus => plus(pair),
         BinaryOperator::Minus => minus(pair),
@@ -264,7 +276,7 @@ fn plan(op: &BinaryOperator, pair: Pair, schema: &DFSchema) -> Result<Planned> {
         BinaryOperator::PGRegexIMatch => matches(pair, "~*", schema),
         BinaryOperator::PGRegexNotMatch => matches(pair, "!~", schema),
         BinaryOperator::PGRegexNotIMatch => matches(pair, "!~*", schema),
-        BinaryOperator::AtArrow | BinaryOperator::ArrowAt | BinaryOperator::PGOverlap => arrays(op, pair),
+        BinaryOperator::AtArrow | BinaryOperator::ArrowAt | BinaryOperator::PGOverlap => arrays(op, pair, schema),
         _ => Ok(Planned::AsBefore(pair)),
     }
 }

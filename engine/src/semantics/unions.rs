@@ -1,6 +1,7 @@
 //! The columns of a UNION have one type: an untyped literal on one side takes the type of the other, and types that
 //! PostgreSQL does not bring together are an error instead of a silent cast.
 
+use super::comparison::read_as;
 use super::numerics::numeric_operand;
 use super::operands::{give_type, is_unknown};
 use super::times;
@@ -34,6 +35,14 @@ pub fn unite(union: Union) -> Result<Transformed<LogicalPlan>> {
         }
         if class(&first) == Class::Text {
             changed |= without_padding(&mut inputs, column)?;
+            let mut own = inputs.iter().filter_map(|input| PgType::from_field(input.schema().field(column)));
+            let Some(own) = own.find(PgType::has_own_text) else { continue };
+            for (input, _) in inputs.iter_mut().zip(&types).filter(|(_, ty)| ty.is_none()) {
+                if let LogicalPlan::Projection(projection) = input.as_ref() {
+                    *input = Arc::new(typed(projection, column, |literal| read_as(literal, &own))?);
+                    changed = true;
+                }
+            }
             continue;
         }
         // Numbers of different scales keep their digits.
@@ -54,7 +63,7 @@ pub fn unite(union: Union) -> Result<Transformed<LogicalPlan>> {
             if ty.is_none()
                 && let LogicalPlan::Projection(projection) = input.as_ref()
             {
-                *input = Arc::new(typed(projection, column, &first)?);
+                *input = Arc::new(typed(projection, column, |literal| give_type(literal, &first))?);
                 changed = true;
             } else if let (Some(common), Some(ty)) = (&common, ty)
                 && common != ty
@@ -108,10 +117,10 @@ fn bare(expr: &Expr) -> &Expr {
     }
 }
 
-fn typed(projection: &Projection, column: usize, ty: &DataType) -> Result<LogicalPlan> {
+fn typed(projection: &Projection, column: usize, read: impl Fn(Expr) -> Expr) -> Result<LogicalPlan> {
     let mut exprs = projection.expr.clone();
     let name = projection.schema.field(column).name().clone();
-    exprs[column] = give_type(bare(&exprs[column]).clone(), ty).alias(name);
+    exprs[column] = read(bare(&exprs[column]).clone()).alias(name);
     Ok(LogicalPlan::Projection(Projection::try_new(exprs, Arc::clone(&projection.input))?))
 }
 

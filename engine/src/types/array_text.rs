@@ -1,4 +1,4 @@
-//! The text of one-dimensional arrays: `{1,2,NULL,"a b"}`. More dimensions and explicit bounds are refused.
+//! The text of arrays: `{1,2,NULL,"a b"}`, `{{1,2},{3,4}}`. Explicit bounds are refused.
 
 use super::plain::{is_space, trim};
 use proto::{Error, Result, SqlState};
@@ -6,9 +6,27 @@ use proto::{Error, Result, SqlState};
 /// One element: its text without quotes and escapes, or NULL.
 pub type Element = Option<String>;
 
+/// As in PostgreSQL.
+pub const DIMENSIONS_MAX: usize = 6;
+
+/// The elements of an array of one dimension.
+///
 /// # Errors
-/// 22P02 for a malformed literal, 0A000 for what has more than one dimension.
+/// 22P02 for a malformed literal, 0A000 for what has more.
 pub fn split_array(text: &str) -> Result<Vec<Element>> {
+    match split_nested(text)? {
+        (lengths, _) if lengths.len() > 1 => Err(other_dimensions(lengths.len(), 1)),
+        (_, elements) => Ok(elements),
+    }
+}
+
+pub fn other_dimensions(given: usize, declared: usize) -> Error {
+    Error::unsupported(format!("an array of {given} dimensions where {declared} are declared"))
+        .hint("A column or parameter takes arrays of as many dimensions as its type has brackets: integer[][].")
+}
+
+/// The length of each dimension, none for an empty array, and all elements in their order.
+pub(super) fn split_nested(text: &str) -> Result<(Vec<usize>, Vec<Element>)> {
     let malformed = |detail: &str| {
         Error::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("malformed array literal: \"{text}\"")).detail(detail)
     };
@@ -16,40 +34,72 @@ pub fn split_array(text: &str) -> Result<Vec<Element>> {
     if body.starts_with('[') {
         return Err(Error::unsupported("an array literal with explicit bounds"));
     }
-    let mut rest = body
-        .strip_prefix('{')
-        .ok_or_else(|| malformed("Array value must start with \"{\" or dimension information."))?;
-    let mut elements = Vec::new();
-    loop {
-        rest = rest.trim_start_matches(is_space);
-        match rest.as_bytes().first() {
-            None => return Err(malformed("Unexpected end of input.")),
-            Some(b'{') => return Err(Error::unsupported("an array of more than one dimension")),
-            Some(b'}') if elements.is_empty() => break,
-            Some(b'}') => return Err(malformed("Unexpected \"}\" character.")),
-            Some(b',') => return Err(malformed("Unexpected \",\" character.")),
-            Some(b'"') => {
-                let (element, tail) = quoted(&rest[1..]).ok_or_else(|| malformed("Unexpected end of input."))?;
-                elements.push(Some(element));
-                rest = tail.trim_start_matches(is_space);
-            }
-            Some(_) => {
-                let (element, tail) = bare(rest).ok_or_else(|| malformed("Unexpected end of input."))?;
-                elements.push(element);
-                rest = tail;
-            }
+    let mut reader = Reader { rest: body, lengths: vec![None; dimensions_of(body)], elements: Vec::new() };
+    match reader.lengths.len() {
+        0 => return Err(malformed("Array value must start with \"{\" or dimension information.")),
+        count if count > DIMENSIONS_MAX => {
+            let message = format!(
+                "number of array dimensions ({}) exceeds the maximum allowed ({DIMENSIONS_MAX})",
+                DIMENSIONS_MAX + 1
+            );
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        match rest.as_bytes().first() {
-            None => return Err(malformed("Unexpected end of input.")),
-            Some(b',') => rest = &rest[1..],
-            Some(b'}') => break,
-            Some(b'{') => return Err(malformed("Unexpected \"{\" character.")),
-            Some(_) => return Err(malformed("Unexpected array element.")),
-        }
+        _ => reader.list(0).map_err(malformed)?,
     }
-    match trim(&rest[1..]).is_empty() {
-        true => Ok(elements),
-        false => Err(malformed("Junk after closing right brace.")),
+    if !trim(reader.rest).is_empty() {
+        return Err(malformed("Junk after closing right brace."));
+    }
+    let lengths = reader.lengths.into_iter().flatten().filter(|_| !reader.elements.is_empty()).collect();
+    Ok((lengths, reader.elements))
+}
+
+/// How many braces a literal begins with.
+pub fn dimensions_of(text: &str) -> usize {
+    text.chars().take_while(|c| *c == '{' || is_space(*c)).filter(|c| *c == '{').count()
+}
+
+struct Reader<'a> {
+    rest: &'a str,
+    /// Known once the first list of a dimension has ended.
+    lengths: Vec<Option<usize>>,
+    elements: Vec<Element>,
+}
+
+impl Reader<'_> {
+    /// From its opening brace to behind its closing one. An error is PostgreSQL's detail.
+    fn list(&mut self, dimension: usize) -> Result<(), &'static str> {
+        const END: &str = "Unexpected end of input.";
+        let (has_lists, mut count) = (dimension + 1 < self.lengths.len(), 0);
+        loop {
+            self.rest = self.rest[1..].trim_start_matches(is_space);
+            match self.rest.as_bytes().first().ok_or(END)? {
+                b'{' if has_lists => self.list(dimension + 1)?,
+                b'{' => return Err("Unexpected \"{\" character."),
+                b'}' if count == 0 => break,
+                b'}' => return Err("Unexpected \"}\" character."),
+                b',' => return Err("Unexpected \",\" character."),
+                _ if has_lists => return Err("Unexpected array element."),
+                first => {
+                    let in_quotes = || quoted(&self.rest[1..]).map(|(element, tail)| (Some(element), tail));
+                    let (element, tail) = if *first == b'"' { in_quotes() } else { bare(self.rest) }.ok_or(END)?;
+                    self.elements.push(element);
+                    self.rest = tail;
+                }
+            }
+            count += 1;
+            self.rest = self.rest.trim_start_matches(is_space);
+            match self.rest.as_bytes().first().ok_or(END)? {
+                b',' => {}
+                b'}' => break,
+                b'{' => return Err("Unexpected \"{\" character."),
+                _ => return Err("Unexpected array element."),
+            }
+        }
+        self.rest = &self.rest[1..];
+        match *self.lengths[dimension].get_or_insert(count) == count {
+            true => Ok(()),
+            false => Err("Multidimensional arrays must have sub-arrays with matching dimensions."),
+        }
     }
 }
 

@@ -1,11 +1,11 @@
 //! PostgreSQL's binary form of values, big-endian throughout, as `typsend` writes it.
 
-use super::PgType;
 use super::calendar::{PG_EPOCH_DAYS, PG_EPOCH_US, US_PER_DAY};
 use super::decimal::{write_decimal, write_decimal_binary, write_decimal256};
 use super::network;
 use super::plain::parse_uuid;
 use super::values::{Column, Values};
+use super::{PgType, TimeContext, TimeWithZone, parse_money};
 use arrow::array::Array;
 use proto::{Error, Result};
 
@@ -108,6 +108,12 @@ fn write_text(ty: &PgType, text: &str, out: &mut Vec<u8>) -> Result<()> {
     match ty {
         PgType::Uuid => out.extend_from_slice(&parse_uuid(text).map_err(|error| Error::internal(error.message))?),
         PgType::Inet | PgType::Cidr | PgType::Macaddr => network::write_binary(ty, text, out)?,
+        PgType::Money => out.extend_from_slice(&parse_money(text)?.to_be_bytes()),
+        PgType::Timetz => {
+            let time = TimeWithZone::parse(text, &TimeContext::UTC)?;
+            out.extend_from_slice(&time.us.to_be_bytes());
+            out.extend_from_slice(&(-time.east_s).to_be_bytes());
+        }
         PgType::Jsonb => {
             out.push(JSONB_VERSION);
             out.extend_from_slice(text.as_bytes());
@@ -140,18 +146,28 @@ fn write_text(ty: &PgType, text: &str, out: &mut Vec<u8>) -> Result<()> {
 /// dimensions i32 | has nulls i32 | element oid u32 | per dimension: length i32, lower bound i32 | per element: length i32, bytes
 /// ```
 fn write_array(ty: &PgType, elements: &Column, range: std::ops::Range<usize>, out: &mut Vec<u8>) -> Result<()> {
-    if matches!(elements.values, Values::List(..)) {
-        return Err(Error::unsupported("an array of more than one dimension in binary"));
-    }
     let is_vector = matches!(ty, PgType::Int2Vector | PgType::OidVector);
-    let dimensions: i32 = if range.is_empty() && !is_vector { 0 } else { 1 };
+    let (mut lengths, mut elements, mut range) = (vec![range.len()], elements, range);
+    while let Values::List(rows, inner) = &elements.values {
+        let offsets = rows.value_offsets();
+        let within = offsets[range.start] as usize..offsets[range.end] as usize;
+        let length = within.len().checked_div(range.len()).unwrap_or(0);
+        if range.clone().any(|row| rows.value_length(row) as usize != length) {
+            return Err(Error::unsupported("an array whose rows differ in length, in binary"));
+        }
+        lengths.push(length);
+        (elements, range) = (inner, within);
+    }
+    if range.is_empty() && !is_vector {
+        lengths.clear();
+    }
     let has_nulls = i32::from(range.clone().any(|index| elements.is_null(index)));
-    out.extend_from_slice(&dimensions.to_be_bytes());
+    out.extend_from_slice(&(lengths.len() as i32).to_be_bytes());
     out.extend_from_slice(&has_nulls.to_be_bytes());
     out.extend_from_slice(&elements.ty.oid().to_be_bytes());
-    if dimensions == 1 {
+    for length in lengths {
         let lower_bound: i32 = if is_vector { 0 } else { 1 };
-        out.extend_from_slice(&(range.len() as i32).to_be_bytes());
+        out.extend_from_slice(&(length as i32).to_be_bytes());
         out.extend_from_slice(&lower_bound.to_be_bytes());
     }
     for index in range {

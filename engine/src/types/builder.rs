@@ -3,7 +3,7 @@
 //! After a failed append the builder is good for nothing but dropping. Columns of text are bounded by their caller: Arrow's offsets end at
 //! 2 GiB, and no batch is meant to come near that.
 
-use super::array_text::split_array;
+use super::array_text::{other_dimensions, split_array, split_nested};
 use super::datetime::{parse_date, parse_time, parse_timestamp, parse_timestamptz};
 use super::decimal::{DecimalLimits, decimal_from_binary, parse_decimal};
 use super::float::{parse_float4, parse_float8};
@@ -15,7 +15,7 @@ use super::plain::{
     bpchar, name, one_char, parse_bool, parse_bytea, parse_integer, parse_oid, parse_uuid, utf8, uuid_text, varchar,
 };
 use super::values::element_type;
-use super::{PgType, TimeContext, network};
+use super::{PgType, TimeContext, TimeWithZone, money_text, network, parse_money};
 use arrow::array::{
     Array, ArrayRef, BinaryBuilder, BooleanBuilder, Date32Builder, Decimal128Builder, Float32Builder, Float64Builder,
     Int16Builder, Int32Builder, Int64Builder, IntervalMonthDayNanoBuilder, ListArray, NullBufferBuilder, StringBuilder,
@@ -118,6 +118,8 @@ impl ColumnBuilder {
             | PgType::Inet
             | PgType::Cidr
             | PgType::Macaddr
+            | PgType::Money
+            | PgType::Timetz
             | PgType::Json
             | PgType::Jsonb
             | PgType::Record
@@ -212,6 +214,9 @@ impl ColumnBuilder {
             Values::Float8(builder) => builder.append_value(parse_float8(text)?),
             Values::Decimal(builder, limits) => builder.append_value(parse_decimal(text, *limits)?),
             Values::Numeric(builder) => builder.append(&Numeric::parse(text)?.within(&self.ty)?),
+            Values::Text(builder) if self.ty == PgType::Timetz => {
+                builder.append_value(TimeWithZone::parse(text, &self.context)?.to_string())
+            }
             Values::Text(builder) => append_string(&self.ty, text, builder)?,
             Values::Bytes(builder) => builder.append_value(parse_bytea(text)?),
             Values::Date(builder) => builder.append_value(parse_date(text, &self.context)?),
@@ -226,6 +231,12 @@ impl ColumnBuilder {
             Values::Interval(builder) => {
                 let interval = parse_interval_as(text, self.limits.fields, self.context.styles.interval)?;
                 builder.append_value(arrow_interval(limited_interval(self.limits, interval)?)?);
+            }
+            Values::List(list) if list.dimensions() > 1 => {
+                let (lengths, elements) = split_nested(text)?;
+                list.append_nested(&lengths, &mut elements.into_iter(), &|builder, element| {
+                    builder.append_str(&element)
+                })?;
             }
             Values::List(list) => {
                 let elements = match self.ty {
@@ -281,6 +292,29 @@ impl ListBuilder {
         self.end()
     }
 
+    fn dimensions(&self) -> usize {
+        self.elements.ty.innermost().1 + 1
+    }
+
+    /// An array with these lengths, none for an empty one, out of its elements in their order.
+    fn append_nested<T>(
+        &mut self,
+        lengths: &[usize],
+        elements: &mut dyn Iterator<Item = Option<T>>,
+        append: &dyn Fn(&mut ColumnBuilder, T) -> Result<()>,
+    ) -> Result<()> {
+        let dimensions = self.dimensions();
+        match (lengths, &mut self.elements.values) {
+            ([], _) => self.end(),
+            _ if lengths.len() != dimensions => Err(other_dimensions(lengths.len(), dimensions)),
+            ([count, inner @ ..], Values::List(rows)) if !inner.is_empty() => {
+                (0..*count).try_for_each(|_| rows.append_nested(inner, elements, append))?;
+                self.end()
+            }
+            _ => self.append(elements.take(lengths[0]), append),
+        }
+    }
+
     fn end(&mut self) -> Result<()> {
         let too_large =
             |_| Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "array size exceeds the maximum allowed (134217727)");
@@ -307,6 +341,7 @@ fn append_string(ty: &PgType, text: &str, builder: &mut StringBuilder) -> Result
         PgType::Uuid => builder.append_value(uuid_text(&parse_uuid(text)?)),
         PgType::Enum(ty) => builder.append_value(&ty.labels[ty.place(text)?]),
         PgType::Inet | PgType::Cidr | PgType::Macaddr => builder.append_value(network::normalized(ty, text)?),
+        PgType::Money => builder.append_value(money_text(parse_money(text)?)),
         PgType::Json => {
             check_json(text)?;
             builder.append_value(text);

@@ -4,7 +4,7 @@
 //! Out: `ColumnText` and `ColumnBinary` (`text`, `binary`), over a column that `values` has brought into one of few
 //! layouts. In: `ColumnBuilder` (`builder`), or `parse_scalar` for a single value. Below them, one file per family of
 //! types: `plain`, `float`, `decimal` and `numeric`, `datetime` (with `calendar` and `zone`), `interval`, `limits` (of the
-//! precision of times), `json` (with `json_access`, `json_edit` and `json_value`) and `jsonb`, `array_text`.
+//! precision of times), `json` (with `json_access`, `json_edit` and `json_value`) and `jsonb`, `money`, `network`, `array_text`.
 //!
 //! It knows no expressions and no catalog: names behind `regclass` and the like are resolved elsewhere.
 //!
@@ -28,6 +28,7 @@ mod json_edit;
 mod json_value;
 mod jsonb;
 mod limits;
+mod money;
 mod network;
 pub mod numeric;
 mod pg_type;
@@ -37,10 +38,10 @@ mod text;
 mod values;
 mod zone;
 
-pub use array_text::split_array;
+pub use array_text::{DIMENSIONS_MAX, dimensions_of, other_dimensions, split_array};
 pub use binary::{ColumnBinary, write_binary};
 pub use builder::ColumnBuilder;
-pub use datetime::{DateOrder, DateStyle, IntervalStyle, Styles, TimeContext};
+pub use datetime::{DateOrder, DateStyle, IntervalStyle, Styles, TimeContext, TimeWithZone};
 pub use decimal::{DecimalLimits, parse_decimal, write_decimal};
 pub use enumeration::Enumeration;
 pub use float::{parse_float4, parse_float8, write_float4, write_float8};
@@ -54,6 +55,7 @@ pub use json_edit::{Edit, json_without_nulls, jsonb_edited, jsonb_indented};
 pub use json_value::JsonValue;
 pub use jsonb::{jsonb_concat, jsonb_delete, jsonb_key};
 pub use limits::{IntervalFields, TimeLimits, limited_column};
+pub use money::{money_text, parse_money};
 pub use network::Network;
 pub use pg_type::{PG_TYPE, PgType};
 pub use plain::{parse_bool, parse_bytea, parse_uuid, utf8, uuid_text, write_bytea};

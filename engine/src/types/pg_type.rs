@@ -37,10 +37,12 @@ pub enum PgType {
     Inet,
     Cidr,
     Macaddr,
+    Money,
     Json,
     Jsonb,
     Date,
     Time,
+    Timetz,
     Timestamp,
     Timestamptz,
     Interval,
@@ -83,6 +85,7 @@ const TYPES: &[(PgType, u32, u32, &str, &str, i16)] = &[
     (PgType::Float4, 700, 1021, "real", "float4", 4),
     (PgType::Float8, 701, 1022, "double precision", "float8", 8),
     (PgType::Unknown, 705, 0, "unknown", "unknown", -2),
+    (PgType::Money, 790, 791, "money", "money", 8),
     (PgType::Macaddr, 829, 1040, "macaddr", "macaddr", 6),
     (PgType::Inet, 869, 1041, "inet", "inet", -1),
     (PgType::Bpchar(None), 1042, 1014, "character", "bpchar", -1),
@@ -92,6 +95,7 @@ const TYPES: &[(PgType, u32, u32, &str, &str, i16)] = &[
     (PgType::Timestamp, 1114, 1115, "timestamp without time zone", "timestamp", 8),
     (PgType::Timestamptz, 1184, 1185, "timestamp with time zone", "timestamptz", 8),
     (PgType::Interval, 1186, 1187, "interval", "interval", 16),
+    (PgType::Timetz, 1266, 1270, "time with time zone", "timetz", 12),
     (PgType::Numeric(None), 1700, 1231, "numeric", "numeric", -1),
     (PgType::Regclass, 2205, 2210, "regclass", "regclass", 4),
     (PgType::Regtype, 2206, 2211, "regtype", "regtype", 4),
@@ -139,7 +143,8 @@ impl PgType {
     /// The OID of the array type over this one; 0 when there is none.
     pub fn array_oid(&self) -> u32 {
         match self {
-            PgType::Array(_) => 0,
+            // However many dimensions it has.
+            PgType::Array(element) => element.array_oid(),
             PgType::Enum(ty) => ty.array_oid,
             scalar => scalar.row().2,
         }
@@ -147,15 +152,14 @@ impl PgType {
 
     /// Types that are text in Arrow only: each has texts of its own, and checks what it is given.
     pub fn has_own_text(&self) -> bool {
-        use PgType::{Cidr, Enum, Inet, Json, Jsonb, Macaddr, Uuid};
-        matches!(self, Enum(_) | Uuid | Inet | Cidr | Macaddr | Json | Jsonb)
+        use PgType::{Cidr, Enum, Inet, Json, Jsonb, Macaddr, Money, Timetz, Uuid};
+        matches!(self, Enum(_) | Uuid | Inet | Cidr | Macaddr | Money | Timetz | Json | Jsonb)
     }
 
     /// The name that `parse` reads whoever asks: of a user's own type, all there is to it.
     pub fn spelled(&self) -> String {
         match self {
             PgType::Enum(ty) => ty.spelled(),
-            PgType::Array(element) if matches!(**element, PgType::Array(_)) => element.spelled(),
             PgType::Array(element) => format!("{}[]", element.spelled()),
             other => other.to_string(),
         }
@@ -165,7 +169,6 @@ impl PgType {
     pub fn in_sql(&self) -> String {
         match self {
             PgType::Enum(ty) => format!("\"{}\"", ty.spelled().replace('"', "\"\"")),
-            PgType::Array(element) if matches!(**element, PgType::Array(_)) => element.in_sql(),
             PgType::Array(element) => format!("{}[]", element.in_sql()),
             other => other.to_string(),
         }
@@ -194,6 +197,17 @@ impl PgType {
         }
     }
 
+    /// The type below all dimensions of an array, and how many there are.
+    pub fn innermost(&self) -> (&PgType, usize) {
+        match self {
+            PgType::Array(element) => {
+                let (innermost, dimensions) = element.innermost();
+                (innermost, dimensions + 1)
+            }
+            other => (other, 0),
+        }
+    }
+
     /// With limits, where there are any.
     pub fn limited(self, limits: TimeLimits) -> PgType {
         match limits == TimeLimits::default() {
@@ -207,6 +221,10 @@ impl PgType {
         match self {
             PgType::Varchar(Some(n)) | PgType::Bpchar(Some(n)) => *n as i32 + 4,
             PgType::Numeric(Some((precision, scale))) => ((*precision as i32) << 16 | (*scale as i32 & 0x7ff)) + 4,
+            // PostgreSQL has no such modifier. With it `format_type` shows all dimensions, and a dump keeps them.
+            PgType::Array(element) if matches!(**element, PgType::Array(_)) && element.typmod() < 0 => {
+                element.typmod() - 1
+            }
             PgType::Array(element) => element.typmod(),
             PgType::Limited(ty, limits) => match **ty {
                 PgType::Interval => limits.interval_modifier(),
@@ -229,6 +247,7 @@ impl PgType {
     /// `pg_type.typname`: `int4`, `_int4`.
     pub fn internal_name(&self) -> String {
         match self {
+            PgType::Array(element) if matches!(**element, PgType::Array(_)) => element.internal_name(),
             PgType::Array(element) => format!("_{}", element.internal_name()),
             PgType::Enum(ty) => ty.name.clone(),
             scalar => scalar.row().4.to_owned(),
@@ -274,6 +293,8 @@ impl PgType {
             | PgType::Inet
             | PgType::Cidr
             | PgType::Macaddr
+            | PgType::Money
+            | PgType::Timetz
             | PgType::Json
             | PgType::Jsonb
             | PgType::Record
@@ -362,6 +383,7 @@ impl PgType {
                 let (precision, scale) = text.split_once(',').unwrap_or((text, "0"));
                 PgType::Numeric(Some((u8::try_from(modifier(precision)?).ok()?, scale.trim().parse().ok()?)))
             }
+            (PgType::Timetz, Some(_)) => return None,
             (ty, _) => ty,
         })
     }
@@ -388,6 +410,9 @@ fn parse_limited(name: &str) -> Option<PgType> {
     }
     let ty = match (base, zone) {
         ("time", "" | "without time zone") => PgType::Time,
+        ("timetz", "") | ("time", "with time zone") if precision.is_none_or(|digits| digits >= 6) => {
+            return Some(PgType::Timetz);
+        }
         ("timestamp", "" | "without time zone") => PgType::Timestamp,
         ("timestamptz", "") | ("timestamp", "with time zone") => PgType::Timestamptz,
         _ => return None,
@@ -428,63 +453,4 @@ impl fmt::Display for PgType {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::limits::IntervalFields;
-    use super::*;
-
-    #[test]
-    fn every_type_survives_an_arrow_field_and_its_own_name() {
-        let modified = [
-            PgType::Varchar(Some(20)),
-            PgType::Numeric(Some((10, 2))),
-            PgType::Array(Box::new(PgType::Timestamptz)),
-            PgType::Array(Box::new(PgType::Varchar(None))),
-            PgType::Timestamptz.limited(TimeLimits::precision(0)),
-            PgType::Array(Box::new(PgType::Time.limited(TimeLimits::precision(3)))),
-            PgType::Interval.limited(TimeLimits { precision: Some(2), fields: Some(IntervalFields::DayToSecond) }),
-            PgType::Interval.limited(TimeLimits { precision: None, fields: Some(IntervalFields::YearToMonth) }),
-        ];
-        for ty in PgType::all().chain(modified) {
-            assert_eq!(PgType::parse(&ty.to_string()), Some(ty.clone()));
-            assert_eq!(PgType::from_field(&ty.field("c", true)), Some(ty));
-        }
-    }
-
-    /// As PostgreSQL 15 stores and names them.
-    #[test]
-    fn limits_of_times_show_in_names_and_modifiers() {
-        for (text, name, typmod) in [
-            ("interval(3)", "interval(3)", 2_147_418_115),
-            ("interval day to hour", "interval day to hour", 67_698_687),
-            ("INTERVAL SECOND(2)", "interval second(2)", 268_435_458),
-            ("timestamp(3)", "timestamp(3) without time zone", 3),
-            ("timestamptz(0)", "timestamp(0) with time zone", 0),
-            ("timestamp (9) with time zone", "timestamp(6) with time zone", 6),
-            ("time(1)", "time(1) without time zone", 1),
-            ("timestamp", "timestamp without time zone", -1),
-            ("timestamp(3)[]", "timestamp(3) without time zone[]", 3),
-        ] {
-            let ty = PgType::parse(text).unwrap();
-            assert_eq!((ty.to_string().as_str(), ty.typmod()), (name, typmod));
-        }
-    }
-
-    /// What older versions have stored, and what they had no word for.
-    #[test]
-    fn stored_types_are_read_as_they_were_written() {
-        assert_eq!(serde_json::from_str::<PgType>("\"Timestamptz\"").unwrap(), PgType::Timestamptz);
-        let limited = PgType::Timestamp.limited(TimeLimits::precision(3));
-        let stored = serde_json::to_string(&limited).unwrap();
-        assert_eq!(stored, "{\"Limited\":[\"Timestamp\",{\"precision\":3}]}");
-        assert_eq!(serde_json::from_str::<PgType>(&stored).unwrap(), limited);
-    }
-
-    #[test]
-    fn oids_are_postgres_ones() {
-        let int4_array = PgType::Array(Box::new(PgType::Int4));
-        assert_eq!((PgType::Timestamptz.oid(), int4_array.oid()), (1184, 1007));
-        assert_eq!(PgType::from_oid(1185), Some(PgType::Array(Box::new(PgType::Timestamptz))));
-        assert_eq!(PgType::Varchar(Some(22)).typmod(), 26);
-        assert_eq!(PgType::Numeric(Some((10, 2))).typmod(), 655_366);
-    }
-}
+mod tests;

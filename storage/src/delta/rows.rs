@@ -141,7 +141,7 @@ pub(crate) fn compact(column: ArrayRef) -> ArrayRef {
 
 fn is_list_of_views(data_type: &DataType) -> bool {
     use DataType::{BinaryView, List, Utf8View};
-    matches!(data_type, List(element) if matches!(element.data_type(), BinaryView | Utf8View))
+    matches!(data_type, List(element) if matches!(element.data_type(), BinaryView | Utf8View) || is_list_of_views(element.data_type()))
 }
 
 /// `None` when there is no row with a time.

@@ -82,7 +82,8 @@ impl StoredColumn {
 pub(crate) fn storable(data_type: &DataType) -> bool {
     match data_type {
         DataType::Interval(unit) => *unit == IntervalUnit::MonthDayNano,
-        DataType::List(element) => !element.data_type().is_nested() && storable_in_parquet(element.data_type()),
+        DataType::List(element) if element.data_type().is_nested() => storable(element.data_type()),
+        DataType::List(element) => storable_in_parquet(element.data_type()),
         other => storable_in_parquet(other),
     }
 }

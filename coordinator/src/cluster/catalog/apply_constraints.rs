@@ -8,6 +8,18 @@ use proto::{Error, Result, SqlState, TableId};
 use std::collections::BTreeSet;
 
 impl CatalogState {
+    pub(super) fn set_further_dimension(&mut self, id: TableId, dimension: engine::Dimension) -> Result<()> {
+        let further = &mut self.edit_hypertable(id)?.further;
+        match further.iter_mut().find(|other| other.column == dimension.column) {
+            Some(known) => *known = dimension,
+            None => further.push(dimension),
+        }
+        let table = self.existing_table(id)?;
+        let hypertable = table.hypertable.as_ref().filter(|_| table.column_by_id(dimension.column).is_some());
+        let hypertable = hypertable.ok_or_else(|| errors::changed_meanwhile("the hypertable"))?;
+        table.keys.iter().try_for_each(|key| check_partitioned(table, key, hypertable))
+    }
+
     pub(super) fn apply_to_constraints(&mut self, change: &CatalogChange) -> Result<()> {
         use CatalogChange as C;
         match change {
@@ -126,9 +138,8 @@ impl CatalogState {
 
 /// Equal keys must meet in one chunk to be found equal.
 pub(super) fn check_partitioned(table: &TableDef, key: &KeyDef, hypertable: &Hypertable) -> Result<()> {
-    let mut dimensions = hypertable.dimensions().collect::<Vec<_>>();
-    dimensions.reverse();
-    let Some(missing) = dimensions.into_iter().find(|column| !key.columns.contains(column)) else { return Ok(()) };
+    let mut dimensions = hypertable.declared().map(|dimension| dimension.column);
+    let Some(missing) = dimensions.find(|column| !key.columns.contains(column)) else { return Ok(()) };
     let column = table.column_by_id(missing).map_or("?", |column| &column.name);
     let text = format!("cannot create a unique index without the column \"{column}\" (used in partitioning)");
     Err(Error::new(SqlState::BAD_HYPERTABLE_INDEX, text))

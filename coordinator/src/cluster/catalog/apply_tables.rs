@@ -61,6 +61,7 @@ impl CatalogState {
                 space.partitions = *partitions;
                 Ok(())
             }
+            C::SetFurtherDimension { table, dimension } => self.set_further_dimension(*table, *dimension),
             C::SetDataNodes { table, nodes } => {
                 nodes.iter().try_for_each(|node| self.node(node).map(drop))?;
                 self.edit_hypertable(*table)?.data_nodes.clone_from(nodes);
@@ -263,8 +264,7 @@ impl CatalogState {
         let table = self.existing_table(id)?;
         let of_table = table.column_by_id(column).ok_or_else(|| errors::changed_meanwhile("the table"))?;
         if let Some(hypertable) = &table.hypertable {
-            let space = hypertable.space.as_ref().map(|space| space.column);
-            if hypertable.time_column == column || space == Some(column) {
+            if hypertable.partitioning_of(column).is_some() {
                 let text = format!("cannot drop column named in partition key: \"{}\"", of_table.name);
                 return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
             }
@@ -315,9 +315,7 @@ impl CatalogState {
         if !self.chunks(id).is_empty() {
             return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
         }
-        let space = hypertable.space.as_ref().map(|space| space.column);
-        let dimensions = space.into_iter().chain([hypertable.time_column]);
-        if dimensions.into_iter().any(|column| table.column_by_id(column).is_none()) {
+        if hypertable.declared().any(|dimension| table.column_by_id(dimension.column).is_none()) {
             return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
         }
         table.keys.iter().try_for_each(|key| check_partitioned(table, key, hypertable))?;

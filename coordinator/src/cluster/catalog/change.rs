@@ -203,6 +203,11 @@ pub enum CatalogChange {
         table: TableId,
         partitions: u16,
     },
+    /// Adds one to `Hypertable::further`, or changes the one of its column there.
+    SetFurtherDimension {
+        table: TableId,
+        dimension: engine::Dimension,
+    },
     SetDataNodes {
         table: TableId,
         nodes: Vec<NodeName>,

@@ -3,7 +3,7 @@
 
 use super::policies::{self, Kind};
 use super::signature::{self, Bound};
-use super::{advisory, attachment, chunks, compress, hypertable, jobs, nodes, replicas, server, sizes};
+use super::{advisory, attachment, chunks, compress, dimensions, hypertable, jobs, nodes, replicas, server, sizes};
 use crate::cluster::catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef};
 use crate::cluster::txn::ReplicaGoal;
 use crate::service::Notice;
@@ -116,11 +116,11 @@ impl Host<'_> {
                 hypertable::create(self, args, hypertable::Function::CreateDistributedHypertable)
             }
             "create_hypertable" => hypertable::create(self, args, hypertable::Function::CreateHypertable),
-            "add_dimension" => hypertable::add_dimension(self, args),
-            "by_range" => hypertable::by_range(args),
-            "by_hash" => hypertable::by_hash(args),
-            "set_chunk_time_interval" => hypertable::set_chunk_time_interval(self, args),
-            "set_number_partitions" => hypertable::set_number_partitions(self, args),
+            "add_dimension" => dimensions::add_dimension(self, args),
+            "by_range" => dimensions::by_range(args),
+            "by_hash" => dimensions::by_hash(args),
+            "set_chunk_time_interval" => dimensions::set_chunk_time_interval(self, args),
+            "set_number_partitions" => dimensions::set_number_partitions(self, args),
             "set_replication_factor" => replicas::set_factor(self, args),
             "show_chunks" => chunks::show(self, args),
             "drop_chunks" => chunks::drop(self, args),

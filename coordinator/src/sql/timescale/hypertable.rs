@@ -1,18 +1,17 @@
-//! Making a table a hypertable, and changing how its next chunks are cut.
+//! Making a table a hypertable.
 
+use super::dimensions::{self, Asked, check_time_type, column, refuse_given, space_dimension};
 use super::host::Host;
 use super::replicas;
-use super::signature::{Bound, void};
-use super::value::{default_width, width};
+use super::signature::Bound;
+use super::value::default_width;
 use crate::cluster::catalog::{CatalogChange, ColumnAlteration};
 use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
-use engine::{ColumnDef, Hypertable, PgType, SpaceDimension, TableDef};
+use engine::{Hypertable, TableDef};
 use proto::{Error, NodeName, Result, SqlState, TimeSlicing};
 
 const INTERNAL_SCHEMA: &str = "_timescaledb_internal";
-/// What TimescaleDB takes. More than there are hash slots make no further chunks.
-const PARTITIONS_MAX: u16 = i16::MAX as u16;
 
 /// Which one made the table a hypertable.
 #[derive(Clone, Copy, PartialEq)]
@@ -39,13 +38,16 @@ pub fn create(host: &mut Host<'_>, args: &Bound<'_>, function: Function) -> Resu
         let hint = "You can migrate data by specifying 'migrate_data => true' when calling this function.";
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(hint));
     }
-    let dimension = Dimension::of(args)?;
-    let time = column(&table, &dimension.column)?.clone();
+    let asked = Asked::of(args.text("time_column_name").unwrap_or_default());
+    if asked.partitions.is_some() {
+        let text = "cannot partition using a closed dimension on primary column";
+        return Err(
+            Error::new(SqlState::INVALID_PARAMETER_VALUE, text).hint("Use range partitioning on the primary column.")
+        );
+    }
+    let time = column(&table, asked.column)?.clone();
     check_time_type(host, &time)?;
-    let slicing = match &dimension.interval {
-        Some(interval) => Some(interval.parse::<i64>().map_err(|_| Error::internal("a width is a number"))?),
-        None => width(args.argument("chunk_time_interval"), &time.ty)?,
-    };
+    let slicing = asked.width(args, &time)?;
     let slicing = TimeSlicing::new(slicing.unwrap_or(default_width(&time.ty))).expect("widths are positive");
     let nodes = assigned_nodes(host, args, distributed, asks_for_nodes)?;
     let replication_factor = replicas::factor_of_new(host, args, &table, distributed.then_some(nodes.len()))?;
@@ -56,8 +58,7 @@ pub fn create(host: &mut Host<'_>, args: &Bound<'_>, function: Function) -> Resu
     };
     let mut changes = Vec::new();
     if time.nullable {
-        let message = format!("adding not-null constraint to column \"{}\"", time.name);
-        host.notice(Notice::notice(message).detail("Dimensions cannot have NULL values."));
+        host.notice(dimensions::not_null_notice(&time));
         let alteration = ColumnAlteration { nullable: Some(false), ..ColumnAlteration::default() };
         changes.push(CatalogChange::AlterColumn { table: table.id, column: time.id, alteration });
     }
@@ -65,6 +66,7 @@ pub fn create(host: &mut Host<'_>, args: &Bound<'_>, function: Function) -> Resu
     let prefix = if distributed { "_dist_hyper" } else { "_hyper" };
     let hypertable = Hypertable {
         integer_now: None,
+        further: Vec::new(),
         id,
         time_column: time.id,
         slicing,
@@ -102,83 +104,11 @@ fn already(host: &mut Host<'_>, args: &Bound<'_>, table: &TableDef, hypertable: 
     Ok(vec![created(table, hypertable.id, false)])
 }
 
-fn refuse_given(args: &Bound<'_>, name: &str) -> Result<()> {
-    if args.value(name).is_null() { Ok(()) } else { Err(Error::unsupported(format!("argument {name}"))) }
-}
-
 fn refuse_unserved(args: &Bound<'_>) -> Result<()> {
     for name in ["partitioning_func", "time_partitioning_func", "chunk_target_size"] {
         refuse_given(args, name)?;
     }
     Ok(())
-}
-
-/// The time dimension: a column name, or what `by_range` made of one.
-struct Dimension {
-    column: String,
-    interval: Option<String>,
-}
-
-impl Dimension {
-    fn of(args: &Bound<'_>) -> Result<Dimension> {
-        let text = args.text("time_column_name").unwrap_or_default();
-        match text.strip_prefix(RANGE) {
-            Some(rest) => {
-                let (column, interval) = rest.split_once(SEPARATOR).unwrap_or((rest, ""));
-                let interval = (!interval.is_empty()).then(|| interval.to_owned());
-                Ok(Dimension { column: column.to_owned(), interval })
-            }
-            None if text.starts_with(HASH) => Err(Error::new(
-                SqlState::INVALID_PARAMETER_VALUE,
-                "cannot partition using a closed dimension on primary column",
-            )
-            .hint("Use range partitioning on the primary column.")),
-            None => Ok(Dimension { column: text.to_owned(), interval: None }),
-        }
-    }
-}
-
-const RANGE: &str = "range//";
-const HASH: &str = "hash//";
-const SEPARATOR: &str = "//";
-
-/// `by_range('time', INTERVAL '1 day')` as the text that `create_hypertable` reads back.
-pub fn by_range(args: &Bound<'_>) -> Result<Vec<Row>> {
-    refuse_given(args, "partition_func")?;
-    let column = args.text("column_name").unwrap_or_default();
-    let interval = width(args.argument("partition_interval"), &PgType::Timestamptz)?;
-    let interval = interval.map(|width| width.to_string()).unwrap_or_default();
-    Ok(vec![vec![Value::text(format!("{RANGE}{column}{SEPARATOR}{interval}"))]])
-}
-
-pub fn by_hash(args: &Bound<'_>) -> Result<Vec<Row>> {
-    refuse_given(args, "partition_func")?;
-    let column = args.text("column_name").unwrap_or_default();
-    let partitions = args.int("number_partitions")?.unwrap_or_default();
-    Ok(vec![vec![Value::text(format!("{HASH}{column}{SEPARATOR}{partitions}"))]])
-}
-
-fn column<'a>(table: &'a TableDef, name: &str) -> Result<&'a ColumnDef> {
-    table
-        .column(name)
-        .ok_or_else(|| Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist")))
-}
-
-fn check_time_type(host: &mut Host<'_>, time: &ColumnDef) -> Result<()> {
-    match time.ty.unlimited() {
-        PgType::Timestamptz | PgType::Date | PgType::Int2 | PgType::Int4 | PgType::Int8 => Ok(()),
-        PgType::Timestamp => {
-            let message = format!(
-                "column type \"{}\" used for \"{}\" does not follow best practices",
-                time.ty.unlimited(),
-                time.name
-            );
-            host.notice(Notice::warning(SqlState::new("01000"), message).hint("Use datatype TIMESTAMPTZ instead."));
-            Ok(())
-        }
-        _ => Err(Error::new(SqlState::new("42P16"), format!("invalid type for dimension \"{}\"", time.name))
-            .hint("Use an integer, timestamp, or date type.")),
-    }
 }
 
 fn assigned_nodes(
@@ -242,133 +172,4 @@ fn assigned_nodes(
         );
     }
     Ok(chosen)
-}
-
-fn space_dimension(
-    host: &mut Host<'_>,
-    table: &TableDef,
-    name: &str,
-    partitions: Option<i64>,
-    nodes: usize,
-) -> Result<SpaceDimension> {
-    let column = column(table, name)?.id;
-    let partitions = checked_partitions(partitions.unwrap_or(nodes as i64))?;
-    if usize::from(partitions) < nodes {
-        warn_few_partitions(host, name);
-    }
-    Ok(SpaceDimension { column, partitions })
-}
-
-fn checked_partitions(partitions: i64) -> Result<u16> {
-    match u16::try_from(partitions) {
-        Ok(count) if (1..=PARTITIONS_MAX).contains(&count) => Ok(count),
-        _ => Err(Error::new(
-            SqlState::INVALID_PARAMETER_VALUE,
-            format!("invalid number of partitions: must be between 1 and {PARTITIONS_MAX}"),
-        )),
-    }
-}
-
-fn warn_few_partitions(host: &mut Host<'_>, column: &str) {
-    let message = format!("insufficient number of partitions for dimension \"{column}\"");
-    host.notice(
-        Notice::warning(SqlState::new("01000"), message)
-            .detail("There are not enough partitions to make use of all data nodes.")
-            .hint(format!(
-                "Increase the number of partitions in dimension \"{column}\" to match or exceed the number of attached data nodes."
-            )),
-    );
-}
-
-/// `add_dimension`: a hash dimension on an empty hypertable that has none.
-pub fn add_dimension(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (table, mut hypertable) = host.hypertable(args.text("hypertable"))?;
-    host.check_owner(&table)?;
-    refuse_given(args, "partitioning_func")?;
-    let text = args.text("column_name").unwrap_or_default();
-    let (name, partitions) = match text.strip_prefix(HASH).and_then(|rest| rest.split_once(SEPARATOR)) {
-        Some((name, partitions)) => (name.to_owned(), partitions.parse().ok()),
-        None => (text.to_owned(), args.int("number_partitions")?),
-    };
-    let id = column(&table, &name)?.id;
-    if hypertable.space.as_ref().is_some_and(|space| space.column == id) || hypertable.time_column == id {
-        let message = format!("column \"{name}\" is already a dimension");
-        if !args.bool("if_not_exists", false) {
-            return Err(Error::new(SqlState::DUPLICATE_DIMENSION, message));
-        }
-        host.notice(Notice::notice(format!("{message}, skipping")));
-        return Ok(vec![dimension_row(&table, &hypertable, &name, false)]);
-    }
-    if !args.value("chunk_time_interval").is_null() || text.starts_with(RANGE) || hypertable.space.is_some() {
-        return Err(Error::unsupported("a second time or a second space dimension"));
-    }
-    let Some(partitions) = partitions else {
-        return Err(Error::new(
-            SqlState::INVALID_PARAMETER_VALUE,
-            "cannot specify neither the number of partitions nor an interval",
-        ));
-    };
-    if !host.is_empty(&table) {
-        return Err(Error::unsupported("adding a dimension to a hypertable that has chunks"));
-    }
-    hypertable.space = Some(space_dimension(host, &table, &name, Some(partitions), hypertable.data_nodes.len())?);
-    let row = dimension_row(&table, &hypertable, &name, true);
-    host.change(CatalogChange::MakeHypertable { table: table.id, hypertable })?;
-    Ok(vec![row])
-}
-
-/// Dimensions have no ids of their own here: the hypertable's id and the place among its dimensions make one.
-fn dimension_row(table: &TableDef, hypertable: &Hypertable, column: &str, created: bool) -> Row {
-    let id = i64::from(hypertable.id) * 2;
-    vec![
-        Value::Int(id),
-        Value::text(&table.schema),
-        Value::text(&table.name),
-        Value::text(column),
-        Value::Bool(created),
-    ]
-}
-
-pub fn set_chunk_time_interval(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (table, hypertable) = host.hypertable(args.text("hypertable"))?;
-    host.check_owner(&table)?;
-    let time = table.column_by_id(hypertable.time_column).expect("a hypertable keeps its time column");
-    if let Some(name) = args.text("dimension_name").filter(|name| *name != time.name) {
-        return Err(no_dimension(name, &table));
-    }
-    let width = width(args.argument("chunk_time_interval"), &time.ty)?.ok_or_else(|| {
-        Error::new(SqlState::INVALID_PARAMETER_VALUE, "invalid interval: an explicit interval must be specified")
-    })?;
-    let slicing = TimeSlicing::new(width).expect("widths are positive");
-    host.change(CatalogChange::SetSlicing { table: table.id, slicing })?;
-    Ok(vec![void()])
-}
-
-pub fn set_number_partitions(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (table, hypertable) = host.hypertable(args.text("hypertable"))?;
-    host.check_owner(&table)?;
-    let nodes = hypertable.data_nodes.len();
-    let partitions = checked_partitions(args.int("number_partitions")?.unwrap_or_default())?;
-    let Some(space) = &hypertable.space else {
-        return Err(Error::new(
-            SqlState::UNDEFINED_OBJECT,
-            format!("hypertable \"{}\" does not have a matching dimension", table.name),
-        ));
-    };
-    let name = table.column_by_id(space.column).map(|column| column.name.clone()).unwrap_or_default();
-    if let Some(other) = args.text("dimension_name").filter(|given| *given != name) {
-        return Err(no_dimension(other, &table));
-    }
-    if usize::from(partitions) < nodes {
-        warn_few_partitions(host, &name);
-    }
-    host.change(CatalogChange::SetPartitions { table: table.id, partitions })?;
-    Ok(vec![void()])
-}
-
-fn no_dimension(name: &str, table: &TableDef) -> Error {
-    Error::new(
-        SqlState::UNDEFINED_OBJECT,
-        format!("hypertable \"{}\" does not have a dimension \"{name}\"", table.name),
-    )
 }

@@ -1,7 +1,7 @@
 //! What makes a table a hypertable, as a text. `pg_dump` writes it as `SECURITY LABEL FOR seriatim ON TABLE …`, right behind
 //! the table's definition and before its rows; whoever restores the dump gets a hypertable again.
 
-use engine::{Hypertable, TableDef};
+use engine::{Hypertable, Partitioning, TableDef};
 use proto::{Error, Result, SqlState};
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +12,8 @@ pub(crate) struct HypertableLabel {
     interval: i64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     space: Option<(String, u16)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    further: Vec<(String, Partitioning)>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     compression: Option<Columns>,
 }
@@ -55,6 +57,11 @@ impl HypertableLabel {
             time: name(hypertable.time_column)?,
             interval: hypertable.slicing.width(),
             space,
+            further: hypertable
+                .further
+                .iter()
+                .map(|by| Some((name(by.column)?, by.partitioning)))
+                .collect::<Option<_>>()?,
             compression,
         })
     }
@@ -76,9 +83,13 @@ impl HypertableLabel {
              false)",
             self.interval
         )];
-        if let Some((column, partitions)) = &self.space {
-            let column = text(column);
-            statements.push(format!("SELECT add_dimension({relation}, {column}, number_partitions => {partitions})"));
+        let space = self.space.iter().map(|(column, partitions)| (column, Partitioning::Hash(*partitions)));
+        for (column, partitioning) in space.chain(self.further.iter().map(|(column, by)| (column, *by))) {
+            let size = match partitioning {
+                Partitioning::Range(width) => format!("chunk_time_interval => {width}"),
+                Partitioning::Hash(count) => format!("number_partitions => {count}"),
+            };
+            statements.push(format!("SELECT add_dimension({relation}, {}, {size})", text(column)));
         }
         if let Some(Columns { segment_by, order_by }) = &self.compression {
             let segment_by = segment_by.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(", ");

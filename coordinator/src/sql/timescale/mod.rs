@@ -17,6 +17,7 @@ mod chunks;
 mod compress;
 mod compression;
 mod continuous;
+mod dimensions;
 mod host;
 mod hypertable;
 mod jobs;

@@ -17,12 +17,9 @@ use std::ops::ControlFlow;
 const PLANNED: &[&str] = &["unnest"];
 
 /// # Errors
-/// 42809 for a window function without OVER, 0A000 for the one word whose type is not there.
+/// 42809 for a window function without OVER.
 pub fn check(call: &Function) -> Result<(), Error> {
     let Some(name) = plain_name(call) else { return Ok(()) };
-    if name == "current_time" {
-        return Err(Error::unsupported("current_time, a time with time zone").hint("localtime is a time without one."));
-    }
     // `first_value` and its kin are aggregates too, beyond PostgreSQL.
     if call.over.is_none() && FUNCTIONS.is_window(&name) && FUNCTIONS.aggregate(&name).is_none() {
         let message = format!("window function {name} requires an OVER clause");

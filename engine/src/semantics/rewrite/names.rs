@@ -134,8 +134,7 @@ fn name(expr: &Expr) -> Option<Name> {
 /// `int4` for `integer`; the element's name for an array.
 fn type_name(ty: &datafusion::sql::sqlparser::ast::DataType) -> String {
     match pg_type(ty) {
-        Ok(crate::PgType::Array(element)) => element.internal_name(),
-        Ok(ty) => ty.internal_name(),
+        Ok(ty) => ty.innermost().0.internal_name(),
         Err(_) => ty.to_string().to_ascii_lowercase(),
     }
 }

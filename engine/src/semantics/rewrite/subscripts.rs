@@ -23,6 +23,20 @@ pub fn rewrite(expr: &mut Expr) {
         return;
     }
     let mut value = mem::replace(root.as_mut(), null());
+    if access_chain.len() > 1
+        && access_chain.iter().any(|access| matches!(access, AccessExpr::Subscript(Subscript::Slice { .. })))
+    {
+        // Beside a slice, `[n]` is `[1:n]`.
+        let bounds = mem::take(access_chain).into_iter().flat_map(|access| match access {
+            AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, .. }) => {
+                [lower_bound.unwrap_or_else(|| number("1")), upper_bound.unwrap_or_else(largest)]
+            }
+            AccessExpr::Subscript(Subscript::Index { index }) => [number("1"), index],
+            AccessExpr::Dot(_) => unreachable!("there are subscripts only"),
+        });
+        *expr = function("array_block", std::iter::once(value).chain(bounds).collect());
+        return;
+    }
     let mut indexes = Vec::new();
     for access in mem::take(access_chain) {
         match access {

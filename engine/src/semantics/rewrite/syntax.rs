@@ -2,9 +2,11 @@
 
 use super::{INTEGER_LITERAL, arguments, calls, intervals, numbers, quantifiers, set_returning, subscripts};
 use crate::Settings;
+use crate::types::{DIMENSIONS_MAX, dimensions_of};
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList,
-    FunctionArguments, Ident, ObjectName, ObjectNamePart, TimezoneInfo, UnaryOperator, Value, ValueWithSpan,
+    AccessExpr, ArrayElemTypeDef, BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
+    FunctionArgumentList, FunctionArguments, Ident, ObjectName, ObjectNamePart, TimezoneInfo, UnaryOperator, Value,
+    ValueWithSpan,
 };
 use proto::{Error, SqlState};
 
@@ -55,6 +57,20 @@ pub fn expression(expr: &mut Expr, settings: &Settings) -> Result<(), Error> {
                 ),
                 false => Error::unsupported("a bit string"),
             });
+        }
+        // A literal says how many dimensions it has, and not its type.
+        Expr::Cast { expr: literal, data_type: ty @ DataType::Array(_), .. }
+            if let Expr::Value(ValueWithSpan { value: Value::SingleQuotedString(text), .. }) = &**literal
+                && text.contains(|c: char| !matches!(c, '{' | '}' | ' ')) =>
+        {
+            while let DataType::Array(ArrayElemTypeDef::SquareBracket(inner, _)) = ty
+                && matches!(**inner, DataType::Array(_))
+            {
+                *ty = (**inner).clone();
+            }
+            for _ in 1..dimensions_of(text).min(DIMENSIONS_MAX) {
+                *ty = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(ty.clone()), None));
+            }
         }
         Expr::AtTimeZone { timestamp, time_zone } => {
             *expr = function("timezone", vec![take(time_zone), take(timestamp)]);
@@ -243,6 +259,10 @@ fn session_value(call: &Function, settings: &Settings) -> Option<Expr> {
         "current_timestamp" => Some(function("now", Vec::new())),
         "localtimestamp" => local(DataType::Timestamp(digits, TimezoneInfo::None)),
         "localtime" => local(DataType::Time(digits, TimezoneInfo::None)),
+        "current_time" => {
+            let moment = local(DataType::Timestamp(digits, TimezoneInfo::WithTimeZone))?;
+            Some(cast(moment, DataType::Time(None, TimezoneInfo::WithTimeZone)))
+        }
         "current_date" if no_args => local(DataType::Date),
         "current_user" | "current_role" | "session_user" | "user" if no_args => Some(session_name(&settings.user)),
         "current_database" | "current_catalog" if no_args => Some(session_name(&settings.database)),

@@ -1,5 +1,6 @@
 //! PostgreSQL's binary form of values, as `typreceive` reads it; the inverse of `types::binary`.
 
+use super::super::array_text::DIMENSIONS_MAX;
 use super::super::calendar::{DATE_MAX, DATE_MIN, PG_EPOCH_DAYS, PG_EPOCH_US, TIMESTAMP_MIN, US_PER_DAY};
 use super::{
     ColumnBuilder, ListBuilder, Numeric, PgType, Values, append_string, arrow_interval, decimal_from_binary,
@@ -27,6 +28,13 @@ impl ColumnBuilder {
                 PgType::Uuid => builder.append_value(super::uuid_text(&fixed(bytes)?)),
                 PgType::Inet | PgType::Cidr | PgType::Macaddr => {
                     builder.append_value(super::network::from_binary(&self.ty, bytes)?);
+                }
+                PgType::Money => builder.append_value(super::money_text(i64::from_be_bytes(fixed(bytes)?))),
+                PgType::Timetz => {
+                    let (us, west_s) = bytes.split_first_chunk().ok_or_else(insufficient)?;
+                    let time =
+                        super::TimeWithZone::from_binary(i64::from_be_bytes(*us), i32::from_be_bytes(fixed(west_s)?))?;
+                    builder.append_value(time.to_string());
                 }
                 PgType::Jsonb => match bytes.split_first() {
                     Some((1, text)) => append_string(&self.ty, utf8(text)?, builder)?,
@@ -70,36 +78,34 @@ fn append_array(list: &mut ListBuilder, bytes: &[u8]) -> Result<()> {
     let dimensions = take_i32(&mut rest)?;
     let _has_nulls = take_i32(&mut rest)?;
     let element_oid = take_i32(&mut rest)? as u32;
-    let expected = list.elements.ty.oid();
-    if element_oid != expected {
-        let message = format!("binary data has array element type {element_oid} instead of expected {expected}");
+    let (innermost, _) = list.elements.ty.innermost();
+    if element_oid != innermost.oid() {
+        let message =
+            format!("binary data has array element type {element_oid} instead of expected {}", innermost.oid());
         return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));
     }
-    let count = match dimensions {
-        0 => 0,
-        1 => {
-            let count = take_i32(&mut rest)?;
-            let _lower_bound = take_i32(&mut rest)?;
-            count
-        }
-        _ => return Err(Error::unsupported("an array of more than one dimension")),
-    };
+    if !(0..=DIMENSIONS_MAX as i32).contains(&dimensions) {
+        return Err(wrong_length());
+    }
+    let (mut lengths, mut elements) = (Vec::new(), Vec::new());
+    for _ in 0..dimensions {
+        lengths.push(usize::try_from(take_i32(&mut rest)?).map_err(|_| wrong_length())?);
+        let _lower_bound = take_i32(&mut rest)?;
+    }
+    let count = lengths.iter().copied().reduce(usize::saturating_mul).unwrap_or(0);
     for _ in 0..count {
         let length = take_i32(&mut rest)?;
-        match usize::try_from(length) {
-            Ok(length) => {
-                let element = rest.get(..length).ok_or_else(insufficient)?;
-                list.elements.append_binary(element)?;
-                rest = &rest[length..];
-            }
-            Err(_) if length == -1 => list.elements.append_null(),
+        elements.push(match usize::try_from(length) {
+            Ok(length) => Some(rest.split_off(..length).ok_or_else(insufficient)?),
+            Err(_) if length == -1 => None,
             Err(_) => return Err(insufficient()),
-        }
+        });
     }
     if !rest.is_empty() {
         return Err(wrong_length());
     }
-    list.end()
+    let lengths = if count == 0 { &[][..] } else { &lengths };
+    list.append_nested(lengths, &mut elements.into_iter(), &|builder, element| builder.append_binary(element))
 }
 
 fn take_i32(rest: &mut &[u8]) -> Result<i32> {

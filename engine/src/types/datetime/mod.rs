@@ -9,6 +9,7 @@ mod fields;
 mod names;
 mod read;
 mod styles;
+mod time_with_zone;
 pub(super) mod words;
 mod write;
 
@@ -21,6 +22,7 @@ pub(super) use digits::displacement;
 pub(super) use fields::Fault;
 pub use read::{parse_date, parse_time, parse_timestamp, parse_timestamptz};
 pub use styles::{ByteaOutput, DateOrder, DateStyle, IntervalStyle, Styles};
+pub use time_with_zone::TimeWithZone;
 pub use write::{write_date, write_time, write_timestamp, write_timestamptz};
 
 /// What a text about time is read against: the session's zone, its order of day and month, and its `now()` for words such

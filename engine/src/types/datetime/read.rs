@@ -15,6 +15,7 @@ const TIMESTAMPTZ: &str = "timestamp with time zone";
 const TIMESTAMP: &str = "timestamp";
 const DATE: &str = "date";
 const TIME: &str = "time";
+const TIMETZ: &str = "time with time zone";
 
 /// Microseconds since 1970-01-01 UTC. A text without a zone is local time in the session's zone.
 ///
@@ -96,6 +97,24 @@ pub fn parse_time(text: &str, context: &TimeContext) -> Result<i64> {
     }
 }
 
+/// As `parse_time`, with seconds east of UTC: the text's, or those of the session's zone on the text's day or today.
+pub(super) fn parse_time_and_offset(text: &str, context: &TimeContext) -> Result<(i64, i32)> {
+    let fields = read(text, TIMETZ, context)?;
+    let us = match (fields.special, fields.time_us) {
+        (Some(Special::Now), _) => return Ok((parse_time(text, context)?, context.zone.offset_at_utc(context.now_us))),
+        (None, Some(us)) => us,
+        _ => return Err(syntax(TIMETZ, text)),
+    };
+    let zone = match fields.zone {
+        Some(Zone::Offset(east_s)) => return Ok((us, east_s)),
+        Some(Zone::Named(zone)) if fields.date.is_none() && !zone.is_constant() => return Err(syntax(TIMETZ, text)),
+        Some(Zone::Named(zone)) => zone,
+        None => context.zone,
+    };
+    let local_us = fields.days().or_else(|| local_day(Special::Now, context)).and_then(|day| at_time(day, &fields));
+    Ok((us, zone.offset_at_local(local_us.ok_or_else(|| out_of_range(DATE, text))?)))
+}
+
 /// Local microseconds and the offset, of exactly `YYYY-MM-DD{ |T}HH:MM:SS[.f{1,6}][Z|±hh[:mm]]`.
 fn iso_timestamp(bytes: &[u8]) -> Option<(i64, Option<i32>)> {
     if bytes.len() < 19 || !matches!(bytes[10], b' ' | b'T') {
@@ -162,7 +181,7 @@ fn two(tens: u8, ones: u8) -> Option<i64> {
 }
 
 fn read(text: &str, ty: &str, context: &TimeContext) -> Result<DateTimeFields> {
-    DateTimeFields::read(text, ty == TIME, context.styles.order).map_err(|fault| match fault {
+    DateTimeFields::read(text, ty == TIME || ty == TIMETZ, context.styles.order).map_err(|fault| match fault {
         Fault::Syntax => syntax(ty, text),
         Fault::Field => field_out_of_range(text),
         Fault::MonthOrDay => field_out_of_range(text).hint("Perhaps you need a different \"datestyle\" setting."),

@@ -79,6 +79,7 @@ pub(super) fn table(nodes: &[NodeName]) -> TableDef {
         next_column: ColumnId(6),
         hypertable: Some(Hypertable {
             integer_now: None,
+            further: Vec::new(),
             id: 1,
             time_column: ColumnId(1),
             slicing: TimeSlicing::new(SLICE_US).expect("an hour is a slice"),

@@ -5,7 +5,7 @@ use crate::sql::pgcatalog::functions::objects::size_pretty;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::{Bytes, DataNodeServer, SystemCatalog};
 use crate::sql::pgcatalog::value::{Interval, Row, Value};
-use engine::{ColumnDef, Hypertable, Ordering, PgType, TableDef};
+use engine::{ColumnDef, Hypertable, Ordering, Partitioning, PgType, TableDef};
 use proto::ColumnId;
 use std::sync::Arc;
 
@@ -93,7 +93,7 @@ fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("hypertable_schema", Value::text(&table.schema)),
             ("hypertable_name", Value::text(&table.name)),
             ("owner", Value::text(&table.owner)),
-            ("num_dimensions", Value::Int(1 + hypertable.space.is_some() as i64)),
+            ("num_dimensions", Value::Int(hypertable.declared().count() as i64)),
             ("num_chunks", Value::Int(catalog.chunks(table.id).len() as i64)),
             ("compression_enabled", Value::Bool(hypertable.compression.is_some())),
             ("is_distributed", Value::Bool(distributed)),
@@ -117,7 +117,7 @@ fn hypertables_beta(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("table_schema", Value::text(&table.schema)),
             ("table_name", Value::text(&table.name)),
             ("table_owner", Value::text(&table.owner)),
-            ("num_dimensions", Value::Int(1 + hypertable.space.is_some() as i64)),
+            ("num_dimensions", Value::Int(hypertable.declared().count() as i64)),
             ("num_chunks", Value::Int(chunks)),
             ("table_size", size(bytes.table)),
             ("index_size", size(bytes.index)),
@@ -163,7 +163,7 @@ fn data_nodes_beta(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows.collect()
 }
 
-pub(super) fn time_column<'t>(table: &'t TableDef, hypertable: &Hypertable) -> Option<&'t ColumnDef> {
+fn time_column<'t>(table: &'t TableDef, hypertable: &Hypertable) -> Option<&'t ColumnDef> {
     table.column_by_id(hypertable.time_column)
 }
 
@@ -207,36 +207,26 @@ fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
-        let row = |number: i64, column: &ColumnDef, kind: &str| {
-            fill.row([
+        for (dimension, number) in hypertable.declared().zip(1..) {
+            let Some(column) = table.column_by_id(dimension.column) else { continue };
+            let (kind, size) = match dimension.partitioning {
+                Partitioning::Range(width) if is_time(&column.ty) => {
+                    ("Time", ("time_interval", Value::Interval(Arc::new(interval(width)))))
+                }
+                Partitioning::Range(width) => ("Time", ("integer_interval", Value::Int(width))),
+                Partitioning::Hash(count) => ("Space", ("num_partitions", Value::Int(count.into()))),
+            };
+            let now = hypertable.integer_now.as_ref().filter(|_| number == 1).map(|(_, name)| name);
+            rows.push(fill.row([
                 ("hypertable_schema", Value::text(&table.schema)),
                 ("hypertable_name", Value::text(&table.name)),
                 ("dimension_number", Value::Int(number)),
                 ("column_name", Value::text(&column.name)),
                 ("column_type", Value::Int(column.ty.oid() as i64)),
                 ("dimension_type", Value::text(kind)),
-            ])
-        };
-        if let Some(time) = time_column(&table, &hypertable) {
-            let mut first = row(1, time, "Time");
-            let width = hypertable.slicing.width();
-            match is_time(&time.ty) {
-                true => fill.set(&mut first, "time_interval", Value::Interval(Arc::new(interval(width)))),
-                false => fill.set(&mut first, "integer_interval", Value::Int(width)),
-            }
-            fill.set(
-                &mut first,
-                "integer_now_func",
-                Value::opt_text(hypertable.integer_now.as_ref().map(|(_, name)| name)),
-            );
-            rows.push(first);
-        }
-        if let Some(space) = &hypertable.space
-            && let Some(column) = table.column_by_id(space.column)
-        {
-            let mut second = row(2, column, "Space");
-            fill.set(&mut second, "num_partitions", Value::Int(space.partitions as i64));
-            rows.push(second);
+                ("integer_now_func", Value::opt_text(now)),
+                size,
+            ]));
         }
     }
     rows

@@ -2,7 +2,7 @@
 //! `SELECT drop_chunks(…) FROM _timescaledb_catalog.hypertable`.
 
 use super::objects::int;
-use super::timescale::{hypertables_of, time_column};
+use super::timescale::hypertables_of;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
@@ -27,7 +27,7 @@ fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("table_name", Value::text(&table.name)),
             ("associated_schema_name", Value::text(&hypertable.chunk_schema)),
             ("associated_table_prefix", Value::text(&hypertable.chunk_prefix)),
-            ("num_dimensions", int(1 + i64::from(hypertable.space.is_some()))),
+            ("num_dimensions", int(hypertable.declared().count() as i64)),
             ("chunk_sizing_func_schema", Value::text(FUNCTIONS)),
             ("chunk_sizing_func_name", Value::text("calculate_chunk_interval")),
             ("compression_state", int(i64::from(hypertable.compression.is_some()))),
@@ -41,27 +41,26 @@ fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for (table, hypertable) in hypertables_of(catalog) {
-        if let Some(time) = time_column(&table, &hypertable) {
-            rows.push(fill.row([
-                ("id", int(rows.len() as i64 + 1)),
-                ("hypertable_id", int(hypertable.id)),
-                ("column_name", Value::text(&time.name)),
-                ("column_type", int(time.ty.oid())),
-                ("aligned", Value::Bool(true)),
-                ("interval_length", int(hypertable.slicing.width())),
-            ]));
-        }
-        let space = hypertable.space.as_ref();
-        if let Some((space, column)) = space.and_then(|space| Some((space, table.column_by_id(space.column)?))) {
-            rows.push(fill.row([
+        for dimension in hypertable.declared() {
+            let Some(column) = table.column_by_id(dimension.column) else { continue };
+            let mut row = fill.row([
                 ("id", int(rows.len() as i64 + 1)),
                 ("hypertable_id", int(hypertable.id)),
                 ("column_name", Value::text(&column.name)),
                 ("column_type", int(column.ty.oid())),
-                ("num_slices", int(space.partitions as i64)),
-                ("partitioning_func_schema", Value::text(FUNCTIONS)),
-                ("partitioning_func", Value::text("get_partition_hash")),
-            ]));
+            ]);
+            match dimension.partitioning {
+                engine::Partitioning::Range(width) => {
+                    fill.set(&mut row, "aligned", Value::Bool(true));
+                    fill.set(&mut row, "interval_length", int(width));
+                }
+                engine::Partitioning::Hash(count) => {
+                    fill.set(&mut row, "num_slices", int(i64::from(count)));
+                    fill.set(&mut row, "partitioning_func_schema", Value::text(FUNCTIONS));
+                    fill.set(&mut row, "partitioning_func", Value::text("get_partition_hash"));
+                }
+            }
+            rows.push(row);
         }
     }
     rows

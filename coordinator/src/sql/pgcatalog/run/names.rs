@@ -61,7 +61,10 @@ impl Context<'_> {
     /// `format_type`.
     pub(crate) fn type_name(&mut self, oid: i64, typmod: i64) -> Value {
         if let Some(ty) = u32::try_from(oid).ok().and_then(PgType::from_oid) {
-            return Value::text(with_typmod(ty, typmod).to_string());
+            // As `PgType::typmod` counts the dimensions of an array.
+            let further = if matches!(ty, PgType::Array(_)) { usize::try_from(-1 - typmod).unwrap_or(0) } else { 0 };
+            let further = "[]".repeat(further.min(engine::types::DIMENSIONS_MAX));
+            return Value::text(format!("{}{further}", with_typmod(ty, typmod)));
         }
         let Some(row) = self.lookup("pg_type", "oid", &Value::Int(oid)).into_iter().next() else {
             return Value::text("???");
@@ -72,7 +75,6 @@ impl Context<'_> {
             return Value::text(format!("{}[]", self.type_name(element, -1).as_str()));
         }
         let spelled = match name {
-            "timetz" => "time with time zone",
             "varbit" => "bit varying",
             name => name,
         };

@@ -210,19 +210,15 @@ pub async fn change_column(
                 let text = format!("column \"{name}\" is in a primary key");
                 return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, text));
             }
-            if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.time_column == column.id) {
+            let partitioning = table.hypertable.as_ref().and_then(|hypertable| hypertable.partitioning_of(column.id));
+            if matches!(partitioning, Some(engine::Partitioning::Range(_))) {
                 let text = "cannot drop not-null constraint from a time-partitioned column";
                 return Err(Error::new(SqlState::NOT_NULL_TIME_COLUMN, text));
             }
             ColumnAlteration { nullable: Some(true), ..ColumnAlteration::default() }
         }
         AlterColumnOperation::SetNotNull if !column.nullable => return Ok(()),
-        AlterColumnOperation::SetNotNull => {
-            let text = format!("column \"{name}\" of relation \"{}\" contains null values", table.name);
-            let error = Error::new(SqlState::NOT_NULL_VIOLATION, text);
-            checks::refuse_rows(session, table, &format!("{} IS NULL", quoted(name)), error).await?;
-            ColumnAlteration { nullable: Some(false), ..ColumnAlteration::default() }
-        }
+        AlterColumnOperation::SetNotNull => return session.set_not_null(table, column).await,
         AlterColumnOperation::SetDataType { data_type, using, .. } => {
             let using = using.as_ref().filter(|using| !is_column(using, column));
             return change_type(session, table, column, data_type, using).await;
@@ -297,5 +293,17 @@ fn is_column(expr: &Expr, column: &ColumnDef) -> bool {
             is_column(expr, column) && column_type(data_type).is_ok_and(|ty| ty == column.ty)
         }
         _ => false,
+    }
+}
+
+impl Session {
+    /// # Errors
+    /// `23502` when a row has a NULL there.
+    pub(crate) async fn set_not_null(&mut self, table: &TableDef, column: &ColumnDef) -> Result<()> {
+        let text = format!("column \"{}\" of relation \"{}\" contains null values", column.name, table.name);
+        let error = Error::new(SqlState::NOT_NULL_VIOLATION, text);
+        checks::refuse_rows(self, table, &format!("{} IS NULL", quoted(&column.name)), error).await?;
+        let alteration = ColumnAlteration { nullable: Some(false), ..ColumnAlteration::default() };
+        self.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await
     }
 }

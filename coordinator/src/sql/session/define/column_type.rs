@@ -91,11 +91,12 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
         }
     }
     let Some(hypertable) = &table.hypertable else { return Ok(()) };
-    if hypertable.space.as_ref().is_some_and(|space| space.column == column.id) {
+    let partitioning = hypertable.partitioning_of(column.id);
+    if matches!(partitioning, Some(engine::Partitioning::Hash(_))) {
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot change the type of a hash-partitioned column"));
     }
     let same_axis = (is_whole(ty) && is_whole(&column.ty)) || (is_time(ty) && is_time(&column.ty));
-    if hypertable.time_column == column.id && !same_axis {
+    if partitioning.is_some() && !same_axis {
         let text = format!("cannot change the type of the column that partitions the hypertable to {ty}");
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
     }

@@ -115,7 +115,9 @@ pub fn column_type(ast: &DataType) -> Result<PgType> {
             return column_type(element).map(|element| PgType::Array(Box::new(element)));
         }
         // Their precision and scale are checked there.
-        DataType::Numeric(_) | DataType::Decimal(_) | DataType::Dec(_) => return engine::semantics::pg_type(ast),
+        DataType::Numeric(_) | DataType::Decimal(_) | DataType::Dec(_) | DataType::Time(..) => {
+            return engine::semantics::pg_type(ast);
+        }
         other => spelled(&other.to_string()),
     };
     let ty = ty.ok_or_else(|| {

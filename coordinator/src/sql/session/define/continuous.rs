@@ -297,6 +297,7 @@ fn partials_table(session: &Session, layout: &Layout, source: &TableDef, former:
         let hypertable = Hypertable {
             id,
             time_column: START_COLUMN,
+            further: Vec::new(),
             slicing,
             chunk_prefix,
             default_indexes: false,

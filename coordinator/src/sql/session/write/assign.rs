@@ -46,10 +46,12 @@ pub fn check_literal(expr: &Expr, target: &ColumnDef) -> Result<()> {
     );
     let given = match &value.value {
         Literal::Boolean(_) if target.ty != PgType::Bool && !is_text => "boolean",
-        Literal::Number(digits, _) if !is_number && !is_text => match digits.parse::<i32>() {
-            Ok(_) => "integer",
-            Err(_) => "numeric",
-        },
+        Literal::Number(digits, _) if !is_number && !is_text && target.ty != PgType::Money => {
+            match digits.parse::<i32>() {
+                Ok(_) => "integer",
+                Err(_) => "numeric",
+            }
+        }
         _ => return Ok(()),
     };
     Err(mismatch(target, given))
@@ -90,6 +92,8 @@ pub fn assigns(target: &PgType, given: &PgType) -> bool {
     match (target.unlimited(), given.unlimited()) {
         (target, given) if is_text(target) || target == given => !matches!(given, PgType::Void),
         (_, given) if is_text(given) => false,
+        (PgType::Money, PgType::Int4 | PgType::Int8 | PgType::Numeric(_)) | (PgType::Numeric(_), PgType::Money) => true,
+        (PgType::Timetz, PgType::Time | PgType::Timestamptz) | (PgType::Time, PgType::Timetz) => true,
         (target, given) if is_time(given) => is_time(target) || *target == PgType::Time,
         (PgType::Bool, _) | (_, PgType::Bool) => false,
         (PgType::Json | PgType::Jsonb, PgType::Json | PgType::Jsonb) => true,
@@ -213,9 +217,27 @@ pub fn fitted(columns: &[ColumnDef], batch: &RecordBatch, context: TimeContext) 
 }
 
 fn fitted_column(column: &ColumnDef, array: &ArrayRef, context: TimeContext) -> Result<ArrayRef> {
-    let wanted = column.ty.arrow();
+    let (wanted, dimensions) = (column.ty.arrow(), |ty| engine::functions::arrays::innermost(ty).1);
     let array = match array.data_type() == &wanted {
         true => array.clone(),
+        // Arrow would make each element a row of its own.
+        false
+            if let Some(lists) = array.as_list_opt::<i32>()
+                && dimensions(lists.data_type()) != dimensions(&wanted)
+                && wanted.is_nested() =>
+        {
+            if lists.iter().flatten().any(|list| !list.is_empty()) {
+                return Err(engine::types::other_dimensions(dimensions(lists.data_type()), dimensions(&wanted)));
+            }
+            let mut builder = ColumnBuilder::new(&column.ty, context, array.len());
+            for list in lists.iter() {
+                match list {
+                    Some(_) => builder.append_str("{}")?,
+                    None => builder.append_null(),
+                }
+            }
+            builder.finish()
+        }
         false if *array.data_type() == numeric::FREE => numeric::to_decimals(array, &wanted)?,
         false if wanted == numeric::FREE => numeric::to_free(array)?,
         false => cast(array, &wanted).map_err(|error| {

@@ -1,0 +1,257 @@
+//! The dimensions of a hypertable: adding one, and changing how the next chunks are cut.
+
+use super::host::Host;
+use super::signature::{Bound, void};
+use super::value::width;
+use crate::cluster::catalog::CatalogChange;
+use crate::service::Notice;
+use crate::sql::pgcatalog::{Row, Value};
+use engine::{ColumnDef, Dimension, Hypertable, Partitioning, PgType, SpaceDimension, TableDef};
+use proto::{Error, Result, SqlState, TimeSlicing};
+
+/// What TimescaleDB takes. More than there are hash slots make no further chunks.
+const PARTITIONS_MAX: u16 = i16::MAX as u16;
+
+const RANGE: &str = "range//";
+const HASH: &str = "hash//";
+const SEPARATOR: &str = "//";
+
+/// A column's name, or what `by_range` or `by_hash` made of one.
+pub(super) struct Asked<'a> {
+    pub column: &'a str,
+    interval: Option<i64>,
+    pub partitions: Option<i64>,
+}
+
+impl Asked<'_> {
+    pub fn of(text: &str) -> Asked<'_> {
+        let sized = |kind| text.strip_prefix(kind)?.rsplit_once(SEPARATOR);
+        match (sized(RANGE), sized(HASH)) {
+            (Some((column, interval)), _) => Asked { column, interval: interval.parse().ok(), partitions: None },
+            (_, Some((column, partitions))) => Asked { column, interval: None, partitions: partitions.parse().ok() },
+            _ => Asked { column: text, interval: None, partitions: None },
+        }
+    }
+
+    /// Its own, or that of `chunk_time_interval`.
+    pub fn width(&self, args: &Bound<'_>, column: &ColumnDef) -> Result<Option<i64>> {
+        self.interval.map_or_else(|| width(args.argument("chunk_time_interval"), &column.ty), |own| Ok(Some(own)))
+    }
+}
+
+/// `by_range('time', INTERVAL '1 day')` as the text that `create_hypertable` reads back.
+pub fn by_range(args: &Bound<'_>) -> Result<Vec<Row>> {
+    refuse_given(args, "partition_func")?;
+    let column = args.text("column_name").unwrap_or_default();
+    let interval = width(args.argument("partition_interval"), &PgType::Timestamptz)?;
+    let interval = interval.map(|width| width.to_string()).unwrap_or_default();
+    Ok(vec![vec![Value::text(format!("{RANGE}{column}{SEPARATOR}{interval}"))]])
+}
+
+pub fn by_hash(args: &Bound<'_>) -> Result<Vec<Row>> {
+    refuse_given(args, "partition_func")?;
+    let column = args.text("column_name").unwrap_or_default();
+    let partitions = args.int("number_partitions")?.unwrap_or_default();
+    Ok(vec![vec![Value::text(format!("{HASH}{column}{SEPARATOR}{partitions}"))]])
+}
+
+pub(super) fn column<'a>(table: &'a TableDef, name: &str) -> Result<&'a ColumnDef> {
+    table
+        .column(name)
+        .ok_or_else(|| Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist")))
+}
+
+pub(super) fn check_time_type(host: &mut Host<'_>, time: &ColumnDef) -> Result<()> {
+    match time.ty.unlimited() {
+        PgType::Timestamptz | PgType::Date | PgType::Int2 | PgType::Int4 | PgType::Int8 => Ok(()),
+        PgType::Timestamp => {
+            let message = format!(
+                "column type \"{}\" used for \"{}\" does not follow best practices",
+                time.ty.unlimited(),
+                time.name
+            );
+            host.notice(Notice::warning(SqlState::new("01000"), message).hint("Use datatype TIMESTAMPTZ instead."));
+            Ok(())
+        }
+        _ => Err(Error::new(SqlState::new("42P16"), format!("invalid type for dimension \"{}\"", time.name))
+            .hint("Use an integer, timestamp, or date type.")),
+    }
+}
+
+pub(super) fn refuse_given(args: &Bound<'_>, name: &str) -> Result<()> {
+    if args.value(name).is_null() { Ok(()) } else { Err(Error::unsupported(format!("argument {name}"))) }
+}
+
+pub(super) fn space_dimension(
+    host: &mut Host<'_>,
+    table: &TableDef,
+    name: &str,
+    partitions: Option<i64>,
+    nodes: usize,
+) -> Result<SpaceDimension> {
+    let column = column(table, name)?.id;
+    let partitions = checked_partitions(partitions.unwrap_or(nodes as i64))?;
+    if usize::from(partitions) < nodes {
+        warn_few_partitions(host, name);
+    }
+    Ok(SpaceDimension { column, partitions })
+}
+
+fn checked_partitions(partitions: i64) -> Result<u16> {
+    match u16::try_from(partitions) {
+        Ok(count) if (1..=PARTITIONS_MAX).contains(&count) => Ok(count),
+        _ => Err(Error::new(
+            SqlState::INVALID_PARAMETER_VALUE,
+            format!("invalid number of partitions: must be between 1 and {PARTITIONS_MAX}"),
+        )),
+    }
+}
+
+fn warn_few_partitions(host: &mut Host<'_>, column: &str) {
+    let message = format!("insufficient number of partitions for dimension \"{column}\"");
+    host.notice(
+        Notice::warning(SqlState::new("01000"), message)
+            .detail("There are not enough partitions to make use of all data nodes.")
+            .hint(format!(
+                "Increase the number of partitions in dimension \"{column}\" to match or exceed the number of attached data nodes."
+            )),
+    );
+}
+
+pub(super) fn not_null_notice(column: &ColumnDef) -> Notice {
+    let message = format!("adding not-null constraint to column \"{}\"", column.name);
+    Notice::notice(message).detail("Dimensions cannot have NULL values.")
+}
+
+/// The first hash dimension places the rows; all others are [`Hypertable::further`].
+pub fn add_dimension(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    let (table, hypertable) = host.hypertable(args.text("hypertable"))?;
+    host.check_owner(&table)?;
+    refuse_given(args, "partitioning_func")?;
+    let asked = Asked::of(args.text("column_name").unwrap_or_default());
+    let invalid = |text| Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
+    let partitions = asked.partitions.or(args.int("number_partitions")?);
+    match (partitions.is_some(), asked.interval.is_some() || !args.value("chunk_time_interval").is_null()) {
+        (true, true) => return invalid("cannot specify both the number of partitions and an interval"),
+        (false, false) => return invalid("must specify either the number of partitions or an interval"),
+        _ => {}
+    }
+    let column = column(&table, asked.column)?;
+    let is_new = hypertable.partitioning_of(column.id).is_none();
+    // Dimensions have no ids of their own here.
+    let id = Value::Int(i64::from(hypertable.id) * 2);
+    let row =
+        vec![id, Value::text(&table.schema), Value::text(&table.name), Value::text(&column.name), Value::Bool(is_new)];
+    if !is_new {
+        let message = format!("column \"{}\" is already a dimension", column.name);
+        if !args.bool("if_not_exists", false) {
+            return Err(Error::new(SqlState::DUPLICATE_DIMENSION, message));
+        }
+        host.notice(Notice::notice(format!("{message}, skipping")));
+        return Ok(vec![row]);
+    }
+    let partitioning = match partitions {
+        Some(_) if hypertable.space.is_none() => {
+            let space = space_dimension(host, &table, &column.name, partitions, hypertable.data_nodes.len())?;
+            return place_by(host, &table, Hypertable { space: Some(space), ..hypertable }).map(|()| vec![row]);
+        }
+        Some(count) => Partitioning::Hash(checked_partitions(count)?),
+        None => {
+            check_time_type(host, column)?;
+            let width = asked.width(args, column)?.expect("an interval was given");
+            if column.nullable {
+                host.notice(not_null_notice(column));
+                tokio::runtime::Handle::current().block_on(host.session.set_not_null(&table, column))?;
+            }
+            Partitioning::Range(width)
+        }
+    };
+    let dimension = Dimension { column: column.id, partitioning };
+    host.change(CatalogChange::SetFurtherDimension { table: table.id, dimension })?;
+    let detail = "Chunks are cut by the first time dimension and the first space dimension.";
+    host.notice(Notice::notice(format!("dimension \"{}\" makes no further chunks", column.name)).detail(detail));
+    Ok(vec![row])
+}
+
+/// Equal keys must lie in one chunk, so rows that are there already are placed again.
+fn place_by(host: &mut Host<'_>, table: &TableDef, hypertable: Hypertable) -> Result<()> {
+    let compressed = hypertable.compression.is_some();
+    let change = CatalogChange::MakeHypertable { table: table.id, hypertable };
+    if host.is_empty(table) {
+        return host.change(change);
+    }
+    let session = &mut *host.session;
+    tokio::runtime::Handle::current().block_on(async {
+        if compressed || session.catalog().await.aggregates_over(table.id).next().is_some() {
+            let what =
+                "a first space dimension for a hypertable that has rows, and compression or continuous aggregates";
+            return Err(Error::unsupported(what));
+        }
+        session.rewrite_table(table, "*", vec![change]).await
+    })
+}
+
+pub fn set_chunk_time_interval(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    let (table, hypertable) = host.hypertable(args.text("hypertable"))?;
+    host.check_owner(&table)?;
+    let column = chosen(&table, &hypertable, args, Kind::Time)?;
+    let width = width(args.argument("chunk_time_interval"), &column.ty)?.ok_or_else(|| {
+        Error::new(SqlState::INVALID_PARAMETER_VALUE, "invalid interval: an explicit interval must be specified")
+    })?;
+    host.change(match column.id == hypertable.time_column {
+        true => CatalogChange::SetSlicing {
+            table: table.id,
+            slicing: TimeSlicing::new(width).expect("widths are positive"),
+        },
+        false => further(&table, column, Partitioning::Range(width)),
+    })?;
+    Ok(vec![void()])
+}
+
+pub fn set_number_partitions(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    let (table, hypertable) = host.hypertable(args.text("hypertable"))?;
+    host.check_owner(&table)?;
+    let partitions = checked_partitions(args.int("number_partitions")?.unwrap_or_default())?;
+    let column = chosen(&table, &hypertable, args, Kind::Space)?;
+    if hypertable.space.as_ref().is_none_or(|space| space.column != column.id) {
+        host.change(further(&table, column, Partitioning::Hash(partitions)))?;
+        return Ok(vec![void()]);
+    }
+    if usize::from(partitions) < hypertable.data_nodes.len() {
+        warn_few_partitions(host, &column.name);
+    }
+    host.change(CatalogChange::SetPartitions { table: table.id, partitions })?;
+    Ok(vec![void()])
+}
+
+fn further(table: &TableDef, column: &ColumnDef, partitioning: Partitioning) -> CatalogChange {
+    CatalogChange::SetFurtherDimension { table: table.id, dimension: Dimension { column: column.id, partitioning } }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Kind {
+    Time,
+    Space,
+}
+
+/// The column of the dimension that `dimension_name` names, or of the only one of its kind.
+fn chosen<'t>(table: &'t TableDef, hypertable: &Hypertable, args: &Bound<'_>, kind: Kind) -> Result<&'t ColumnDef> {
+    let name = args.text("dimension_name");
+    let of_kind =
+        |dimension: &Dimension| matches!(dimension.partitioning, Partitioning::Range(_)) == (kind == Kind::Time);
+    let columns = hypertable.declared().filter(of_kind).filter_map(|dimension| table.column_by_id(dimension.column));
+    let mut columns = columns.filter(|column| name.is_none_or(|name| name == column.name));
+    match (columns.next(), columns.next()) {
+        (Some(column), None) => Ok(column),
+        (Some(_), Some(_)) => {
+            let kind = if kind == Kind::Time { "time" } else { "space" };
+            let text = format!("hypertable \"{}\" has multiple {kind} dimensions", table.name);
+            Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text)
+                .hint("An explicit dimension name must be specified."))
+        }
+        (None, _) => {
+            let text = format!("hypertable \"{}\" does not have a matching dimension", table.name);
+            Err(Error::new(SqlState::DIMENSION_NOT_EXIST, text))
+        }
+    }
+}
