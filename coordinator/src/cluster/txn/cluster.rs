@@ -17,7 +17,7 @@ use super::serializable::Changes;
 use super::transaction::Transaction;
 use crate::cluster::catalog::{Catalog, CatalogChange, CatalogState};
 use crate::cluster::ingest::NewChunks;
-use futures::future::{BoxFuture, join_all};
+use futures::future::{BoxFuture, OptionFuture, join_all};
 use parking_lot::{Mutex, RwLock};
 use proto::{Clock, ClusterId, CommitSeq, DataNode, Error, NodeName, Result, Rng};
 use std::collections::BTreeSet;
@@ -325,9 +325,13 @@ impl Cluster {
 
     /// Runs `work` to its end even when the caller goes away; `close` waits for it.
     pub(super) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+        let (give, given) = oneshot::channel();
         let mut tasks = self.tasks.lock();
         while tasks.try_join_next().is_some() {}
-        tasks.spawn(work);
+        tasks.spawn(async move { OptionFuture::from(given.await.ok()).await.unwrap_or(()) });
+        drop(tasks);
+        // Not under the lock: a runtime that shuts down drops the work at once, and a dropped transaction spawns its abort.
+        drop(give.send(work));
     }
 
     /// Does `work` again and again with a pause before each time, until the cluster is closed or dropped.

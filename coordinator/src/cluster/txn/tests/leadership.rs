@@ -142,3 +142,18 @@ async fn a_panic_behind_the_decision_aborts_nothing_that_is_in_the_log() {
     assert!(world.dn1.committed(txn).is_some() && world.dn2.committed(txn).is_some(), "as the log says");
     insert(&cluster, &table, &DEVICES).await.1.unwrap();
 }
+
+#[test]
+fn a_runtime_shuts_down_under_a_commit() {
+    let (done, waiting) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let (_world, cluster, table) = runtime.block_on(World::with_table(1));
+        let (txn, handle) = (runtime.block_on(begin_insert(&cluster, &table)), runtime.handle().clone());
+        drop(runtime);
+        let _inside = handle.enter();
+        drop(cluster.see_through(super::super::commit::run(txn)));
+        done.send(()).unwrap();
+    });
+    waiting.recv_timeout(Duration::from_secs(20)).expect("nobody waits for a lock that it holds itself");
+}
