@@ -321,3 +321,25 @@ async fn blocks_functions_and_procedures_see_what_they_wrote() {
     let row = session.client.query_one(&statement, &[&5]).await.unwrap();
     assert_eq!((row.get::<_, i64>(0), row.get::<_, i64>(1)), (-5, -6));
 }
+
+/// Npgsql, pgx and tokio-postgres ask for all results in binary.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_record_of_create_hypertable_comes_in_binary() {
+    struct Raw(Vec<u8>);
+    impl<'a> tokio_postgres::types::FromSql<'a> for Raw {
+        fn from_sql(_: &Type, raw: &'a [u8]) -> Result<Raw, Box<dyn std::error::Error + Sync + Send>> {
+            Ok(Raw(raw.to_vec()))
+        }
+
+        fn accepts(ty: &Type) -> bool {
+            *ty == Type::RECORD
+        }
+    }
+    let cluster = crate::cluster::Cluster::start(crate::cluster::Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run(r#"CREATE TABLE "a,""b" (time timestamptz NOT NULL)"#).await;
+    let row = session.client.query_one(r#"SELECT create_hypertable('"a,""b"', 'time')"#, &[]).await.unwrap();
+    let field = |oid: u32, bytes: &[u8]| [&oid.to_be_bytes(), &(bytes.len() as u32).to_be_bytes(), bytes].concat();
+    let fields = [field(23, &1_i32.to_be_bytes()), field(19, b"public"), field(19, b"a,\"b"), field(16, &[1])];
+    assert_eq!(row.get::<_, Raw>(0).0, [4_i32.to_be_bytes().to_vec(), fields.concat()].concat());
+}

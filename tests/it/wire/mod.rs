@@ -3,6 +3,7 @@
 
 mod extended;
 mod notifications;
+mod npgsql;
 mod savepoints;
 mod settings;
 mod simple;

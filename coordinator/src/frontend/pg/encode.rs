@@ -2,21 +2,36 @@
 
 use super::rows::Format;
 use arrow::array::ArrayRef;
+use arrow::datatypes::Field;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
-use engine::types::{ColumnBinary, ColumnText, TimeContext, parse_scalar, scalar_from_binary, utf8};
+use engine::types::{
+    ColumnBinary, ColumnText, TimeContext, parse_scalar, record_fields, scalar_from_binary, utf8, write_record_binary,
+};
 use proto::{Error, Result};
 
 /// Writes the values of one column of one batch.
 pub(super) enum ColumnWriter {
     Text(ColumnText),
     Binary(ColumnBinary),
+    /// In binary: their texts, and the types of their fields.
+    Records(Box<(ColumnText, Vec<PgType>, TimeContext)>),
 }
 
 impl ColumnWriter {
-    pub(super) fn new(ty: &PgType, array: &ArrayRef, format: Format, context: &TimeContext) -> Result<ColumnWriter> {
+    pub(super) fn new(
+        ty: &PgType,
+        field: &Field,
+        array: &ArrayRef,
+        format: Format,
+        context: &TimeContext,
+    ) -> Result<ColumnWriter> {
         match format {
             Format::Text => ColumnText::new(array, ty, &context.formatter()).map(ColumnWriter::Text),
+            Format::Binary if let Some(types) = record_fields(field) => {
+                let texts = ColumnText::new(array, ty, &context.formatter())?;
+                Ok(ColumnWriter::Records(Box::new((texts, types, *context))))
+            }
             Format::Binary => ColumnBinary::new(array, ty).map(ColumnWriter::Binary),
         }
     }
@@ -25,6 +40,7 @@ impl ColumnWriter {
         match self {
             ColumnWriter::Text(column) => column.is_null(row),
             ColumnWriter::Binary(column) => column.is_null(row),
+            ColumnWriter::Records(records) => records.0.is_null(row),
         }
     }
 
@@ -36,6 +52,11 @@ impl ColumnWriter {
                 Ok(())
             }
             ColumnWriter::Binary(column) => column.write(row, out),
+            ColumnWriter::Records(records) => {
+                let ((texts, types, context), mut text) = (&**records, Vec::new());
+                texts.write(row, &mut text);
+                write_record_binary(utf8(&text)?, types, context, out)
+            }
         }
     }
 }

@@ -147,8 +147,9 @@ impl Rows {
             let message = format!("a result of {} columns came with {}", columns.len(), batch.num_columns());
             return Err(Error::internal(message));
         }
-        let writers = columns.iter().zip(batch.columns()).zip(formats);
-        let writers = writers.map(|((column, array), format)| ColumnWriter::new(&column.ty, array, *format, context));
+        let writers = columns.iter().zip(batch.schema_ref().fields()).zip(batch.columns()).zip(formats);
+        let writers = writers
+            .map(|(((column, field), array), format)| ColumnWriter::new(&column.ty, field, array, *format, context));
         Ok(Rows { writers: writers.collect::<Result<_>>()? })
     }
 

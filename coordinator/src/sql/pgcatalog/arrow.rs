@@ -24,7 +24,9 @@ impl RowSet {
     /// # Errors
     /// `XX000` when a value is not of its column's type; never for results of this module.
     pub fn to_batch(&self) -> Result<RecordBatch> {
-        let schema = RowSet::schema(&self.columns);
+        let mut fields = self.columns.iter().map(|(name, ty)| field(name, ty)).collect::<Vec<_>>();
+        self.records.iter().for_each(|(at, types)| engine::types::set_record_fields(&mut fields[*at], types));
+        let schema = Arc::new(Schema::new(fields));
         let mut arrays = Vec::with_capacity(self.columns.len());
         for (index, field) in schema.fields().iter().enumerate() {
             let values: Vec<&Value> = self.rows.iter().map(|row| &row[index]).collect();

@@ -100,10 +100,13 @@ pub fn execute(
     let mut ctx = Context::new(catalog, host, params);
     let mut rows = run::run(&mut ctx, None, &bound)?;
     if call {
-        return Ok(RowSet { columns: Vec::new(), rows: Vec::new() });
+        return Ok(RowSet { columns: Vec::new(), rows: Vec::new(), records: Vec::new() });
     }
     cast::name_columns(&mut ctx, &bound.columns, &mut rows)?;
-    Ok(RowSet { columns: bind::out_columns(&bound.columns), rows })
+    let records = bound.columns.iter().enumerate().filter(|(_, column)| column.ty == PgType::Record);
+    let records = records
+        .filter_map(|(at, column)| Some((at, column.fields.as_ref()?.iter().map(|(_, ty)| ty.clone()).collect())));
+    Ok(RowSet { columns: bind::out_columns(&bound.columns), rows, records: records.collect() })
 }
 
 /// Whether it is one of the system's relations.
@@ -126,7 +129,7 @@ pub fn relation(schema: Option<&str>, name: &str, catalog: &dyn SystemCatalog) -
     let columns: Vec<_> = columns.collect();
     let mut host = NoFunctions;
     cast::name_columns(&mut Context::new(catalog, &mut host, &[]), &columns, &mut rows)?;
-    Ok(Some(RowSet { columns: bind::out_columns(&columns), rows }))
+    Ok(Some(RowSet { columns: bind::out_columns(&columns), rows, records: Vec::new() }))
 }
 
 fn not_ours(statement: &Statement) -> Error {

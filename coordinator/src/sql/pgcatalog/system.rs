@@ -50,6 +50,8 @@ pub struct Role {
     pub admin_of: Vec<String>,
     pub bypass_rls: bool,
     pub replication: bool,
+    /// `name=value`, by the oid of the database that they are for; 0 is all.
+    pub settings: Vec<(u32, Vec<String>)>,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -193,6 +193,8 @@ impl Hash for Value {
 pub struct RowSet {
     pub columns: Vec<(String, PgType)>,
     pub rows: Vec<Row>,
+    /// Of columns that hold records: their places, and the types of the records' fields.
+    pub records: Vec<(usize, Vec<PgType>)>,
 }
 
 #[cfg(test)]

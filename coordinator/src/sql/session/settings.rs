@@ -28,8 +28,7 @@ pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
             let name = variable.to_string().to_lowercase().replace('"', "");
             let value = match &values[..] {
                 [only] if is_word(only, "default") => None,
-                values if is_list_of_names(&name) => Some(joined(values.iter().map(|value| quote_ident(&text(value))))),
-                values => Some(joined(values.iter().map(text))),
+                values => Some(list_value(&name, values.iter().map(text))),
             };
             assign(session, &name, value, *scope == Some(ContextModifier::Local)).await?;
         }
@@ -64,13 +63,10 @@ pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
     done("SET")
 }
 
-fn joined(values: impl Iterator<Item = String>) -> String {
-    values.collect::<Vec<_>>().join(", ")
-}
-
-/// Settings whose values are names, each of which may need quotes.
-fn is_list_of_names(name: &str) -> bool {
-    matches!(name, "search_path" | "temp_tablespaces")
+/// The one text that a setting has for several values. Where they are names, each may need quotes.
+pub(super) fn list_value(name: &str, values: impl Iterator<Item = String>) -> String {
+    let are_names = matches!(name, "search_path" | "temp_tablespaces");
+    values.map(|value| if are_names { quote_ident(&value) } else { value }).collect::<Vec<_>>().join(", ")
 }
 
 fn is_word(value: &Expr, word: &str) -> bool {

@@ -183,6 +183,18 @@ impl SystemCatalog for System {
                 login: role.login,
                 connection_limit: role.connection_limit,
                 valid_until_us: role.valid_until_us,
+                settings: {
+                    let of_databases =
+                        self.catalog.databases().filter_map(|of| Some((of.oid, role.database_settings.get(&of.name)?)));
+                    let all = [(0, &role.settings)]
+                        .into_iter()
+                        .chain(of_databases)
+                        .filter(|(_, settings)| !settings.is_empty());
+                    all.map(|(oid, settings)| {
+                        (oid, settings.iter().map(|(name, value)| format!("{name}={value}")).collect())
+                    })
+                    .collect()
+                },
                 member_of: role.member_of.iter().cloned().collect(),
                 admin_of: role.admin_of.iter().cloned().collect(),
                 // The first role owns what a fresh cluster has, and may do everything.

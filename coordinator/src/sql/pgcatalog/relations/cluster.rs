@@ -13,6 +13,7 @@ pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Op
     Some(match name {
         "pg_authid" | "pg_roles" => roles(name, fill, catalog),
         "pg_user" | "pg_shadow" => users(fill, catalog),
+        "pg_db_role_setting" => role_settings(fill, catalog),
         "pg_auth_members" => members(fill, catalog),
         "pg_database" => databases(fill, catalog),
         "pg_extension" => extensions(fill, catalog),
@@ -39,6 +40,7 @@ pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Op
 
 fn roles(relation: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let roles = catalog.roles().into_iter().map(|role| {
+        let config = config(&role);
         let mut row = fill.row([
             ("oid", int(role.oid)),
             ("rolname", Value::text(role.name)),
@@ -55,6 +57,9 @@ fn roles(relation: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         // Verifiers are never shown, not even to superusers.
         let password = if relation == "pg_roles" { Value::text("********") } else { Value::Null };
         fill.set(&mut row, "rolpassword", password);
+        if relation == "pg_roles" {
+            fill.set(&mut row, "rolconfig", config);
+        }
         row
     });
     let has_owner = catalog.roles().iter().any(|role| role.oid == 6171);
@@ -69,9 +74,31 @@ fn roles(relation: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
     roles.chain(owner).collect()
 }
 
+/// Its settings for all databases.
+fn config(role: &crate::sql::pgcatalog::system::Role) -> Value {
+    role.settings
+        .iter()
+        .find(|(database, _)| *database == 0)
+        .map_or(Value::Null, |(_, settings)| Value::texts(settings))
+}
+
+fn role_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = catalog.roles().into_iter().flat_map(|role| {
+        role.settings.into_iter().map(move |(database, settings)| {
+            fill.row([
+                ("setdatabase", int(database)),
+                ("setrole", int(role.oid)),
+                ("setconfig", Value::texts(settings)),
+            ])
+        })
+    });
+    rows.collect()
+}
+
 fn users(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let users = catalog.roles().into_iter().filter(|role| role.login).map(|role| {
         fill.row([
+            ("useconfig", config(&role)),
             ("usename", Value::text(role.name)),
             ("usesysid", int(role.oid)),
             ("usecreatedb", Value::Bool(role.create_db)),

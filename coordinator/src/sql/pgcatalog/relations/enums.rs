@@ -8,6 +8,10 @@ use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
 use engine::PgType;
 
+/// PostgreSQL's oids of `…_in`, `…_out`, `…_recv` and `…_send`.
+const ENUM_FUNCTIONS: [u32; 4] = [3506, 3507, 3532, 3533];
+const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
+
 /// A type's name, with its schema where the name alone would not find it.
 pub(super) fn type_name(catalog: &dyn SystemCatalog, ty: &PgType) -> String {
     match ty {
@@ -55,6 +59,11 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("typelem", int(own.ty.oid)),
             ("typstorage", Value::text("x")),
         ];
+        // Drivers tell arrays by these.
+        let functions =
+            |oids: [u32; 4]| ["typinput", "typoutput", "typreceive", "typsend"].into_iter().zip(oids.map(int));
+        let (label, array) =
+            (label.into_iter().chain(functions(ENUM_FUNCTIONS)), array.into_iter().chain(functions(ARRAY_FUNCTIONS)));
         rows.push(fill.row(common(own.ty.oid, &own.ty.name).into_iter().chain(label)));
         rows.push(fill.row(common(own.ty.array_oid, &format!("_{}", own.ty.name)).into_iter().chain(array)));
     }

@@ -157,6 +157,7 @@ impl SystemCatalog for Tutorial {
             create_db: all,
             login: true,
             connection_limit: -1,
+            settings: Vec::new(),
             valid_until_us: None,
             member_of: Vec::new(),
             admin_of: Vec::new(),

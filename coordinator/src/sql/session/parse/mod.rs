@@ -7,6 +7,7 @@
 //! constants.
 
 mod backup;
+mod clauses;
 mod comment;
 mod domain;
 mod element;
@@ -266,6 +267,11 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     if let Some(command) = own::command(&significant).or_else(|| backup::command(&significant).map(Command::Backup)) {
         return Ok(Parsed { command, text, offset, only: Vec::new(), sighting: None });
     }
+    let rewritten = clauses::rewritten(&significant);
+    let (tokens, significant) = match &rewritten {
+        Some(rewritten) => (&rewritten[..], rewritten.iter().collect()),
+        None => (tokens, significant),
+    };
     if let Some(clause) = comment::clause(&significant) {
         let object = match (clause.part(), clause.as_drop()) {
             (None, Some(drop)) => match read(sql, &drop, |parser| parser.parse_statement())?.0 {
