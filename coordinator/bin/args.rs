@@ -62,7 +62,7 @@ pub enum Command {
     Node(Node),
     /// Runs statements: those of --command, of a script on stdin, or as you type them
     Sql(SqlClient),
-    /// Brings tables of text, as people and spreadsheets save them, into a table
+    /// Brings tables of text, as people and spreadsheets save them, into a table; or a whole database of a TimescaleDB
     Import(Import),
     /// Writes the whole cluster, as of one moment, to a folder or to S3: what has changed since the last backup there
     Backup(Backup),

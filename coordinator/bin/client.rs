@@ -3,7 +3,7 @@
 use crate::client_tls::Encrypted;
 use anyhow::Context;
 use proto::tls::ClientTls;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use tokio_postgres::config::SslMode;
 use tokio_postgres::{Client, NoTls};
 
@@ -46,20 +46,28 @@ impl Login {
     /// # Errors
     /// When there is no server, or it does not let one in.
     pub async fn connect(&self, config: &tokio_postgres::Config) -> anyhow::Result<Client> {
-        let failed = || format!("cannot connect to {}", self.sql_addr);
-        let Some(file) = &self.ca_file else {
-            let (client, connection) = config.connect(NoTls).await.with_context(failed)?;
-            tokio::spawn(connection);
-            return Ok(client);
-        };
-        let text = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
-        let tls = ClientTls::trusting(&text).with_context(|| format!("cannot use {}", file.display()))?;
-        let mut config = config.clone();
-        config.ssl_mode(SslMode::Require);
-        let (client, connection) = config.connect(Encrypted(tls)).await.with_context(failed)?;
-        tokio::spawn(connection);
-        Ok(client)
+        connect(config, self.ca_file.as_deref(), &self.sql_addr).await
     }
+}
+
+/// Encrypted if there is a CA; `place` is for messages.
+///
+/// # Errors
+/// When there is no server, or it does not let one in.
+pub async fn connect(config: &tokio_postgres::Config, ca_file: Option<&Path>, place: &str) -> anyhow::Result<Client> {
+    let failed = || format!("cannot connect to {place}");
+    let Some(file) = ca_file else {
+        let (client, connection) = config.connect(NoTls).await.with_context(failed)?;
+        tokio::spawn(connection);
+        return Ok(client);
+    };
+    let text = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+    let tls = ClientTls::trusting(&text).with_context(|| format!("cannot use {}", file.display()))?;
+    let mut config = config.clone();
+    config.ssl_mode(SslMode::Require);
+    let (client, connection) = config.connect(Encrypted(tls)).await.with_context(failed)?;
+    tokio::spawn(connection);
+    Ok(client)
 }
 
 #[derive(clap::Args)]
@@ -74,7 +82,8 @@ pub struct SqlClient {
 
 #[derive(clap::Args)]
 pub struct Import {
-    /// CSV and the like, packed with gzip or zstd or not; folders of them
+    /// CSV and the like, packed with gzip or zstd or not; folders of them. Or a database of a TimescaleDB or a PostgreSQL:
+    /// `postgres://user@host:port/database`, whose password may be the environment variable SERIATIM_SOURCE_PASSWORD
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
 
@@ -114,13 +123,17 @@ pub struct Import {
     #[arg(long, value_name = "COLUMN")]
     pub text: Vec<String>,
 
-    /// Leaves this column out
+    /// Leaves this column out; of a database, the rows of this table
     #[arg(long, value_name = "COLUMN")]
     pub skip: Vec<String>,
 
     /// Loads a file although it was loaded before
     #[arg(long)]
     pub again: bool,
+
+    /// Encrypts the connection to a source database, and takes only one with a certificate of the CA in this file
+    #[arg(long, value_name = "FILE")]
+    pub source_ca_file: Option<PathBuf>,
 
     /// That load at the same time [default: one for each core]
     #[arg(long, value_name = "COUNT")]

@@ -68,7 +68,11 @@ fn main() -> ExitCode {
 fn start_log(args: &Args) -> anyhow::Result<()> {
     // The parser tells of every statement as it was typed, with its passwords.
     let silent = "sqlparser=info".parse().context("a filter of our own")?;
-    let filter = EnvFilter::try_new(&args.log).unwrap_or_default().add_directive(silent);
+    let mut filter = EnvFilter::try_new(&args.log).unwrap_or_default().add_directive(silent);
+    if matches!(args.command, Command::Import(_)) {
+        // The notices of statements that the user never saw.
+        filter = filter.add_directive("tokio_postgres=warn".parse().context("a filter of our own")?);
+    }
     let log = fmt::layer().with_ansi(std::io::stderr().is_terminal()).with_writer(std::io::stderr);
     let log = match args.log_format {
         LogFormat::Text => log.with_filter(filter).boxed(),

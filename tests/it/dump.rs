@@ -9,7 +9,7 @@ use std::process::Command;
 use tokio_postgres::config::Host;
 
 /// What a plain PostgreSQL knows, too.
-const TABLES: &str = "
+pub const TABLES: &str = "
 CREATE SCHEMA \"Plant\";
 CREATE TYPE state AS ENUM ('on', 'off');
 CREATE SEQUENCE tickets START 5;
@@ -40,7 +40,7 @@ GRANT SELECT (id, name), UPDATE (ip) ON devices TO pg_monitor WITH GRANT OPTION;
 REVOKE ALL ON FUNCTION name_of(int) FROM PUBLIC; GRANT EXECUTE ON FUNCTION name_of(int) TO pg_monitor;
 ";
 
-const QUESTIONS: [&str; 12] = [
+pub const QUESTIONS: [&str; 12] = [
     "SELECT tablename, policyname, permissive, roles, cmd, with_check IS NULL, rowsecurity FROM pg_policies JOIN pg_tables USING (tablename) ORDER BY 2",
     "SELECT attname, attacl FROM pg_attribute WHERE attrelid = 'devices'::regclass AND attacl IS NOT NULL ORDER BY attnum",
     "SELECT proacl FROM pg_proc WHERE proname = 'name_of'",
@@ -88,6 +88,7 @@ async fn a_dump_brings_everything_back() {
     let script = format!(
         "CREATE EXTENSION IF NOT EXISTS timescaledb;\n{TABLES}
         SELECT create_hypertable('\"Plant\".readings', 'time', 'device', 4, chunk_time_interval => interval '10 days', migrate_data => true);
+        SELECT add_dimension('\"Plant\".readings', 'v', 2);
         ALTER TABLE \"Plant\".readings SET (timescaledb.compress, timescaledb.compress_segmentby = 'device', timescaledb.compress_orderby = 'time DESC');
         CREATE MATERIALIZED VIEW weekly WITH (timescaledb.continuous) AS
         SELECT time_bucket('1 week', time), count(*) AS n FROM \"Plant\".readings GROUP BY 1;"
@@ -105,7 +106,7 @@ async fn a_dump_brings_everything_back() {
     assert_eq!(after.value("SELECT count(*), sum(n) FROM weekly").await, "6|41");
     let found = after.rows(hypertables).await;
     assert_eq!(found, before.unwrap().rows(hypertables).await);
-    assert_eq!((found.len(), found[0][2].as_deref(), found[0][4].as_deref()), (1, Some("2"), Some("t")));
+    assert_eq!((found.len(), found[0][2].as_deref(), found[0][4].as_deref()), (1, Some("3"), Some("t")));
     restored(&cluster, "again", &dumped(&host, port, "after").await).await;
     // Rows come in another order, and the sequences were asked in between.
     let lines = |dump: &str| {

@@ -47,6 +47,7 @@ mod group;
 mod history;
 mod http;
 mod import;
+mod import_database;
 mod jobs;
 #[cfg(feature = "failpoints")]
 mod killpoints;

@@ -22,7 +22,7 @@ const PART_ROWS: usize = 20_000;
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Where the parts are noted that were loaded.
-const NOTES: &str = "CREATE TABLE IF NOT EXISTS seriatim_imports (contents text, target text, part bigint, rows bigint, \
+pub const NOTES: &str = "CREATE TABLE IF NOT EXISTS seriatim_imports (contents text, target text, part bigint, rows bigint, \
      loaded_at timestamptz DEFAULT now(), PRIMARY KEY (contents, target, part))";
 /// The part that says that all others are there.
 const WHOLE: i64 = -1;
@@ -47,7 +47,7 @@ pub async fn connect(login: &Login, time_zone: &str) -> anyhow::Result<Client> {
 }
 
 /// What the server said.
-fn told(error: &tokio_postgres::Error) -> anyhow::Error {
+pub fn told(error: &tokio_postgres::Error) -> anyhow::Error {
     match error.as_db_error() {
         Some(db) => {
             let detail = db.detail().map(|detail| format!(" ({detail})")).unwrap_or_default();
@@ -320,7 +320,7 @@ fn progress(plan: &Plan, done: u64, elapsed: Duration) {
 }
 
 /// To the terminal; whether anybody reads it is no matter.
-fn whisper(text: &str) {
+pub fn whisper(text: &str) {
     let mut out = std::io::stderr().lock();
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
 }

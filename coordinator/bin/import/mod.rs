@@ -1,9 +1,11 @@
 //! `seriatim import`: tables of text as people save them, JSON and Parquet, into a table of the server's.
 //!
 //! `encoding` files as text · `record` rows and their fields · `layout` where a table of text lies · `objects` JSON · `parquet` ·
-//! `number`, `moment`, `column` what values are · `plan` all of that for a file, read once · `load` the rows on their way.
+//! `number`, `moment`, `column` what values are · `plan` all of that for a file, read once · `load` the rows on their way ·
+//! `database` all of another server's database.
 
 mod column;
+mod database;
 mod encoding;
 mod layout;
 mod load;
@@ -31,6 +33,9 @@ const ENDINGS: [&str; 12] =
 /// # Errors
 /// For a file that is not understood, and for rows that the server does not take.
 pub async fn run(args: Import) -> anyhow::Result<()> {
+    if let Some(address) = args.files.iter().filter_map(|file| file.to_str()).find(|text| database::is_address(text)) {
+        return database::run(address, &args).await;
+    }
     let hints = Hints { order: args.date_order, decimal: args.decimal };
     let separator = args.separator.as_deref().map(separator).transpose()?;
     let wishes = Wishes { separator, hints, texts: args.text, skipped: args.skip };

@@ -1,0 +1,95 @@
+//! The database that is brought over, at one snapshot. Nothing is written to it.
+
+use super::super::load::told;
+use anyhow::{Context, anyhow, bail};
+use std::path::Path;
+use tokio_postgres::config::{Host, SslMode};
+use tokio_postgres::{Client, Config, Row};
+
+/// Texts as the server reads them back, and an error in the place of rows that a policy would hide.
+const SETTINGS: &str = "SET TimeZone = 'UTC'; SET DateStyle = 'ISO'; SET IntervalStyle = 'postgres'; SET extra_float_digits = 3; \
+    SET bytea_output = 'hex'; SET lc_monetary = 'C'; SET standard_conforming_strings = on; SET row_security = off; \
+    SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET jit = off; SET search_path = pg_catalog";
+
+/// Names in `public`, and those of extensions wherever they are, are written without their schema.
+const FACTS: &str = "SELECT current_database()::text, current_setting('server_version'), \
+    (SELECT extversion FROM pg_extension WHERE extname = 'timescaledb'), has_table_privilege('pg_authid', 'SELECT'), \
+    set_config('search_path', (SELECT concat_ws(', ', 'public', string_agg(extnamespace::regnamespace::text, ', ')) \
+        FROM pg_extension WHERE extname LIKE 'timescaledb%'), false)";
+
+/// They may lie in any schema.
+const CHUNKS: &str = "SELECT c.oid FROM _timescaledb_catalog.chunk, pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
+    WHERE (nspname, relname) = (schema_name, table_name)";
+
+pub struct Source {
+    pub client: Client,
+    /// Its address without user and password.
+    pub name: String,
+    pub version: String,
+    pub has_timescaledb: bool,
+    objects: String,
+    target_database: String,
+}
+
+impl Source {
+    /// # Errors
+    /// When it cannot be reached, or is too old. None tells the password.
+    pub async fn open(address: &str, ca_file: Option<&Path>, target_database: &str) -> anyhow::Result<Source> {
+        let form = || anyhow!("the source is written postgres://user:password@host:port/database");
+        let mut config = address.parse::<Config>().map_err(|_| form())?;
+        if let (None, Ok(password)) = (config.get_password(), std::env::var("SERIATIM_SOURCE_PASSWORD")) {
+            config.password(password);
+        }
+        if config.get_ssl_mode() == SslMode::Require && ca_file.is_none() {
+            bail!("sslmode=require needs --source-ca-file, with the CA of the source's certificate");
+        }
+        let host = match config.get_hosts().first().ok_or_else(form)? {
+            Host::Tcp(name) => name.clone(),
+            Host::Unix(folder) => folder.display().to_string(),
+        };
+        let place = format!("{host}:{}", config.get_ports().first().unwrap_or(&5432));
+        config.application_name("seriatim import");
+        let client = crate::client::connect(&config, ca_file, &place).await?;
+        client.batch_execute(SETTINGS).await.map_err(|error| told(&error))?;
+        let facts = client.query_one(FACTS, &[]).await.map_err(|error| told(&error))?;
+        let (database, postgres, timescaledb): (&str, &str, Option<&str>) = (facts.get(0), facts.get(1), facts.get(2));
+        let major =
+            |version: &str| version.split(|c: char| !c.is_ascii_digit()).next().and_then(|n| n.parse::<u32>().ok());
+        if major(postgres) < Some(13) || timescaledb.is_some_and(|version| major(version) < Some(2)) {
+            bail!("the source must be PostgreSQL 13 or later, with TimescaleDB 2 or none; pg_dump brings older ones");
+        }
+        let objects = include_str!("objects.sql")
+            .replace("{roles}", if facts.get(3) { "pg_authid" } else { "pg_roles" })
+            .replace("{chunks}", if timescaledb.is_some() { CHUNKS } else { "0" });
+        let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; SELECT 1; SAVEPOINT start";
+        client.batch_execute(begin).await.map_err(|error| told(&error))?;
+        Ok(Source {
+            name: format!("postgres://{place}/{database}"),
+            version: format!(
+                "PostgreSQL {postgres}{}",
+                timescaledb.map(|v| format!(", TimescaleDB {v}")).unwrap_or_default()
+            ),
+            has_timescaledb: timescaledb.is_some(),
+            objects,
+            target_database: target_database.to_owned(),
+            client,
+        })
+    }
+
+    /// The rows of a query, which may name what `objects.sql` defines.
+    ///
+    /// # Errors
+    /// The source's.
+    pub async fn ask(&self, query: &str) -> anyhow::Result<Vec<Row>> {
+        let query = format!("{}{query}", self.objects);
+        self.client.query(&query, &[&self.target_database]).await.map_err(|error| told(&error))
+    }
+
+    /// Goes on at the same snapshot after a statement has failed.
+    ///
+    /// # Errors
+    /// When the connection is gone.
+    pub async fn recover(&self) -> anyhow::Result<()> {
+        self.client.batch_execute("ROLLBACK TO start").await.context("the connection to the source is lost")
+    }
+}

@@ -1,0 +1,97 @@
+-- What rows need: roles, types, functions, tables and their keys. `steps.rs` says what a query gives.
+
+-- step: roles
+SELECT format('role %I', rolname), NULL, ARRAY[
+    format('CREATE ROLE %I %sLOGIN %sSUPERUSER %sCREATEDB %sCREATEROLE %sINHERIT %sBYPASSRLS CONNECTION LIMIT %s', rolname,
+        CASE WHEN NOT rolcanlogin THEN 'NO' END, CASE WHEN NOT rolsuper THEN 'NO' END, CASE WHEN NOT rolcreatedb THEN 'NO' END,
+        CASE WHEN NOT rolcreaterole THEN 'NO' END, CASE WHEN NOT rolinherit THEN 'NO' END,
+        CASE WHEN NOT rolbypassrls THEN 'NO' END, rolconnlimit)
+    || CASE WHEN rolpassword LIKE 'SCRAM-SHA-256$%' THEN format(' PASSWORD %L', rolpassword) ELSE '' END
+    || CASE WHEN rolvaliduntil IS NULL THEN '' ELSE format(' VALID UNTIL %L', rolvaliduntil) END], NULL
+FROM roles ORDER BY rolname;
+
+-- step: passwords
+SELECT format('password of role %I', rolname), NULL, NULL,
+    CASE WHEN rolpassword LIKE 'md5%' THEN 'it is kept as md5; set it anew' ELSE 'only a superuser of the source can read it' END
+FROM roles WHERE rolcanlogin AND rolpassword NOT LIKE 'SCRAM-SHA-256$%' ORDER BY rolname;
+
+-- step: memberships
+SELECT format('membership of %I in %s', r.rolname, m.roleid::regrole), NULL, ARRAY[
+    format('GRANT %s TO %I%s', m.roleid::regrole, r.rolname, CASE WHEN bool_or(m.admin_option) THEN ' WITH ADMIN OPTION' END)], NULL
+FROM pg_auth_members m JOIN roles r ON r.oid = m.member GROUP BY m.roleid, r.rolname ORDER BY 1;
+
+-- step: schemas
+SELECT format('schema %I', nspname), NULL, ARRAY[format('CREATE SCHEMA %I', nspname)], NULL FROM schemas ORDER BY 1;
+
+-- step: extensions
+SELECT format('extension %I', extname), NULL, ARRAY[format('CREATE EXTENSION IF NOT EXISTS %I', extname)], NULL
+FROM pg_extension WHERE extname NOT IN ('plpgsql', 'pg_stat_statements') ORDER BY 1;
+
+-- step: types
+SELECT format('type %s', t.oid::regtype), NULL, ARRAY[CASE typtype
+    WHEN 'e' THEN format('CREATE TYPE %s AS ENUM (%s)', t.oid::regtype,
+        (SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid))
+    ELSE format('CREATE DOMAIN %s AS %s%s%s%s', t.oid::regtype, format_type(typbasetype, typtypmod),
+        ' DEFAULT ' || pg_get_expr(typdefaultbin, 0), CASE WHEN typnotnull THEN ' NOT NULL' END,
+        (SELECT string_agg(format(' CONSTRAINT %I %s', conname, pg_get_constraintdef(oid)), '' ORDER BY conname)
+         FROM pg_constraint WHERE contypid = t.oid AND contype = 'c')) END],
+    CASE WHEN typtype NOT IN ('e', 'd') THEN 'of types there are enums and domains' END
+FROM types t ORDER BY t.oid;
+
+-- step: sequences
+SELECT format('sequence %s', c.name), c.name, ARRAY[
+    format('CREATE SEQUENCE %s AS %s INCREMENT BY %s MINVALUE %s MAXVALUE %s START WITH %s %sCYCLE', c.name, seqtypid::regtype,
+        seqincrement, seqmin, seqmax, seqstart, CASE WHEN NOT seqcycle THEN 'NO ' END)], NULL
+FROM relations c JOIN pg_sequence ON seqrelid = c.oid
+WHERE NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'i') ORDER BY c.oid;
+
+-- step: tables, vital
+SELECT format('table %s', c.name), c.name, ARRAY[format('CREATE TABLE %s (%s)', c.name, concat_ws(', ',
+    (SELECT string_agg(format('%I %s%s%s%s%s', attname, format_type(atttypid, atttypmod), repeat('[]', attndims - 1),
+        CASE WHEN attcollation <> t.typcollation THEN ' COLLATE ' || attcollation::regcollation END,
+        CASE WHEN attgenerated <> '' THEN format(' GENERATED ALWAYS AS (%s) STORED', pg_get_expr(adbin, adrelid)) END,
+        CASE WHEN attnotnull THEN ' NOT NULL' END), ', ' ORDER BY attnum)
+     FROM pg_attribute JOIN pg_type t ON t.oid = atttypid LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
+     WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)))],
+    CASE WHEN relkind = 'f' THEN 'it is a foreign table' END
+FROM relations c WHERE relkind IN ('r', 'p', 'f') ORDER BY c.oid;
+
+-- step: keys
+SELECT format('constraint %I of %s', conname, c.name), c.name,
+    ARRAY[format('ALTER TABLE %s ADD CONSTRAINT %I %s', c.name, conname, pg_get_constraintdef(k.oid))], NULL
+FROM pg_constraint k JOIN relations c ON c.oid = conrelid WHERE contype IN ('p', 'u', 'x') ORDER BY k.oid;
+
+-- step: indexes
+SELECT format('index %s', indexrelid::regclass), c.name, ARRAY[regexp_replace(pg_get_indexdef(indexrelid), ' ON ONLY ', ' ON ')], NULL
+FROM pg_index JOIN relations c ON c.oid = indrelid
+WHERE relkind IN ('r', 'p') AND indisvalid
+    AND NOT EXISTS (SELECT FROM pg_constraint WHERE conindid = indexrelid AND contype IN ('p', 'u', 'x'))
+ORDER BY indexrelid;
+
+-- step: hypertables, vital, timescaledb
+SELECT format('hypertable %s', c.name), c.name, array_agg(CASE
+    WHEN dimension_number = 1 THEN format('SELECT create_hypertable(%L, %L, chunk_time_interval => %s, create_default_indexes => false)',
+        c.name, column_name, width)
+    WHEN num_partitions IS NULL THEN format('SELECT add_dimension(%L, %L, chunk_time_interval => %s)', c.name, column_name, width)
+    ELSE format('SELECT add_dimension(%L, %L, number_partitions => %s)', c.name, column_name, num_partitions) END
+    ORDER BY dimension_number), NULL
+FROM timescaledb_information.dimensions JOIN relations c ON (nspname, relname) = (hypertable_schema, hypertable_name),
+    coalesce('interval ' || quote_literal(time_interval), integer_interval::text) AS width
+GROUP BY c.name ORDER BY 1;
+
+-- step: replication, timescaledb
+SELECT format('replication factor of %s', c.name), c.name, ARRAY[format('SELECT set_replication_factor(%L, %s)', c.name, factor)], NULL
+FROM timescaledb_information.hypertables h JOIN relations c ON (nspname, relname) = (hypertable_schema, hypertable_name),
+    CAST(to_jsonb(h) ->> 'replication_factor' AS integer) AS factor
+WHERE factor > 1 ORDER BY 1;
+
+-- step: compression, timescaledb
+SELECT format('compression of %s', c.name), c.name, ARRAY[format('ALTER TABLE %s SET (timescaledb.compress%s%s)', c.name,
+    ', timescaledb.compress_segmentby = ' || quote_literal(
+        string_agg(quote_ident(attname), ', ' ORDER BY segmentby_column_index) FILTER (WHERE segmentby_column_index IS NOT NULL)),
+    ', timescaledb.compress_orderby = ' || quote_literal(
+        string_agg(format('%I %s NULLS %s', attname, CASE WHEN orderby_asc THEN 'ASC' ELSE 'DESC' END,
+            CASE WHEN orderby_nullsfirst THEN 'FIRST' ELSE 'LAST' END), ', ' ORDER BY orderby_column_index)
+        FILTER (WHERE orderby_column_index IS NOT NULL)))], NULL
+FROM timescaledb_information.compression_settings JOIN relations c ON (nspname, relname) = (hypertable_schema, hypertable_name)
+GROUP BY c.name ORDER BY 1;

@@ -1,0 +1,89 @@
+//! The database that takes another, and its notes of what is done: each in the transaction that did it.
+
+use super::super::load::{self, NOTES, told};
+use super::steps::Step;
+use crate::client::Login;
+use anyhow::Context;
+use std::collections::HashSet;
+use tokio_postgres::Client;
+
+/// Of a schema, a role or another object, a relation, a function, a hypertable.
+const EXISTS: [&str; 5] = ["42P06", "42710", "42P07", "42723", "TS110"];
+
+pub struct Target {
+    pub client: Client,
+    source: String,
+    done: HashSet<String>,
+}
+
+impl Target {
+    /// # Errors
+    /// When there is no server, or it does not let one in.
+    pub async fn open(login: &Login, source: &str) -> anyhow::Result<Target> {
+        let client = load::connect(login, "UTC").await?;
+        let prepare = format!("SET search_path = public; SET DateStyle = 'ISO'; SET statement_timeout = 0; {NOTES}");
+        client.batch_execute(&prepare).await.map_err(|error| told(&error))?;
+        let done = client.query("SELECT target FROM seriatim_imports WHERE contents = $1", &[&source]).await;
+        let done = done.map_err(|error| told(&error))?.iter().map(|row| row.get(0)).collect();
+        Ok(Target { client, source: source.to_owned(), done })
+    }
+
+    pub fn is_done(&self, what: &str) -> bool {
+        self.done.contains(what)
+    }
+
+    /// # Errors
+    /// The server's.
+    pub async fn note(&self, what: &str) -> Result<(), tokio_postgres::Error> {
+        let note = "INSERT INTO seriatim_imports (contents, target, part) VALUES ($1, $2, 0) ON CONFLICT DO NOTHING";
+        self.client.execute(note, &[&self.source, &what]).await.map(drop)
+    }
+
+    /// Gives why the step was refused, if it was. What is there already stays as it is.
+    ///
+    /// # Errors
+    /// When the connection is gone.
+    pub async fn apply(&self, step: &Step) -> anyhow::Result<Result<(), String>> {
+        if self.is_done(&step.what) {
+            return Ok(Ok(()));
+        }
+        let Err(error) = self.transaction(step).await else { return Ok(Ok(())) };
+        self.recover().await?;
+        // Somebody has made by hand what cannot be made as it is at the source.
+        let is_there = async |name: &String| {
+            let found = self.client.query_one("SELECT to_regclass($1) IS NOT NULL", &[name]).await;
+            found.is_ok_and(|row| row.get(0))
+        };
+        if let Some(name) = step
+            .relation
+            .as_ref()
+            .filter(|name| ["table", "view"].iter().any(|kind| step.what == format!("{kind} {name}")))
+            && is_there(name).await
+        {
+            return Ok(Ok(()));
+        }
+        // Of several statements the others would be missing.
+        let exists = error.code().is_some_and(|code| EXISTS.contains(&code.code()))
+            && (step.statements.len() == 1 || error.code().is_some_and(|code| code.code() == "TS110"));
+        Ok(if exists { Ok(()) } else { Err(told(&error).to_string()) })
+    }
+
+    async fn transaction(&self, step: &Step) -> Result<(), tokio_postgres::Error> {
+        self.client.batch_execute("BEGIN").await?;
+        for statement in &step.statements {
+            // As a prepared statement, which is one at most whatever the source's texts hold.
+            self.client.execute(statement, &[]).await?;
+        }
+        self.note(&step.what).await?;
+        self.client.batch_execute("COMMIT").await
+    }
+
+    /// # Errors
+    /// When the connection is gone.
+    pub async fn recover(&self) -> anyhow::Result<()> {
+        self.client
+            .batch_execute("ROLLBACK")
+            .await
+            .context("the connection to the server is lost; the same command goes on")
+    }
+}
