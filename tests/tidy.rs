@@ -174,6 +174,8 @@ fn tools_at_home(tree: &Tree) -> Vec<String> {
 /// Written in two halves, so that this file does not find itself.
 const UNDONE: &[(&str, &str)] = &[("todo", "!("), ("unimplemented", "!("), ("#[ign", "ore"), ("dbg", "!(")];
 const WAITING: (&str, &str) = ("sle", "ep(");
+/// There time passes as a fault of the simulated network.
+const DELAYS: &str = "tests/it/simulation/dice.rs";
 /// A test of a server that hangs must not take all others with it.
 const UNWATCHED: &str = "#[tokio::test";
 
@@ -190,7 +192,7 @@ fn honest_tests(tree: &Tree) -> Vec<String> {
         let of_servers = file.code_lines().filter(|(_, line)| file.is_under("tests/it/") && endless(line));
         found.extend(of_servers.map(|(number, _)| format!("{}:{number}: name `crate::watched`", file.path)));
         // `AsyncDB` and `pg_` functions have methods of this name; a call has a path or a dot before it.
-        for (number, line) in file.test_lines() {
+        for (number, line) in file.test_lines().filter(|_| !file.is_under(DELAYS)) {
             if [".", "::"].iter().any(|before| line.contains(&format!("{before}{waiting}"))) {
                 found.push(format!("{}:{number}: a test waits; let it be told instead", file.path));
             }

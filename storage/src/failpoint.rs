@@ -42,6 +42,18 @@ pub fn is_next(name: &str) -> bool {
     }
 }
 
+/// Whether the code is to be wrong here, as `SERIATIM_BUG` says: `tests/it/simulation` must notice.
+#[inline]
+pub fn has_bug(name: &str) -> bool {
+    #[cfg(feature = "failpoints")]
+    return armed::BUG.as_deref() == Some(name);
+    #[cfg(not(feature = "failpoints"))]
+    {
+        let _ = name;
+        false
+    }
+}
+
 #[cfg(feature = "failpoints")]
 mod armed {
     use std::sync::LazyLock;
@@ -56,6 +68,8 @@ mod armed {
         passages_left: AtomicU64,
         dying: AtomicBool,
     }
+
+    pub(super) static BUG: LazyLock<Option<String>> = LazyLock::new(|| std::env::var("SERIATIM_BUG").ok());
 
     static ARMED: LazyLock<Option<Armed>> = LazyLock::new(|| {
         let text = std::env::var("SERIATIM_FAILPOINT").ok()?;

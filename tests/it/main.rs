@@ -64,6 +64,7 @@ mod replicas;
 mod security;
 mod serializable;
 mod shuffle;
+mod simulation;
 mod slt;
 mod tsbs;
 mod tutorial;

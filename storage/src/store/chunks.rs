@@ -33,7 +33,9 @@ impl Store {
     /// For each chunk, a commit after which none has added or removed a row. All commits so far are durable on return.
     pub fn last_commits(&self, chunks: &[ReplicaId]) -> Result<Vec<CommitSeq>, StorageError> {
         self.core.check()?;
-        self.core.sync_committed()?;
+        if !crate::failpoint::has_bug("refresh-without-sync") {
+            self.core.sync_committed()?;
+        }
         let state = self.core.state.lock();
         let last = |id: &ReplicaId| {
             let Some(chunk) = state.chunks.get(id).filter(|chunk| chunk.damage.is_none()) else {

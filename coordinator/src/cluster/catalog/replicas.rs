@@ -17,6 +17,7 @@ use engine::{ChunkDef, Replica, ReplicaState, TableDef};
 use proto::{CommitSeq, Error, NodeName, ReplicaId, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use storage::failpoint::has_bug;
 
 /// Stored as JSON: a variant may be added, never changed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -137,7 +138,9 @@ impl CatalogState {
                 );
             }
             (ReplicaChange::Behind, Some(at)) if replicas[at].is_in_sync() => {
-                replicas[at].state = ReplicaState::Behind { after: CommitSeq(self.seq.0 - 1) };
+                replicas[at].state = ReplicaState::Behind {
+                    after: CommitSeq(self.seq.0 - u64::from(!has_bug("marked-one-commit-late"))),
+                };
             }
             (ReplicaChange::Behind, _) => {}
             (ReplicaChange::Damaged, Some(at)) => replicas[at].state = ReplicaState::EMPTY,
@@ -176,6 +179,7 @@ impl CatalogState {
                 Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes").detail(detail)
             );
         }
+        gone.retain(|_| !has_bug("garbage-forgotten"));
         self.add_garbage(&gone);
         self.replica_ids_taken(&replicas);
         self.replace_chunk(chunk.with(replicas));

@@ -12,6 +12,7 @@ use futures::future::join_all;
 use proto::{ChunkId, CommitSeq, DataNode, Error, NodeName, Result, SqlState, TimeRange, TimeRanges};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use storage::failpoint::has_bug;
 
 /// Five minutes each, in a chunk of seven days.
 const CELLS_COUNT: usize = 2016;
@@ -94,6 +95,11 @@ impl ChangeMaps {
     fn changed(&self, chunk: &ChunkDef, after: CommitSeq) -> Vec<TimeRange> {
         match self.maps.get(&chunk.id).filter(|map| map.inherited.unwrap_or(self.leadership.0).max(map.whole) <= after)
         {
+            None if has_bug("unknown-chunk-is-unchanged")
+                && self.maps.get(&chunk.id).is_none_or(|map| map.whole <= after) =>
+            {
+                Vec::new()
+            }
             None => vec![chunk.time],
             Some(map) if map.newest <= after => Vec::new(),
             Some(map) => (0..map.cells.len())
@@ -124,8 +130,10 @@ impl ChangeMaps {
     /// # Errors
     /// `40001` when a chunk that the transaction drops has rows which its aggregates have not seen.
     pub(super) fn check_archived(&self, txn: &Transaction) -> Result<()> {
-        let is_late =
-            |chunk| txn.archived.get(chunk).zip(self.maps.get(chunk)).is_some_and(|(seen, map)| map.newest > *seen);
+        let is_late = |chunk| {
+            txn.archived.get(chunk).zip(self.maps.get(chunk)).is_some_and(|(seen, map)| map.newest > *seen)
+                && !has_bug("late-rows-dropped")
+        };
         if txn.changes.iter().any(|change| matches!(change, CatalogChange::DropChunk { chunk, .. } if is_late(chunk))) {
             let text = "could not serialize access: a chunk was written to while its rows became history";
             return Err(Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("Drop the chunks again."));
@@ -150,7 +158,7 @@ impl ChangeView {
         let (maps, mut changed) = (self.cluster.change_maps.read(), Vec::new());
         for chunk in catalog.chunks(aggregate.hypertable).iter() {
             changed.extend(maps.changed(chunk, coverage.refreshed));
-            match self.own.get(&chunk.id) {
+            match self.own.get(&chunk.id).filter(|_| !has_bug("own-rows-missed")) {
                 None => {}
                 Some(Cells::All) => changed.push(chunk.time),
                 Some(Cells::Some(words)) => {
@@ -159,7 +167,9 @@ impl ChangeView {
             }
         }
         drop(maps);
-        aggregate.spans_of(&changed.into_iter().collect()).union(&coverage.stale).coarsened(RANGES_MAX)
+        let changed = changed.into_iter().collect();
+        let spans = if has_bug("cells-for-buckets") { changed } else { aggregate.spans_of(&changed) };
+        spans.union(&coverage.stale).coarsened(RANGES_MAX)
     }
 }
 

@@ -124,7 +124,10 @@ impl Transaction {
         for write in rows.writes(&table.layout(), kind)? {
             let (chunk, read_at) = self.chunk_of(table, write.chunk).ok_or_else(replica_gone)?;
             let held = self.touch(&chunk)?;
-            if kind == WriteKind::Delete && table.hypertable.is_some() {
+            if kind == WriteKind::Delete
+                && table.hypertable.is_some()
+                && !storage::failpoint::has_bug("removals-unmarked")
+            {
                 self.note_written(&chunk, times.get(&write.chunk).map(Vec::as_slice));
             }
             match &held.replicas[..] {

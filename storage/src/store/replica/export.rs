@@ -6,6 +6,7 @@ use super::history::{Run, Versions, overlaps};
 use super::identity::{self, Group};
 use crate::deletes::PartDeletes;
 use crate::error::{Result, StorageError};
+use crate::failpoint::has_bug;
 use crate::segment::OpenSegment;
 use crate::store::Store;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
@@ -41,7 +42,8 @@ impl Store {
         history.check_snapshot(until)?;
         let removals =
             history.runs.iter().flat_map(|run| within(run.deletes(), &seqs)).map(|(_, rows)| rows.len()).sum::<u64>();
-        if after > CommitSeq::ZERO && (history.horizon > after || removals > REMOVALS_MAX) {
+        let has_forgotten = history.horizon > after && !has_bug("horizon-ignored");
+        if after > CommitSeq::ZERO && (has_forgotten || removals > REMOVALS_MAX) {
             return self.export(id, CommitSeq::ZERO, until);
         }
         // What this node could still lose must not be found on another.
@@ -79,7 +81,7 @@ fn frames_of(run: &Run, seqs: Seqs) -> Result<Frames> {
         let mut frames = Vec::new();
         rows(&versions.filtered(|seq, _| seqs.contains(&seq))?, &removed, &mut frames)?;
         let older = versions.filtered(|seq, position| seq < *seqs.start() && removed.contains_key(&position))?;
-        if let Some(group) = Group::of(&older)? {
+        if let Some(group) = Group::of(&older)?.filter(|_| !has_bug("removals-not-exported")) {
             let by = older.positions.iter().map(|position| removed[position]).collect();
             frames.push(frame::encode(&Head::Removals { by }, &identity::encode(&[group])));
         }

@@ -14,6 +14,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::failpoint::has_bug;
 
 /// After a round that took less, or was not shorter than the one before, the barrier is tried.
 const SHORT_ROUND: Duration = Duration::from_millis(100);
@@ -101,7 +102,11 @@ impl Cluster {
             rounds.until_short().await?;
             let closed = self.clock.elapsed();
             let last_round = async {
-                let barrier = self.replication.barriers.close(chunk.id).await;
+                let barrier = Some(self.replication.barriers.close(chunk.id).await)
+                    .filter(|_| !has_bug("in-sync-without-barrier"));
+                if has_bug("in-sync-without-last-round") {
+                    return Ok(barrier);
+                }
                 // Not up to the snapshot, which commits on other chunks may hold back.
                 rounds.copy(self.unused_sequence()).await.map(|()| barrier)
             };

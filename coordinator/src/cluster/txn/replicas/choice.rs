@@ -9,6 +9,7 @@ use engine::{ChunkDef, Replica};
 use proto::{NodeName, Result};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use storage::failpoint::has_bug;
 
 pub struct ReplicaChoice {
     cluster: Arc<Cluster>,
@@ -57,6 +58,9 @@ impl ReplicaChoice {
         let candidates = held.map_or(listed, Arc::as_ref);
         if let [only] = &candidates.replicas[..] {
             return only;
+        }
+        if has_bug("replica-behind-is-read") {
+            return &candidates.replicas[0];
         }
         self.has_alternatives.store(true, Ordering::Relaxed);
         let (nodes, is_left_out) = (&self.cluster.nodes, |replica: &Replica| self.left_out.contains(&replica.node));

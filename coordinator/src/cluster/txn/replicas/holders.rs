@@ -15,6 +15,7 @@ use futures::TryStreamExt;
 use proto::{ChunkId, ChunkWrite, DataNode, Error, NodeName, Reaction, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use storage::failpoint::has_bug;
 
 /// How often a commit turns back from the barrier for replicas that got in sync while it waited.
 const ENTRIES_MAX: u32 = 8;
@@ -92,8 +93,11 @@ impl Transaction {
     fn leave_out_outdated(&mut self, catalog: &CatalogState) {
         for held in Arc::clone(&self.touched).values() {
             let Some(listed) = catalog.chunk(ChunkKey::of(held)) else { continue };
-            let is_outdated =
-                |holder: &&Replica| listed.replica(holder.id).is_some_and(|now| now.state != holder.state);
+            let is_outdated = |holder: &&Replica| {
+                listed
+                    .replica(holder.id)
+                    .is_some_and(|now| now.state != holder.state && !has_bug("outdated-holder-commits"))
+            };
             held.replicas
                 .iter()
                 .filter(is_outdated)
@@ -129,7 +133,7 @@ impl Transaction {
         let lacking = self.lacking(held, listed);
         let holds = |replica: &&Replica| held.replica(replica.id).is_some() || lacking.contains(replica);
         let holders = listed.in_sync().filter(holds).cloned().collect::<Vec<_>>();
-        for target in &lacking {
+        for target in lacking.iter().filter(|_| !has_bug("staged-rows-not-handed-over")) {
             self.check_holders()?;
             let source = held.replicas.iter().find(|holder| self.takes_part(&holder.node)).expect("it was checked");
             match self.restage(source, target).await {
@@ -203,7 +207,7 @@ impl Transaction {
             if !listed.in_sync().any(holds) || listed.nodes().any(|node| catalog.node(node).is_err()) {
                 return Err(replicas_changed());
             }
-            let lacking = listed.in_sync().filter(|replica| !holds(replica));
+            let lacking = listed.in_sync().filter(|replica| !holds(replica) && !has_bug("lacking-replica-not-marked"));
             marks.extend(lacking.map(|replica| ReplicaChange::Behind.of(listed, replica.id)));
         }
         Ok(marks)

@@ -14,6 +14,7 @@ use engine::plan::Maintenance;
 use futures::TryStreamExt;
 use proto::{Error, Result, TableId, TimeRanges};
 use std::sync::Arc;
+use storage::failpoint::has_bug;
 
 pub(in crate::sql::session) struct Partials {
     pub aggregate: Arc<ContinuousDef>,
@@ -85,7 +86,12 @@ impl Partials {
     }
 
     /// Records the coverage, in the place of what this transaction's drops of chunks have made of it.
-    pub async fn close(self, session: &mut Session) -> Result<()> {
+    pub async fn close(mut self, session: &mut Session) -> Result<()> {
+        if has_bug("refresh-point-is-newest") {
+            self.coverage.refreshed = session.cluster().snapshot();
+        } else if has_bug("refresh-point-without-partials") {
+            self.coverage.stale = TimeRanges::default();
+        }
         session.transaction().lock().await.settle().await?;
         let view = self.aggregate.view;
         let version = session.catalog().await.aggregate(view)?.coverage.version;

@@ -1,0 +1,121 @@
+//! Clients write, refresh, drop chunks and read at once. A real-time view equals its definition at every snapshot:
+//!
+//! - `daily` over a twin of `raw` that loses no chunk, also inside a transaction that has written;
+//! - `hasty_daily` over `hasty` itself, whose commits are acknowledged before they are durable, and of which a crash takes some back.
+
+use super::client::{Client, Fate};
+use super::world::World;
+use std::sync::atomic::Ordering;
+use tokio::task::JoinSet;
+
+const CLIENTS: usize = 5;
+const HOURS: u64 = 8 * 24;
+/// Chunks before it are dropped again and again; rows behind it are changed.
+const KEPT_FROM: u64 = 4 * 24;
+
+const TABLES: [&str; 8] = [
+    "CREATE TABLE raw (time timestamptz NOT NULL, device integer, id bigint, v bigint)",
+    "CREATE TABLE hasty (LIKE raw)",
+    "SELECT create_distributed_hypertable('raw', 'time', 'device', 2, chunk_time_interval => interval '2 days', replication_factor => 2)",
+    "SELECT create_distributed_hypertable('hasty', 'time', chunk_time_interval => interval '2 days', replication_factor => 1)",
+    "SELECT seriatim.set_default_replication_factor(2)",
+    "CREATE TABLE twin (LIKE raw)",
+    "CREATE MATERIALIZED VIEW daily WITH (timescaledb.continuous) AS
+        SELECT time_bucket('1 day', time) AS day, count(*) AS n, sum(v) AS total FROM raw GROUP BY 1",
+    "CREATE MATERIALIZED VIEW hasty_daily WITH (timescaledb.continuous) AS
+        SELECT time_bucket('1 day', time) AS day, count(*) AS n, sum(v) AS total FROM hasty GROUP BY 1",
+];
+
+fn at(hour: u64) -> String {
+    format!("'2024-01-{:02} {:02}:30+00'", 1 + hour / 24, hour % 24)
+}
+
+fn on_both(statement: &str) -> String {
+    ["raw", "twin"].map(|table| statement.replace('@', table)).join("; ")
+}
+
+fn insert(client: &Client, hours: std::ops::Range<u64>) -> String {
+    let roll = |numbers| client.dice.among(numbers);
+    format!("INSERT INTO @ VALUES ({}, {}, {}, {})", at(roll(hours)), roll(0..4), roll(0..1_000_000), roll(1..1000))
+}
+
+fn in_haste(client: &Client, hour: u64) -> String {
+    let insert = insert(client, hour..hour + 1).replace('@', "hasty");
+    format!("BEGIN; SET LOCAL synchronous_commit = off; {insert}; COMMIT")
+}
+
+/// `before` runs in the same transaction, which is taken back.
+async fn compare(client: &mut Client, view: &str, table: &str, before: &str) -> Result<(), Fate> {
+    let crashes = client.world.crashes.load(Ordering::SeqCst);
+    let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ; SET LOCAL seriatim.use_continuous_aggregates = off";
+    let found = client.ask(&format!("{begin}; {before}; SELECT * FROM {view} ORDER BY 1")).await?;
+    let expected =
+        format!("SELECT time_bucket('1 day', time), count(*), sum(v) FROM {table} GROUP BY 1 ORDER BY 1; ROLLBACK");
+    let expected = client.ask(&expected).await?;
+    // Rows of `hasty` may have gone in between.
+    if table == "twin" || crashes == client.world.crashes.load(Ordering::SeqCst) {
+        assert_eq!(found, expected, "{view} is not what {table} has");
+        client.world.count("compared");
+    }
+    Ok(())
+}
+
+async fn attempt(client: &mut Client) -> Result<(), Fate> {
+    let (hour, kept) = (client.dice.among(0..HOURS), client.dice.among(KEPT_FROM..HOURS));
+    let some = format!("time BETWEEN {} AND {}", at(kept), at(kept + 8));
+    let (what, statement) = match client.dice.among(0..100) {
+        0..25 => ("written", on_both(&insert(client, 0..HOURS))),
+        25..30 => (
+            "removed",
+            format!(
+                "BEGIN ISOLATION LEVEL REPEATABLE READ; {}; COMMIT",
+                on_both(&format!("DELETE FROM @ WHERE {some}"))
+            ),
+        ),
+        30..35 => {
+            let update = on_both(&format!("UPDATE @ SET v = v + 1 WHERE {some}"));
+            ("changed", format!("BEGIN ISOLATION LEVEL REPEATABLE READ; {update}; COMMIT"))
+        }
+        35..50 => ("written in haste", in_haste(client, hour)),
+        50..70 => {
+            let view = client.dice.one_of(&["daily", "daily", "hasty_daily"]).unwrap();
+            let window = client.dice.one_of(&["NULL, NULL", "NULL, @", "@, NULL"]).unwrap().replace('@', &at(hour));
+            ("refreshed", format!("CALL refresh_continuous_aggregate('{view}', {window})"))
+        }
+        70..76 => ("dropped", format!("SELECT drop_chunks('raw', older_than => timestamptz {})", at(KEPT_FROM))),
+        76..82 => return compare(client, "hasty_daily", "hasty", "").await,
+        82..87 => return compare(client, "daily", "twin", &on_both(&insert(client, KEPT_FROM..HOURS))).await,
+        _ => return compare(client, "daily", "twin", "").await,
+    };
+    client.ask(&statement).await?;
+    client.world.count(what);
+    Ok(())
+}
+
+async fn step(client: &mut Client, (): &mut ()) {
+    // Whatever became of it, the views must be right.
+    let _ = attempt(client).await;
+}
+
+pub async fn life(seed: u64) {
+    let (world, mut clients) = (World::new(seed, &TABLES).await, JoinSet::new());
+    for _ in 0..CLIENTS {
+        clients.spawn(world.client().work((), step));
+    }
+    world.live(clients).await;
+    let mut client = world.client();
+    // Under load other commits soon take these to the disk.
+    for hour in (0..HOURS).step_by(24) {
+        client.must(&in_haste(&client, hour)).await;
+        client.must("CALL refresh_continuous_aggregate('hasty_daily', NULL, NULL)").await;
+        world.cut_power().await;
+        compare(&mut client, "hasty_daily", "hasty", "").await.unwrap();
+    }
+    for (view, table) in [("daily", "twin"), ("hasty_daily", "hasty")] {
+        compare(&mut client, view, table, "").await.unwrap();
+        client.must(&format!("CALL refresh_continuous_aggregate('{view}', NULL, NULL)")).await;
+        client.must(&format!("ALTER MATERIALIZED VIEW {view} SET (timescaledb.materialized_only)")).await;
+        compare(&mut client, view, table, "").await.unwrap();
+    }
+    world.end(&["written", "refreshed", "compared"]).await;
+}

@@ -1,0 +1,66 @@
+//! Bugs that builds with failpoints can be told to have (`storage::failpoint::has_bug`), to prove that the simulation would find
+//! them. Each lives in a process of its own. It takes minutes, and runs where `SERIATIM_BUGS` is `all` or names one.
+
+use std::process::Command;
+
+/// Within so many each bug must show.
+const LIVES_MAX: u64 = 40;
+
+const OF_REPLICAS: [&str; 10] = [
+    "lacking-replica-not-marked",
+    "marked-one-commit-late",
+    "outdated-holder-commits",
+    "staged-rows-not-handed-over",
+    "in-sync-without-barrier",
+    "in-sync-without-last-round",
+    "replica-behind-is-read",
+    "horizon-ignored",
+    "removals-not-exported",
+    "garbage-forgotten",
+];
+
+const OF_AGGREGATES: [&str; 8] = [
+    "unknown-chunk-is-unchanged",
+    "cells-for-buckets",
+    "removals-unmarked",
+    "own-rows-missed",
+    "refresh-point-is-newest",
+    "refresh-point-without-partials",
+    "late-rows-dropped",
+    "refresh-without-sync",
+];
+
+/// In which life, and how.
+fn found(test: &str, bug: &str) -> Option<(u64, String)> {
+    (1..=LIVES_MAX).find_map(|life| {
+        let mut command = Command::new(std::env::current_exe().unwrap());
+        command.args(["--exact", test]).env("SERIATIM_BUG", bug).env("SERIATIM_SEED", life.to_string());
+        let output = command.env("SERIATIM_ROUNDS", "1").env("RUST_BACKTRACE", "0").output().unwrap();
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(said.contains("running 1 test"), "{said}");
+        let why = said.lines().skip_while(|line| !line.contains("panicked at")).nth(1)?;
+        Some((life, why.chars().take(160).collect()))
+    })
+}
+
+fn all_are_found(test: &str, bugs: &[&str]) {
+    let Ok(wanted) = std::env::var("SERIATIM_BUGS") else { return println!("skipped: needs SERIATIM_BUGS=all") };
+    let is_missed =
+        |bug: &&&str| found(test, bug).inspect(|(life, why)| println!("{bug}: life {life}: {why}")).is_none();
+    let missed = bugs
+        .iter()
+        .filter(|bug| wanted == "all" || wanted.split(',').any(|one| one == **bug))
+        .filter(is_missed)
+        .collect::<Vec<_>>();
+    assert!(missed.is_empty(), "not found within {LIVES_MAX} lives: {missed:?}");
+}
+
+#[test]
+fn bugs_of_replicas_are_found() {
+    all_are_found("simulation::replicas_agree_and_lose_nothing", &OF_REPLICAS);
+}
+
+#[test]
+fn bugs_of_aggregates_are_found() {
+    all_are_found("simulation::aggregates_equal_their_rows", &OF_AGGREGATES);
+}

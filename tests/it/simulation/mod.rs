@@ -1,0 +1,36 @@
+//! A coordinator and three data nodes in one process, from SQL down to the store as they are shipped, on disks and a network
+//! that fail. `ledger` holds replicas to their promises, `aggregates` continuous aggregates; `injected` are bugs that the two must find.
+//!
+//! A seed (`SERIATIM_SEED`; `SERIATIM_ROUNDS` says how many) picks faults and statements. Threads decide the rest, so that a seed
+//! does not repeat exactly. There is one coordinator at a time: elections are simulated in `coordinator::cluster::txn`.
+
+mod aggregates;
+mod client;
+mod dice;
+#[cfg(feature = "failpoints")]
+mod injected;
+mod ledger;
+mod network;
+mod world;
+
+fn seeds() -> std::ops::Range<u64> {
+    let number = |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("a number"));
+    let first = number("SERIATIM_SEED").unwrap_or(1);
+    first..first + number("SERIATIM_ROUNDS").unwrap_or(1)
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn replicas_agree_and_lose_nothing() {
+    for seed in seeds() {
+        println!("SERIATIM_SEED={seed}");
+        ledger::life(seed).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn aggregates_equal_their_rows() {
+    for seed in seeds() {
+        println!("SERIATIM_SEED={seed}");
+        aggregates::life(seed).await;
+    }
+}

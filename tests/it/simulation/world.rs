@@ -1,0 +1,326 @@
+//! The cluster, and what befalls it.
+
+use super::client::Client;
+use super::dice::Dice;
+use super::network::{Line, Machine, Network};
+use coordinator::cluster::catalog::{CatalogState, ReplicaChange};
+use coordinator::cluster::txn::{Cluster, ClusterOptions, NewNode};
+use coordinator::frontend::pg::{ServeOptions, serve};
+use coordinator::service::{Cancels, Configuration};
+use coordinator::sql::session::{Front, FrontOptions};
+use engine::exec::EngineOptions;
+use engine::plan::Engine;
+use proto::{SystemClock, SystemRng};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use storage::vfs::Loss;
+use storage::{Fault, SimVfs};
+use tokio::net::TcpListener;
+use tokio::sync::RwLock;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+const FAULTS: usize = 30;
+/// For what takes milliseconds on a machine that does nothing else.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+#[derive(Clone)]
+pub struct Leader {
+    pub cluster: Arc<Cluster>,
+    pub port: u16,
+    pub generation: u64,
+    disk: SimVfs,
+    stop: CancellationToken,
+}
+
+pub struct World {
+    pub network: Network,
+    dice: Dice,
+    leader: Mutex<Leader>,
+    /// Clients hold it for each of their steps.
+    pub traffic: RwLock<()>,
+    pub steps: AtomicU64,
+    pub crashes: AtomicU64,
+    pub resting: AtomicBool,
+    counts: Mutex<BTreeMap<String, u64>>,
+}
+
+async fn lead(network: &Network, disk: SimVfs) -> Leader {
+    let generation = network.generation.load(Ordering::SeqCst);
+    let (clock, rng) = (Arc::new(SystemClock::new()), Arc::new(SystemRng));
+    let options = ClusterOptions {
+        check_interval: Duration::from_millis(30),
+        horizon_interval: Duration::from_millis(20),
+        resolve_timeout: Duration::from_millis(100),
+        raft_tick: Duration::from_millis(10),
+        reserve_bytes: 0,
+        ..ClusterOptions::default()
+    };
+    let connector = Arc::new(Network { own: generation, ..network.clone() });
+    let cluster = Cluster::open(
+        Arc::new(disk.clone()),
+        clock.clone(),
+        rng.clone(),
+        Path::new("/coordinator"),
+        connector,
+        options,
+    );
+    let (cluster, listener) = (cluster.await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let (port, stop) = (listener.local_addr().unwrap().port(), CancellationToken::new());
+    let configuration = Arc::new(Configuration::trusting());
+    let options = FrontOptions {
+        trust: true,
+        port,
+        partitions: 1,
+        connections_max: 100,
+        encrypts: false,
+        copy_files: None,
+        configuration,
+    };
+    let engine = Engine::new(&EngineOptions::default(), clock.clone());
+    let front = Front::new(Arc::clone(&cluster), engine, clock, rng.clone(), Cancels::new(rng.clone()), options);
+    tokio::spawn(serve(listener, Arc::new(front), ServeOptions::new(rng), stop.clone()));
+    Leader { cluster, port, generation, disk, stop }
+}
+
+impl World {
+    /// With the tables that these statements make.
+    pub async fn new(seed: u64, statements: &[&str]) -> Arc<World> {
+        let dice = Dice::new(seed);
+        let machines = ["dn1", "dn2", "dn3"].map(|name| Arc::new(Machine::new(name, dice.among(0..u64::MAX)))).to_vec();
+        let network = Network { machines, dice: dice.split(), generation: Arc::default(), own: 0 };
+        let leader = lead(&network, SimVfs::new(seed)).await;
+        for machine in &network.machines {
+            machine.start();
+            let (name, postgres) = (machine.name.clone(), "postgres".to_owned());
+            let new = NewNode { host: name.to_string(), name, port: None, database: postgres.clone(), owner: postgres };
+            leader.cluster.add_node(new).await.unwrap();
+        }
+        let world = Arc::new(World {
+            network,
+            dice,
+            leader: Mutex::new(leader),
+            traffic: RwLock::default(),
+            steps: AtomicU64::new(0),
+            crashes: AtomicU64::new(0),
+            resting: AtomicBool::new(false),
+            counts: Mutex::default(),
+        });
+        let mut client = world.client();
+        for statement in statements {
+            client.ask(statement).await.unwrap_or_else(|fate| panic!("{statement}: {fate:?}"));
+        }
+        world
+    }
+
+    pub fn client(self: &Arc<World>) -> Client {
+        Client::new(Arc::clone(self), self.dice.split())
+    }
+
+    pub fn leader(&self) -> Leader {
+        self.leader.lock().unwrap().clone()
+    }
+
+    fn catalog(&self) -> Arc<CatalogState> {
+        self.leader().cluster.catalog()
+    }
+
+    pub fn count(&self, what: &str) {
+        *self.counts.lock().unwrap().entry(what.to_owned()).or_default() += 1;
+    }
+
+    async fn until(&self, what: &str, holds: impl Fn() -> bool) {
+        let waiting = async {
+            while !holds() {
+                self.network.dice.delay(2..5).await;
+            }
+        };
+        if tokio::time::timeout(PATIENCE, waiting).await.is_err() {
+            let catalog = self.catalog();
+            let behind = catalog.all_chunks().flat_map(|chunk| &chunk.replicas).filter(|replica| !replica.is_in_sync());
+            panic!(
+                "it never came to pass that {what}; behind: {:?}; left over: {:?}",
+                behind.collect::<Vec<_>>(),
+                catalog.garbage()
+            );
+        }
+    }
+
+    /// Lets the clients work through all the faults, mends everything, and gives what they return. A client's panic is this one's.
+    pub async fn live<T: Send + 'static>(&self, mut clients: JoinSet<T>) -> Vec<T> {
+        let faults = async {
+            for _ in 0..FAULTS {
+                self.fault().await;
+                self.work(5..25).await;
+                if self.dice.percent(70) {
+                    self.mend();
+                    self.work(5..25).await;
+                }
+            }
+            self.mend();
+            self.work(20..21).await;
+        };
+        tokio::select! {
+            () = faults => self.resting.store(true, Ordering::SeqCst),
+            Some(ended) = clients.join_next() => std::panic::resume_unwind(ended.err().expect("clients work until they may rest").into_panic()),
+        }
+        let returned = tokio::time::timeout(PATIENCE, clients.join_all()).await.expect("no client waits for ever");
+        self.until("every replica is in sync on a node that is up, and none is left over", || self.is_whole()).await;
+        returned
+    }
+
+    /// Of all nodes, and everything is well again.
+    pub async fn cut_power(&self) {
+        self.network.machines.iter().for_each(|machine| self.crash(machine, Some(Loss::Behind(0))));
+        let cluster = self.leader().cluster;
+        self.until("the nodes were missed", || {
+            self.network.machines.iter().all(|machine| !cluster.node_up(&machine.name))
+        })
+        .await;
+        self.mend();
+        self.until("the nodes were back", || self.is_whole()).await;
+    }
+
+    /// `expected`: without these the life has proved nothing.
+    pub async fn end(&self, expected: &[&str]) {
+        let (catalog, counts) = (self.catalog(), self.counts.lock().unwrap().clone());
+        println!("{counts:?}");
+        expected.iter().for_each(|what| assert!(counts.contains_key(*what), "never happened: {what}"));
+        self.stop_leader();
+        for machine in &self.network.machines {
+            machine.crash(None);
+            let is_listed = |id: &_| {
+                catalog.all_chunks().any(|chunk| chunk.replica_on(&machine.name).is_some_and(|own| own.id == *id))
+            };
+            let unlisted = machine.replicas().into_iter().filter(|id| !is_listed(id)).collect::<Vec<_>>();
+            assert_eq!(unlisted, [], "{} keeps rows that no catalog lists", machine.name);
+        }
+    }
+
+    async fn work(&self, steps: std::ops::Range<u64>) {
+        let goal = self.steps.load(Ordering::SeqCst) + self.dice.among(steps);
+        self.until("clients got answers", || self.steps.load(Ordering::SeqCst) >= goal).await;
+    }
+
+    fn is_whole(&self) -> bool {
+        let (cluster, catalog) = (self.leader().cluster, self.catalog());
+        let has_enough = |chunk: &&Arc<engine::ChunkDef>| {
+            let factor = catalog.placement(catalog.table_by_id(chunk.table).unwrap()).factor;
+            chunk.replicas.len() >= factor
+                && chunk.replicas.iter().all(|replica| replica.is_in_sync() && replica.instead_of.is_none())
+        };
+        self.network.machines.iter().all(|machine| cluster.node_up(&machine.name))
+            && catalog.all_chunks().all(|chunk| has_enough(&chunk))
+            && catalog.garbage().values().all(|garbage| garbage.is_empty())
+    }
+
+    fn mend(&self) {
+        for machine in &self.network.machines {
+            machine.disk().heal();
+            machine.start();
+            *machine.line.lock().unwrap() = Line { lost_percent: 0, late_percent: 10 };
+        }
+    }
+
+    async fn fault(&self) {
+        let machine = self.dice.one_of(&self.network.machines).unwrap();
+        let set_line = |lost_percent, late_percent| *machine.line.lock().unwrap() = Line { lost_percent, late_percent };
+        let what = self
+            .dice
+            .one_of(&[
+                "kill",
+                "power",
+                "power",
+                "cut",
+                "loss",
+                "slow",
+                "full",
+                "full once",
+                "full once",
+                "leader",
+                "move",
+                "move",
+                "disk",
+            ])
+            .unwrap();
+        match what {
+            "kill" | "power" => self.crash(&machine, (what == "power").then_some(Loss::Random)),
+            "cut" => set_line(100, 0),
+            "loss" => set_line(10, 20),
+            "slow" => set_line(0, 80),
+            "full" => machine.disk().set_fault(Fault::Full(self.dice.among(0..5))),
+            "full once" => {
+                for _ in 0..5 {
+                    machine.disk().set_fault(Fault::FullOnce(self.dice.among(0..3)));
+                    self.work(3..8).await;
+                }
+            }
+            "leader" => {
+                let disk = self.stop_leader();
+                let next = lead(&self.network, disk).await;
+                *self.leader.lock().unwrap() = next;
+            }
+            "move" => self.move_to(&machine).await,
+            _ => return self.lose_disk(&machine).await,
+        }
+        if what == "full" {
+            // A store may stop for it, as its process would.
+            self.work(5..15).await;
+            self.crash(&machine, None);
+        }
+        self.count(what);
+    }
+
+    fn crash(&self, machine: &Machine, loss: Option<Loss>) {
+        self.crashes.fetch_add(1, Ordering::SeqCst);
+        machine.crash(loss);
+    }
+
+    /// Gives its disk as a power cut leaves it.
+    fn stop_leader(&self) -> SimVfs {
+        let Leader { cluster, disk, stop, .. } = self.leader();
+        self.network.generation.fetch_add(1, Ordering::SeqCst);
+        let next = disk.fork();
+        next.restart();
+        stop.cancel();
+        tokio::spawn(async move { cluster.close().await });
+        next
+    }
+
+    /// The newest chunks are those that clients write to.
+    async fn move_to(&self, machine: &Machine) {
+        let (cluster, catalog) = (self.leader().cluster, self.catalog());
+        let mut chunks =
+            catalog.all_chunks().filter(|chunk| chunk.replica_on(&machine.name).is_none()).collect::<Vec<_>>();
+        chunks.sort_by_key(|chunk| std::cmp::Reverse(chunk.id));
+        for chunk in chunks.into_iter().take(4) {
+            let instead_of = self.dice.one_of(&chunk.replicas).map(|replica| replica.id);
+            let add = ReplicaChange::Add { node: machine.name.clone(), instead_of }.of(chunk, cluster.new_replica_id());
+            // It may be on its way elsewhere.
+            let _ = cluster.change(vec![add]).await;
+        }
+    }
+
+    /// Where all its chunks are in sync elsewhere; else it was a power cut.
+    async fn lose_disk(&self, machine: &Machine) {
+        self.crash(machine, Some(Loss::Random));
+        let still = self.traffic.write().await;
+        let is_elsewhere = |chunk: &Arc<engine::ChunkDef>| {
+            chunk.in_sync().any(|replica| replica.node != machine.name)
+                && chunk.replicas.iter().all(|replica| replica.instead_of.is_none())
+        };
+        if !self.catalog().all_chunks().all(is_elsewhere) {
+            return self.count("power");
+        }
+        let incarnation = || self.catalog().node(&machine.name).unwrap().incarnation;
+        let before = incarnation();
+        machine.lose_disk(self.dice.among(0..u64::MAX));
+        drop(still);
+        self.mend();
+        self.until("an empty disk was taken for the lost one", || incarnation() != before).await;
+        self.count("disk");
+    }
+}
