@@ -115,3 +115,22 @@ CREATE MATERIALIZED VIEW gauged_days WITH (timescaledb.continuous) AS SELECT tim
 CREATE MATERIALIZED VIEW gauged_months WITH (timescaledb.continuous) AS SELECT time_bucket('1 month', day) AS month, sum(n) AS n, rollup(sketch) AS sketch FROM gauged_days GROUP BY 1;
 SELECT drop_chunks('gauged', older_than => timestamptz '2024-01-02 00:00+00');
 INSERT INTO gauged VALUES ('2024-01-01 23:00+00', 1, 13, 1, 't1'), ('2024-01-03 23:00+00', 0, 36, 1, 't4');
+-- Row-level policies, privileges on columns and functions, further types and dimensions.
+-- > SELECT policyname, permissive, roles, cmd, qual, with_check FROM pg_policies WHERE tablename = 'fees'
+-- > SELECT relrowsecurity, has_column_privilege('auditor', 'fees', 'fee', 'SELECT'), has_column_privilege('auditor', 'fees', 'opens', 'SELECT') FROM pg_class WHERE relname = 'fees'
+-- > SELECT has_function_privilege('auditor', 'fee_of(integer)', 'EXECUTE')
+-- > SELECT n, fee, opens, cells, cells[2][1] FROM fees ORDER BY n
+-- > SELECT column_name, dimension_type, integer_interval, num_partitions FROM timescaledb_information.dimensions WHERE hypertable_name = 'fees' ORDER BY dimension_number
+CREATE TABLE fees (time timestamptz NOT NULL, n integer, site text, seq bigint, fee money, opens timetz, cells integer[][]);
+SELECT create_distributed_hypertable('fees', 'time', 'n');
+SELECT add_dimension('fees', 'site', 3);
+SELECT add_dimension('fees', 'seq', chunk_time_interval => 100);
+ALTER TABLE fees SET (timescaledb.compress);
+INSERT INTO fees VALUES ('2024-01-05', 1, 'a', 1, -1234.5, '08:30+05:30', '{{1,2},{3,NULL}}');
+SELECT compress_chunk(c) FROM show_chunks('fees') c;
+INSERT INTO fees VALUES ('2024-01-05', 2, 'b', 2, 0.01, '23:59:59.5-08', '{{5},{6}}');
+ALTER TABLE fees ENABLE ROW LEVEL SECURITY;
+CREATE POLICY low ON fees FOR SELECT TO auditor USING (n < 2);
+GRANT SELECT (n, fee) ON fees TO auditor;
+CREATE FUNCTION fee_of(wanted integer) RETURNS money LANGUAGE sql AS 'SELECT fee FROM fees WHERE n = wanted';
+REVOKE ALL ON FUNCTION fee_of(integer) FROM PUBLIC;

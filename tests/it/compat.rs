@@ -21,6 +21,7 @@
 //! | `5535502` | privileges on databases and schemas |
 //! | `84afa75` | chunks have replicas; `backup.tar.gz` is a backup |
 //! | `92bcf52` | continuous aggregates, summaries of hyperfunctions, records of jobs' runs |
+//! | `828fa8b` | row-level policies, privileges on columns and functions, further dimensions; `money`, `timetz`, nested arrays |
 //!
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
@@ -36,8 +37,10 @@ use std::fs::{File, create_dir_all, read_to_string};
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-const RELEASES: [&str; 10] =
-    ["81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502", "84afa75", "92bcf52"];
+const RELEASES: [&str; 11] = [
+    "81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502", "84afa75", "92bcf52",
+    "828fa8b",
+];
 
 const FIRST_WITH_BACKUP: usize = 8;
 
