@@ -58,7 +58,7 @@ ORDER BY 1;
 SELECT format('setting %I of role %I%s', name, rolname, CASE WHEN setdatabase <> 0 THEN ' in this database' END), NULL, ARRAY[
     format('ALTER ROLE %I%s SET %s = %s', rolname, CASE WHEN setdatabase <> 0 THEN format(' IN DATABASE %I', (TABLE target)) END,
         (SELECT string_agg(quote_ident(part), '.') FROM unnest(string_to_array(name, '.')) AS part), CASE name
-        WHEN 'search_path' THEN (SELECT string_agg(quote_literal(btrim(part, ' "')), ', ') FROM unnest(string_to_array(value, ',')) AS part)
+        WHEN 'search_path' THEN (SELECT string_agg(quote_ident(btrim(part, ' "')), ', ') FROM unnest(string_to_array(value, ',')) AS part)
         ELSE quote_literal(value) END)], NULL
 FROM pg_db_role_setting JOIN roles r ON r.oid = setrole, unnest(setconfig) AS setting,
     split_part(setting, '=', 1) AS name, substr(setting, length(name) + 2) AS value

@@ -79,12 +79,14 @@ fn setting(mut rest: Words<'_>, words: &mut Words<'_>) -> Option<Vec<Token>> {
     Some(vec![Token::make_keyword("SET"), Token::make_word(&name, None), Token::Eq, value])
 }
 
-/// Its elements are the arguments.
+/// Its elements are the arguments, where they are all texts or all whole numbers: an array would bring others to one type.
 fn variadic(words: &mut Words<'_>) -> Option<Vec<Token>> {
     (words.take_all(&["VARIADIC", "ARRAY"]) && words.take_token(&Token::LBracket)).then_some(())?;
-    let rest = words.tokens[words.next..].iter().map(|token| token.token.clone());
-    let elements = rest.take_while(|token| !matches!(token, Token::LBracket | Token::RBracket)).collect::<Vec<_>>();
-    words.next += elements.len();
-    (!elements.is_empty() && words.take_token(&Token::RBracket) && words.peek() == Some(&Token::RParen))
-        .then_some(elements)
+    let (first, are_texts) = (words.next, matches!(words.peek(), Some(Token::SingleQuotedString(_))));
+    words.list(|words| match words.peek()? {
+        Token::SingleQuotedString(_) => are_texts.then(|| words.next += 1),
+        _ => words.integer().filter(|_| !are_texts).map(drop),
+    })?;
+    let elements = words.tokens[first..words.next].iter().map(|token| token.token.clone()).collect();
+    (words.take_token(&Token::RBracket) && words.peek() == Some(&Token::RParen)).then_some(elements)
 }

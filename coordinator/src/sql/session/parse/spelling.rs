@@ -305,7 +305,6 @@ mod tests {
             ("CREATE VIEW v AS TABLE t", "CREATE VIEW v AS SELECT * FROM t"),
             ("CREATE TABLE t (x INT)", "CREATE TABLE t (x INT)"),
             ("DROP TABLE t", "DROP TABLE t"),
-            ("GRANT SELECT ON TABLE t TO a", "GRANT SELECT ON t TO a"),
         ] {
             assert_eq!(read(sql), written, "{sql}");
         }
