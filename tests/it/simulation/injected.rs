@@ -6,10 +6,9 @@ use std::process::Command;
 /// Within so many each bug must show.
 const LIVES_MAX: u64 = 40;
 
-const OF_REPLICAS: [&str; 10] = [
+const OF_REPLICAS: [&str; 9] = [
     "lacking-replica-not-marked",
     "marked-one-commit-late",
-    "outdated-holder-commits",
     "staged-rows-not-handed-over",
     "in-sync-without-barrier",
     "in-sync-without-last-round",

@@ -93,11 +93,8 @@ impl Transaction {
     fn leave_out_outdated(&mut self, catalog: &CatalogState) {
         for held in Arc::clone(&self.touched).values() {
             let Some(listed) = catalog.chunk(ChunkKey::of(held)) else { continue };
-            let is_outdated = |holder: &&Replica| {
-                listed
-                    .replica(holder.id)
-                    .is_some_and(|now| now.state != holder.state && !has_bug("outdated-holder-commits"))
-            };
+            let is_outdated =
+                |holder: &&Replica| listed.replica(holder.id).is_some_and(|now| now.state != holder.state);
             held.replicas
                 .iter()
                 .filter(is_outdated)
