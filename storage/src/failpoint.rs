@@ -3,6 +3,8 @@
 //! `SERIATIM_FAILPOINT=d3:2` means at the second passage of `d3` since the process started. Only builds with the feature
 //! `failpoints` know of it; in all others the functions are empty and the points leave nothing behind.
 //!
+//! `has_bug` marks places at which such a build can be told to be wrong instead.
+//!
 //! It is not for errors: those come from `SimVfs`. The points are named after the list that `tests/it/killpoints.rs`
 //! goes through.
 
