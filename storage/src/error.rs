@@ -71,8 +71,9 @@ pub enum StorageError {
     #[error("{0}")]
     Identity(String),
 
-    #[error("{0}")]
-    NotAttached(String),
+    /// The directory is new: a handshake has to find out whether it stands for a lost one.
+    #[error("the data node is not attached to a cluster yet")]
+    NotAttached,
 
     #[error("{0}")]
     Unsupported(String),
@@ -131,7 +132,7 @@ impl From<StorageError> for proto::Error {
             StorageError::LockTimeout { .. } => (SqlState::LOCK_NOT_AVAILABLE, Reaction::Abort),
             StorageError::OutcomeUnknown { .. } => (SqlState::TRANSACTION_RESOLUTION_UNKNOWN, Reaction::Resolve),
             StorageError::Identity(_) => (SqlState::DATA_NODE_ASSIGNMENT, Reaction::Report),
-            StorageError::NotAttached(_) => (SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, Reaction::Report),
+            StorageError::NotAttached => (SqlState::CANNOT_CONNECT_NOW, Reaction::Retry),
             StorageError::Unsupported(_) => (SqlState::FEATURE_NOT_SUPPORTED, Reaction::Report),
             StorageError::BadWrite(_) => (SqlState::PROTOCOL_VIOLATION, Reaction::Abort),
             StorageError::Arrow(_) => (SqlState::INTERNAL_ERROR, Reaction::Report),

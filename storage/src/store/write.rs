@@ -42,9 +42,12 @@ impl Store {
     }
 
     /// # Errors
-    /// `Fenced` when a newer coordinator was here.
+    /// `Fenced` when a newer coordinator was here. `NotAttached` when none was: an empty directory in the place of a lost one
+    /// would answer that its chunks have no rows.
     pub fn check_epoch(&self, epoch: u64) -> Result<(), StorageError> {
-        self.core.state.lock().check_epoch(epoch)
+        let state = self.core.state.lock();
+        state.identity.as_ref().ok_or(StorageError::NotAttached)?;
+        state.check_epoch(epoch)
     }
 
     /// Whether something of the open transaction is here: not of one all of which was taken back, or failed.
@@ -191,7 +194,7 @@ impl Core {
         match &state.identity {
             Some(identity) if identity.cluster == txn.cluster => Ok(()),
             Some(_) => Err(StorageError::Identity("the data node belongs to another cluster".to_owned())),
-            None => Err(StorageError::NotAttached("the data node is not attached to a cluster yet".to_owned())),
+            None => Err(StorageError::NotAttached),
         }
     }
 

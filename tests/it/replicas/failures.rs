@@ -112,6 +112,21 @@ async fn a_replica_that_is_behind_is_not_read_until_somebody_accepts_the_loss() 
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_empty_directory_that_nobody_has_noticed_answers_nothing() {
+    for (first, node) in [(SUM, 0), (SUM, 1), ("UPDATE t SET pad = NULL", 0), (&insert(0, 0), 1)] {
+        let mut cluster = Cluster::start_with(Shape::Processes, &["--node-check-interval", "60s"]).await;
+        let session = cluster.connect().await;
+        session.run("SELECT seriatim.set_default_replication_factor(2)").await;
+        readings(&session, 100).await;
+        cluster.kill(Member::Node(node));
+        std::fs::remove_dir_all(cluster.data_dir(Member::Node(node))).unwrap();
+        cluster.restart(Member::Node(node));
+        session.run(first).await;
+        assert_eq!(session.lines(&format!("{SUM} WHERE v > 0")).await, ["100|5050"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn the_replicas_of_a_node_that_stays_away_are_made_anew() {
     let (mut cluster, session) = replicated(3, &["--replace-after", "1s"]).await;
     readings(&session, 1000).await;

@@ -63,6 +63,8 @@ async fn any_one_of_three_machines_may_die() {
     let (mut rng, mut machines) = (seeded(), Machines::on_hosts(&["--insecure"]));
     let count = std::env::var("SERIATIM_FAULTS").map_or(FAULTS.len(), |count| count.parse().unwrap());
     let faults = FAULTS.into_iter().filter(|fault| *fault != Fault::CutOff || machines.host(0).is_some());
+    let only = std::env::var("SERIATIM_FAULT").ok();
+    let faults = faults.filter(|fault| only.as_ref().is_none_or(|only| *only == format!("{fault:?}")));
     let faults = faults.cycle().take(count).collect::<Vec<_>>();
     (0..3).for_each(|machine| machines.start(machine));
     readings(&machines.until(0, THREE_UP).await, 10).await;

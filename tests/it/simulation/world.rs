@@ -307,8 +307,6 @@ impl World {
     /// Where all its chunks are in sync elsewhere; else it was a power cut.
     async fn lose_disk(&self, machine: &Machine) {
         self.crash(machine, Some(Loss::Random));
-        // No disk is changed faster than that.
-        self.until("the node was missed", || !self.leader().cluster.node_up(&machine.name)).await;
         let still = self.traffic.write().await;
         let is_elsewhere = |chunk: &Arc<engine::ChunkDef>| {
             chunk.in_sync().any(|replica| replica.node != machine.name)

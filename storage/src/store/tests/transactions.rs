@@ -8,7 +8,7 @@ fn a_store_is_bound_once() {
     let vfs = SimVfs::new(1);
     let store = try_open(&vfs).unwrap();
     let unbound = store.stage(txn(1), SubTxn::FIRST, vec![write(1, &[row(1, "a", 1.0, 1)])]).unwrap_err();
-    assert!(matches!(unbound, StorageError::NotAttached(_)));
+    assert!(matches!(unbound, StorageError::NotAttached));
     store.attach(identity()).unwrap();
     store.attach(identity()).unwrap();
     let incarnation = store.status().incarnation;
