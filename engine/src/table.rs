@@ -186,6 +186,16 @@ pub struct ForeignKeyDef {
     pub on_update: ReferenceAction,
     /// `INITIALLY DEFERRED`: looked after when the transaction commits.
     pub deferred: bool,
+    /// `DEFERRABLE` was said; `is_deferrable` knows better.
+    #[serde(default)]
+    pub deferrable: bool,
+}
+
+impl ForeignKeyDef {
+    /// Whether `SET CONSTRAINTS` has a say.
+    pub fn is_deferrable(&self) -> bool {
+        self.deferrable || self.deferred
+    }
 }
 
 /// What becomes of rows that refer to a key which goes.

@@ -134,3 +134,13 @@ CREATE POLICY low ON fees FOR SELECT TO auditor USING (n < 2);
 GRANT SELECT (n, fee) ON fees TO auditor;
 CREATE FUNCTION fee_of(wanted integer) RETURNS money LANGUAGE sql AS 'SELECT fee FROM fees WHERE n = wanted';
 REVOKE ALL ON FUNCTION fee_of(integer) FROM PUBLIC;
+-- Functions that run as their owner, keys that can be deferred, numbers of many digits.
+-- > SELECT proname, prosecdef, proconfig FROM pg_proc WHERE proname = 'count_of_tolls'
+-- > SELECT count_of_tolls()
+-- > SELECT condeferrable, condeferred FROM pg_constraint WHERE conname = 'tolls_gate'
+-- > SELECT gate, amount, rounded FROM tolls
+CREATE TABLE gates (id integer PRIMARY KEY);
+CREATE TABLE tolls (gate integer CONSTRAINT tolls_gate REFERENCES gates DEFERRABLE, amount numeric(300, 130), rounded numeric(5, -2));
+INSERT INTO gates VALUES (1);
+INSERT INTO tolls VALUES (1, 1.5, 1250);
+CREATE FUNCTION count_of_tolls() RETURNS bigint LANGUAGE sql SECURITY DEFINER SET search_path = public AS 'SELECT 1; SELECT count(*) FROM tolls';

@@ -2,14 +2,14 @@
 //! sub-queries see what is around them.
 
 use super::Binder;
+use super::documents::{ROW_OR_VALUE, document, document_of_query, documents};
 use super::from::{binary, row_there};
 use super::scope::{Around, Column, Scope, Source, folded, read, relation_name};
 use crate::ast;
-use crate::functions::json_build;
 use crate::semantics::rewrite;
 use datafusion::sql::sqlparser::ast::{
     AccessExpr, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
-    ObjectName, Query, SelectItem, SetExpr, Value, VisitorMut,
+    ObjectName, Query, Value, VisitorMut,
 };
 use proto::{Error, Result, SqlState};
 use std::ops::ControlFlow;
@@ -25,14 +25,14 @@ impl Binder<'_> {
 }
 
 /// A row by its parts.
-struct Row {
+pub(super) struct Row {
     /// NULL where an outer join found none.
-    there: Expr,
-    fields: Vec<(String, Expr)>,
+    pub there: Expr,
+    pub fields: Vec<(String, Expr)>,
 }
 
 /// `t`, `(1, 2)` or `ROW(1, 2)`; `None` for anything else.
-fn row(expr: &Expr, scope: &Scope) -> Result<Option<Row>> {
+pub(super) fn row(expr: &Expr, scope: &Scope) -> Result<Option<Row>> {
     let there = || Expr::value(Value::Boolean(true));
     let unnamed = |fields: Vec<Expr>| {
         let names = (1..).map(|number| format!("f{number}"));
@@ -43,12 +43,11 @@ fn row(expr: &Expr, scope: &Scope) -> Result<Option<Row>> {
         Expr::Function(Function { name, args: FunctionArguments::List(list), over: None, .. })
             if relation_name(name).is_some_and(|(_, name)| name == "row") =>
         {
-            let field = |arg: &FunctionArg| match arg {
-                FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => Some(value.clone()),
-                _ => None,
-            };
-            list.args.iter().map(field).collect::<Option<Vec<_>>>().and_then(unnamed)
+            let fields = list.args.iter().map(|arg| fields_of(arg, scope)).collect::<Option<Vec<_>>>();
+            fields.and_then(|fields| unnamed(fields.concat()))
         }
+        Expr::Nested(inner) => return row(inner, scope),
+        Expr::QualifiedWildcard(name, _) => source_named(name, scope).and_then(|source| row_of_source(source, scope)),
         Expr::Identifier(name) if scope.column(&folded(name))?.is_none() => {
             scope.source(None, &folded(name)).and_then(|source| row_of_source(source, scope))
         }
@@ -56,7 +55,20 @@ fn row(expr: &Expr, scope: &Scope) -> Result<Option<Row>> {
     })
 }
 
-fn row_of_source(source: &Source, scope: &Scope) -> Option<Row> {
+/// What an argument of `ROW` stands for: `t.*` for all columns.
+fn fields_of(arg: &FunctionArg, scope: &Scope) -> Option<Vec<Expr>> {
+    match arg {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => Some(vec![value.clone()]),
+        FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => columns_of(source_named(name, scope)?),
+        _ => None,
+    }
+}
+
+pub(super) fn source_named<'s>(name: &ObjectName, scope: &'s Scope) -> Option<&'s Source> {
+    relation_name(name).and_then(|(schema, name)| scope.source(schema.as_deref(), &name))
+}
+
+pub(super) fn row_of_source(source: &Source, scope: &Scope) -> Option<Row> {
     let columns = source.columns.as_ref().filter(|_| !source.is_value)?;
     let alone = scope.from.sources.len() == 1;
     let there = if alone { Expr::value(Value::Boolean(true)) } else { row_there(source) };
@@ -64,7 +76,11 @@ fn row_of_source(source: &Source, scope: &Scope) -> Option<Row> {
         Some(names) => names[at].clone(),
         None => column.name.clone(),
     };
-    let fields = columns.iter().enumerate().map(|(at, column)| (name(at, column), read(source, column)));
+    let fields = columns
+        .iter()
+        .enumerate()
+        .filter(|(_, column)| is_of_row(column))
+        .map(|(at, column)| (name(at, column), read(source, column)));
     Some(Row { there, fields: fields.collect() })
 }
 
@@ -76,150 +92,6 @@ pub(super) fn row_value(expr: &Expr, scope: &Scope) -> Result<Option<Expr>> {
 fn row_as_text(row: Row) -> Expr {
     let fields = row.fields.into_iter().map(|(_, value)| value);
     rewrite::call("row_text", std::iter::once(row.there).chain(fields).collect())
-}
-
-/// Functions that make JSON of a row.
-const JSON_OF_ROWS: &[&str] = &[
-    "row_to_json",
-    "array_to_json",
-    "to_json",
-    "to_jsonb",
-    "json_agg",
-    "jsonb_agg",
-    "json_object_agg",
-    "jsonb_object_agg",
-    "json_build_array",
-    "jsonb_build_array",
-    "json_build_object",
-    "jsonb_build_object",
-    json_build::ROW,
-];
-
-/// Rows among the arguments of such a function become documents.
-fn documents(call: &mut Function, scope: &Scope) -> Result<()> {
-    let Some((_, name)) = relation_name(&call.name) else { return Ok(()) };
-    let FunctionArguments::List(list) = &mut call.args else { return Ok(()) };
-    if !JSON_OF_ROWS.contains(&name.as_str()) {
-        return Ok(());
-    }
-    for (index, arg) in list.args.iter_mut().enumerate() {
-        let document = match arg {
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => {
-                let document = match row(value, scope)? {
-                    Some(row) => Some(document(row)),
-                    None => array_of_rows(value, scope)?,
-                };
-                if document.is_none() {
-                    mark_rows(value, true);
-                }
-                document
-            }
-            FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(relation)) => relation_name(relation)
-                .and_then(|(schema, name)| scope.source(schema.as_deref(), &name))
-                .and_then(|source| row_of_source(source, scope))
-                .map(document),
-            _ => None,
-        };
-        let Some(document) = document else { continue };
-        *arg = FunctionArg::Unnamed(FunctionArgExpr::Expr(document));
-        if matches!(name.as_str(), "row_to_json" | "array_to_json") && index == 0 {
-            call.name = ObjectName::from(vec![Ident::new(json_build::ROW_LINES)]);
-        }
-    }
-    Ok(())
-}
-
-/// Stands around a name until it is known whether it is a row's.
-const ROW_OR_VALUE: &str = "\u{2063}row_or_value";
-
-/// What a value comes from may be a row: `(SELECT t FROM … AS t)`. `alone`: and nothing else, as in `coalesce(t, …)`.
-fn mark_rows(value: &mut Expr, alone: bool) {
-    match value {
-        Expr::Identifier(_) | Expr::Tuple(_) => {
-            let name = std::mem::replace(value, Expr::value(Value::Null));
-            *value = rewrite::call(ROW_OR_VALUE, vec![name, Expr::value(Value::Boolean(alone))]);
-        }
-        Expr::Nested(inner) => mark_rows(inner, alone),
-        Expr::Subquery(query) => mark_results(&mut query.body, alone),
-        Expr::Case { conditions, else_result, .. } => {
-            conditions.iter_mut().for_each(|branch| mark_rows(&mut branch.result, false));
-            else_result.iter_mut().for_each(|result| mark_rows(result, false));
-        }
-        Expr::Function(call) if relation_name(&call.name).is_some_and(|(_, name)| name == "coalesce") => {
-            let FunctionArguments::List(list) = &mut call.args else { return };
-            for arg in &mut list.args {
-                if let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = arg {
-                    mark_rows(value, false);
-                }
-            }
-        }
-        _ => {}
-    }
-}
-
-fn mark_results(body: &mut SetExpr, alone: bool) {
-    match body {
-        SetExpr::Select(select) => {
-            if let [SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }] = &mut select.projection[..]
-            {
-                mark_rows(expr, alone);
-            }
-        }
-        SetExpr::Query(query) => mark_results(&mut query.body, alone),
-        SetExpr::SetOperation { left, right, .. } => {
-            mark_results(left, alone);
-            mark_results(right, alone);
-        }
-        _ => {}
-    }
-}
-
-fn only_item(query: &mut Query) -> Option<&mut Expr> {
-    let SetExpr::Select(select) = query.body.as_mut() else { return None };
-    match select.projection.as_mut_slice() {
-        [SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }] => Some(expr),
-        _ => None,
-    }
-}
-
-/// `row_to_json` of a query, once that gives a document.
-fn document_of_query(expr: &mut Expr) {
-    if let Expr::Function(call) = expr
-        && relation_name(&call.name).is_some_and(|(_, name)| name == "row_to_json")
-        && let FunctionArguments::List(list) = &mut call.args
-        && let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Subquery(query)))) = list.args.first_mut()
-        && let Some(Expr::Function(inner)) = only_item(query)
-        && relation_name(&inner.name).is_some_and(|(_, name)| name == json_build::ROW)
-    {
-        call.name = ObjectName::from(vec![Ident::new(json_build::ROW_LINES)]);
-    }
-}
-
-fn document(Row { there, fields }: Row) -> Expr {
-    let named = |(name, value)| [text(name), value];
-    rewrite::call(json_build::ROW, std::iter::once(there).chain(fields.into_iter().flat_map(named)).collect())
-}
-
-fn text(value: impl Into<String>) -> Expr {
-    Expr::value(Value::SingleQuotedString(value.into()))
-}
-
-/// `array_agg(t)` as an array of documents.
-fn array_of_rows(value: &Expr, scope: &Scope) -> Result<Option<Expr>> {
-    let Expr::Function(collected) = value else { return Ok(None) };
-    let FunctionArguments::List(list) = &collected.args else { return Ok(None) };
-    let [FunctionArg::Unnamed(FunctionArgExpr::Expr(element))] = list.args.as_slice() else { return Ok(None) };
-    if relation_name(&collected.name).is_none_or(|(_, name)| name != "array_agg") {
-        return Ok(None);
-    }
-    let Some(row) = row(element, scope)? else { return Ok(None) };
-    let mut joined = collected.clone();
-    joined.name = ObjectName::from(vec![Ident::new("string_agg")]);
-    if let FunctionArguments::List(list) = &mut joined.args {
-        let element = rewrite::call("json_element", vec![document(row)]);
-        list.args = [element, text(",")].map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).into();
-    }
-    Ok(Some(rewrite::call("json_enclosed", vec![Expr::Function(joined), text("["), text("]")])))
 }
 
 struct Names<'b, 'a> {
@@ -275,6 +147,17 @@ fn rows(expr: &mut Expr, scope: &Scope) -> Result<()> {
     match expr {
         // `(t).x`, `t.x[1]` and `s.t.x[1]`: what leads up to the column is its name.
         Expr::CompoundFieldAccess { root, access_chain } => {
+            // `(ROW(1, 2)).f2`
+            if let (Expr::Nested(inner), [AccessExpr::Dot(Expr::Identifier(field))]) = (&**root, &access_chain[..])
+                && matches!(**inner, Expr::Function(_) | Expr::Tuple(_))
+                && let Some(row) = row(inner, scope)?
+            {
+                let (name, mut fields) = (folded(field), row.fields.into_iter());
+                let text = format!("could not identify column \"{name}\" in record data type");
+                let found = fields.find(|(other, _)| *other == name);
+                *expr = Expr::Nested(Box::new(found.ok_or_else(|| Error::new(SqlState::UNDEFINED_COLUMN, text))?.1));
+                return Ok(());
+            }
             let mut parts = match root.as_ref() {
                 Expr::Identifier(relation) => vec![relation.clone()],
                 Expr::Nested(row) => match row.as_ref() {
@@ -305,10 +188,18 @@ fn rows(expr: &mut Expr, scope: &Scope) -> Result<()> {
             let all = columns.into_iter().map(test).reduce(|a, b| binary(a, BinaryOperator::And, b));
             *expr = Expr::Nested(Box::new(all.unwrap_or_else(|| Expr::value(Value::Boolean(true)))));
         }
+        // Between rows of relations two NULLs are equal.
+        Expr::BinaryOp { left, op: op @ (BinaryOperator::Eq | BinaryOperator::NotEq), right } => {
+            if let (Some(left), Some(right)) = (row_of(left, scope)?, row_of(right, scope)?) {
+                let compared = if *op == BinaryOperator::Eq { Expr::IsNotDistinctFrom } else { Expr::IsDistinctFrom };
+                *expr = compared(Box::new(Expr::Tuple(left)), Box::new(Expr::Tuple(right)));
+            }
+        }
         // The text of a row is its own; a cast would see one value for each column.
         Expr::Cast { expr: value, data_type: DataType::Text | DataType::Varchar(_), .. } => {
             if let Some(text) = row_value(value, scope)? {
-                **value = text;
+                **value =
+                    rewrite::call("typed_text", vec![text, Expr::value(Value::SingleQuotedString("text".to_owned()))]);
             }
         }
         Expr::Function(call) if relation_name(&call.name).is_some_and(|(_, name)| name == ROW_OR_VALUE) => {
@@ -341,6 +232,12 @@ fn call(call: &mut Function, scope: &Scope) -> Result<()> {
     // A row as a text is equal to others where they are the same, and in no order.
     let compares = matches!(function.as_str(), "greatest" | "least" | "max" | "min" | "nullif");
     let FunctionArguments::List(list) = &mut call.args else { return Ok(()) };
+    if function == "row"
+        && let Some(fields) = list.args.iter().map(|arg| fields_of(arg, scope)).collect::<Option<Vec<_>>>()
+    {
+        list.args =
+            fields.concat().into_iter().map(|field| FunctionArg::Unnamed(FunctionArgExpr::Expr(field))).collect();
+    }
     for arg in &mut list.args {
         // The name of an argument is no column.
         if let FunctionArg::ExprNamed { name: Expr::Identifier(name), arg: value, operator } = arg {
@@ -381,6 +278,7 @@ fn row_of(expr: &Expr, scope: &Scope) -> Result<Option<Vec<Expr>>> {
     let name = match expr {
         Expr::Identifier(name) => folded(name),
         Expr::Nested(inner) => return row_of(inner, scope),
+        Expr::QualifiedWildcard(name, _) => return Ok(source_named(name, scope).and_then(columns_of)),
         _ => return Ok(None),
     };
     if scope.column(&name)?.is_some() {
@@ -396,7 +294,14 @@ fn value_of(name: &str, scope: &Scope) -> Option<Expr> {
 }
 
 fn columns_of(source: &Source) -> Option<Vec<Expr>> {
-    Some(source.columns.as_ref()?.iter().map(|column| read(source, column)).collect())
+    Some(
+        source.columns.as_ref()?.iter().filter(|column| is_of_row(column)).map(|column| read(source, column)).collect(),
+    )
+}
+
+/// Not the address that a row has while it is written.
+fn is_of_row(column: &Column) -> bool {
+    !column.name.starts_with('\0')
 }
 
 /// A name becomes the column it means. What nobody here knows is left to the planner, which says so.
@@ -409,6 +314,7 @@ fn column(expr: &mut Expr, scope: &Scope) -> Result<()> {
                 None => row_of(expr, scope)?.map(Expr::Tuple),
             },
         },
+        Expr::QualifiedWildcard(..) => row_of(expr, scope)?.map(Expr::Tuple),
         Expr::CompoundIdentifier(parts) => {
             let (schema, relation, column) = match parts.as_slice() {
                 [relation, column] => (None, relation, column),

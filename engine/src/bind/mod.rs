@@ -2,9 +2,9 @@
 //! column gets the relation it belongs to, `*` its columns, a key of ORDER BY or GROUP BY the column it means.
 //!
 //! A statement passes [`bind`], then `semantics::rewrite`. `from` finds out what a FROM shows, `select` what the clauses
-//! of a SELECT mean by a name, `expression` what stands in them, `windows` what OVER does, `aggregates` tells calls over
+//! of a SELECT mean by a name, `expression` what stands in them, `documents` its rows as JSON, `windows` what OVER does, `aggregates` tells calls over
 //! sub-queries apart, `dependent` says which columns a primary key in GROUP BY brings along; `with` looks after queries
-//! named by WITH, `sets` after EXCEPT ALL and INTERSECT ALL.
+//! named by WITH, `sets` after EXCEPT ALL and INTERSECT ALL, `limits` after FETCH.
 //!
 //! It is not a type checker, and it reports no unknown names: what it does not know stays as it is, and the planner says
 //! so.
@@ -16,8 +16,10 @@
 
 mod aggregates;
 mod dependent;
+mod documents;
 mod expression;
 mod from;
+mod limits;
 mod scope;
 mod select;
 mod sets;
@@ -29,8 +31,8 @@ mod with;
 use crate::ast;
 use crate::semantics::numbered_name;
 use datafusion::sql::sqlparser::ast::{
-    Expr, LimitClause, ObjectName, OrderBy, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, Value,
-    ValueWithSpan, Visitor,
+    Expr, ObjectName, OrderBy, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, Value, ValueWithSpan,
+    Visitor,
 };
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::parser::Parser;
@@ -84,7 +86,6 @@ impl Binder<'_> {
             }
             None => around,
         };
-        limit_for_fetch(query)?;
         let columns = match query.body.as_mut() {
             SetExpr::Select(select) => self.select(select, query.order_by.as_mut(), around)?,
             body => {
@@ -95,6 +96,7 @@ impl Binder<'_> {
                 columns
             }
         };
+        limits::fetch(query)?;
         if let Some(with) = &mut query.with {
             with::compute_once(with, around);
         }
@@ -146,25 +148,6 @@ fn by_position(key: &mut Expr, columns: &Columns) -> Result<()> {
         }
         (None, _) => Ok(()),
     }
-}
-
-/// `FETCH FIRST n ROWS ONLY` is another spelling of LIMIT.
-fn limit_for_fetch(query: &mut Query) -> Result<()> {
-    let Some(fetch) = query.fetch.take() else { return Ok(()) };
-    if fetch.with_ties || fetch.percent {
-        return Err(Error::unsupported("FETCH FIRST with WITH TIES or PERCENT"));
-    }
-    let one = || Expr::Value(ValueWithSpan::from(Value::Number("1".to_owned(), false)));
-    let rows = fetch.quantity.unwrap_or_else(one);
-    match &mut query.limit_clause {
-        Some(LimitClause::LimitOffset { limit: limit @ None, .. }) => *limit = Some(rows),
-        None => {
-            query.limit_clause =
-                Some(LimitClause::LimitOffset { limit: Some(rows), offset: None, limit_by: Vec::new() });
-        }
-        Some(_) => return Err(Error::new(proto::SqlState::SYNTAX_ERROR, "multiple LIMIT clauses not allowed")),
-    }
-    Ok(())
 }
 
 /// A query of our own, as a frame for parts of the statement.

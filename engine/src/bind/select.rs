@@ -82,6 +82,7 @@ impl Binder<'_> {
             }
         }
         dependent::group(select, order, &from);
+        without_empty_set(select)?;
         single_group(select);
         aggregates::tell_apart(select, order);
         keep_apart(&mut select.projection, order, &from);
@@ -212,7 +213,7 @@ impl Items {
 }
 
 /// `1` → 0.
-fn position(key: &Expr) -> Option<usize> {
+pub(super) fn position(key: &Expr) -> Option<usize> {
     match key {
         Expr::Value(ValueWithSpan { value: Value::Number(digits, _), .. }) => {
             digits.parse::<usize>().ok()?.checked_sub(1)
@@ -323,6 +324,26 @@ pub(super) fn tell_apart(projection: &mut [SelectItem]) {
             *expr = call(IDENTITY, vec![expr.clone(), number]);
         }
     }
+}
+
+/// `GROUP BY ()` is a group of all rows. DataFusion finds none where no grouping set has a key.
+fn without_empty_set(select: &mut Select) -> Result<()> {
+    let GroupByExpr::Expressions(keys, _) = &mut select.group_by else { return Ok(()) };
+    let count = |key: &Expr| match key {
+        Expr::GroupingSets(sets) if sets.iter().all(Vec::is_empty) => Some(sets.len()),
+        _ => None,
+    };
+    match keys.iter().map(count).collect::<Option<Vec<_>>>() {
+        Some(counts) if counts.iter().any(|count| *count > 1) => {
+            return Err(Error::unsupported("several grouping sets of which none has a key"));
+        }
+        Some(counts) if !counts.is_empty() => {
+            keys.clear();
+            select.having.get_or_insert(Expr::value(Value::Boolean(true)));
+        }
+        _ => {}
+    }
+    Ok(())
 }
 
 /// HAVING makes a group of all rows, also when nothing is aggregated.

@@ -15,6 +15,15 @@ const NUMBER: &str = "\u{2063}number";
 /// `body` is a set operation whose output columns are `columns`.
 pub(super) fn count_equal_rows(body: &mut SetExpr, columns: Option<&[Column]>) -> Result<()> {
     let SetExpr::SetOperation { op, set_quantifier, left, right } = body else { return Ok(()) };
+    // Rows without columns are all equal; the planner wants something to compare.
+    if columns == Some(&[]) && *op != SetOperator::Union {
+        for side in [left, right] {
+            *side.as_mut() = over("SELECT true AS equal FROM sides", side, &[])?;
+        }
+        count_equal_rows(body, Some(&[Column::of("equal")]))?;
+        *body = over("SELECT FROM united", body, &[])?;
+        return Ok(());
+    }
     if !matches!((&*op, &*set_quantifier), (SetOperator::Except | SetOperator::Intersect, SetQuantifier::All)) {
         return Ok(());
     }

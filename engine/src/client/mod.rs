@@ -150,7 +150,7 @@ pub fn column_type(ty: &DataType) -> Result<PgType> {
         DataType::UInt64 => PgType::Numeric(Some((20, 0))),
         DataType::BinaryView => PgType::Bytea,
         DataType::Decimal32(precision, scale) | DataType::Decimal64(precision, scale) => {
-            PgType::Numeric(Some((*precision, *scale)))
+            PgType::Numeric(Some(((*precision).into(), (*scale).into())))
         }
         DataType::Decimal256(..) => PgType::Numeric(None),
         other => {

@@ -1,24 +1,30 @@
-//! Arrays with other elements: `array_remove`, `array_replace`, and what `SET a[1] = x` does.
+//! Arrays with other elements: `array_remove`, `array_replace`, `array_fill`, `trim_array`, and what `SET a[1] = x` does.
 
-use super::arrays::{bounds, chosen, element, rows_of, same_list};
+use super::arrays::{ARRAY_SUBSCRIPT, bounds, chosen, element, innermost, rows_of, same_list, with_nulls};
+use super::output::too_long;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class, wider_integer};
+use crate::PgType;
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, new_null_array};
-use arrow::buffer::OffsetBuffer;
+use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::concat;
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::datatypes::{DataType, Field, FieldRef, Int32Type, Int64Type};
 use datafusion::common::Result;
-use datafusion::logical_expr::ScalarUDF;
+use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
 
 /// No assignment makes an array longer.
 const ELEMENTS_MAX: i64 = 1 << 20;
+/// Of all that `array_fill` makes for one batch.
+const FILLED_BYTES_MAX: usize = 256 << 20;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         Function::new("array_remove", remove_types, remove).field(same_list).udf(),
         Function::new("array_replace", replace_types, replace).field(same_list).udf(),
+        Function::new("trim_array", trim_types, trim).field(same_list).udf(),
+        Function::new("array_fill", fill_types, fill).field(list_of_first).udf(),
         Function::new("array_put", put_types, put).field(same_list).udf(),
     ]
 }
@@ -75,6 +81,85 @@ fn replace(call: &Call) -> Result<ArrayRef> {
     })
 }
 
+fn trim_types(types: &[DataType]) -> Option<Overload> {
+    let [list, count] = types else { return None };
+    let fits = element(list).is_some() && matches!(class(count), Class::Integer | Class::Unknown);
+    fits.then(|| Overload::new([list.clone(), DataType::Int64], list.clone()))
+}
+
+fn trim(call: &Call) -> Result<ArrayRef> {
+    let (lists, counts) = (call.array(0)?, call.array(1)?);
+    let counts = counts.as_primitive::<Int64Type>();
+    let lists = with_nulls(lists.as_list(), NullBuffer::union(lists.nulls(), counts.nulls()))?;
+    for row in (0..call.rows).filter(|row| lists.is_valid(*row)) {
+        let length = lists.value_length(row);
+        if !(0..=i64::from(length)).contains(&counts.value(row)) {
+            let text = format!("number of elements to trim must be between 0 and {length}");
+            return Err(raise(Error::new(ARRAY_SUBSCRIPT, text)));
+        }
+    }
+    chosen(&lists, |row, places| (places.start..places.end - counts.value(row) as usize).collect())
+}
+
+/// `(value, lengths[, lower bounds])`, for one dimension: `rewrite` makes a call for each of more.
+fn fill_types(types: &[DataType]) -> Option<Overload> {
+    let (value, sizes) = types.split_first().filter(|(_, sizes)| matches!(sizes.len(), 1 | 2))?;
+    let wanted = |ty: &DataType| match innermost(ty).1 {
+        0 | 1 => PgType::Array(Box::new(PgType::Int4)).arrow(),
+        _ => ty.clone(),
+    };
+    let args = std::iter::once(value.clone()).chain(sizes.iter().map(wanted)).collect::<Vec<_>>();
+    Some(Overload::new(args, DataType::List(Arc::new(Field::new("item", value.clone(), true)))))
+}
+
+fn list_of_first(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
+    let element = PgType::from_field(&args.arg_fields[0]).filter(PgType::has_own_text);
+    Ok(element.map(|element| Arc::new(PgType::Array(Box::new(element)).field("array_fill", true))))
+}
+
+/// The lengths or the lower bounds in a row.
+fn sizes(lists: &ArrayRef, row: usize) -> Result<Vec<i32>, Error> {
+    let null = |text: &str| Error::new(SqlState::new("22004"), text);
+    if lists.is_null(row) {
+        return Err(null("dimension array or low bound array cannot be null"));
+    }
+    let sizes = lists.as_list::<i32>().value(row);
+    let sizes = sizes.as_primitive_opt::<Int32Type>().ok_or_else(wrong_subscripts)?;
+    sizes.iter().collect::<Option<_>>().ok_or_else(|| null("dimension values cannot be null"))
+}
+
+fn wrong_subscripts() -> Error {
+    Error::new(ARRAY_SUBSCRIPT, "wrong number of array subscripts")
+}
+
+fn too_many() -> Error {
+    Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("array size exceeds the maximum allowed ({ELEMENTS_MAX})"))
+}
+
+fn fill(call: &Call) -> Result<ArrayRef> {
+    let args = (0..call.args.len()).map(|index| call.array(index)).collect::<Result<Vec<_>>>()?;
+    let length = |row| {
+        let (lengths, lower) = (sizes(&args[1], row)?, args.get(2).map(|lower| sizes(lower, row)).transpose()?);
+        match (&lengths[..], lower) {
+            (_, Some(lower)) if lower.len() != lengths.len() => Err(wrong_subscripts()),
+            (_, Some(lower)) if lower.iter().any(|bound| *bound != 1) => {
+                Err(Error::unsupported("an array whose subscripts do not begin with 1"))
+            }
+            ([], _) => Ok(0),
+            ([length], _) => usize::try_from(*length).map_err(|_| too_many()),
+            _ => Err(Error::unsupported("array_fill with several lengths that are not written as ARRAY[…]")),
+        }
+    };
+    let lengths = (0..call.rows).map(length).collect::<Result<Vec<_>, Error>>().map_err(raise)?;
+    let bytes_each = args[0].to_data().get_slice_memory_size()? / call.rows.max(1);
+    if lengths.iter().sum::<usize>().saturating_mul(bytes_each.max(8)) > FILLED_BYTES_MAX {
+        return Err(too_long());
+    }
+    let DataType::List(item) = call.result else { return Err(raise(Error::internal("a list that is no list"))) };
+    let empty = OffsetBuffer::from_lengths(vec![0; call.rows]);
+    chosen(&ListArray::try_new(Arc::clone(item), empty, Arc::clone(&args[0]), None)?, |row, _| vec![row; lengths[row]])
+}
+
 /// `(array, subscript, value)`.
 fn put_types(types: &[DataType]) -> Option<Overload> {
     let [list, subscript, value] = types else { return None };
@@ -98,8 +183,7 @@ fn put(call: &Call) -> Result<ArrayRef> {
             return Err(raise(Error::unsupported("an array whose subscripts do not begin with 1")));
         }
         if subscript > ELEMENTS_MAX.max(length) {
-            let text = format!("array size exceeds the maximum allowed ({ELEMENTS_MAX})");
-            return Err(raise(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text)));
+            return Err(raise(too_many()));
         }
     }
     // New values lie behind the old ones, and a NULL behind them.

@@ -71,7 +71,7 @@ fn one_list_back(types: &[DataType]) -> Option<Overload> {
 }
 
 /// How long the array of a row is in each dimension; `None` when it is NULL or has no elements.
-fn extents(lists: &ArrayRef, row: usize) -> Option<Vec<usize>> {
+pub(super) fn extents(lists: &ArrayRef, row: usize) -> Option<Vec<usize>> {
     let (mut list, mut extents) = (lists.slice(row, 1), Vec::new());
     while let Some(found) = list.as_list_opt::<i32>() {
         list = found.iter().next().flatten().filter(|elements| !elements.is_empty())?;
@@ -131,15 +131,18 @@ fn flat_types(types: &[DataType]) -> Option<Overload> {
 }
 
 fn flat(call: &Call) -> Result<ArrayRef> {
-    let arrays = call.array(0)?;
-    let mut flat = arrays.as_list::<i32>().clone();
+    Ok(Arc::new(flattened(call.array(0)?.as_list())?))
+}
+
+pub(super) fn flattened(arrays: &ListArray) -> Result<ListArray> {
+    let mut flat = arrays.clone();
     while let Some(inner) = Arc::clone(flat.values()).as_list_opt::<i32>() {
         let starts = flat.value_offsets().iter().map(|place| inner.value_offsets()[*place as usize]);
         let offsets = OffsetBuffer::new(starts.collect::<Vec<_>>().into());
         let DataType::List(item) = inner.data_type() else { break };
         flat = ListArray::try_new(Arc::clone(item), offsets, Arc::clone(inner.values()), flat.nulls().cloned())?;
     }
-    Ok(Arc::new(flat))
+    Ok(flat)
 }
 
 fn flat_list(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
@@ -267,7 +270,7 @@ fn range(call: &Call) -> Result<ArrayRef> {
     })
 }
 
-fn with_nulls(lists: &ListArray, nulls: Option<NullBuffer>) -> Result<ListArray> {
+pub(super) fn with_nulls(lists: &ListArray, nulls: Option<NullBuffer>) -> Result<ListArray> {
     let (item, offsets, values, _) = lists.clone().into_parts();
     Ok(ListArray::try_new(item, offsets, values, nulls)?)
 }

@@ -1,7 +1,7 @@
 //! Casts that differ from Arrow's: floats round half to even, numerics half away from zero and to floats by their digits,
 //! text is read and shown as PostgreSQL does, and steps between `timestamptz` and local types go through the session's zone.
 
-use super::arithmetic::out_of_range;
+use super::arithmetic::{float_out_of_range, out_of_range};
 use super::date_arithmetic::{DAY_US, midnights};
 use super::registry::call;
 use super::scalar::{Call, Function, Overload, raise, type_name};
@@ -166,12 +166,15 @@ fn date_or_clock(local: &ArrayRef, to: &DataType) -> ArrayRef {
 fn to_single(value: &ArrayRef) -> Result<ArrayRef> {
     let single = cast(value, &DataType::Float32)?;
     let doubles = value.as_primitive::<Float64Type>().iter();
-    let overflow = single
-        .as_primitive::<Float32Type>()
-        .iter()
-        .zip(doubles)
-        .any(|(single, double)| single.is_some_and(f32::is_infinite) && double.is_some_and(f64::is_finite));
-    if overflow { Err(raise(out_of_range(&DataType::Float32))) } else { Ok(single) }
+    for (single, double) in single.as_primitive::<Float32Type>().iter().flatten().zip(doubles.flatten()) {
+        if single.is_infinite() && double.is_finite() {
+            return Err(raise(out_of_range(&DataType::Float32)));
+        }
+        if single == 0.0 && double != 0.0 {
+            return Err(raise(float_out_of_range("underflow")));
+        }
+    }
+    Ok(single)
 }
 
 /// The inverse of [`local_times`].

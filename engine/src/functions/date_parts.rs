@@ -39,7 +39,17 @@ fn part_types(types: &[DataType], result: DataType) -> Option<Overload> {
     Some(Overload::new([DataType::Utf8, value], result))
 }
 
+/// Fields that PostgreSQL knows, if not for every type.
+#[rustfmt::skip]
+const UNITS: &[&str] = &[
+    "day", "week", "month", "quarter", "year", "decade", "century", "millennium", "timezone", "timezone_hour",
+    "timezone_minute",
+];
+
 pub(super) fn unknown_field(field: &str, ty: &DataType) -> Error {
+    if UNITS.contains(&field) {
+        return unsupported_field(field, ty);
+    }
     let ty = super::scalar::type_name(ty);
     Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("unit \"{field}\" not recognized for type {ty}"))
 }

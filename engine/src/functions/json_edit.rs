@@ -1,14 +1,18 @@
-//! Functions that change a document: `jsonb_set`, `jsonb_insert`, `#-`, `jsonb_strip_nulls`, `jsonb_pretty`; and `json_object`,
-//! which makes one of texts.
+//! Functions that change a document: `jsonb_set`, `jsonb_insert`, `#-`, `jsonb_strip_nulls`, `jsonb_pretty`, assignments;
+//! `json_object`, which makes one of texts; and what casts take out of one.
 
+use super::arrays::{ARRAY_SUBSCRIPT, extents, flattened, innermost};
 use super::json::{json, jsonb};
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::is_textual;
 use crate::PgType;
-use crate::types::{Edit, json_quoted, json_without_nulls, jsonb_edited, jsonb_indented, normalize_jsonb};
+use crate::types::{
+    Edit, json_quoted, json_typeof, json_without_nulls, jsonb_assigned, jsonb_edited, jsonb_indented, normalize_jsonb,
+};
 use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
@@ -16,11 +20,15 @@ use proto::{Error, SqlState};
 use std::sync::Arc;
 
 const TEXT: DataType = DataType::Utf8;
+/// `(document, name of a type)`: the number or the boolean that a cast to the type reads.
+pub const SCALAR: &str = "jsonb_scalar";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         Function::new("jsonb_set", set_types, set).field(jsonb).udf(),
         Function::new("jsonb_set_lax", lax_types, set_lax).field(jsonb).udf(),
+        Function::new("jsonb_put", put_types, put).field(jsonb).udf(),
+        Function::new(SCALAR, two_texts, scalar).udf(),
         Function::new("jsonb_insert", set_types, insert).field(jsonb).udf(),
         Function::new("jsonb_delete_path", path_types, delete_path).field(jsonb).operator("#-").udf(),
         Function::new("json_strip_nulls", one_text, |call| strip_nulls(call, false)).field(json).udf(),
@@ -56,9 +64,45 @@ fn lax_types(types: &[DataType]) -> Option<Overload> {
     fits.then(|| Overload::new(&args[..types.len()], TEXT))
 }
 
-/// Names and values in turn, or names and then values.
+/// Names and values in turn or in pairs, or names and then values.
 fn lists_types(types: &[DataType]) -> Option<Overload> {
-    (1..=2).contains(&types.len()).then(|| Overload::new(vec![texts(); types.len()], TEXT))
+    let wanted = |ty: &DataType| if matches!(innermost(ty), (&TEXT, 2..)) { ty.clone() } else { texts() };
+    (1..=2).contains(&types.len()).then(|| Overload::new(types.iter().map(wanted).collect::<Vec<_>>(), TEXT))
+}
+
+fn two_texts(types: &[DataType]) -> Option<Overload> {
+    (types.len() == 2).then(|| Overload::new([TEXT, TEXT], TEXT))
+}
+
+fn scalar(call: &Call) -> Result<ArrayRef> {
+    let (documents, types) = (call.array(0)?, call.array(1)?);
+    for (document, ty) in documents.as_string::<i32>().iter().zip(types.as_string::<i32>().iter().flatten()) {
+        let wanted = if ty == "boolean" { ty } else { "number" };
+        if let Some(found) = document.map(json_typeof).filter(|found| *found != wanted) {
+            let text = format!("cannot cast jsonb {} to type {ty}", found.replace("number", "numeric"));
+            return Err(raise(Error::new(SqlState::INVALID_PARAMETER_VALUE, text)));
+        }
+    }
+    Ok(documents)
+}
+
+/// `(document, new value, subscripts …)`; these are texts or whole numbers.
+fn put_types(types: &[DataType]) -> Option<Overload> {
+    let wanted = |ty: &DataType| if ty.is_integer() { Some(ty.clone()) } else { is_textual(ty).then_some(TEXT) };
+    Some(Overload::new(types.iter().map(wanted).collect::<Option<Vec<_>>>().filter(|args| args.len() > 2)?, TEXT))
+}
+
+fn put(call: &Call) -> Result<ArrayRef> {
+    let args = (0..call.args.len()).map(|index| Ok(cast(&call.array(index)?, &TEXT)?)).collect::<Result<Vec<_>>>()?;
+    let empty = if call.args[2].data_type().is_integer() { "[]" } else { "{}" };
+    let mut output = Output::new(call);
+    for row in 0..call.rows {
+        let path = args[2..].iter().map(|steps| text_at(steps, row)).collect::<Option<Vec<_>>>();
+        let null = || raise(Error::new(SqlState::new("22004"), "jsonb subscript in assignment must not be null"));
+        let (document, new) = (text_at(&args[0], row).unwrap_or(empty), text_at(&args[1], row).unwrap_or("null"));
+        output.append_option(Some(jsonb_assigned(document, &path.ok_or_else(null)?, new).map_err(raise)?))?;
+    }
+    output.texts()
 }
 
 /// The elements of one row's array; `None` when it is NULL.
@@ -182,10 +226,19 @@ fn pretty(call: &Call) -> Result<ArrayRef> {
 }
 
 fn object(call: &Call, is_jsonb: bool) -> Result<ArrayRef> {
-    let subscripts = |message: &str| raise(Error::new(SqlState::new("2202E"), message));
-    let lists = (0..call.args.len()).map(|index| call.array(index)).collect::<Result<Vec<_>>>()?;
+    let subscripts = |message: &str| raise(Error::new(ARRAY_SUBSCRIPT, message));
+    let given = (0..call.args.len()).map(|index| call.array(index)).collect::<Result<Vec<_>>>()?;
+    let lists = given.iter().map(|list| Ok(Arc::new(flattened(list.as_list())?) as ArrayRef));
+    let lists = lists.collect::<Result<Vec<_>>>()?;
     let mut output = Output::new(call);
     for row in 0..call.rows {
+        for extents in given.iter().filter_map(|list| extents(list, row)) {
+            match (&extents[..], given.len()) {
+                ([_], _) | ([_, 2], 1) => {}
+                ([_, _], 1) => return Err(subscripts("array must have two columns")),
+                _ => return Err(subscripts("wrong number of array subscripts")),
+            }
+        }
         let Some(mut parts) = lists.iter().map(|list| elements(list, row)).collect::<Option<Vec<_>>>() else {
             output.null();
             continue;

@@ -1,12 +1,13 @@
 //! DataFusion's array functions that count in `bigint` where PostgreSQL counts in `integer`.
 
+use crate::PgType;
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature};
 use std::sync::Arc;
 
-const NAMES: &[&str] = &["array_position", "cardinality", "levenshtein"];
+const NAMES: &[&str] = &["array_position", "array_positions", "cardinality", "levenshtein"];
 
 /// `function`, or its narrow form if it is one of these.
 pub fn narrowed(function: Arc<ScalarUDF>) -> Arc<ScalarUDF> {
@@ -35,15 +36,20 @@ impl ScalarUDFImpl for Narrowed {
     }
 
     fn return_type(&self, _types: &[DataType]) -> Result<DataType> {
-        Ok(DataType::Int32)
+        Ok(if self.name() == "array_positions" {
+            PgType::Array(Box::new(PgType::Int4)).arrow()
+        } else {
+            DataType::Int32
+        })
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let types: Vec<DataType> = args.arg_fields.iter().map(|field| field.data_type().clone()).collect();
+        let narrow = self.return_type(&types)?;
         let field = args.return_field.as_ref().clone().with_data_type(self.inner.return_type(&types)?);
         match self.inner.invoke_with_args(ScalarFunctionArgs { return_field: Arc::new(field), ..args })? {
-            ColumnarValue::Array(array) => Ok(ColumnarValue::Array(cast(&array, &DataType::Int32)?)),
-            ColumnarValue::Scalar(value) => Ok(ColumnarValue::Scalar(value.cast_to(&DataType::Int32)?)),
+            ColumnarValue::Array(array) => Ok(ColumnarValue::Array(cast(&array, &narrow)?)),
+            ColumnarValue::Scalar(value) => Ok(ColumnarValue::Scalar(value.cast_to(&narrow)?)),
         }
     }
 }

@@ -3,11 +3,11 @@
 
 use super::{
     arithmetic, array_block, array_edit, arrays, avg, bookend, bytes, cast, cast_array, clock, column_type,
-    date_arithmetic, date_makers, date_parts, date_trunc, encoding, enumeration, excluded, extremes, first_of_group,
-    floats, gapfill, histogram, identity, integers, interval_arithmetic, json, json_build, json_edit, json_path,
-    json_rows, lengthening, limited_time, math, money, narrowed, network, numeric, ordered_set, overlaps, planned,
-    quantified, regexp, row_text, sequences, series, spread, string_agg, subquery, substring, sum, text, time_bucket,
-    time_with_zone, to_char, to_number, typed_text, undefined,
+    date_arithmetic, date_makers, date_parts, date_trunc, degrees, encoding, enumeration, escapes, excluded, extremes,
+    first_of_group, floats, gapfill, histogram, identity, integers, interval_arithmetic, json, json_build, json_edit,
+    json_path, json_rows, lengthening, limited_time, math, money, narrowed, network, numeric, ordered_set, overlaps,
+    planned, quantified, regexp, row_text, sequences, series, spread, string_agg, subquery, substring, sum, text,
+    time_bucket, time_with_zone, to_char, to_number, typed_text, undefined, variadic,
 };
 use datafusion::execution::SessionStateDefaults;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -83,7 +83,9 @@ impl Registry {
             date_makers::functions(),
             date_parts::functions(),
             date_trunc::functions(),
+            degrees::functions(),
             encoding::functions(),
+            escapes::functions(),
             enumeration::functions(),
             first_of_group::functions(),
             gapfill::functions(),
@@ -119,6 +121,7 @@ impl Registry {
             to_char::functions(),
             typed_text::functions(),
             undefined::functions(),
+            variadic::functions(),
         ];
         let scalars_in_order: Vec<Arc<ScalarUDF>> = theirs.chain(ours.into_iter().flatten()).collect();
         let theirs = SessionStateDefaults::default_aggregate_functions();

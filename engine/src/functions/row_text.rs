@@ -2,16 +2,25 @@
 
 use super::scalar::{Call, Function, Overload};
 use crate::PgType;
-use crate::semantics::text_form::{to_text, to_text_as};
+use crate::semantics::text_form::{records, structs_as_texts, to_text, to_text_as};
 use crate::types::PG_TYPE;
-use arrow::array::{Array, ArrayRef, AsArray, StringArray};
+use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use std::sync::Arc;
 
+/// The same of a row that the planner has made, or of each in an array.
+pub const OF_STRUCT: &str = "struct_text";
+
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Function::new("row_text", any, evaluate).field(field).stable().udf()]
+    vec![
+        Function::new("row_text", any, evaluate).field(field).stable().udf(),
+        Function::new(OF_STRUCT, of_struct_types, |call| structs_as_texts(&call.array(0)?, call.zone()?))
+            .field(of_struct_field)
+            .stable()
+            .udf(),
+    ]
 }
 
 fn any(types: &[DataType]) -> Option<Overload> {
@@ -33,17 +42,23 @@ fn evaluate(call: &Call) -> Result<ArrayRef> {
         }
     });
     let texts = texts.collect::<Result<Vec<_>>>()?;
-    let row = |row: usize| {
-        let fields = texts.iter().map(|column| {
-            let column = column.as_string::<i32>();
-            if column.is_null(row) { String::new() } else { quoted(column.value(row)) }
-        });
-        there.is_valid(row).then(|| format!("({})", fields.collect::<Vec<_>>().join(",")))
-    };
-    Ok(Arc::new((0..call.rows).map(row).collect::<StringArray>()))
+    Ok(records(&texts, there.as_ref()))
 }
 
-fn quoted(text: &str) -> String {
-    let plain = !text.is_empty() && !text.contains(|c: char| c.is_ascii_whitespace() || "\"\\(),".contains(c));
-    if plain { text.to_owned() } else { format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")) }
+fn of_struct_types(types: &[DataType]) -> Option<Overload> {
+    let [ty] = types else { return None };
+    Some(Overload::new(types, as_records(ty)?.arrow()))
+}
+
+fn of_struct_field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
+    Ok(as_records(args.arg_fields[0].data_type()).map(|ty| Arc::new(ty.field(OF_STRUCT, true))))
+}
+
+/// The type that rows, or arrays of them, have for a client.
+pub fn as_records(ty: &DataType) -> Option<PgType> {
+    match ty {
+        DataType::Struct(_) => Some(PgType::Record),
+        DataType::List(item) => Some(PgType::Array(Box::new(as_records(item.data_type())?))),
+        _ => None,
+    }
 }

@@ -161,7 +161,7 @@ fn joined(call: &Call, separator_count: usize) -> Result<ArrayRef> {
     output.texts()
 }
 
-/// `%s`, `%I`, `%L`, `%%`, with optional `n$` and width.
+/// `%s`, `%I`, `%L`, `%%`, with optional `n$` and a width, which `*` takes from an argument.
 fn format(call: &Call) -> Result<ArrayRef> {
     let texts = all_texts(call)?;
     let mut output = Output::new(call);
@@ -186,33 +186,36 @@ fn fill(template: &str, values: &[Option<&str>], push: &mut dyn FnMut(&str, usiz
     while let Some(at) = rest.find('%') {
         push(&rest[..at], 1)?;
         rest = &rest[at + 1..];
-        let mut spec = rest.chars();
-        let mut position = None;
-        let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
-        if !digits.is_empty() && rest[digits.len()..].starts_with('$') {
-            position = digits.parse::<usize>().ok();
-            spec = rest[digits.len() + 1..].chars();
-        }
-        let after = spec.as_str();
-        let left = after.starts_with('-');
-        let after = after.strip_prefix('-').unwrap_or(after);
-        let width: String = after.chars().take_while(char::is_ascii_digit).collect();
-        let after = &after[width.len()..];
-        let Some(kind) = after.chars().next() else {
-            return Err(bad("unterminated format() type specifier".to_owned()));
-        };
-        rest = &after[kind.len_utf8()..];
-        if kind == '%' {
+        if let Some(after) = rest.strip_prefix('%') {
+            rest = after;
             push("%", 1)?;
             continue;
         }
-        let index = match position {
-            Some(0) => return Err(bad("format specifies argument 0, but arguments are numbered from 1".to_owned())),
-            Some(position) => position - 1,
-            None => next,
+        let mut argument = |position: Option<usize>| {
+            let index = position.map_or(Some(next), |position| position.checked_sub(1));
+            next = 1 + index
+                .ok_or_else(|| bad("format specifies argument 0, but arguments are numbered from 1".into()))?;
+            values.get(next - 1).copied().ok_or_else(|| bad("too few arguments for format()".to_owned()))
         };
-        next = index + 1;
-        let value = *values.get(index).ok_or_else(|| bad("too few arguments for format()".to_owned()))?;
+        let position = take_position(&mut rest);
+        let left = rest.starts_with('-');
+        rest = rest.trim_start_matches('-');
+        let width = match rest.strip_prefix('*') {
+            Some(after) => {
+                rest = after;
+                argument(take_position(&mut rest))?.unwrap_or("0")
+            }
+            None => {
+                let digits;
+                (digits, rest) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
+                if digits.is_empty() { "0" } else { digits }
+            }
+        };
+        let Some(kind) = rest.chars().next() else {
+            return Err(bad("unterminated format() type specifier".to_owned()));
+        };
+        rest = &rest[kind.len_utf8()..];
+        let value = argument(position)?;
         let shown = match (kind, value) {
             ('s', value) => Cow::Borrowed(value.unwrap_or_default()),
             ('I', Some(value)) => Cow::Owned(quote_ident(value)),
@@ -224,10 +227,9 @@ fn fill(template: &str, values: &[Option<&str>], push: &mut dyn FnMut(&str, usiz
             ('L', None) => Cow::Borrowed("NULL"),
             (other, _) => return Err(bad(format!("unrecognized format() type specifier \"{other}\""))),
         };
-        let width = if width.is_empty() { Ok(0) } else { width.parse::<i32>() };
-        let width =
-            width.map_err(|_| raise(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "number is out of range")))?;
-        let blanks = (width as usize).saturating_sub(shown.chars().count());
+        let out_of_range = |_| raise(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "number is out of range"));
+        let width = width.parse::<i32>().map_err(out_of_range)?;
+        let (left, blanks) = (left || width < 0, (width.unsigned_abs() as usize).saturating_sub(shown.chars().count()));
         push(" ", if left { 0 } else { blanks })?;
         push(&shown, 1)?;
         push(" ", if left { blanks } else { 0 })?;
@@ -235,159 +237,32 @@ fn fill(template: &str, values: &[Option<&str>], push: &mut dyn FnMut(&str, usiz
     push(rest, 1)
 }
 
+/// `2$`, where the text begins with it.
+fn take_position(text: &mut &str) -> Option<usize> {
+    let (digits, rest) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
+    let (position, rest) = (digits.parse().ok()?, rest.strip_prefix('$')?);
+    *text = rest;
+    Some(position)
+}
+
 /// Words that PostgreSQL quotes although they look like plain names.
+#[rustfmt::skip]
 const RESERVED: &[&str] = &[
-    "all",
-    "analyse",
-    "analyze",
-    "and",
-    "any",
-    "array",
-    "as",
-    "asc",
-    "asymmetric",
-    "authorization",
-    "between",
-    "bigint",
-    "binary",
-    "bit",
-    "boolean",
-    "both",
-    "case",
-    "cast",
-    "char",
-    "character",
-    "check",
-    "coalesce",
-    "collate",
-    "collation",
-    "column",
-    "concurrently",
-    "constraint",
-    "create",
-    "cross",
-    "current_catalog",
-    "current_date",
-    "current_role",
-    "current_schema",
-    "current_time",
-    "current_timestamp",
-    "current_user",
-    "dec",
-    "decimal",
-    "default",
-    "deferrable",
-    "desc",
-    "distinct",
-    "do",
-    "else",
-    "end",
-    "except",
-    "exists",
-    "extract",
-    "false",
-    "fetch",
-    "float",
-    "for",
-    "foreign",
-    "freeze",
-    "from",
-    "full",
-    "grant",
-    "greatest",
-    "group",
-    "grouping",
-    "having",
-    "ilike",
-    "in",
-    "initially",
-    "inner",
-    "inout",
-    "int",
-    "integer",
-    "intersect",
-    "interval",
-    "into",
-    "is",
-    "isnull",
-    "join",
-    "lateral",
-    "leading",
-    "least",
-    "left",
-    "like",
-    "limit",
-    "localtime",
-    "localtimestamp",
-    "national",
-    "natural",
-    "nchar",
-    "none",
-    "normalize",
-    "not",
-    "notnull",
-    "null",
-    "nullif",
-    "numeric",
-    "offset",
-    "on",
-    "only",
-    "or",
-    "order",
-    "out",
-    "outer",
-    "overlaps",
-    "overlay",
-    "placing",
-    "position",
-    "precision",
-    "primary",
-    "real",
-    "references",
-    "returning",
-    "right",
-    "row",
-    "select",
-    "session_user",
-    "setof",
-    "similar",
-    "smallint",
-    "some",
-    "substring",
-    "symmetric",
-    "table",
-    "tablesample",
-    "then",
-    "time",
-    "timestamp",
-    "to",
-    "trailing",
-    "treat",
-    "trim",
-    "true",
-    "union",
-    "unique",
-    "user",
-    "using",
-    "values",
-    "varchar",
-    "variadic",
-    "verbose",
-    "when",
-    "where",
-    "window",
-    "with",
-    "xmlattributes",
-    "xmlconcat",
-    "xmlelement",
-    "xmlexists",
-    "xmlforest",
-    "xmlnamespaces",
-    "xmlparse",
-    "xmlpi",
-    "xmlroot",
-    "xmlserialize",
-    "xmltable",
+    "all", "analyse", "analyze", "and", "any", "array", "as", "asc", "asymmetric", "authorization", "between", "bigint",
+    "binary", "bit", "boolean", "both", "case", "cast", "char", "character", "check", "coalesce", "collate",
+    "collation", "column", "concurrently", "constraint", "create", "cross", "current_catalog", "current_date",
+    "current_role", "current_schema", "current_time", "current_timestamp", "current_user", "dec", "decimal", "default",
+    "deferrable", "desc", "distinct", "do", "else", "end", "except", "exists", "extract", "false", "fetch", "float",
+    "for", "foreign", "freeze", "from", "full", "grant", "greatest", "group", "grouping", "having", "ilike", "in",
+    "initially", "inner", "inout", "int", "integer", "intersect", "interval", "into", "is", "isnull", "join", "lateral",
+    "leading", "least", "left", "like", "limit", "localtime", "localtimestamp", "national", "natural", "nchar", "none",
+    "normalize", "not", "notnull", "null", "nullif", "numeric", "offset", "on", "only", "or", "order", "out", "outer",
+    "overlaps", "overlay", "placing", "position", "precision", "primary", "real", "references", "returning", "right",
+    "row", "select", "session_user", "setof", "similar", "smallint", "some", "substring", "symmetric", "table",
+    "tablesample", "then", "time", "timestamp", "to", "trailing", "treat", "trim", "true", "union", "unique", "user",
+    "using", "values", "varchar", "variadic", "verbose", "when", "where", "window", "with", "xmlattributes",
+    "xmlconcat", "xmlelement", "xmlexists", "xmlforest", "xmlnamespaces", "xmlparse", "xmlpi", "xmlroot",
+    "xmlserialize", "xmltable",
 ];
 
 pub fn quote_ident(name: &str) -> String {

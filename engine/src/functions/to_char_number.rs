@@ -1,8 +1,7 @@
-//! `to_char` of numbers: digits are put into a template's places from left to right. `EEEE`, `RN`, `TH`, `V`, `L` are
-//! refused.
+//! `to_char` of numbers: digits are put into a template's places from left to right.
 
 use crate::types::numeric::Numeric;
-use proto::Error;
+use proto::{Error, SqlState};
 
 #[derive(Debug, Clone, PartialEq)]
 enum Item {
@@ -20,6 +19,14 @@ enum Item {
     Plus,
     /// `SG`: either sign.
     Sign,
+    /// `TH`: the ending of an ordinal, in the case it was written in.
+    Ordinal {
+        upper: bool,
+    },
+    /// `RN`.
+    Roman {
+        upper: bool,
+    },
     Text(String),
 }
 
@@ -43,11 +50,16 @@ struct Template {
     fill: bool,
     items: Vec<Item>,
     own: Own,
+    /// `V`: how many items stand before it. Each digit behind it makes the number ten times as large.
+    shift_from: Option<usize>,
+    /// `EEEE`.
+    has_exponent: bool,
 }
 
 impl Template {
     fn parse(template: &str) -> Result<Template, Error> {
-        let mut parsed = Template { fill: false, items: Vec::new(), own: Own::Before };
+        let mut parsed =
+            Template { fill: false, items: Vec::new(), own: Own::Before, shift_from: None, has_exponent: false };
         let mut rest = template;
         while let Some(c) = rest.chars().next() {
             let two = rest.get(..2).map(str::to_ascii_uppercase);
@@ -60,9 +72,18 @@ impl Template {
                     (parsed.own, rest) = (Own::Brackets, &rest[2..]);
                     continue;
                 }
-                (Some("EE" | "RN" | "TH"), _) | (_, 'L' | 'V') => {
-                    return Err(Error::unsupported(format!("the number pattern in to_char(…, '{template}')")));
+                (Some("EE"), _) if rest.starts_with("EEEE") || rest.starts_with("eeee") => {
+                    (parsed.has_exponent, rest) = (true, &rest[4..]);
+                    continue;
                 }
+                (_, 'V') => {
+                    (parsed.shift_from, rest) = (Some(parsed.items.len()), &rest[1..]);
+                    continue;
+                }
+                (Some("TH"), _) => (Item::Ordinal { upper: c == 'T' }, 2),
+                (Some("RN"), _) => (Item::Roman { upper: c == 'R' }, 2),
+                // The locale has no symbol for its currency.
+                (_, 'L') => (Item::Text(" ".to_owned()), 1),
                 (Some("MI"), _) => (Item::Minus, 2),
                 (Some("PL"), _) => (Item::Plus, 2),
                 (Some("SG"), _) => (Item::Sign, 2),
@@ -88,7 +109,31 @@ impl Template {
             parsed.items.push(item);
             rest = &rest[length..];
         }
+        let syntax = |text: &str| Err(Error::new(SqlState::SYNTAX_ERROR, text));
+        if parsed.shift_from.is_some() && parsed.items.contains(&Item::Point) {
+            return syntax("cannot use \"V\" and decimal point together");
+        }
+        if parsed.has_exponent && (parsed.fill || parsed.own != Own::Before || parsed.shift_from.is_some()) {
+            return syntax("\"EEEE\" is incompatible with other formats");
+        }
         Ok(parsed)
+    }
+
+    /// Places for digits among the items from this one on.
+    fn digits_from(&self, item: usize) -> usize {
+        self.items[item..].iter().filter(|item| matches!(item, Item::Digit { .. })).count()
+    }
+
+    fn places_behind(&self) -> usize {
+        self.items.iter().position(|item| *item == Item::Point).map_or(0, |point| self.digits_from(point))
+    }
+
+    fn shift(&self) -> usize {
+        self.shift_from.map_or(0, |item| self.digits_from(item))
+    }
+
+    fn roman(&self) -> Option<bool> {
+        self.items.iter().find_map(|item| if let Item::Roman { upper } = item { Some(*upper) } else { None })
     }
 }
 
@@ -158,31 +203,102 @@ impl Shown {
 }
 
 pub fn number_text(value: &Numeric, template: &str) -> Result<String, Error> {
-    written(template, |places| Ok((value.round(places as i32)?.to_string(), places)))
+    let template = Template::parse(template)?;
+    if let Some(upper) = template.roman() {
+        let whole = value.to_i128().and_then(|whole| i32::try_from(whole).ok());
+        let whole = whole.ok_or_else(|| Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "integer out of range"))?;
+        return Ok(roman(whole, upper, template.fill));
+    }
+    if template.has_exponent {
+        return scientific(value, &template);
+    }
+    let value = value.times(&Numeric::parse(&format!("1e{}", template.shift()))?)?;
+    written(&template, |places| Ok((value.round(places as i32)?.to_string(), places)))
 }
 
 /// A float shows as many digits as its type is sure of (6 or 15), and is rounded by its exact value: 2.5 to 2, 1.005 to 1.00.
-pub fn float_text(value: f64, digits_max: usize, template: &str) -> Result<String, Error> {
-    if !value.is_finite() {
-        return number_text(&Numeric::from_f64(value), template);
+pub fn float_text(value: f64, digits_max: usize, text: &str) -> Result<String, Error> {
+    let template = Template::parse(text)?;
+    if let Some(upper) = template.roman() {
+        return Ok(roman(value.round_ties_even() as i32, upper, template.fill));
     }
+    if !value.is_finite() {
+        return number_text(&Numeric::from_f64(value), text);
+    }
+    if template.has_exponent {
+        let places = template.places_behind().min(u16::MAX.into());
+        let text = format!("{value:.places$e}");
+        let (digits, exponent) = text.split_once('e').unwrap_or_default();
+        return Ok(with_exponent(digits, exponent.parse().unwrap_or_default()));
+    }
+    let value = value * 10_f64.powi(template.shift() as i32);
     let whole = format!("{:.0}", value.abs()).len();
-    written(template, |places| {
+    written(&template, |places| {
         let places = places.min(digits_max.saturating_sub(whole));
         Ok((format!("{value:.places$}"), places))
     })
 }
 
-fn written(template: &str, digits_of: impl Fn(usize) -> Result<(String, usize), Error>) -> Result<String, Error> {
-    let template = Template::parse(template)?;
-    let shown = Shown::new(&template, digits_of)?;
+fn roman(mut number: i32, upper: bool, fill: bool) -> String {
+    const NUMERALS: [&str; 13] = ["M", "CM", "D", "CD", "C", "XC", "L", "XL", "X", "IX", "V", "IV", "I"];
+    const VALUES: [i32; 13] = [1000, 900, 500, 400, 100, 90, 50, 40, 10, 9, 5, 4, 1];
+    if !(1..4000).contains(&number) {
+        return "#".repeat(15);
+    }
+    let mut text = String::new();
+    for (numeral, value) in NUMERALS.into_iter().zip(VALUES) {
+        text.push_str(&numeral.repeat((number / value) as usize));
+        number %= value;
+    }
+    format!("{:>1$}", if upper { text } else { text.to_lowercase() }, if fill { 0 } else { 15 })
+}
+
+fn scientific(value: &Numeric, template: &Template) -> Result<String, Error> {
+    let places = template.places_behind();
+    if !value.is_finite() {
+        return Ok(format!(" {}.{}", "#".repeat(template.digits_from(0) - places), "#".repeat(places + 4)));
+    }
+    let text = value.abs().to_string();
+    let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
+    let all = format!("{whole}{fraction}");
+    let digits = all.trim_start_matches('0');
+    let exponent = if digits.is_empty() { 0 } else { digits.len() as i32 - fraction.len() as i32 - 1 };
+    // One more than is shown decides the rounding.
+    let first = format!("{digits:0<2.0$}", places.min(u16::MAX as usize - 2) + 2);
+    let sign = if value.signum() < 0 { "-" } else { "" };
+    let mantissa = Numeric::parse(&format!("{sign}{}.{}", &first[..1], &first[1..]))?;
+    Ok(with_exponent(&mantissa.round(places as i32)?.to_string(), exponent))
+}
+
+fn with_exponent(digits: &str, exponent: i32) -> String {
+    format!("{}{digits}e{exponent:+03}", if digits.starts_with('-') { "" } else { " " })
+}
+
+/// Of `1st`, `12th`, `22nd`; none for what is no natural number.
+fn ordinal_ending(shown: &Shown) -> &'static str {
+    match shown.whole.as_bytes() {
+        _ if shown.negative || shown.fraction.is_some() => "",
+        [.., b'1', _] => "th",
+        [.., b'1'] => "st",
+        [.., b'2'] => "nd",
+        [.., b'3'] => "rd",
+        [.., b'0'..=b'9'] => "th",
+        _ => "",
+    }
+}
+
+fn written(template: &Template, digits_of: impl Fn(usize) -> Result<(String, usize), Error>) -> Result<String, Error> {
+    let shown = Shown::new(template, digits_of)?;
     let mut out = Output { text: String::new(), signed: false, digits: false };
-    let digits_count = template.items.iter().filter(|item| matches!(item, Item::Digit { .. })).count();
+    let digits_count = template.digits_from(0);
     let blank = if template.fill { "" } else { " " };
     let (mut place, mut behind_point) = (0, false);
     for item in &template.items {
         match item {
             Item::Text(text) => out.text.push_str(text),
+            Item::Ordinal { upper: true } => out.text.push_str(&ordinal_ending(&shown).to_uppercase()),
+            Item::Ordinal { upper: false } => out.text.push_str(ordinal_ending(&shown)),
+            Item::Roman { .. } => {}
             Item::Minus => out.text.push_str(if shown.negative { "-" } else { blank }),
             Item::Plus => out.text.push_str(if shown.negative { blank } else { "+" }),
             Item::Sign => out.text.push(if shown.negative { '-' } else { '+' }),
@@ -192,7 +308,7 @@ fn written(template: &str, digits_of: impl Fn(usize) -> Result<(String, usize), 
             Item::Point => {
                 behind_point = true;
                 if shown.fraction.is_some() {
-                    out.sign(&template, &shown);
+                    out.sign(template, &shown);
                     out.text.push('.');
                 }
             }
@@ -202,7 +318,7 @@ fn written(template: &str, digits_of: impl Fn(usize) -> Result<(String, usize), 
                     out.text.extend(digit);
                     out.digits |= digit.is_some();
                 } else {
-                    out.whole_digit(place, &template, &shown);
+                    out.whole_digit(place, template, &shown);
                 }
                 place += 1;
                 if place == digits_count {

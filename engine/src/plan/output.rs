@@ -2,14 +2,17 @@
 
 use crate::PgType;
 use crate::error::reveal;
+use crate::functions::call;
+use crate::functions::row_text::{OF_STRUCT, as_records};
 use crate::plan::context::Scope;
 use crate::semantics::output_name;
 use arrow::datatypes::{Field, FieldRef};
 use datafusion::common::Column;
 use datafusion::execution::SessionState;
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::{Expr, LogicalPlan, Projection};
 use proto::data_node::FIELD_ID;
 use proto::{ColumnId, Error, Result, TableId};
+use std::sync::Arc;
 
 /// A column of a result, as a RowDescription needs it.
 #[derive(Debug, Clone, PartialEq)]
@@ -21,6 +24,19 @@ pub struct OutputColumn {
     /// Set when the column is one of a table's, unchanged.
     pub table: Option<TableId>,
     pub column: Option<ColumnId>,
+}
+
+/// Rows that are values, as in `VALUES (ROW(1, 2))`, leave as texts. Until then they are compared by their fields.
+pub(super) fn with_records(plan: LogicalPlan) -> datafusion::common::Result<LogicalPlan> {
+    let has_rows = |field: &FieldRef| as_records(field.data_type()).is_some();
+    if !plan.schema().fields().iter().any(has_rows) {
+        return Ok(plan);
+    }
+    let shown = plan.schema().iter().map(|(relation, field)| match Expr::Column(Column::from((relation, field))) {
+        column if has_rows(field) => call(OF_STRUCT, vec![column]).alias_qualified(relation.cloned(), field.name()),
+        column => column,
+    });
+    Projection::try_new(shown.collect(), Arc::new(plan)).map(LogicalPlan::Projection)
 }
 
 /// The schema after type coercion, which is the one the rows will have.

@@ -6,6 +6,7 @@ use crate::error::{hide, reveal};
 use crate::fragment::scan::RelationName;
 use crate::hyperfunctions::SummaryNames;
 use crate::plan::context::{Relation, Scope};
+use crate::plan::output::with_records;
 use crate::plan::provider::{HypertableProvider, RowsProvider};
 use crate::plan::target::{CHANGED, ChangedRows};
 use crate::resources::stack::roomy;
@@ -77,7 +78,7 @@ impl<'a> Planner<'a> {
             check_columns(&plan).map_err(reveal)?;
         }
         let params = parameters(&plan, param_types).map_err(reveal)??;
-        let plan = typed(plan, &params).map_err(reveal)?;
+        let plan = typed(plan, &params).and_then(with_records).map_err(reveal)?;
         Ok(Planned { plan, params })
     }
 

@@ -5,10 +5,10 @@ use super::comparison::own_text;
 use super::{Zone, literal, recursion, to_error};
 use crate::PgType;
 use crate::functions::bucket_ranges::{implied_range, plain_call};
-use crate::functions::call;
 use crate::functions::cast::{cast_call, convert_scalar};
 use crate::functions::scalar::{raise, session_now, session_zone, type_name};
 use crate::functions::types::{Class, NUMERIC, class};
+use crate::functions::{call, json_edit};
 use crate::types::TimeContext;
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::metadata::FieldMetadata;
@@ -149,6 +149,18 @@ fn rewrite(expr: Expr, schema: &DFSchema, session: Session) -> Result<Transforme
             let digits = Box::new(call(crate::functions::money::DIGITS, vec![*inner]));
             return Ok(Transformed::yes(rewrite(Expr::Cast(Cast { expr: digits, field }), schema, session)?.data));
         }
+        (Some(PgType::Jsonb), _, _)
+            if matches!(class(to), Class::Bool | Class::Integer | Class::Numeric | Class::Float) =>
+        {
+            let mut value = call(json_edit::SCALAR, vec![*inner, lit(type_name(to))]);
+            // A fraction is rounded.
+            if class(to) == Class::Integer {
+                value = call("cast_numeric", vec![value]);
+            }
+            return Ok(Transformed::yes(
+                rewrite(Expr::Cast(Cast { expr: Box::new(value), field }), schema, session)?.data,
+            ));
+        }
         (None, PgType::Timetz, Class::Time | Class::Timestamptz) => {
             return Ok(Transformed::yes(call("timetz_of", vec![*inner])));
         }
@@ -271,7 +283,9 @@ fn never_cast(from: Class, to: Class) -> bool {
     let time =
         |class| matches!(class, Class::Date | Class::Time | Class::Timestamp | Class::Timestamptz | Class::Interval);
     let fraction = |class| matches!(class, Class::Numeric | Class::Float);
-    (time(from) && (number(to) || to == Class::Bool))
+    (from == Class::Bytes && (number(to) || time(to) || to == Class::Bool))
+        || (to == Class::Bytes && (number(from) || time(from) || from == Class::Bool))
+        || (time(from) && (number(to) || to == Class::Bool))
         || (time(to) && (number(from) || from == Class::Bool))
         || (fraction(from) && to == Class::Bool)
         || (fraction(to) && from == Class::Bool)

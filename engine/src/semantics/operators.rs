@@ -15,6 +15,7 @@ use super::operands::{Pair, Planned, give_type, operand_type};
 use super::rewrite::{INTEGER_LITERAL, LABELLED_CAST};
 use super::untyped::{UNIFORM, comparable, nullif, settled, unified};
 use super::{money, network, time_with_zone};
+use crate::PgType;
 use crate::functions::bytes::OF_TEXT;
 use crate::functions::quantified::{ALL, ANY};
 use crate::functions::scalar::{no_function, raise, type_name};
@@ -28,9 +29,7 @@ use datafusion::logical_expr::expr_fn::cast;
 use datafusion::logical_expr::planner::{
     ExprPlanner, PlannerResult, RawAggregateExpr, RawBinaryExpr, RawScalarExpr, RawWindowExpr,
 };
-use datafusion::logical_expr::{
-    BinaryExpr, Expr, ExprSchemable, Operator, TypeSignature, WindowFrame, WindowFrameBound,
-};
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator, TypeSignature};
 use datafusion::sql::sqlparser::ast::BinaryOperator;
 use proto::{Error, SqlState};
 
@@ -126,10 +125,6 @@ impl ExprPlanner for PgOperators {
 
     fn plan_window(&self, raw: RawWindowExpr) -> Result<PlannerResult<RawWindowExpr>> {
         let raw = within_argument(raw)?;
-        let WindowFrame { start_bound, end_bound, .. } = &raw.window_frame;
-        if is_infinite(start_bound) || is_infinite(end_bound) {
-            return Err(raise(Error::unsupported("a window frame with an infinite distance")));
-        }
         if raw.func_def.name() != "ntile" {
             return Ok(PlannerResult::Original(raw));
         }
@@ -147,16 +142,6 @@ impl ExprPlanner for PgOperators {
     }
 }
 
-/// PostgreSQL counts two infinite values as near each other, which a difference between them does not say.
-fn is_infinite(bound: &WindowFrameBound) -> bool {
-    match bound {
-        WindowFrameBound::Preceding(distance) | WindowFrameBound::Following(distance) => {
-            matches!(distance, ScalarValue::Utf8(Some(text)) if text.trim().parse().is_ok_and(f64::is_infinite))
-        }
-        WindowFrameBound::CurrentRow => false,
-    }
-}
-
 /// What `functions::planned` names, and `nullif` where it has to compare in another type than it returns.
 fn without_hook(name: &str, args: &[Expr], schema: &DFSchema) -> Result<Option<Expr>> {
     Ok(match (name, args) {
@@ -165,6 +150,9 @@ fn without_hook(name: &str, args: &[Expr], schema: &DFSchema) -> Result<Option<E
             of_bytes(name).map(|function| call(function, args.to_vec()))
         }
         ("array_subscript", [document, steps @ ..]) => json::subscripted(document, steps, schema)?,
+        ("array_range", [document, ..]) if own_text(document, schema) == Some(PgType::Jsonb) => {
+            return Err(raise(Error::new(SqlState::DATATYPE_MISMATCH, "jsonb subscript does not support slices")));
+        }
         (planned::MINUS, [operand]) => {
             signed("-", operand, schema)?;
             Some(match operand.get_type(schema)? == NUMERIC {

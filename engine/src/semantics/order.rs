@@ -58,10 +58,11 @@ impl AnalyzerRule for VisibleOrder {
             sorts += usize::from(matches!(node, LogicalPlan::Sort(_)));
             Ok(if sorts > 1 { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
         })?;
-        if sorts == 0 || (sorts == 1 && sorted_last(&plan)) {
+        if sorts == 0 {
             return Ok(plan);
         }
-        seen_by(plan, Seen::Last)
+        let plan = super::numbers_after_sort::moved(plan)?;
+        if sorts == 1 && sorted_last(&plan) { Ok(plan) } else { seen_by(plan, Seen::Last) }
     }
 }
 

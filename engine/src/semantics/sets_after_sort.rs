@@ -59,7 +59,7 @@ fn below(sort: &Sort) -> Result<Option<LogicalPlan>> {
 }
 
 /// The key as it reads below the operator.
-fn through(key: SortExpr, node: &LogicalPlan) -> Result<SortExpr> {
+pub(super) fn through(key: SortExpr, node: &LogicalPlan) -> Result<SortExpr> {
     let computed = key.expr.transform(|expr| match &expr {
         Expr::Column(column) => {
             let place = node.schema().index_of_column(column)?;

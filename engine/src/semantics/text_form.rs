@@ -3,8 +3,9 @@
 use super::Zone;
 use crate::PgType;
 use crate::functions::raise;
+use crate::functions::row_text::as_records;
 use crate::types::ColumnText;
-use arrow::array::{ArrayRef, AsArray, StringArray, StringBuilder};
+use arrow::array::{Array, ArrayRef, AsArray, ListArray, StringArray, StringBuilder};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
@@ -15,7 +16,10 @@ use std::sync::Arc;
 pub fn to_text(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
     match PgType::from_arrow(array.data_type()) {
         Some(ty) => to_text_as(array, &ty, zone),
-        None => Ok(cast(array, &DataType::Utf8)?),
+        None => match as_records(array.data_type()) {
+            Some(ty) => to_text_as(&structs_as_texts(array, zone)?, &ty, zone),
+            None => Ok(cast(array, &DataType::Utf8)?),
+        },
     }
 }
 
@@ -35,6 +39,35 @@ pub fn to_text_as(array: &ArrayRef, ty: &PgType, zone: Zone) -> Result<ArrayRef>
         texts.append_value(text);
     }
     Ok(Arc::new(texts.finish()))
+}
+
+/// Rows become records, also as the elements of arrays.
+pub fn structs_as_texts(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
+    if let Some(rows) = array.as_struct_opt() {
+        let fields = rows.columns().iter().map(|field| to_text(field, zone)).collect::<Result<Vec<_>>>()?;
+        return Ok(records(&fields, rows));
+    }
+    let Some(DataType::List(item)) = as_records(array.data_type()).map(|ty| ty.arrow()) else {
+        return Err(raise(Error::internal("these are no rows")));
+    };
+    let (_, offsets, rows, nulls) = array.as_list::<i32>().clone().into_parts();
+    Ok(Arc::new(ListArray::try_new(item, offsets, structs_as_texts(&rows, zone)?, nulls)?))
+}
+
+/// `(1,"two words",)` out of the texts of the fields; NULL where `there` is.
+pub fn records(fields: &[ArrayRef], there: &dyn Array) -> ArrayRef {
+    let quoted = |text: &str| {
+        let plain = !text.is_empty() && !text.contains(|c: char| c.is_ascii_whitespace() || "\"\\(),".contains(c));
+        if plain { text.to_owned() } else { format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")) }
+    };
+    let record = |row: usize| {
+        let texts = fields.iter().map(|field| match field.is_null(row) {
+            true => String::new(),
+            false => quoted(field.as_string::<i32>().value(row)),
+        });
+        there.is_valid(row).then(|| format!("({})", texts.collect::<Vec<_>>().join(",")))
+    };
+    Arc::new((0..there.len()).map(record).collect::<StringArray>())
 }
 
 /// As a cast shows it: booleans are spelled out.

@@ -1,5 +1,5 @@
 //! Pieces of PostgreSQL's syntax that sqlparser does not know, written so that it does: `trim(trailing FROM x)`,
-//! `BETWEEN SYMMETRIC` and `interval(3) '…'`.
+//! `substring(x SIMILAR p ESCAPE e)`, `BETWEEN SYMMETRIC` and `interval(3) '…'`.
 
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 
@@ -16,14 +16,24 @@ pub fn adapted(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         _ => false,
     };
     // Nearly all statements have none of them.
-    let known = ["symmetric", "trim", "interval"];
+    let known = ["symmetric", "trim", "interval", "similar"];
     if !tokens.iter().any(|token| known.iter().any(|wanted| is_word(&token.token, wanted))) {
         return tokens;
     }
     let mut adapted: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len() + 2);
     // The last ones that are no blanks, and where they are.
     let mut seen: Vec<(usize, Token)> = Vec::new();
-    for token in tokens {
+    // Where SIMILAR stands in a call of `substring` that has not come to its ESCAPE yet.
+    let mut similar = None;
+    for mut token in tokens {
+        if let Some((at, _)) = seen.last().filter(|(_, last)| is_word(last, "similar"))
+            && !matches!(token.token, Token::Whitespace(_))
+        {
+            similar = (!is_word(&token.token, "to")).then_some(*at);
+        }
+        if let Some(at) = similar.take_if(|_| is_word(&token.token, "escape")) {
+            (adapted[at].token, token.token) = (Token::make_keyword("FROM"), Token::make_keyword("FOR"));
+        }
         let last = seen.last().map(|(_, last)| last);
         if is_word(&token.token, "symmetric") && last.is_some_and(|last| is_word(last, "between")) {
             adapted.push(TokenWithSpan { token: SYMMETRIC, span: token.span });

@@ -94,9 +94,6 @@ fn interval_fields(fields: &SqlFields) -> IntervalFields {
     }
 }
 
-/// Digits of the widest limited `numeric`.
-const PRECISION_MAX: u8 = 127;
-
 fn numeric(precision: u64, scale: i64) -> Result<PgType, Error> {
     let bound = |message: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, message);
     if !(1..=1000).contains(&precision) {
@@ -105,13 +102,7 @@ fn numeric(precision: u64, scale: i64) -> Result<PgType, Error> {
     if !(-1000..=1000).contains(&scale) {
         return Err(bound(format!("NUMERIC scale {scale} must be between -1000 and 1000")));
     }
-    if precision > u64::from(PRECISION_MAX) {
-        return Err(Error::unsupported(format_args!("numeric precision above {PRECISION_MAX}")));
-    }
-    if !(0..=precision as i64).contains(&scale) {
-        return Err(Error::unsupported("a numeric scale below 0 or above the precision"));
-    }
-    Ok(PgType::Numeric(Some((precision as u8, scale as i8))))
+    Ok(PgType::Numeric(Some((precision as u16, scale as i16))))
 }
 
 fn named(text: &str) -> Result<PgType, Error> {

@@ -82,7 +82,7 @@ impl ColumnBuilder {
             ty if ty.is_wide() => Values::Numeric(NumericBuilder::with_capacity(capacity)),
             PgType::Numeric(Some((precision, scale))) => {
                 let builder = Decimal128Builder::with_capacity(capacity).with_data_type(ty.arrow());
-                Values::Decimal(builder, DecimalLimits { precision: *precision, scale: *scale })
+                Values::Decimal(builder, DecimalLimits { precision: *precision as u8, scale: *scale as i8 })
             }
             PgType::Bytea => Values::Bytes(BinaryBuilder::with_capacity(capacity, capacity * TEXT_BYTES_GUESS)),
             PgType::Date => Values::Date(Date32Builder::with_capacity(capacity)),

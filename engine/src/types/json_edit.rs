@@ -73,11 +73,7 @@ fn change<'a>(value: &mut Json<'a>, path: &[Option<String>], level: usize, new: 
             }
         }
         Json::Array(elements) => {
-            let Ok(index) = step.trim_start().parse::<i32>() else {
-                let message = format!("path element at position {} is not an integer: \"{step}\"", level + 1);
-                return Err(Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message));
-            };
-            let count = elements.len();
+            let (index, count) = (index(step, level)?, elements.len());
             // `None` is before the first.
             let at = match usize::try_from(index) {
                 Ok(at) => Some(at.min(count)),
@@ -97,6 +93,61 @@ fn change<'a>(value: &mut Json<'a>, path: &[Option<String>], level: usize, new: 
         _ => {}
     }
     Ok(())
+}
+
+/// No assignment makes an array longer.
+const ELEMENTS_MAX: usize = 1 << 20;
+
+/// `SET document['a'][1] = new`: what is missing on the way is made, an array where the next step is a whole number.
+///
+/// # Errors
+/// 22023 for a scalar in the way and for an index before the first element, 22P02 for one that is no number.
+pub fn jsonb_assigned(document: &str, path: &[&str], new: &str) -> Result<String> {
+    let mut document = Parser::new(document).document()?;
+    let mut place = &mut document;
+    for (level, step) in path.iter().enumerate() {
+        let missing = match path.get(level + 1).map(|next| next.trim_start().parse::<i32>()) {
+            Some(Ok(_)) => Json::Array(Vec::new()),
+            _ => Json::Object(Vec::new()),
+        };
+        place = match place {
+            Json::Object(members) => {
+                let at = members.iter().rposition(|(name, _)| name == step).unwrap_or_else(|| {
+                    members.push(((*step).to_owned(), missing));
+                    members.len() - 1
+                });
+                &mut members[at].1
+            }
+            Json::Array(elements) => {
+                let index = index(step, level)?;
+                let at =
+                    usize::try_from(index).ok().or_else(|| elements.len().checked_sub(index.unsigned_abs() as usize));
+                let at = at.filter(|at| *at < ELEMENTS_MAX.max(elements.len()));
+                let beyond = || refused(format!("path element at position {} is out of range: {index}", level + 1));
+                let at = at.ok_or_else(beyond)?;
+                if at >= elements.len() {
+                    elements.resize_with(at, || Json::Word("null"));
+                    elements.push(missing);
+                }
+                &mut elements[at]
+            }
+            _ => {
+                let detail = "The path assumes key is a composite object, but it is a scalar value.";
+                return Err(refused("cannot replace existing key").detail(detail));
+            }
+        };
+    }
+    *place = Parser::new(new).document()?;
+    let mut text = String::new();
+    write(&document, &mut text)?;
+    Ok(text)
+}
+
+fn index(step: &str, level: usize) -> Result<i32> {
+    step.trim_start().parse().map_err(|_| {
+        let message = format!("path element at position {} is not an integer: \"{step}\"", level + 1);
+        Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message)
+    })
 }
 
 /// Without the members that are `null`; elements of arrays stay. As compact as `json` has it, or as `jsonb` is written.

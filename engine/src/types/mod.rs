@@ -52,7 +52,7 @@ pub use json_access::{
     Step, json_array_length, json_at_path, json_member, json_members, json_text, json_typeof, jsonb_contains,
     jsonb_has_name,
 };
-pub use json_edit::{Edit, json_without_nulls, jsonb_edited, jsonb_indented};
+pub use json_edit::{Edit, json_without_nulls, jsonb_assigned, jsonb_edited, jsonb_indented};
 pub use json_value::JsonValue;
 pub use jsonb::{jsonb_concat, jsonb_delete, jsonb_key};
 pub use limits::{IntervalFields, TimeLimits, limited_column};

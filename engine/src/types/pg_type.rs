@@ -24,7 +24,7 @@ pub enum PgType {
     Float4,
     Float8,
     /// `(precision, scale)`; `None` is unconstrained.
-    Numeric(Option<(u8, i8)>),
+    Numeric(Option<(u16, i16)>),
     Text,
     Varchar(Option<u32>),
     /// `character(n)`.
@@ -174,9 +174,10 @@ impl PgType {
         }
     }
 
-    /// A `numeric` with more digits than an Arrow decimal: it is kept as one without limits, and each value is limited.
+    /// A `numeric` whose limits no Arrow decimal has: it is kept as one without limits, and each value is limited.
     pub fn is_wide(&self) -> bool {
-        matches!(self, PgType::Numeric(Some((precision, _))) if *precision > DECIMAL128_MAX_PRECISION)
+        matches!(self, PgType::Numeric(Some((precision, scale)))
+            if *precision > DECIMAL128_MAX_PRECISION.into() || !(0..=*precision as i16).contains(scale))
     }
 
     /// Without the limits of a type about time: what its values are, and how they are read and shown.
@@ -265,7 +266,7 @@ impl PgType {
             PgType::Float8 => DataType::Float64,
             PgType::Numeric(None) => numeric::FREE,
             ty if ty.is_wide() => numeric::FREE,
-            PgType::Numeric(Some((precision, scale))) => DataType::Decimal128(*precision, *scale),
+            PgType::Numeric(Some((precision, scale))) => DataType::Decimal128(*precision as u8, *scale as i8),
             PgType::Bytea => DataType::Binary,
             PgType::Date => DataType::Date32,
             PgType::Time => DataType::Time64(TimeUnit::Microsecond),
@@ -330,7 +331,7 @@ impl PgType {
             DataType::UInt32 => PgType::Oid,
             DataType::Float16 | DataType::Float32 => PgType::Float4,
             DataType::Float64 => PgType::Float8,
-            DataType::Decimal128(precision, scale) => PgType::Numeric(Some((*precision, *scale))),
+            DataType::Decimal128(precision, scale) => PgType::Numeric(Some(((*precision).into(), (*scale).into()))),
             DataType::BinaryView => PgType::Numeric(None),
             DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View => PgType::Text,
             DataType::Binary | DataType::LargeBinary | DataType::FixedSizeBinary(_) => PgType::Bytea,
@@ -381,7 +382,7 @@ impl PgType {
             (PgType::Bpchar(_), Some(text)) => PgType::Bpchar(Some(modifier(text)?)),
             (PgType::Numeric(_), Some(text)) => {
                 let (precision, scale) = text.split_once(',').unwrap_or((text, "0"));
-                PgType::Numeric(Some((u8::try_from(modifier(precision)?).ok()?, scale.trim().parse().ok()?)))
+                PgType::Numeric(Some((u16::try_from(modifier(precision)?).ok()?, scale.trim().parse().ok()?)))
             }
             (PgType::Timetz, Some(_)) => return None,
             (ty, _) => ty,

@@ -121,7 +121,7 @@ mod round_trip {
 
         #[test]
         fn numerics(value in -(10_i128.pow(38) - 1)..10_i128.pow(38), scale in 0_i8..=38) {
-            let ty = PgType::Numeric(Some((38, scale)));
+            let ty = PgType::Numeric(Some((38, scale.into())));
             let decimals: ArrayRef = Arc::new(Decimal128Array::from(vec![value]).with_data_type(ty.arrow()));
             survives(to_free(&decimals).unwrap(), PgType::Numeric(None), "UTC")?;
             survives(decimals, ty, "UTC")?;

@@ -34,6 +34,15 @@ pub struct FunctionDef {
     /// It is called by triggers only.
     #[serde(default)]
     pub is_trigger: bool,
+    /// In `sql`, it is more than one query that only reads.
+    #[serde(default)]
+    pub has_statements: bool,
+    /// `SECURITY DEFINER`.
+    #[serde(default)]
+    pub is_definer: bool,
+    /// `SET`: names and values.
+    #[serde(default)]
+    pub settings: Vec<(String, String)>,
     /// A query, or statements.
     pub body: String,
     #[serde(default = "Grants::of_new_function")]
@@ -51,7 +60,12 @@ pub struct ArgumentDef {
 impl FunctionDef {
     /// Whether its query can take the place of a call.
     pub fn is_query(&self) -> bool {
-        self.language == "sql" && !self.is_procedure
+        self.language == "sql" && !self.is_procedure && !self.has_statements && !self.has_environment()
+    }
+
+    /// Whether it runs as another role than its caller, or with other settings.
+    pub fn has_environment(&self) -> bool {
+        self.is_definer || !self.settings.is_empty()
     }
 
     pub fn kind(&self) -> &'static str {

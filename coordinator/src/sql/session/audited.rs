@@ -79,7 +79,7 @@ impl Session {
             _ => true,
         };
         if loud || kind == Kind::Rights {
-            audit::statement(&self.session_user, &self.database, text, loud);
+            audit::statement(&self.login_user, &self.database, text, loud);
         }
     }
 }

@@ -59,6 +59,7 @@ impl Isolation {
 pub struct Characteristics {
     pub isolation: Isolation,
     pub read_only: bool,
+    pub deferrable: bool,
 }
 
 impl Characteristics {
@@ -66,6 +67,7 @@ impl Characteristics {
         Characteristics {
             isolation: Isolation::named(variables.raw("default_transaction_isolation")),
             read_only: variables.is_on("default_transaction_read_only"),
+            deferrable: variables.is_on("default_transaction_deferrable"),
         }
     }
 }
@@ -301,7 +303,7 @@ impl Block {
 
     /// RESET ALL, which leaves the role.
     pub fn forget_all_local(&mut self) {
-        self.local.retain(|name, _| name == "role");
+        self.local.retain(|name, _| name == "role" || name == "session_authorization");
     }
 
     /// A statement failed.

@@ -4,7 +4,9 @@ use super::Session;
 use super::block::{Ending, Isolation, State};
 use super::dispatch::done;
 use crate::service::{Notice, Outcome};
-use datafusion::sql::sqlparser::ast::{TransactionAccessMode, TransactionIsolationLevel, TransactionMode};
+use datafusion::sql::sqlparser::ast::{
+    Set, Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode,
+};
 use proto::{Result, SqlState};
 
 pub(super) fn begin(session: &mut Session, modes: &[TransactionMode], tag: &'static str) -> Result<Outcome> {
@@ -43,6 +45,15 @@ fn isolation(level: TransactionIsolationLevel) -> Result<Isolation> {
         }
         TransactionIsolationLevel::Serializable => Ok(Isolation::Serializable),
     }
+}
+
+/// It is shown and changes nothing: no transaction that only reads fails for the sake of others.
+pub(super) fn set_deferrable(session: &mut Session, statement: &Statement, on: bool) -> Result<()> {
+    if matches!(statement, Statement::Set(Set::SetTransaction { session: true, .. })) {
+        return session.variables.set("default_transaction_deferrable", if on { "on" } else { "off" });
+    }
+    session.block.characteristics.deferrable = on;
+    Ok(())
 }
 
 /// SET SESSION CHARACTERISTICS.

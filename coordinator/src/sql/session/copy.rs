@@ -2,9 +2,9 @@
 
 use super::Session;
 use super::copy_file::CopyFile;
+use super::dispatch::rows_of_any;
 use super::filter::RowFilter;
 use super::parse::fold;
-use super::query::rows_of;
 use super::write::{
     self, Event, RowExpressions, RowRules, Shape, Writing, applied, fitted, is_constant, parsed_expr, quoted,
     target_columns,
@@ -75,7 +75,7 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
         }
     };
     let without_calls = session.without_calls(&query).await?;
-    let (columns, stream) = rows_of(session, without_calls.as_ref().unwrap_or(&query)).await?;
+    let (columns, stream) = rows_of_any(session, without_calls.as_ref().unwrap_or(&query)).await?;
     let context = session.times()?;
     let columns_count = columns.len();
     let (format, stream) = match form {

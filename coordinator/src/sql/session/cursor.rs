@@ -7,7 +7,7 @@ use super::block::State;
 use super::dispatch::done;
 use super::parse::{Direction, fold};
 use super::query::{self, QueryPlan};
-use super::scroll::Scroll;
+use super::scroll::{Scroll, Trail};
 use crate::service::{Outcome, OutputColumn, RowStream, Tag};
 use arrow::array::RecordBatch;
 use datafusion::scalar::ScalarValue;
@@ -39,13 +39,16 @@ pub struct Declared {
     pub era: u64,
     /// WITH HOLD.
     pub holdable: bool,
-    pub scrollable: bool,
+    /// `None`: neither SCROLL nor NO SCROLL.
+    pub scrollable: Option<bool>,
 }
 
 struct Cursor {
     declared: Arc<Declared>,
     /// Of a SCROLL cursor, whose rows are here and nowhere else.
     scroll: Option<Scroll>,
+    /// What becomes its `scroll` when it is asked to go back.
+    trail: Option<(Trail, Memory)>,
     /// A client goes on asking behind the last row, where a plain stream must not be polled.
     stream: Fuse<RowStream>,
     /// Rows of the last batch that no FETCH has taken.
@@ -54,6 +57,8 @@ struct Cursor {
     current: Option<RecordBatch>,
     /// Rows passed so far.
     position: u64,
+    /// It was asked for a row behind the last.
+    has_ended: bool,
     /// Its query has failed; before a savepoint, so that it is still there.
     failed: bool,
     /// Its transaction has ended, and its rows are in memory.
@@ -72,14 +77,29 @@ impl Cursors {
             return Err(Error::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, message));
         }
         let (name, declared) = (declared.name.clone(), Arc::new(declared));
-        let (scroll, stream) = match declared.scrollable {
-            true => (Some(Scroll::new(stream, memory())), futures::stream::empty().boxed()),
-            false => (None, stream),
+        let (scroll, trail, stream) = match declared.scrollable {
+            Some(true) => (Some(Scroll::new(stream, memory())), None, futures::stream::empty().boxed()),
+            None if !declared.holdable => {
+                let (trail, stream) = Trail::behind(stream);
+                (None, Some((trail, memory())), stream)
+            }
+            _ => (None, None, stream),
         };
         let stream = stream.fuse();
         self.open.insert(
             name,
-            Cursor { declared, scroll, stream, rest: None, current: None, position: 0, failed: false, held: false },
+            Cursor {
+                declared,
+                scroll,
+                trail,
+                stream,
+                rest: None,
+                current: None,
+                position: 0,
+                has_ended: false,
+                failed: false,
+                held: false,
+            },
         );
         Ok(())
     }
@@ -200,8 +220,18 @@ impl Cursor {
             }
             Direction::Absolute(0) if self.position == 0 => Ok(Vec::new()),
             Direction::Backward(_) | Direction::Relative(_) | Direction::Absolute(_) => {
-                Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "cursor can only scan forward")
-                    .hint("Declare it with SCROLL option to enable backward scan."))
+                let Some((passed, memory)) =
+                    self.trail.take().and_then(|(trail, memory)| Some((trail.take()?, memory)))
+                else {
+                    return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "cursor can only scan forward")
+                        .hint("Declare it with SCROLL option to enable backward scan."));
+                };
+                let place = if self.has_ended { u64::MAX } else { self.position };
+                self.rest = None;
+                let stream = futures::stream::iter(passed).map(Ok).chain(self.all()).boxed();
+                let scroll = self.scroll.insert(Scroll::new(stream, memory));
+                scroll.go(Direction::Forward(place)).await?;
+                scroll.go(direction).await
             }
         }
     }
@@ -225,7 +255,7 @@ impl Cursor {
                 None => self.stream.next().await.transpose().inspect_err(|_| self.failed = true)?,
             };
             let Some(batch) = next else {
-                self.current = None;
+                (self.current, self.has_ended) = (None, true);
                 break;
             };
             let taken = batch.num_rows().min(usize::try_from(left).unwrap_or(usize::MAX));
@@ -245,7 +275,7 @@ impl Cursor {
     /// All rows there still are; the cursor stands behind them.
     fn all(&mut self) -> RowStream {
         let stream = std::mem::replace(&mut self.stream, futures::stream::empty().boxed().fuse());
-        (self.current, self.position) = (None, u64::MAX);
+        (self.current, self.position, self.has_ended) = (None, u64::MAX, true);
         futures::stream::iter(self.rest.take().map(Ok)).chain(stream).boxed()
     }
 }
@@ -291,7 +321,7 @@ pub(super) async fn declare(
     }
     let (columns, stream) = query::rows(session, plan, params).await?;
     let made_us = session.front.clock.now_us();
-    let (era, scrollable) = (session.block.era(), *scroll == Some(true));
+    let (era, scrollable) = (session.block.era(), *scroll);
     let declared = Declared { name: fold(name), text: text.clone(), made_us, columns, era, holdable, scrollable };
     let engine = &session.front.engine;
     session.cursors.declare(declared, stream, || engine.memory("rows of a cursor"))?;

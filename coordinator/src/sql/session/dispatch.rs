@@ -2,7 +2,7 @@
 
 use super::explain::ExplainPlan;
 use super::locking::LockingPlan;
-use super::parse::{Command, Parsed};
+use super::parse::{Command, Parsed, deferrable};
 use super::query::QueryPlan;
 use super::shape::{Shape, SharedPlan};
 use super::{
@@ -10,10 +10,11 @@ use super::{
     procedure, query, savepoint, settings, write,
 };
 use crate::cluster::catalog::Relation;
-use crate::service::{Outcome, OutputColumn, Prepared};
+use crate::service::{Outcome, OutputColumn, Prepared, RowStream};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::Statement;
+use datafusion::sql::sqlparser::ast::{Set, Statement};
 use engine::PgType;
+use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
@@ -151,6 +152,14 @@ pub(super) async fn execute(
         (Command::Sql(Statement::Prepare { .. }), _) => {
             Box::pin(prepared::prepare(session, parsed, &prepared.statement.text)).await
         }
+        (
+            Command::Sql(statement @ (Statement::StartTransaction { .. } | Statement::Set(Set::SetTransaction { .. }))),
+            _,
+        ) => {
+            let outcome = Box::pin(execute_sql(session, statement)).await?;
+            deferrable(&parsed.text).map_or(Ok(()), |on| control::set_deferrable(session, statement, on))?;
+            Ok(outcome)
+        }
         (Command::Sql(statement), _) => Box::pin(execute_sql(session, statement)).await,
         (Command::Copy { statement, settings, condition }, _) => {
             refuse_only(session, &parsed.only).await?;
@@ -160,6 +169,15 @@ pub(super) async fn execute(
             Box::pin(cursor::fetch(session, cursor, *direction, *moves)).await
         }
         (Command::Grant(granting), _) => Box::pin(define::grant::run(session, granting)).await,
+        (Command::Members(granting), _) => {
+            Box::pin(define::grant::run(session, granting)).await.and(done("ALTER ROLE"))
+        }
+        (Command::Constraints { names, deferred }, _) => {
+            Box::pin(write::set_constraints(session, names.as_deref(), *deferred)).await.and(done("SET CONSTRAINTS"))
+        }
+        (Command::TableAction { table, if_exists, action }, _) => {
+            Box::pin(define::table_action(session, table, *if_exists, action)).await.and(done("ALTER TABLE"))
+        }
         (Command::DefaultPrivileges(alter), _) => Box::pin(define::default_privileges(session, alter)).await,
         (Command::Owned { roles, to, cascade }, _) => {
             Box::pin(define::owned(session, roles, to.as_ref(), *cascade)).await
@@ -180,8 +198,8 @@ pub(super) async fn execute(
         (Command::Label { provider, table, label }, _) => {
             Box::pin(label::set(session, provider.as_deref(), table, label)).await
         }
-        (Command::Identity { table, if_exists, column, change }, _) => {
-            done(Box::pin(define::alter_identity(session, table, *if_exists, column, change)).await?)
+        (Command::Identity { table, if_exists, column, changes }, _) => {
+            done(Box::pin(define::alter_identity(session, table, *if_exists, column, changes)).await?)
         }
         (Command::Comment { object, text }, _) => {
             done(Box::pin(define::comment_on(session, object, text.clone())).await?)
@@ -206,6 +224,24 @@ pub(super) async fn execute(
         }
         (Command::Refused { what }, _) => Err(Error::unsupported(what)),
     }
+}
+
+/// The rows of a query within another statement. It may write, and give those of its RETURNING.
+///
+/// # Errors
+/// Of the query; `0A000` when it returns nothing.
+pub(super) async fn rows_of_any(session: &mut Session, query: &Statement) -> Result<(Arc<[OutputColumn]>, RowStream)> {
+    if !write::writes_in_with(query) && write::Write::of(query)?.is_none() {
+        return query::rows_of(session, query).await;
+    }
+    session.forget_alone();
+    let (command, text) = (Command::Sql(query.clone()), query.to_string());
+    let parsed = Parsed { command, text, offset: 0, only: Vec::new(), sighting: None };
+    let answer = Box::pin(procedure::execute(session, parsed, Vec::new())).await?;
+    if answer.columns.is_empty() {
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "the query must have a RETURNING clause"));
+    }
+    Ok((answer.columns.into(), futures::stream::iter(answer.batches).map(Ok).boxed()))
 }
 
 pub(super) fn done(tag: impl Into<String>) -> Result<Outcome> {

@@ -12,9 +12,9 @@ use std::sync::atomic::Ordering;
 impl Session {
     /// Ends the transaction. Its settings are taken back or kept whatever becomes of its rows.
     pub(super) async fn end(&mut self, ending: Ending) -> Result<()> {
-        let role = self.variables.own("role").cloned();
+        let role = self.current_user().to_owned();
         let ended = self.end_with(ending).await;
-        if self.variables.own("role") != role.as_ref() {
+        if self.current_user() != role {
             let catalog = self.front.cluster.catalog();
             self.note_superuser(&catalog);
         }
@@ -84,7 +84,7 @@ impl Session {
         }
         let key = self.variables.raw(IDEMPOTENCY_KEY).to_owned();
         if transaction.has_changes()
-            && let Err(error) = transaction.set_key(&[&self.database, &self.session_user], &key)
+            && let Err(error) = transaction.set_key(&[&self.database, &self.login_user], &key)
         {
             transaction.abort().await;
             return Err(error);

@@ -306,7 +306,7 @@ impl Front {
             subscription,
             front: self.shared.clone(),
             presence: Presence::of(&self.shared, startup.pid, activity),
-            session_user: startup.user,
+            login_user: startup.user,
             database: startup.database,
             variables,
             told: None,

@@ -43,6 +43,7 @@ mod own_types;
 mod parameters;
 mod parse;
 mod policies;
+mod populated;
 mod prepared;
 mod privileges;
 mod procedure;
@@ -93,7 +94,8 @@ pub(crate) type SharedTransaction = Arc<Mutex<Transaction>>;
 pub struct Session {
     front: Arc<front::Shared>,
     presence: front::Presence,
-    session_user: String,
+    /// Who logged in.
+    login_user: String,
     database: String,
     variables: Variables,
     /// What the client was last told of the reported settings.
@@ -132,12 +134,17 @@ pub struct Session {
 }
 
 impl Session {
-    /// The role whose rights count: SET ROLE's, else the one that logged in.
+    /// The role whose rights count: SET ROLE's, else the session's user.
     pub(crate) fn current_user(&self) -> &str {
         match self.variables.raw("role") {
-            "none" => &self.session_user,
+            "none" => self.session_user(),
             role => role,
         }
+    }
+
+    /// Who logged in, unless a superuser has said SET SESSION AUTHORIZATION.
+    fn session_user(&self) -> &str {
+        self.variables.raw("session_authorization")
     }
 
     pub(crate) fn notice(&mut self, notice: Notice) {
@@ -247,9 +254,10 @@ impl Session {
     /// The settings, and those that are the transaction's.
     fn variables_now(&self) -> Variables {
         let mut now = self.variables.clone();
-        let block::Characteristics { isolation, read_only } = self.block.characteristics;
+        let block::Characteristics { isolation, read_only, deferrable } = self.block.characteristics;
         now.set_base("transaction_isolation", isolation.name());
         now.set_base("transaction_read_only", if read_only { "on" } else { "off" });
+        now.set_base("transaction_deferrable", if deferrable { "on" } else { "off" });
         now
     }
 

@@ -4,10 +4,11 @@
 use super::Session;
 use super::define::{bare_type, declare, object_name};
 use super::parse::{Command, Parsed};
+use super::populated;
 use crate::cluster::catalog::{CatalogState, DomainDef, EnumDef};
 use datafusion::sql::sqlparser::ast::{
     AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, ColumnDef, DataType, Expr, FunctionReturnType, Ident,
-    ObjectName, ObjectNamePart, Statement, TypedString, VisitorMut,
+    ObjectName, ObjectNamePart, Statement, TableFactor, TypedString, VisitorMut,
 };
 use engine::PgType;
 use engine::ast::visit_mut;
@@ -51,12 +52,13 @@ impl Session {
         let mut names = catalog.enums(&self.database).map(|own| &own.ty.name);
         let mut domains = catalog.domains(&self.database).map(|own| &own.name);
         let (first, second) = (names.next(), domains.next());
-        if first.or(second).is_none() {
+        let populates = parsed.text.contains(populated::NAME) || parsed.text.contains("_POPULATE_RECORD");
+        if first.or(second).is_none() && !populates {
             return Ok(None);
         }
         let text = parsed.text.to_lowercase();
         let mut names = first.into_iter().chain(second).chain(names).chain(domains);
-        if !names.any(|name| text.contains(&name.to_lowercase())) {
+        if !populates && !names.any(|name| text.contains(&name.to_lowercase())) {
             return Ok(None);
         }
         let mut statement = match &parsed.command {
@@ -160,6 +162,14 @@ impl Types<'_> {
 
 impl VisitorMut for Types<'_> {
     type Break = ();
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        match populated::rewrite(self.session, self.catalog, factor) {
+            Ok(found) => self.found |= found,
+            Err(error) => self.refused = Some(error),
+        }
+        ControlFlow::Continue(())
+    }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         if let Expr::Cast { data_type, .. } | Expr::TypedString(TypedString { data_type, .. }) = expr {

@@ -1,13 +1,43 @@
-//! The rows of a SCROLL cursor, which goes both ways: all that were read stay in memory.
+//! The rows of a SCROLL cursor, which goes both ways: all that were read stay in memory. A cursor that says
+//! nothing about it goes back too, as long as it has read few rows.
 
 use super::parse::Direction;
 use crate::service::RowStream;
 use arrow::array::{RecordBatch, UInt64Array};
 use arrow::compute::take_record_batch;
 use engine::plan::Memory;
-use futures::StreamExt;
 use futures::stream::Fuse;
+use futures::{StreamExt, TryStreamExt};
+use parking_lot::Mutex;
 use proto::{Error, Result};
+use std::sync::Arc;
+
+/// Of the rows that a cursor keeps in case it is asked to go back.
+const TRAIL_BYTES_MAX: usize = 256 << 10;
+
+/// The batches that a stream has given, and their bytes; `None` once they were too many.
+#[derive(Clone, Default)]
+pub struct Trail(Arc<Mutex<Option<(Vec<RecordBatch>, usize)>>>);
+
+impl Trail {
+    pub fn behind(stream: RowStream) -> (Trail, RowStream) {
+        let trail = Trail(Arc::new(Mutex::new(Some(Default::default()))));
+        let kept = Arc::clone(&trail.0);
+        let note = move |batch: &RecordBatch| {
+            kept.lock().take_if(|(batches, bytes)| {
+                *bytes += batch.get_array_memory_size();
+                batches.push(batch.clone());
+                *bytes > TRAIL_BYTES_MAX
+            });
+        };
+        (trail, stream.inspect_ok(note).boxed())
+    }
+
+    /// Nothing is kept from now on.
+    pub fn take(&self) -> Option<Vec<RecordBatch>> {
+        self.0.lock().take().map(|(batches, _)| batches)
+    }
+}
 
 pub struct Scroll {
     stream: Fuse<RowStream>,

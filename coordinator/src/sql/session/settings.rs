@@ -74,7 +74,7 @@ fn is_word(value: &Expr, word: &str) -> bool {
 }
 
 /// `'a'`, `a`, `5`, `-5`, `on` as they are set.
-fn text(value: &Expr) -> String {
+pub(super) fn text(value: &Expr) -> String {
     match value {
         Expr::Value(value) => match &value.value {
             Literal::SingleQuotedString(text) | Literal::EscapedStringLiteral(text) => text.clone(),
@@ -112,12 +112,17 @@ pub(crate) async fn assign(session: &mut Session, name: &str, value: Option<Stri
         ("transaction_isolation" | "transaction_read_only" | "transaction_deferrable", _) => {
             return set_characteristic(session, &name, value);
         }
-        ("session_authorization", Some(user)) if *user != session.session_user => {
-            return Err(Error::unsupported("SET SESSION AUTHORIZATION"));
+        ("session_authorization", user) => {
+            let catalog = session.catalog().await;
+            user.iter().try_for_each(|user| check_user(&catalog, &session.login_user, user))?;
+            // As this user from now on: a role that was taken is given back.
+            Box::pin(assign(session, "role", None, local)).await?;
         }
-        // As this user from now on: a role that was taken is given back.
-        ("session_authorization", _) => return Box::pin(assign(session, "role", None, local)).await,
-        ("role", Some(role)) => check_role(&*session.catalog().await, &session.session_user, role)?,
+        ("role", role) => {
+            session.check_no_definer("role")?;
+            let catalog = session.catalog().await;
+            role.iter().try_for_each(|role| check_role(&catalog, session.session_user(), role))?;
+        }
         _ => {}
     }
     match local {
@@ -128,7 +133,7 @@ pub(crate) async fn assign(session: &mut Session, name: &str, value: Option<Stri
         Some(value) => session.variables.set(&name, &value)?,
         None => session.variables.reset(&name)?,
     }
-    if name == "role" {
+    if name == "role" || name == "session_authorization" {
         let catalog = session.catalog().await;
         session.note_superuser(&catalog);
     }
@@ -143,8 +148,22 @@ fn set_characteristic(session: &mut Session, name: &str, value: Option<String>) 
     match name {
         "transaction_isolation" => session.block.set_isolation(Isolation::named(&value)),
         "transaction_read_only" => session.block.set_read_only(is_on(&value) == Some(true)),
-        // It means something to SERIALIZABLE only.
-        _ => Ok(()),
+        _ => {
+            session.block.characteristics.deferrable = is_on(&value) == Some(true);
+            Ok(())
+        }
+    }
+}
+
+/// # Errors
+/// `22023` for a role that does not exist, `42501` unless a superuser has logged in.
+fn check_user(catalog: &CatalogState, login_user: &str, user: &str) -> Result<()> {
+    if catalog.role(user).is_err() {
+        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("role \"{user}\" does not exist")));
+    }
+    match user == login_user || catalog.role(login_user).is_ok_and(|role| role.superuser) {
+        true => Ok(()),
+        false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied to set session authorization")),
     }
 }
 
@@ -235,7 +254,7 @@ pub(super) async fn discard(session: &mut Session, object: &DiscardObject) -> Re
         session.statements.clear();
         session.subscription.unlisten_all();
         session.cluster().locks().release_session(session.lock_owner());
-        assign(session, "role", None, false).await?;
+        assign(session, "session_authorization", None, false).await?;
         session.variables.reset_all();
     }
     if matches!(object, DiscardObject::ALL | DiscardObject::SEQUENCES) {

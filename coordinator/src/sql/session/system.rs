@@ -46,7 +46,7 @@ impl System {
         System {
             catalog,
             front: session.front.clone(),
-            session_user: session.session_user.clone(),
+            session_user: session.session_user().to_owned(),
             current_user: session.current_user().to_owned(),
             database: session.database.clone(),
             variables: session.variables_now(),
@@ -443,7 +443,7 @@ impl SystemCatalog for System {
             text: cursor.text.clone(),
             made_us: cursor.made_us,
             holdable: cursor.holdable,
-            scrollable: cursor.scrollable,
+            scrollable: cursor.scrollable == Some(true),
         });
         cursors.collect()
     }

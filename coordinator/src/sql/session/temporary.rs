@@ -1,4 +1,4 @@
-//! Temporary tables and views. They lie in a schema of the session's own, `pg_temp_<process number>`, which comes first in its
+//! Temporary tables, views and sequences. They lie in a schema of the session's own, `pg_temp_<process number>`, which comes first in its
 //! search path and goes with the session; what a coordinator left behind that was lost goes when one leads again.
 
 use super::Session;

@@ -1,10 +1,10 @@
 //! Arguments by name become arguments by position, and functions that only have another name get ours.
 
-use super::syntax::{take, text};
-use crate::functions::gapfill;
+use super::syntax::{cast, function, is_text, take, text, with_dimensions};
+use crate::functions::{gapfill, variadic};
 use datafusion::sql::sqlparser::ast::{
-    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, ObjectNamePart, Value,
-    ValueWithSpan,
+    Array, ArrayElemTypeDef, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
+    ObjectName, ObjectNamePart, Value, ValueWithSpan,
 };
 use proto::{Error, SqlState};
 
@@ -26,6 +26,15 @@ pub fn position(call: &mut Function) -> Result<(), Error> {
         call.name = ObjectName::from(vec![Ident::new(*ours)]);
     }
     let FunctionArguments::List(list) = &mut call.args else { return Ok(()) };
+    if list.args.last().is_some_and(is_variadic) {
+        if variadic::result_of(&name).is_none() {
+            return Err(Error::unsupported(format!("VARIADIC in a call of {name}")));
+        }
+        let values = std::mem::take(&mut list.args).into_iter().filter_map(parts).map(|(_, value)| value);
+        list.args = std::iter::once(text(name)).chain(values).map(unnamed).collect();
+        call.name = ObjectName::from(vec![Ident::new(variadic::CALL)]);
+        return Ok(());
+    }
     let named = list.args.iter().any(|arg| !matches!(arg, FunctionArg::Unnamed(_)));
     match (name.as_str(), named) {
         ("make_interval", true) => list.args = interval_parts(std::mem::take(&mut list.args))?,
@@ -39,6 +48,11 @@ pub fn position(call: &mut Function) -> Result<(), Error> {
             list.args = args;
             call.name = ObjectName::from(vec![Ident::new(ours)]);
         }
+        ("jsonb_set" | "jsonb_set_lax" | "jsonb_insert", true) => {
+            list.args = of_json_edit(&name, std::mem::take(&mut list.args))?;
+        }
+        ("json_object" | "jsonb_object", false) => list.args.iter_mut().for_each(as_texts),
+        ("array_fill", false) => by_dimension(&mut list.args),
         (name, _) if name.starts_with("jsonb_path_") => of_json_path(&mut list.args),
         (gapfill::LOCF, true) => list.args = in_order(gapfill::LOCF, LOCF_ARGS, std::mem::take(&mut list.args))?,
         (gapfill::INTERPOLATE, true) => {
@@ -47,6 +61,52 @@ pub fn position(call: &mut Function) -> Result<(), Error> {
         _ => {}
     }
     Ok(())
+}
+
+fn is_variadic(arg: &FunctionArg) -> bool {
+    matches!(arg, FunctionArg::Named { name, .. } | FunctionArg::ExprNamed { name: Expr::Identifier(name), .. }
+        if name.value == variadic::ARGUMENT)
+}
+
+fn of_json_edit(function: &str, args: Vec<FunctionArg>) -> Result<Vec<FunctionArg>, Error> {
+    let flag = |is_set: bool| Expr::value(Value::Boolean(is_set));
+    let mut all = vec![("jsonb_in", null()), ("path", null()), ("replacement", null())];
+    all.push(if function == "jsonb_insert" {
+        ("insert_after", flag(false))
+    } else {
+        ("create_if_missing", flag(true))
+    });
+    if function == "jsonb_set_lax" {
+        all.push(("null_value_treatment", text("use_json_null")));
+    }
+    with_defaults(function, all, args)
+}
+
+/// An untyped literal is an array of texts, with as many dimensions as it has.
+fn as_texts(arg: &mut FunctionArg) {
+    if let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = arg
+        && is_text(value)
+    {
+        let mut ty = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(DataType::Text), None));
+        with_dimensions(&mut ty, value);
+        *value = cast(take(value), ty);
+    }
+}
+
+/// `array_fill(x, ARRAY[2, 3])` is `array_fill(array_fill(x, ARRAY[3]), ARRAY[2])`.
+fn by_dimension(args: &mut [FunctionArg]) {
+    let [
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(value)),
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Array(all))),
+    ] = args
+    else {
+        return;
+    };
+    if all.elem.len() > 1 {
+        for length in all.elem.split_off(1).into_iter().rev() {
+            *value = function("array_fill", vec![take(value), Expr::Array(Array { elem: vec![length], named: true })]);
+        }
+    }
 }
 
 /// `jsonb_path_exists(document, path, silent => true)`; a path may be written with its type.
@@ -103,30 +163,25 @@ fn unnamed(value: Expr) -> FunctionArg {
 
 fn interval_parts(args: Vec<FunctionArg>) -> Result<Vec<FunctionArg>, Error> {
     let zero = || Expr::Value(ValueWithSpan::from(Value::Number("0".to_owned(), false)));
-    let mut values = vec![zero(); INTERVAL_PARTS.len()];
-    for (index, arg) in args.into_iter().enumerate() {
-        let (name, value) = parts(arg).ok_or_else(|| no_argument("make_interval"))?;
-        let place = match name {
-            None => Some(index),
-            Some(name) => INTERVAL_PARTS.iter().position(|part| *part == name),
-        };
-        *place.and_then(|place| values.get_mut(place)).ok_or_else(|| no_argument("make_interval"))? = value;
-    }
-    Ok(values.into_iter().map(unnamed).collect())
+    with_defaults("make_interval", INTERVAL_PARTS.iter().map(|part| (*part, zero())).collect(), args)
 }
 
 /// Arguments in the order of `names`; NULL for those left out.
 fn in_order(function: &str, names: &[&str], args: Vec<FunctionArg>) -> Result<Vec<FunctionArg>, Error> {
-    let mut values = vec![null(); names.len()];
+    with_defaults(function, names.iter().map(|name| (*name, null())).collect(), args)
+}
+
+fn with_defaults(
+    function: &str,
+    mut all: Vec<(&str, Expr)>,
+    args: Vec<FunctionArg>,
+) -> Result<Vec<FunctionArg>, Error> {
     for (index, arg) in args.into_iter().enumerate() {
         let (name, value) = parts(arg).ok_or_else(|| no_argument(function))?;
-        let place = match name {
-            None => Some(index),
-            Some(name) => names.iter().position(|known| *known == name),
-        };
-        *place.and_then(|place| values.get_mut(place)).ok_or_else(|| no_argument(function))? = value;
+        let place = name.map_or(Some(index), |name| all.iter().position(|(known, _)| *known == name));
+        place.and_then(|place| all.get_mut(place)).ok_or_else(|| no_argument(function))?.1 = value;
     }
-    Ok(values.into_iter().map(unnamed).collect())
+    Ok(all.into_iter().map(|(_, value)| unnamed(value)).collect())
 }
 
 fn null() -> Expr {

@@ -51,6 +51,14 @@ pub fn undefined(call: &Function) -> Option<Expr> {
         let ty = DataType::Custom(ObjectName::from(vec![Ident::new(name)]), Vec::new());
         return Some(syntax::cast(value.clone(), ty));
     }
+    // `timestamptz(day, time)`
+    if let (
+        [FunctionArg::Unnamed(FunctionArgExpr::Expr(day)), FunctionArg::Unnamed(FunctionArgExpr::Expr(time))],
+        true,
+    ) = (list.args.as_slice(), matches!(name.as_str(), "timestamp" | "timestamptz"))
+    {
+        return super::template(&format!("CAST($1 + $2 AS {name})"), &[day, time]).ok();
+    }
     Some(syntax::function(UNDEFINED, std::iter::once(syntax::text(name)).chain(args).collect()))
 }
 

@@ -1,6 +1,6 @@
 //! What is changed in a parsed statement before DataFusion plans it: the names of result columns (`names`), the
 //! types of number literals (`numbers`, `decimals`), casts that tell columns apart (`labels`), rows (`rows`, `mixed_times`),
-//! arrays' `subscripts`, ANY and ALL (`quantifiers`), sub-queries (`nested`), `intervals`, calls (`arguments`, `calls`),
+//! arrays' `subscripts`, ANY and ALL (`quantifiers`), sub-queries (`nested`), `intervals`, calls (`arguments`, `calls`, `hypothetical`),
 //! functions that return rows (`set_returning`), operators that bind too loosely (`binding`) or have no hook (`operators`), and
 //! syntax that its planner has no hook for (`syntax`).
 
@@ -8,6 +8,7 @@ mod arguments;
 mod binding;
 mod calls;
 mod decimals;
+mod hypothetical;
 mod intervals;
 mod labels;
 mod mixed_times;
@@ -27,8 +28,8 @@ pub use labels::MARK as LABELLED_CAST;
 pub(crate) use names::name_columns;
 pub use numbers::MARK as INTEGER_LITERAL;
 pub use set_returning::returns_rows;
-pub(crate) use set_returning::{returns_values, table_factor};
-pub(crate) use syntax::function as call;
+pub(crate) use set_returning::{returns_values, table_factor, template};
+pub use syntax::function as call;
 
 use crate::Settings;
 use crate::ast;
@@ -131,7 +132,7 @@ impl VisitorMut for Pass<'_> {
         binding::rebind(expr);
         binding::symmetric(expr);
         quantifiers::like(expr);
-        ControlFlow::Continue(())
+        hypothetical::rewrite(expr).map_or_else(ControlFlow::Break, ControlFlow::Continue)
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {

@@ -4,13 +4,14 @@
 
 use super::arguments;
 use super::syntax::{cast, function, take, text, unqualify};
-use crate::ast::visit_expressions;
+use crate::ast::{visit_expressions, visit_expressions_mut};
 use crate::functions::arrays::FLATTEN;
 use crate::functions::identity::IDENTITY;
 use crate::functions::{json_path, json_rows};
 use datafusion::sql::sqlparser::ast::{
-    DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, ObjectNamePart,
-    Query, Select, SelectItem, SetExpr, TableAlias, TableAliasColumnDef, TableFactor, TableFunctionArgs, Value,
+    AccessExpr, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
+    ObjectNamePart, Query, Select, SelectItem, SetExpr, TableAlias, TableAliasColumnDef, TableFactor,
+    TableFunctionArgs, Value, ValueWithSpan,
 };
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::parser::Parser;
@@ -110,6 +111,16 @@ fn in_item(expr: &mut Expr) {
                 }
             };
         }
+        // `(json_each(j)).key`
+        Expr::CompoundFieldAccess { root, access_chain } => {
+            if let (Expr::Nested(row), [AccessExpr::Dot(Expr::Identifier(field))]) = (&**root, &access_chain[..])
+                && let Expr::Function(Function { name, args: FunctionArguments::List(list), .. }) = &**row
+                && let Some(columns) = plain_name(name).and_then(|name| columns(&name, &list.args))
+                && let Some((_, value)) = columns.into_iter().find(|(name, _)| field.value.eq_ignore_ascii_case(name))
+            {
+                *expr = value;
+            }
+        }
         Expr::Nested(inner) | Expr::Cast { expr: inner, .. } | Expr::UnaryOp { expr: inner, .. } => in_item(inner),
         Expr::BinaryOp { left, right, .. } => {
             in_item(left);
@@ -199,6 +210,25 @@ fn reads_columns(args: &[Expr]) -> bool {
 pub(super) fn parsed(sql: &str) -> Result<Box<Query>, Error> {
     let parser = Parser::new(&PostgreSqlDialect {}).try_with_sql(sql);
     parser.and_then(|mut parser| parser.parse_query()).map_err(|error| Error::internal(error.to_string()))
+}
+
+/// An expression of our own, with parts of the statement in the places of `$1 …`.
+pub(crate) fn template(sql: &str, parts: &[&Expr]) -> Result<Expr, Error> {
+    let parser = Parser::new(&PostgreSqlDialect {}).try_with_sql(sql);
+    let whole = parser.and_then(|mut parser| parser.parse_expr());
+    let mut whole = whole.map_err(|error| Error::internal(error.to_string()))?;
+    let _ = visit_expressions_mut(&mut whole, |expr| {
+        if let Expr::Value(ValueWithSpan { value: Value::Placeholder(id), .. }) = expr
+            && let Some(part) = id[1..].parse::<usize>().ok().and_then(|number| parts.get(number - 1))
+        {
+            *expr = match part {
+                Expr::Value(_) => (*part).clone(),
+                part => Expr::Nested(Box::new((*part).clone())),
+            };
+        }
+        ControlFlow::<()>::Continue(())
+    });
+    Ok(whole)
 }
 
 /// `f(…) WITH ORDINALITY` is a sub-select that counts the rows as they come.

@@ -2,11 +2,12 @@
 
 use super::{INTEGER_LITERAL, arguments, calls, intervals, numbers, quantifiers, set_returning, subscripts};
 use crate::Settings;
+use crate::functions::escapes::SIMILAR;
 use crate::types::{DIMENSIONS_MAX, dimensions_of};
 use datafusion::sql::sqlparser::ast::{
     AccessExpr, ArrayElemTypeDef, BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArgumentList, FunctionArguments, Ident, ObjectName, ObjectNamePart, TimezoneInfo, UnaryOperator, Value,
-    ValueWithSpan,
+    FunctionArgumentList, FunctionArguments, Ident, ObjectName, ObjectNamePart, TimezoneInfo, TrimWhereField,
+    UnaryOperator, Value, ValueWithSpan,
 };
 use proto::{Error, SqlState};
 
@@ -58,20 +59,7 @@ pub fn expression(expr: &mut Expr, settings: &Settings) -> Result<(), Error> {
                 false => Error::unsupported("a bit string"),
             });
         }
-        // A literal says how many dimensions it has, and not its type.
-        Expr::Cast { expr: literal, data_type: ty @ DataType::Array(_), .. }
-            if let Expr::Value(ValueWithSpan { value: Value::SingleQuotedString(text), .. }) = &**literal
-                && text.contains(|c: char| !matches!(c, '{' | '}' | ' ')) =>
-        {
-            while let DataType::Array(ArrayElemTypeDef::SquareBracket(inner, _)) = ty
-                && matches!(**inner, DataType::Array(_))
-            {
-                *ty = (**inner).clone();
-            }
-            for _ in 1..dimensions_of(text).min(DIMENSIONS_MAX) {
-                *ty = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(ty.clone()), None));
-            }
-        }
+        Expr::Cast { expr: literal, data_type: ty @ DataType::Array(_), .. } => with_dimensions(ty, literal),
         Expr::AtTimeZone { timestamp, time_zone } => {
             *expr = function("timezone", vec![take(time_zone), take(timestamp)]);
         }
@@ -111,15 +99,26 @@ pub fn expression(expr: &mut Expr, settings: &Settings) -> Result<(), Error> {
         Expr::Like { pattern, escape_char: escape @ Some(_), .. }
         | Expr::ILike { pattern, escape_char: escape @ Some(_), .. } => own_escape(pattern, escape)?,
         Expr::UnaryOp { op: UnaryOperator::PGAbs, expr: inner } => *expr = function("abs", vec![take(inner)]),
-        Expr::SimilarTo { negated, expr: value, pattern, escape_char: None } => {
-            let Expr::Value(ValueWithSpan { value: Value::SingleQuotedString(similar), .. }) = pattern.as_ref() else {
-                return Err(Error::unsupported("SIMILAR TO with a pattern that is not a literal"));
-            };
+        Expr::SimilarTo { negated, expr: value, pattern, escape_char } => {
             let op = if *negated { BinaryOperator::PGRegexNotMatch } else { BinaryOperator::PGRegexMatch };
-            let right = Box::new(text(similar_regex(similar)));
-            *expr = Expr::BinaryOp { left: Box::new(take(value)), op, right };
+            let args = std::iter::once(take(pattern)).chain(escape_char.as_deref_mut().map(take)).collect();
+            *expr = Expr::BinaryOp { left: Box::new(take(value)), op, right: Box::new(function(SIMILAR, args)) };
         }
-        Expr::SimilarTo { .. } => return Err(Error::unsupported("SIMILAR TO … ESCAPE")),
+        Expr::Substring { expr: value, substring_from: Some(from), substring_for: Some(escape), .. }
+            if is_text(escape)
+                || is_text(from) && matches!(&**escape, Expr::Value(null) if null.value == Value::Null) =>
+        {
+            *expr = function("regexp_group", vec![take(value), function(SIMILAR, vec![take(from), take(escape)])]);
+        }
+        // The planner's own call would not know `bytea`.
+        Expr::Trim { expr: value, trim_where, trim_what: Some(what), trim_characters: None } => {
+            let name = match trim_where {
+                Some(TrimWhereField::Leading) => "ltrim",
+                Some(TrimWhereField::Trailing) => "rtrim",
+                Some(TrimWhereField::Both) | None => "btrim",
+            };
+            *expr = function(name, vec![take(value), take(what)]);
+        }
         // PostgreSQL reserves the word, so it cannot be a column.
         Expr::Identifier(ident)
             if ident.quote_style.is_none() && ident.value.eq_ignore_ascii_case("current_schema") =>
@@ -172,7 +171,7 @@ fn column_of_row(root: &Expr, access_chain: &[AccessExpr]) -> Option<Expr> {
     }
 }
 
-fn is_text(expr: &Expr) -> bool {
+pub fn is_text(expr: &Expr) -> bool {
     matches!(expr, Expr::Value(ValueWithSpan { value: Value::SingleQuotedString(_), .. }))
 }
 
@@ -205,26 +204,20 @@ fn own_escape(pattern: &mut Expr, escape: &mut Option<Box<Expr>>) -> Result<(), 
     Ok(())
 }
 
-/// A SIMILAR TO pattern as a regular expression: `%` and `_` are wildcards, all of the value must match.
-fn similar_regex(pattern: &str) -> String {
-    let mut regex = "^(?:".to_owned();
-    let mut characters = pattern.chars();
-    while let Some(c) = characters.next() {
-        match c {
-            '%' => regex.push_str(".*"),
-            '_' => regex.push('.'),
-            '\\' => {
-                regex.push('\\');
-                regex.extend(characters.next());
-            }
-            '.' | '^' | '$' => {
-                regex.push('\\');
-                regex.push(c);
-            }
-            c => regex.push(c),
-        }
+/// A literal says how many dimensions it has, and not its type.
+pub fn with_dimensions(ty: &mut DataType, literal: &Expr) {
+    let Expr::Value(ValueWithSpan { value: Value::SingleQuotedString(text), .. }) = literal else { return };
+    if !text.contains(|c: char| !matches!(c, '{' | '}' | ' ')) {
+        return;
     }
-    regex + ")$"
+    while let DataType::Array(ArrayElemTypeDef::SquareBracket(inner, _)) = ty
+        && matches!(**inner, DataType::Array(_))
+    {
+        *ty = (**inner).clone();
+    }
+    for _ in 1..dimensions_of(text).min(DIMENSIONS_MAX) {
+        *ty = DataType::Array(ArrayElemTypeDef::SquareBracket(Box::new(ty.clone()), None));
+    }
 }
 
 pub fn unqualify(name: &mut ObjectName) {

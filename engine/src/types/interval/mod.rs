@@ -60,6 +60,7 @@ enum Fault {
 /// The sum of the fields read so far. Wide enough that no single field overflows it; checked at the end.
 #[derive(Default)]
 struct Sum {
+    years: i128,
     months: i128,
     days: i128,
     us: i128,
@@ -83,7 +84,8 @@ impl Sum {
             }
             UnitOf::Months => {
                 let months = (fraction * unit.count as f64).round_ties_even();
-                self.months += i128::from(value) * count + months as i128;
+                self.years += i128::from(value) * count / 12;
+                self.months += months as i128;
             }
         }
     }
@@ -94,13 +96,15 @@ impl Sum {
     }
 
     fn negate(&mut self) {
-        (self.months, self.days, self.us) = (-self.months, -self.days, -self.us);
+        (self.years, self.months, self.days, self.us) = (-self.years, -self.months, -self.days, -self.us);
     }
 
     fn finish(self) -> std::result::Result<(i32, i32, i64), Fault> {
-        let months = i32::try_from(self.months).map_err(|_| Fault::Total)?;
-        let days = i32::try_from(self.days).map_err(|_| Fault::Range)?;
-        Ok((months, days, i64::try_from(self.us).map_err(|_| Fault::Range)?))
+        let [years, months, days] = [self.years, self.months, self.days].map(i32::try_from);
+        let (Ok(_), Ok(_), Ok(days), Ok(us)) = (years, months, days, i64::try_from(self.us)) else {
+            return Err(Fault::Range);
+        };
+        Ok((i32::try_from(self.years * 12 + self.months).map_err(|_| Fault::Total)?, days, us))
     }
 }
 
@@ -201,9 +205,8 @@ fn parse_words(
                         if !(0..12).contains(&months) {
                             return Err(Fault::Range);
                         }
-                        sum.months += i128::from(sign * months);
+                        sum.months += i128::from(sign) * (i128::from(value) * 12 + i128::from(months));
                         mark(&mut seen, Unit::MONTH.class)?;
-                        sum.add(Unit::YEAR, sign * value, 0.0);
                         Unit::MONTH
                     }
                     None => {

@@ -36,14 +36,11 @@ impl Unit {
     pub(super) const CENTURY: Unit = unit(UnitOf::Months, 1_200, 10);
     pub(super) const MILLENNIUM: Unit = unit(UnitOf::Months, 12_000, 11);
 
+    /// PostgreSQL looks at ten letters.
     pub(super) fn find(word: &str) -> Option<Unit> {
-        Some(match word {
-            "us" | "usec" | "usecs" | "usecond" | "useconds" | "microsecond" | "microseconds" | "microsecon" => {
-                Unit::MICROSECOND
-            }
-            "ms" | "msec" | "msecs" | "msecond" | "mseconds" | "millisecond" | "milliseconds" | "millisecon" => {
-                Unit::MILLISECOND
-            }
+        Some(match word.get(..10).unwrap_or(word) {
+            "us" | "usec" | "usecs" | "usecond" | "useconds" | "microsecon" => Unit::MICROSECOND,
+            "ms" | "msec" | "msecs" | "msecond" | "mseconds" | "millisecon" => Unit::MILLISECOND,
             "s" | "sec" | "secs" | "second" | "seconds" => Unit::SECOND,
             "m" | "min" | "mins" | "minute" | "minutes" => Unit::MINUTE,
             "h" | "hr" | "hrs" | "hour" | "hours" => Unit::HOUR,

@@ -159,7 +159,7 @@ pub fn to_decimals(array: &ArrayRef, ty: &DataType) -> Result<ArrayRef> {
             Numeric::NaN => {
                 return Err(Error::unsupported(format!("NaN in a column of type numeric({precision},{scale})")));
             }
-            number => number.limited(*precision, *scale)?,
+            number => number.limited((*precision).into(), (*scale).into())?,
         };
         decimals.append_value(limited.to_scaled(*scale).ok_or_else(out_of_range)?);
     }

@@ -389,7 +389,7 @@ impl Numeric {
     ///
     /// # Errors
     /// 22003 when there is no room.
-    pub fn limited(&self, precision: u8, scale: i8) -> Result<Numeric> {
+    pub fn limited(&self, precision: u16, scale: i16) -> Result<Numeric> {
         let overflow =
             |detail: String| Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "numeric field overflow").detail(detail);
         let field = format!("A field with precision {precision}, scale {scale}");

@@ -61,6 +61,14 @@ impl<'a> Clauses<'a> {
                         continue;
                     }
                 }
+                // These two, as they were written then.
+                _ if depth == 0 && directed && (is_word(token, "freeze") || is_word(token, "encoding")) => {
+                    let words = tokens[at..].iter().enumerate().filter(|(_, token)| !is_blank(token));
+                    let words = words.take(if is_word(token, "freeze") { 1 } else { 2 }).collect::<Vec<_>>();
+                    settings.push(read_setting(&words.iter().map(|(_, word)| &word.token).collect::<Vec<_>>())?);
+                    at += words.last()?.0 + 1;
+                    continue;
+                }
                 _ if depth == 0 && directed && is_word(token, "where") => {
                     return Some(Clauses { rest, settings, condition: Some(&tokens[at + 1..]) });
                 }

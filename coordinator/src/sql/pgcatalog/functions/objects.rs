@@ -88,8 +88,18 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         let arguments = function_arguments(ctx, &args[0], true)?;
         let volatility =
             [('i', " IMMUTABLE"), ('s', " STABLE")].into_iter().find(|(letter, _)| *letter == own.volatility);
-        let options = [volatility.map_or("", |(_, word)| word), if own.strict { " STRICT" } else { "" }].concat();
-        let options = if options.is_empty() { options } else { options + "\n" };
+        let (strict, definer) =
+            (if own.strict { " STRICT" } else { "" }, if own.is_definer { " SECURITY DEFINER" } else { "" });
+        let options = [volatility.map_or("", |(_, word)| word), strict, definer].concat();
+        let mut options = if options.is_empty() { options } else { options + "\n" };
+        for (name, value) in &own.settings {
+            let values = match name.as_str() {
+                "search_path" => value.split(", ").map(|schema| schema.trim_matches('"')).collect(),
+                _ => vec![value.as_str()],
+            };
+            let values = values.iter().map(|value| format!("'{}'", value.replace('\'', "''"))).collect::<Vec<_>>();
+            options.extend([" SET ", &super::quote_ident(name), " TO ", &values.join(", "), "\n"]);
+        }
         let quote = if own.is_procedure {
             "$procedure$"
         } else if own.body.contains("$function$") {
@@ -234,7 +244,13 @@ fn foreign_key_definition(ctx: &mut Context, oid: &Value) -> Option<String> {
     };
     let relation = relation_name(ctx, &Value::Int(other.id.0.into()), true);
     let actions = action("UPDATE", key.on_update) + &action("DELETE", key.on_delete);
-    let deferred = if key.deferred { " DEFERRABLE INITIALLY DEFERRED" } else { "" };
+    let deferred = if key.deferred {
+        " DEFERRABLE INITIALLY DEFERRED"
+    } else if key.deferrable {
+        " DEFERRABLE"
+    } else {
+        ""
+    };
     let (own, others) = (names(&table, &key.columns), names(other, &key.referenced));
     Some(format!("FOREIGN KEY ({own}) REFERENCES {relation}({others}){actions}{deferred}"))
 }

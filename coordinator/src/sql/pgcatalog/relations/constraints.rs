@@ -67,14 +67,14 @@ fn not_null<'a>(table: &'a TableDef, schemas: &Names) -> impl Iterator<Item = (S
 fn table_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
     let Source { fill, catalog, .. } = *from;
     let not_null = not_null(table, &from.schemas).collect::<Vec<_>>();
-    let not_null = not_null.iter().map(|(name, _)| (&**name, "CHECK", false));
-    let keys = unique_keys(table).map(|(name, kind, _)| (name, kind, false));
-    let checks = table.checks.iter().map(|check| (&*check.name, "CHECK", false));
-    let foreign = table.foreign_keys.iter().map(|key| (&*key.name, "FOREIGN KEY", key.deferred));
-    let rows = keys.chain(checks).chain(foreign).chain(not_null).map(|(name, kind, deferred)| {
+    let not_null = not_null.iter().map(|(name, _)| (&**name, "CHECK", (false, false)));
+    let keys = unique_keys(table).map(|(name, kind, _)| (name, kind, (false, false)));
+    let checks = table.checks.iter().map(|check| (&*check.name, "CHECK", (false, false)));
+    let foreign = table.foreign_keys.iter().map(|key| (&*key.name, "FOREIGN KEY", (key.is_deferrable(), key.deferred)));
+    let rows = keys.chain(checks).chain(foreign).chain(not_null).map(|(name, kind, (deferrable, deferred))| {
         let rest = [
             ("constraint_type", Value::text(kind)),
-            ("is_deferrable", yes_or_no(deferred)),
+            ("is_deferrable", yes_or_no(deferrable)),
             ("initially_deferred", yes_or_no(deferred)),
             ("enforced", yes_or_no(true)),
             ("nulls_distinct", if kind == "UNIQUE" { yes_or_no(true) } else { Value::Null }),

@@ -107,6 +107,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             _ => record(),
         };
         let defaults = own.arguments.iter().filter_map(|argument| argument.default.clone()).collect::<Vec<_>>();
+        let settings = own.settings.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>();
         let set = [
             ("proowner", Value::Int(roles.oid(&own.owner))),
             ("prosrc", Value::text(&own.body)),
@@ -118,6 +119,8 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             ("proretset", Value::Bool(own.returns_set)),
             ("provolatile", char(own.volatility)),
             ("proisstrict", Value::Bool(own.strict)),
+            ("prosecdef", Value::Bool(own.is_definer)),
+            ("proconfig", if settings.is_empty() { Value::Null } else { Value::texts(settings) }),
             ("pronargs", Value::Int(own.arguments.len() as i64)),
             ("pronargdefaults", Value::Int(defaults.len() as i64)),
             ("proargdefaults", if defaults.is_empty() { Value::Null } else { Value::text(defaults.join(", ")) }),

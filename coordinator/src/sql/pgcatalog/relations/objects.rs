@@ -435,7 +435,7 @@ fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("conname", Value::text(&key.name)),
                 ("connamespace", Value::Int(schemas.oid(&table.schema))),
                 ("contype", char('f')),
-                ("condeferrable", Value::Bool(key.deferred)),
+                ("condeferrable", Value::Bool(key.is_deferrable())),
                 ("condeferred", Value::Bool(key.deferred)),
                 ("convalidated", Value::Bool(true)),
                 ("conrelid", int(table.id.0)),

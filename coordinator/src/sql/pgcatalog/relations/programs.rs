@@ -42,7 +42,7 @@ pub(super) fn routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("is_null_call", if own.is_procedure { Value::Null } else { yes_or_no(own.strict) }),
             ("schema_level_routine", yes_or_no(true)),
             ("max_dynamic_result_sets", Value::Int(0)),
-            ("security_type", Value::text("INVOKER")),
+            ("security_type", Value::text(if own.is_definer { "DEFINER" } else { "INVOKER" })),
         ])
     });
     rows.collect()

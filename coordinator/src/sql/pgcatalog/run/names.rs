@@ -175,7 +175,8 @@ fn with_typmod(ty: PgType, typmod: i64) -> PgType {
     match ty {
         PgType::Varchar(_) if size >= 0 => PgType::Varchar(Some(size as u32)),
         PgType::Bpchar(_) if size >= 0 => PgType::Bpchar(Some(size as u32)),
-        PgType::Numeric(_) if size >= 0 => PgType::Numeric(Some(((size >> 16) as u8, (size & 0x7ff) as i8))),
+        // The scale has eleven bits, with its sign.
+        PgType::Numeric(_) if size >= 0 => PgType::Numeric(Some(((size >> 16) as u16, (size << 5) as i16 >> 5))),
         PgType::Array(inner) => PgType::Array(Box::new(with_typmod(*inner, typmod))),
         PgType::Time | PgType::Timestamp | PgType::Timestamptz | PgType::Interval => {
             let limits = TimeLimits::of_modifier(&ty, typmod as i32);

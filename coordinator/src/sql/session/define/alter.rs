@@ -56,7 +56,7 @@ async fn alter_other(
         return Ok(false);
     };
     session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
-    session.change(change?).await?;
+    session.change_relation(change?).await?;
     Ok(true)
 }
 
@@ -98,7 +98,7 @@ async fn alter_one(session: &mut Session, table: &TableDef, operation: &AlterTab
                 session.change(beside).await?;
             }
         }
-        return session.change(change).await;
+        return session.change_relation(change).await;
     }
     if let Some(change) = super::policy::switch(table, operation) {
         return session.change(change).await;

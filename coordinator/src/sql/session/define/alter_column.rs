@@ -193,6 +193,7 @@ pub async fn change_column(
     let alteration = match operation {
         AlterColumnOperation::SetDefault { value } => {
             check_default(table, column)?;
+            super::columns::check_no_columns(value)?;
             let catalog = session.catalog().await;
             let bound = bound_default(session, &catalog, value)?.unwrap_or_else(|| value.to_string());
             ColumnAlteration { default: Some(Some(bound)), ..ColumnAlteration::default() }

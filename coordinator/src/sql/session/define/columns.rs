@@ -5,6 +5,7 @@ use crate::sql::session::parse::{SequenceSetting, fold};
 use datafusion::sql::sqlparser::ast::{ArrayElemTypeDef, ColumnDef as ColumnAst, ColumnOption, DataType, Expr};
 use engine::{ColumnDef, ColumnSource, PgType};
 use proto::{ColumnId, Error, Result, SqlState};
+use std::ops::ControlFlow;
 
 /// Longest identifier PostgreSQL keeps; longer ones are cut there and refused here.
 const NAME_BYTES_MAX: usize = 63;
@@ -79,8 +80,28 @@ pub fn numbered(ast: &ColumnAst, id: ColumnId) -> Result<Option<Numbered>> {
 
 /// `None` for `DEFAULT NULL`, which is what a column without a default has.
 fn default_text(expr: &Expr) -> Result<Option<String>> {
+    check_no_columns(expr)?;
     let text = expr.to_string();
     Ok((!text.eq_ignore_ascii_case("null")).then_some(text))
+}
+
+/// # Errors
+/// `0A000` for a default that names a column.
+pub fn check_no_columns(default: &Expr) -> Result<()> {
+    let found = engine::ast::visit_expressions(default, |part| match part {
+        // Its names are those of its own relations.
+        Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. } => ControlFlow::Break(false),
+        Expr::Function(call) if call.args.to_string().contains("=>") => ControlFlow::Break(false),
+        Expr::Identifier(name) if !fold(name).starts_with("current_") => ControlFlow::Break(true),
+        Expr::CompoundIdentifier(_) => ControlFlow::Break(true),
+        _ => ControlFlow::Continue(()),
+    });
+    match found {
+        ControlFlow::Break(true) => {
+            Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot use column reference in DEFAULT expression"))
+        }
+        _ => Ok(()),
+    }
 }
 
 pub fn unserved(what: &str) -> Error {
@@ -101,7 +122,7 @@ pub fn checked_name(name: String) -> Result<String> {
 }
 
 /// # Errors
-/// `42704 type "x" does not exist`; `0A000` for a `numeric` wider than we hold.
+/// `42704 type "x" does not exist`.
 pub fn column_type(ast: &DataType) -> Result<PgType> {
     if let Some(own) = engine::semantics::own_type(ast) {
         return Ok(own);
@@ -178,6 +199,7 @@ mod tests {
             ("char", "character(1)"),
             ("decimal(10,2)", "numeric(10,2)"),
             ("numeric", "numeric"),
+            ("numeric(1000,-2)", "numeric(1000,-2)"),
             ("boolean", "boolean"),
             ("bool", "boolean"),
             ("text[]", "text[]"),
@@ -194,17 +216,9 @@ mod tests {
         ] {
             assert_eq!(parsed(text).map(|ty| ty.to_string()).as_deref(), Ok(shown), "{text}");
         }
-        for (text, code) in [
-            ("numeric(200,2)", "0A000"),
-            ("decimal(139)[]", "0A000"),
-            ("numeric(5,-2)", "0A000"),
-            ("numeric(1001,2)", "22023"),
-            ("numeric(0)", "22023"),
-            ("numeric(38,1001)", "22023"),
-        ] {
+        for (text, code) in [("numeric(1001,2)", "22023"), ("numeric(0)", "22023"), ("numeric(38,1001)", "22023")] {
             assert_eq!(parsed(text).unwrap_err().code.as_str(), code, "{text}");
         }
-        assert_eq!(parsed("numeric(200,2)").unwrap_err().message, "numeric precision above 127 is not supported yet");
         assert_eq!(parsed("nosuch").unwrap_err().code.as_str(), "42704");
         // It is no type, but a way to write a column.
         assert_eq!(parsed("serial").unwrap_err().code.as_str(), "42704");

@@ -43,8 +43,13 @@ pub fn of_constraint(constraint: &TableConstraint) -> Option<&ForeignKeyConstrai
 /// # Errors
 /// `42830` when the other table has no such key.
 pub async fn resolved(session: &mut Session, table: &TableDef, wanted: &ForeignKeyConstraint) -> Result<ForeignKeyDef> {
-    if matches!(wanted.match_kind, Some(ConstraintReferenceMatchKind::Full | ConstraintReferenceMatchKind::Partial)) {
-        return Err(unserved("MATCH FULL and MATCH PARTIAL"));
+    match wanted.match_kind {
+        Some(ConstraintReferenceMatchKind::Partial) => return Err(unserved("MATCH PARTIAL")),
+        // Of one column it says nothing.
+        Some(ConstraintReferenceMatchKind::Full) if wanted.columns.len() > 1 => {
+            return Err(unserved("MATCH FULL of several columns"));
+        }
+        _ => {}
     }
     let name = object_name(&wanted.foreign_table);
     let catalog = session.catalog().await;
@@ -127,6 +132,7 @@ pub async fn resolved(session: &mut Session, table: &TableDef, wanted: &ForeignK
         referenced: referred,
         on_delete: action(wanted.on_delete),
         on_update: action(wanted.on_update),
+        deferrable: wanted.characteristics.as_ref().is_some_and(|said| said.deferrable == Some(true)),
         deferred: initially == Some(DeferrableInitial::Deferred),
     };
     for (own, other) in pairs.iter().filter(|(own, other)| own.ty != other.ty) {

@@ -8,13 +8,16 @@ use crate::sql::pgcatalog::{self, Functions};
 use crate::sql::session::Session;
 use crate::sql::session::own_functions;
 use crate::sql::session::parse::procedure::parse_block;
-use crate::sql::session::parse::{fold, parse};
+use crate::sql::session::parse::{Command, Parsed, fold, parse};
+use crate::sql::session::settings::{list_value, text};
 use crate::sql::session::temporary;
+use crate::sql::session::variables::{needs_superuser, spelled};
+use crate::sql::session::write::{Write, writes_in_with};
 use crate::sql::timescale;
 use datafusion::sql::sqlparser::ast::{
-    AlterFunction, AlterFunctionOperation, ArgMode, CreateFunction, CreateFunctionBody, DataType, Expr,
-    FunctionBehavior, FunctionCalledOnNull, FunctionDesc, FunctionReturnType, FunctionSecurity, OperateFunctionArg,
-    Value,
+    AlterFunction, AlterFunctionAction, AlterFunctionOperation, ArgMode, CreateFunction, CreateFunctionBody, DataType,
+    Expr, FunctionBehavior, FunctionCalledOnNull, FunctionDefinitionSetParam, FunctionDesc, FunctionReturnType,
+    FunctionSecurity, FunctionSetValue, OperateFunctionArg, ResetConfig, Statement, Value,
 };
 use engine::PgType;
 use proto::{Error, Result, SqlState};
@@ -55,11 +58,12 @@ pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure
         false => returned(create.return_type.as_ref(), &name, &language)?,
     };
     let body = body(create.function_body.as_ref())?;
-    let volatility = match create.behavior {
-        Some(FunctionBehavior::Immutable) => 'i',
-        Some(FunctionBehavior::Stable) => 's',
-        Some(FunctionBehavior::Volatile) | None => 'v',
-    };
+    let volatility = create.behavior.as_ref().map_or('v', volatility);
+    let has_statements = language == "sql" && (columns.is_empty() || !is_one_query(&body));
+    let mut settings = Vec::new();
+    for param in &create.set_params {
+        set(session, &mut settings, param).await?;
+    }
     let called = create.called_on_null.as_ref();
     let strict = called.is_some_and(|called| !matches!(called, FunctionCalledOnNull::CalledOnNullInput));
     let catalog = session.catalog().await;
@@ -101,6 +105,9 @@ pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure
         language,
         is_procedure,
         is_trigger: matches!(&create.return_type, Some(FunctionReturnType::DataType(ty)) if ty.to_string().eq_ignore_ascii_case("trigger")),
+        has_statements,
+        is_definer: matches!(create.security, Some(FunctionSecurity::Definer)),
+        settings,
         body,
     };
     if session.variables.is_on("check_function_bodies") {
@@ -116,6 +123,71 @@ pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure
     Ok(tag)
 }
 
+fn volatility(behavior: &FunctionBehavior) -> char {
+    match behavior {
+        FunctionBehavior::Immutable => 'i',
+        FunctionBehavior::Stable => 's',
+        FunctionBehavior::Volatile => 'v',
+    }
+}
+
+/// What is wrong with it is said when it is bound.
+fn is_one_query(body: &str) -> bool {
+    parse(body).ok().is_none_or(|parsed| match &parsed[..] {
+        [Parsed { command: Command::Sql(query @ Statement::Query(_)), .. }] => {
+            !writes_in_with(query) && matches!(Write::of(query), Ok(None))
+        }
+        _ => false,
+    })
+}
+
+/// `SET name = value` of a function.
+async fn set(
+    session: &mut Session,
+    settings: &mut Vec<(String, String)>,
+    param: &FunctionDefinitionSetParam,
+) -> Result<()> {
+    let name = param.name.to_string().replace('"', "").to_lowercase();
+    if matches!(name.as_str(), "role" | "session_authorization") || name.starts_with("transaction_") {
+        return Err(Error::unsupported(format!("a function that sets {name}")));
+    }
+    if needs_superuser(&name) && !session.is_superuser().await {
+        return Err(Error::new(
+            SqlState::INSUFFICIENT_PRIVILEGE,
+            format!("permission denied to set parameter \"{name}\""),
+        ));
+    }
+    let name = spelled(&name).to_owned();
+    settings.retain(|(other, _)| *other != name);
+    let value = match &param.value {
+        FunctionSetValue::Default => return Ok(()),
+        FunctionSetValue::FromCurrent => session.variables.show(&name)?,
+        FunctionSetValue::Values(values) => list_value(&name, values.iter().map(text)),
+    };
+    session.variables.clone().set(&name, &value)?;
+    settings.push((name, value));
+    Ok(())
+}
+
+async fn act(session: &mut Session, def: &mut FunctionDef, action: &AlterFunctionAction) -> Result<()> {
+    match action {
+        AlterFunctionAction::CalledOnNull(called) => def.strict = *called != FunctionCalledOnNull::CalledOnNullInput,
+        AlterFunctionAction::Behavior(behavior) => def.volatility = volatility(behavior),
+        AlterFunctionAction::Security { security, .. } => def.is_definer = *security == FunctionSecurity::Definer,
+        AlterFunctionAction::Set(param) => set(session, &mut def.settings, param).await?,
+        AlterFunctionAction::Reset(ResetConfig::ALL) => def.settings.clear(),
+        AlterFunctionAction::Reset(ResetConfig::ConfigName(name)) => {
+            def.settings.retain(|(other, _)| !other.eq_ignore_ascii_case(&name.to_string().replace('"', "")));
+        }
+        // They tell a planner that is not ours.
+        AlterFunctionAction::Parallel(_) | AlterFunctionAction::Cost(_) | AlterFunctionAction::Rows(_) => {}
+        AlterFunctionAction::Leakproof(_) | AlterFunctionAction::Support(_) => {
+            return Err(Error::unsupported(format!("ALTER FUNCTION … {action}")));
+        }
+    }
+    Ok(())
+}
+
 fn language(create: &CreateFunction) -> Result<String> {
     match create.language.as_ref().map(fold) {
         Some(language) if ["sql", "plpgsql"].contains(&language.as_str()) => Ok(language),
@@ -126,11 +198,8 @@ fn language(create: &CreateFunction) -> Result<String> {
 }
 
 fn check_served(create: &CreateFunction, name: &str) -> Result<()> {
-    if create.temporary || !create.set_params.is_empty() {
-        return Err(Error::unsupported("functions with settings of their own"));
-    }
-    if matches!(create.security, Some(FunctionSecurity::Definer)) {
-        return Err(Error::unsupported("functions with the rights of their owner"));
+    if create.temporary {
+        return Err(Error::unsupported("CREATE TEMPORARY FUNCTION"));
     }
     // `rate`, `delta` and `average` are everybody's words: the user's function is the one that is called.
     if (pgcatalog::is_function(name) && !engine::is_hyperfunction(name))
@@ -182,8 +251,9 @@ type Returned = (Vec<(String, PgType)>, bool, bool);
 
 fn returned(ty: Option<&FunctionReturnType>, name: &str, language: &str) -> Result<Returned> {
     let one = |ty: &DataType| match ty.to_string().to_lowercase().as_str() {
-        "void" | "trigger" if language == "plpgsql" => Ok(Vec::new()),
-        "void" | "trigger" | "record" => Err(Error::unsupported(format!("functions that return {ty}"))),
+        "void" => Ok(Vec::new()),
+        "trigger" if language == "plpgsql" => Ok(Vec::new()),
+        "trigger" | "record" => Err(Error::unsupported(format!("functions that return {ty}"))),
         _ => column_type(ty).map(|ty| vec![(name.to_owned(), ty)]),
     };
     match ty {
@@ -219,7 +289,15 @@ pub async fn alter(session: &mut Session, alter: &AlterFunction) -> Result<&'sta
     let mut def = FunctionDef::clone(&def);
     match &alter.operation {
         AlterFunctionOperation::RenameTo { new_name } => def.name = checked_name(fold(new_name))?,
-        AlterFunctionOperation::OwnerTo(owner) => def.owner = owner_name(session, owner),
+        AlterFunctionOperation::OwnerTo(owner) => {
+            def.owner = owner_name(session, owner);
+            session.check_member_of(&def.owner).await?;
+        }
+        AlterFunctionOperation::Actions { actions, .. } => {
+            for action in actions {
+                act(session, &mut def, action).await?;
+            }
+        }
         AlterFunctionOperation::SetSchema { schema_name } => {
             def.schema = session.target_schema(Some(&object_name(schema_name).1)).await?;
         }

@@ -77,7 +77,7 @@ pub(super) async fn checked_grantee(session: &mut Session, name: &str) -> Result
     match name {
         "public" => Ok(Grantee::Public),
         "current_user" | "current_role" => Ok(Grantee::Role(session.current_user().to_owned())),
-        "session_user" => Ok(Grantee::Role(session.session_user.clone())),
+        "session_user" => Ok(Grantee::Role(session.session_user().to_owned())),
         _ => catalog.role(name).map(|role| Grantee::Role(role.name.clone())),
     }
 }

@@ -1,12 +1,12 @@
-//! `ALTER COLUMN c RESTART`, `SET GENERATED …` and `DROP IDENTITY`: what an identity column's own sequence and rule are told.
+//! `ALTER COLUMN c RESTART`, `SET GENERATED …`, `SET INCREMENT …` and `DROP IDENTITY`: what an identity column's own sequence and rule are told.
 
 use super::sequence;
 use super::skip_or;
 use super::table::{column_of, owned};
 use crate::cluster::catalog::{CatalogChange, ColumnAlteration};
 use crate::sql::session::Session;
-use crate::sql::session::parse::{IdentityChange, SequenceChange, SequenceCommand, SequenceSetting};
-use engine::ColumnSource;
+use crate::sql::session::parse::{IdentityChange, SequenceChange, SequenceCommand};
+use engine::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
 
 /// # Errors
@@ -16,23 +16,29 @@ pub async fn alter(
     name: &(Option<String>, String),
     if_exists: bool,
     column: &str,
-    change: &IdentityChange,
+    changes: &[IdentityChange],
 ) -> Result<&'static str> {
     session.check_writable("ALTER TABLE")?;
     let Some(table) = owned(session, name, if_exists).await? else { return Ok("ALTER TABLE") };
-    let column = column_of(&table, column)?.clone();
+    for change in changes {
+        apply(session, &table, column_of(&table, column)?, change).await?;
+    }
+    Ok("ALTER TABLE")
+}
+
+async fn apply(session: &mut Session, table: &TableDef, column: &ColumnDef, change: &IdentityChange) -> Result<()> {
     if !matches!(column.source, ColumnSource::Identity { .. }) {
         let text = format!("column \"{}\" of relation \"{}\" is not an identity column", column.name, table.name);
         let error = Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text);
-        return skip_or(session, *change == IdentityChange::Drop { if_exists: true }, error).map(|()| "ALTER TABLE");
+        return skip_or(session, *change == IdentityChange::Drop { if_exists: true }, error);
     }
     let source = |source| CatalogChange::SetColumnSource { table: table.id, column: column.id, source };
     let catalog = session.catalog().await;
     let sequences = catalog.owned_sequences(table.id, Some(column.id));
     match change {
-        IdentityChange::Restart(at) => {
+        IdentityChange::Sequence(settings) => {
             for sequence in sequences {
-                let change = SequenceChange::Set(vec![SequenceSetting::Restart(*at)], None);
+                let change = SequenceChange::Set(settings.clone(), None);
                 let command = SequenceCommand::Alter { if_exists: false, change };
                 sequence::run(session, &(Some(sequence.schema.clone()), sequence.name.clone()), &command).await?;
             }
@@ -47,5 +53,5 @@ pub async fn alter(
             }
         }
     }
-    Ok("ALTER TABLE")
+    Ok(())
 }

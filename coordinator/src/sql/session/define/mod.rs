@@ -3,7 +3,7 @@
 //!
 //! `columns` types and column definitions · `keys` PRIMARY KEY and UNIQUE · `checks` CHECK and generated columns ·
 //! `foreign_keys` · `sequence` and what takes numbers from one, `identity` · `index` · `names` where none is given · `table`
-//! CREATE, TRUNCATE · `alter`, `alter_column`, `column_type` · `relation` other names and owners · `drop` tables and views ·
+//! CREATE, TRUNCATE · `alter`, `table_action`, `alter_column`, `column_type` · `relation` other names and owners · `drop` tables and views ·
 //! `view` views, `bound` their queries, `materialized`, `continuous` · `enumeration`, `domain` types · `function` · `trigger` · `database` databases, schemas, extensions ·
 //! `role` roles and their passwords · `grant`, `rights` privileges · `policy` row-level security.
 
@@ -33,6 +33,7 @@ mod rights;
 mod role;
 mod sequence;
 mod table;
+mod table_action;
 mod trigger;
 mod view;
 
@@ -45,6 +46,7 @@ pub(super) use materialized::refresh;
 pub(super) use relation::alter as alter_relation;
 
 pub(super) use rights::{default_privileges, owned};
+pub(super) use table_action::run as table_action;
 
 use super::Session;
 use super::parse::{LikeTable, SequenceCommand, TableOption, fold};
@@ -303,6 +305,17 @@ pub(super) fn object_name(name: &ObjectName) -> (Option<String>, String) {
     (parts.pop(), last)
 }
 
+/// Of a relation that is to be changed, and is none of a user's.
+pub(super) fn not_changeable(name: &(Option<String>, String)) -> Error {
+    match pgcatalog::relation_exists(name.0.as_deref(), &name.1) {
+        true => Error::new(
+            SqlState::INSUFFICIENT_PRIVILEGE,
+            format!("permission denied: \"{}\" is a system catalog", name.1),
+        ),
+        false => no_relation(name),
+    }
+}
+
 pub(super) fn no_relation(name: &(Option<String>, String)) -> Error {
     let full = match &name.0 {
         Some(schema) => format!("{schema}.{}", name.1),
@@ -317,6 +330,27 @@ impl Session {
         let transaction = self.transaction();
         let mut transaction = transaction.lock().await;
         transaction.change(change)
+    }
+
+    /// Before something is given to a role: views and functions act with the rights of their owners.
+    ///
+    /// # Errors
+    /// `42704` for an unknown role, `42501` for one that the current role is no member of.
+    async fn check_member_of(&mut self, role: &str) -> Result<()> {
+        let catalog = self.catalog().await;
+        catalog.role(role)?;
+        match self.is_superuser().await || catalog.memberships(self.current_user()).iter().any(|held| held == role) {
+            true => Ok(()),
+            false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be member of role \"{role}\""))),
+        }
+    }
+
+    /// As `change`, of a relation that the current role owns.
+    async fn change_relation(&mut self, change: CatalogChange) -> Result<()> {
+        if let CatalogChange::SetOwner { owner, .. } = &change {
+            self.check_member_of(owner).await?;
+        }
+        self.change(change).await
     }
 
     /// The schema new relations go to: the named one, else the first of the search path that exists.

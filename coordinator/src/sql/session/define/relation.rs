@@ -52,7 +52,7 @@ pub async fn alter(
         return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text));
     }
     session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
-    session.change(change(&found, wanted)?).await?;
+    session.change_relation(change(&found, wanted)?).await?;
     Ok(tag)
 }
 

@@ -156,7 +156,7 @@ pub async fn alter(session: &mut Session, name: &Ident, operation: &AlterRoleOpe
     session.check_writable("ALTER ROLE")?;
     let name = match fold(name).as_str() {
         "current_user" | "current_role" => session.current_user().to_owned(),
-        "session_user" => session.session_user.clone(),
+        "session_user" => session.session_user().to_owned(),
         _ => fold(name),
     };
     let catalog = session.catalog().await;
@@ -260,7 +260,7 @@ pub async fn drop(session: &mut Session, name: &str, if_exists: bool) -> Result<
     };
     let demands = Options { superuser: role.superuser.then_some(true), ..Options::default() };
     check_creator(session, "drop role", &demands).await?;
-    if name == session.current_user() || name == session.session_user {
+    if name == session.current_user() || name == session.session_user() || name == session.login_user {
         return Err(Error::new(SqlState::new("55006"), "current user cannot be dropped"));
     }
     session.change(CatalogChange::DropRole(name.to_owned())).await

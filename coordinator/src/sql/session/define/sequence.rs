@@ -9,6 +9,7 @@ use crate::cluster::catalog::{CatalogChange, CatalogState, ColumnAlteration, Rel
 use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::parse::{SequenceChange, SequenceCommand, SequenceSetting, qualified_name};
+use crate::sql::session::temporary;
 use datafusion::sql::sqlparser::ast::{DataType, Expr, GeneratedAs, SequenceOptions, UnaryOperator, Value as Literal};
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
@@ -43,6 +44,9 @@ pub fn of_table(
     for Numbered { column, identity, options } in numbered {
         let place = table.columns.iter().position(|other| other.id == column);
         let place = place.ok_or_else(|| Error::internal("a numbered column is one of its table"))?;
+        if !matches!(table.columns[place].ty, PgType::Int2 | PgType::Int4 | PgType::Int8) {
+            return Err(invalid("identity column type must be smallint, integer, or bigint"));
+        }
         let taken = |name: &str| {
             name == table.name
                 || made.iter().any(|other| other.name == name)
@@ -273,7 +277,10 @@ async fn create(
     owner: Option<&str>,
 ) -> Result<&'static str> {
     session.check_writable("CREATE SEQUENCE")?;
-    let schema = session.target_schema(schema.as_deref()).await?;
+    let schema = match temporary::is_named(schema.as_deref()) {
+        true => temporary::schema(session).await?,
+        false => session.target_schema(schema.as_deref()).await?,
+    };
     let name = checked_name(name.clone())?;
     let catalog = session.catalog().await;
     if if_not_exists && catalog.relation(&session.database, &schema, &name).is_some() {
@@ -353,7 +360,7 @@ async fn alter(
             return Ok("ALTER SEQUENCE");
         }
     };
-    session.change(change).await?;
+    session.change_relation(change).await?;
     Ok("ALTER SEQUENCE")
 }
 
@@ -407,6 +414,10 @@ pub fn bound_default(session: &Session, catalog: &CatalogState, default: &Expr) 
     let Some(name) = sequence_named(default) else { return Ok(None) };
     let name = qualified_name(&name)?;
     match session.find(catalog, &name) {
+        // The table might outlive it.
+        Some(Relation::Sequence(sequence)) if temporary::is_temporary(&sequence.schema) => {
+            Err(Error::unsupported("a default that takes numbers from a temporary sequence"))
+        }
         Some(Relation::Sequence(sequence)) => Ok(Some(sequence.default())),
         Some(_) => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", name.1))),
         None => Err(no_relation(&name)),

@@ -1,12 +1,13 @@
 //! CREATE and TRUNCATE TABLE.
 
 use super::columns::{checked_name, column, numbered, unserved};
-use super::{checks, foreign_keys, keys, no_relation, object_name, sequence, skip_or};
+use super::table_action::not_partitioned;
+use super::{check_exist, checks, foreign_keys, keys, no_relation, not_changeable, object_name, sequence, skip_or};
 use crate::cluster::catalog::{CatalogChange, CatalogState, Privilege, Relation, SequenceDef};
 use crate::service::{Notice, Outcome};
 use crate::sql::session::Session;
+use crate::sql::session::dispatch::rows_of_any;
 use crate::sql::session::parse::{Copied, LikeTable};
-use crate::sql::session::query::rows_of;
 use crate::sql::session::temporary;
 use crate::sql::session::write::{Shape, parsed_expr};
 use datafusion::sql::sqlparser::ast::{
@@ -22,7 +23,7 @@ const COLUMNS_COUNT_MAX: usize = 1600;
 
 pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outcome> {
     session.check_writable("CREATE TABLE")?;
-    refuse_unserved(create)?;
+    refuse_unserved(session, create).await?;
     let (schema, name) = object_name(&create.name);
     let is_temporary = create.temporary || temporary::is_named(schema.as_deref());
     let schema = match is_temporary {
@@ -37,13 +38,15 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
     let catalog = session.catalog().await;
     if create.if_not_exists && catalog.relation(&session.database, &schema, &name).is_some() {
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
-        return Ok(Outcome::Done { tag: "CREATE TABLE".to_owned() });
+        return Ok(Outcome::Done {
+            tag: if create.query.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" }.to_owned(),
+        });
     }
     let mut filling = None;
     let columns = match &create.query {
         None => create.columns.iter().enumerate().map(|(n, ast)| column(ast, id_at(n))).collect::<Result<Vec<_>>>()?,
         Some(query) => {
-            let (output, stream) = rows_of(session, &Statement::Query(query.clone())).await?;
+            let (output, stream) = rows_of_any(session, &Statement::Query(query.clone())).await?;
             filling = Some(stream);
             let plain =
                 |(n, column): (usize, &crate::service::OutputColumn)| new_column(id_at(n), &column.name, &column.ty);
@@ -236,12 +239,18 @@ fn new_column(id: ColumnId, name: &str, ty: &PgType) -> ColumnDef {
     }
 }
 
-fn refuse_unserved(create: &CreateTable) -> Result<()> {
+async fn refuse_unserved(session: &mut Session, create: &CreateTable) -> Result<()> {
+    if let Some(parent) = &create.partition_of
+        && let Some(parent) = owned(session, &object_name(parent), false).await?
+    {
+        return Err(not_partitioned(&parent));
+    }
+    check_exist(session, &create.inherits.iter().flatten().map(object_name).collect::<Vec<_>>()).await?;
     let unserved_parts = [
         (create.external || create.location.is_some(), "an external table"),
         (create.like.is_some(), "this form of CREATE TABLE … LIKE"),
         (create.inherits.is_some(), "INHERITS"),
-        (create.partition_by.is_some() || create.partition_of.is_some(), "declarative partitioning"),
+        (create.partition_by.is_some(), "declarative partitioning"),
     ];
     match unserved_parts.iter().find(|(given, _)| *given) {
         Some((_, what)) => Err(unserved(what)),
@@ -276,7 +285,7 @@ pub async fn owned(
             Ok(Some(table))
         }
         Some(_) => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", name.1))),
-        None => skip_or(session, if_exists, no_relation(name)).map(|()| None),
+        None => skip_or(session, if_exists, not_changeable(name)).map(|()| None),
     }
 }
 

@@ -12,11 +12,14 @@ use datafusion::sql::sqlparser::ast::{
     SetExpr, Statement, TableAlias, TableAliasColumnDef, TableFactor, TableWithJoins, Value, VisitorMut,
 };
 use engine::PgType;
-use engine::ast::visit_mut;
+use engine::ast::{visit_mut, visit_relations};
 use proto::{Error, Result, SqlState};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+
+/// Functions that call each other. One that calls itself has no end here.
+const DEPTH_MAX: usize = 20;
 
 /// Puts queries in the place of calls.
 pub(super) struct Calls<'a> {
@@ -24,12 +27,41 @@ pub(super) struct Calls<'a> {
     pub catalog: &'a CatalogState,
     /// Only types are wanted.
     pub describes: bool,
+    /// The table that the statement writes several rows of.
+    pub written: Option<&'a str>,
     pub depth: usize,
     /// How many there were.
     pub count: usize,
 }
 
 impl Calls<'_> {
+    /// Whether there were any.
+    pub fn replace_in(mut self, statement: &mut Statement) -> Result<bool> {
+        if self.depth > DEPTH_MAX {
+            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
+        }
+        match visit_mut(statement, &mut self) {
+            ControlFlow::Break(error) => Err(error),
+            ControlFlow::Continue(()) => Ok(self.count > 0),
+        }
+    }
+
+    /// In PostgreSQL a volatile function sees the rows that its caller has written so far. A part of the statement does not.
+    fn check_unwritten(&self, def: &FunctionDef, query: &Statement) -> Result<()> {
+        let Some(written) = self.written.filter(|_| def.volatility == 'v') else { return Ok(()) };
+        let reads = |name: &ObjectName| match object_name(name).1 == written {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        };
+        if visit_relations(query, reads).is_continue() {
+            return Ok(());
+        }
+        let call =
+            format!("a call of the VOLATILE function {}, which reads the table that is written", def.signature());
+        Err(Error::unsupported(call)
+            .hint("Declare it STABLE: it then sees the rows as they were before the statement."))
+    }
+
     fn find(&self, name: &ObjectName, count: usize) -> Result<Option<Arc<FunctionDef>>> {
         find(self.session, self.catalog, name, count)
     }
@@ -40,7 +72,8 @@ impl Calls<'_> {
         let itself = || Error::unsupported(format!("the function {}, which calls itself", def.signature()));
         let query = known.ok_or_else(itself)?.1.as_ref().map_err(Clone::clone)?;
         let mut statement = Statement::Query(Box::new(Query::clone(query)));
-        self.session.replace_calls(self.catalog, &mut statement, self.describes, self.depth + 1)?;
+        self.check_unwritten(def, &statement)?;
+        Calls { depth: self.depth + 1, count: 0, ..*self }.replace_in(&mut statement)?;
         match statement {
             Statement::Query(query) => Ok(*query),
             _ => Err(Error::internal("a function's query reads back as one")),
@@ -89,7 +122,8 @@ impl Calls<'_> {
     /// Of a function that is no query: something of its type, where nothing runs.
     fn described(&mut self, def: &FunctionDef, args: &[FunctionArg]) -> Result<Expr> {
         if !self.describes {
-            return Err(Error::unsupported("a function in PL/pgSQL but in a SELECT without FROM, by itself"));
+            return Err(Error::unsupported(format!("a call of {} for each row", def.signature())).hint(
+"A function that runs statements may get constants if it is STABLE or IMMUTABLE, and anything in a SELECT without FROM."));
         }
         self.count += 1;
         let ty = def.columns.first().map_or(PgType::Text, |(_, ty)| ty.clone());

@@ -2,11 +2,14 @@
 //! statement needs to know nothing of them, and sends to the nodes what it can.
 //!
 //! `calls` their places in a statement · `arguments` what they are given · `bound` the query of a function · `fields` of rows
-//! among what it gives · `run` functions and procedures that are no query: those run first.
+//! among what it gives · `run` functions and procedures that are no query: those run first, `constant_calls` also within
+//! statements about rows · `environment` their role and settings.
 
 mod arguments;
 mod bound;
 mod calls;
+mod constant_calls;
+mod environment;
 mod fields;
 mod run;
 
@@ -18,20 +21,16 @@ use crate::service::{OutputColumn, Prepared};
 use crate::sql::session::Session;
 use crate::sql::session::dispatch::{self, Plan};
 use crate::sql::session::parse::{Command, Parsed};
+use crate::sql::session::write::Write;
 use calls::Calls;
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{Query, Statement};
-use engine::ast::visit_mut;
 use fields::spell_fields;
 use proto::{Error, Result, SqlState};
 use std::collections::{BTreeSet, HashMap};
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Functions that call each other. One that calls itself has no end here.
-const DEPTH_MAX: usize = 20;
-
-/// The same of functions and triggers that run statements.
+/// Functions and triggers that run statements, within each other.
 const RUNNING_MAX: usize = 30;
 
 /// Functions whose queries a session keeps. With more it begins anew.
@@ -45,29 +44,15 @@ pub(super) struct Queries {
     wanted: BTreeSet<u32>,
     /// Those under way that are no query.
     depth: usize,
+    /// One of them runs as its owner.
+    is_definer: bool,
 }
 
 impl Queries {
     /// The last statement may have been cancelled between two of its parts.
     pub fn begin(&mut self) {
         self.wanted.clear();
-        self.depth = 0;
-    }
-
-    /// A function that runs statements begins.
-    ///
-    /// # Errors
-    /// `54001` for one too many within each other.
-    pub fn enter(&mut self) -> Result<()> {
-        if self.depth >= RUNNING_MAX {
-            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
-        }
-        self.depth += 1;
-        Ok(())
-    }
-
-    pub fn leave(&mut self) {
-        self.depth -= 1;
+        (self.depth, self.is_definer) = (0, false);
     }
 }
 
@@ -214,7 +199,9 @@ impl Session {
 
     fn replaced(&self, catalog: &CatalogState, statement: &Statement, describes: bool) -> Result<Option<Statement>> {
         let mut statement = statement.clone();
-        if !self.replace_calls(catalog, &mut statement, describes, 0)? {
+        let written = Write::of(&statement).ok().flatten().and_then(|write| write.table_of_several_rows());
+        let calls = Calls { session: self, catalog, describes, written: written.as_deref(), depth: 0, count: 0 };
+        if !calls.replace_in(&mut statement)? {
             return Ok(None);
         }
         let lasts = match &statement {
@@ -231,23 +218,6 @@ impl Session {
         match lasts {
             true => Err(Error::unsupported("a function of one's own in a definition")),
             false => Ok(Some(statement)),
-        }
-    }
-
-    fn replace_calls(
-        &self,
-        catalog: &CatalogState,
-        statement: &mut Statement,
-        describes: bool,
-        depth: usize,
-    ) -> Result<bool> {
-        if depth > DEPTH_MAX {
-            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
-        }
-        let mut calls = Calls { session: self, catalog, describes, depth, count: 0 };
-        match visit_mut(statement, &mut calls) {
-            ControlFlow::Break(error) => Err(error),
-            ControlFlow::Continue(()) => Ok(calls.count > 0),
         }
     }
 }

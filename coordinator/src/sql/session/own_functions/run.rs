@@ -2,6 +2,7 @@
 
 use super::arguments::{find, given, typed_arguments};
 use super::calls::relation_of;
+use super::constant_calls;
 use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::service::Outcome;
 use crate::sql::session::Session;
@@ -25,11 +26,33 @@ use std::sync::Arc;
 pub type Parameters = Vec<(PgType, ScalarValue)>;
 
 impl Session {
-    /// Runs what a SELECT without relations calls. Its values become further parameters of the statement.
+    /// Runs what a SELECT without relations calls, and what needs no rows in any other statement. The values become further parameters of the statement.
     ///
     /// # Errors
     /// Of the functions.
     pub(super) async fn run_functions(
+        &mut self,
+        catalog: &Arc<CatalogState>,
+        statement: &mut Statement,
+        params: &mut Parameters,
+    ) -> Result<()> {
+        self.run_selected(catalog, statement, params).await?;
+        for call in constant_calls::take(self, catalog, statement, params) {
+            self.run_into(&call, params).await?;
+        }
+        Ok(())
+    }
+
+    async fn run_into(&mut self, call: &Call, params: &mut Parameters) -> Result<()> {
+        let value = self.call(&call.def, &call.args, params).await?;
+        let ty = call.def.columns.first().map_or(PgType::Text, |(_, ty)| ty.clone());
+        // As in PostgreSQL, `void` is NULL from SQL, and an empty text from PL/pgSQL.
+        let void = || ScalarValue::Utf8((call.def.language != "sql").then(String::new));
+        params.push((ty, value.unwrap_or_else(void)));
+        Ok(())
+    }
+
+    async fn run_selected(
         &mut self,
         catalog: &Arc<CatalogState>,
         statement: &mut Statement,
@@ -51,9 +74,7 @@ impl Session {
             let name = called(self, catalog, innermost(expr)).map(|def| def.name.clone());
             // Else one would run that is not asked for its value.
             while let Some(call) = first_call(self, catalog, expr).filter(|_| !is_conditional(expr)) {
-                let value = self.call(&call.def, &call.args, params).await?;
-                let ty = call.def.columns.first().map_or(PgType::Text, |(_, ty)| ty.clone());
-                params.push((ty, value.unwrap_or_else(|| ScalarValue::from(""))));
+                self.run_into(&call, params).await?;
                 let place = Expr::value(Value::Placeholder(format!("${}", params.len())));
                 let _ = visit_mut(expr, &mut Exchange { from: &call.expr, to: &place });
             }
@@ -81,9 +102,9 @@ impl Session {
             true => Vec::new(),
             false => self.values_of(&def, &args, params).await?,
         };
-        self.functions.enter()?;
+        let caller = self.enter_function(&def)?;
         let rows = roomy_future(Box::pin(procedure::call_rows(self, &def, values))).await;
-        self.functions.leave();
+        self.leave_function(caller)?;
         let relation = self.parts.add_rows(rows?);
         *factor = relation_of(&def, &quoted(&relation), alias)?;
         Ok(())
@@ -111,7 +132,7 @@ impl Session {
         if def.returns_set || def.columns.len() > 1 {
             return Err(Error::unsupported("a function that returns rows outside of FROM"));
         }
-        self.functions.enter()?;
+        let caller = self.enter_function(def)?;
         let returned = match def.has_out {
             true => {
                 let rows = roomy_future(Box::pin(procedure::call_rows(self, def, values))).await;
@@ -122,7 +143,7 @@ impl Session {
             }
             false => roomy_future(Box::pin(procedure::call(self, def, values))).await,
         };
-        self.functions.leave();
+        self.leave_function(caller)?;
         returned.map_err(|error| match def.language.as_str() {
             "plpgsql" => error.context(format!("PL/pgSQL function {}", def.signature())),
             _ => error,
@@ -185,7 +206,7 @@ fn called_relation(factor: &TableFactor) -> Option<(ObjectName, Vec<FunctionArg>
 }
 
 /// Below casts.
-fn innermost(mut expr: &Expr) -> &Expr {
+pub(super) fn innermost(mut expr: &Expr) -> &Expr {
     while let Expr::Nested(inner) | Expr::Cast { expr: inner, .. } = expr {
         expr = inner;
     }
@@ -193,7 +214,7 @@ fn innermost(mut expr: &Expr) -> &Expr {
 }
 
 /// The function that is to run for this expression.
-fn called(session: &Session, catalog: &CatalogState, expr: &Expr) -> Option<Arc<FunctionDef>> {
+pub(super) fn called(session: &Session, catalog: &CatalogState, expr: &Expr) -> Option<Arc<FunctionDef>> {
     let Expr::Function(Function { name, args: FunctionArguments::List(list), over: None, .. }) = expr else {
         return None;
     };
@@ -201,10 +222,10 @@ fn called(session: &Session, catalog: &CatalogState, expr: &Expr) -> Option<Arc<
     (!found.is_query() && !found.is_procedure).then_some(found)
 }
 
-struct Call {
-    def: Arc<FunctionDef>,
-    args: Vec<FunctionArg>,
-    expr: Expr,
+pub(super) struct Call {
+    pub def: Arc<FunctionDef>,
+    pub args: Vec<FunctionArg>,
+    pub expr: Expr,
 }
 
 /// The first without others in its arguments.

@@ -1,10 +1,13 @@
 //! Clauses that PostgreSQL has and sqlparser lacks, written as ones that mean the same: a text continued on the next line,
-//! `CONNECTION LIMIT -1`, `ALTER ROLE … SET name = a, b`, `VARIADIC ARRAY[…]`, and what tells a planner or a storage that is
-//! not ours: `COST`, `ROWS`, `WITHOUT OIDS`.
+//! `CONNECTION LIMIT -1`, `ALTER ROLE … SET name = a, b`, `VARIADIC`, `CREATE RECURSIVE VIEW`, `f() AS (a int)`, and what
+//! changes nothing here: `COST`, `ROWS`, `WITHOUT OIDS`, `COLLATE "C"` behind a type, the predicate of `ON CONFLICT`.
 
+use super::grouping;
 use super::words::Words;
 use crate::sql::session::settings::list_value;
+use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use engine::semantics::VARIADIC;
 
 /// `None` for a statement that has none of them.
 pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
@@ -13,6 +16,9 @@ pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>>
         |kind| [&["CREATE", kind][..], &["CREATE", "OR", "REPLACE", kind], &["ALTER", kind]].into_iter().any(begins);
     let (of_role, of_function) = (defines("ROLE") || defines("USER"), defines("FUNCTION") && begins(&["CREATE"]));
     let is_create = begins(&["CREATE"]);
+    let of_view = is_create && (1..6).any(|next| Words { tokens, next }.take("VIEW"));
+    // Else VARIADIC is the mode of an argument.
+    let has_calls = !["FUNCTION", "PROCEDURE"].into_iter().any(|kind| defines(kind) || begins(&["DROP", kind]));
     let (mut written, mut copied, mut depth) = (None::<Vec<TokenWithSpan>>, 0, 0);
     let mut words = Words { tokens, next: 0 };
     while let Some(token) = tokens.get(words.next) {
@@ -26,7 +32,21 @@ pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>>
                 matches!(words.peek(), Some(Token::Number(..))).then(|| words.next += 1).map(|()| Vec::new())
             }
             Token::Word(_) if is_create && depth == 0 && words.take_all(&["WITHOUT", "OIDS"]) => Some(Vec::new()),
-            Token::Word(_) => variadic(&mut words),
+            Token::Word(word) => match word.keyword {
+                Keyword::VARIADIC if has_calls => variadic(Words { ..words }, &mut words),
+                Keyword::GROUP => grouping::spelled_out(&mut words),
+                Keyword::RECURSIVE if of_view => recursive_view(&mut words),
+                Keyword::WITH if of_view && depth == 0 => view_options(&mut words),
+                Keyword::AS if !is_create && start > 0 && tokens[start - 1].token == Token::RParen => {
+                    columns_alone(&mut words)
+                }
+                Keyword::COLLATE if !of_view => bytewise(&mut words),
+                Keyword::CONFLICT => without_predicate(&mut words),
+                Keyword::LOCAL if start == 1 => words
+                    .take_all(&["LOCAL", "SESSION", "AUTHORIZATION"])
+                    .then(|| vec![token.token.clone(), Token::make_word("session_authorization", None), Token::Eq]),
+                _ => None,
+            },
             other => {
                 depth += i32::from(*other == Token::LParen) - i32::from(*other == Token::RParen);
                 None
@@ -79,14 +99,80 @@ fn setting(mut rest: Words<'_>, words: &mut Words<'_>) -> Option<Vec<Token>> {
     Some(vec![Token::make_keyword("SET"), Token::make_word(&name, None), Token::Eq, value])
 }
 
+/// Whether BEGIN or SET TRANSACTION says DEFERRABLE or NOT DEFERRABLE, for which sqlparser has no place.
+pub fn deferrable(text: &str) -> Option<bool> {
+    let mut words = text.rsplit(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty());
+    words.find(|word| word.eq_ignore_ascii_case("deferrable"))?;
+    Some(words.next().is_none_or(|word| !word.eq_ignore_ascii_case("not")))
+}
+
+/// The tokens that were passed since `start`.
+fn passed(words: &Words<'_>, start: usize) -> Vec<Token> {
+    words.tokens[start..words.next].iter().map(|token| token.token.clone()).collect()
+}
+
+/// `RECURSIVE VIEW v (a) AS q` is `VIEW v AS WITH RECURSIVE v (a) AS (q) SELECT * FROM v`.
+fn recursive_view(words: &mut Words<'_>) -> Option<Vec<Token>> {
+    let start = words.take_all(&["RECURSIVE", "VIEW"]).then_some(words.next)?;
+    words.relation()?;
+    let (view, name) = (passed(words, start), passed(words, words.next - 1));
+    let start = words.next;
+    words.skip_parentheses();
+    let head = words.take("AS").then(|| passed(words, start))?;
+    let start = std::mem::replace(&mut words.next, words.tokens.len());
+    let keywords = |words: &[&str]| words.iter().copied().map(Token::make_keyword).collect::<Vec<_>>();
+    let query = [vec![Token::LParen], passed(words, start), vec![Token::RParen]].concat();
+    let all = [keywords(&["SELECT"]), vec![Token::Mul], keywords(&["FROM"]), name.clone()].concat();
+    Some([keywords(&["VIEW"]), view, keywords(&["AS", "WITH", "RECURSIVE"]), name, head, query, all].concat())
+}
+
+/// An option without a value is on.
+fn view_options(words: &mut Words<'_>) -> Option<Vec<Token>> {
+    let start = words.next;
+    (words.take("WITH") && words.take_token(&Token::LParen)).then_some(())?;
+    words.name().filter(|_| words.peek() == Some(&Token::RParen))?;
+    Some([passed(words, start), vec![Token::Eq, Token::make_keyword("TRUE")]].concat())
+}
+
+/// `json_to_record(…) AS (a int)` gets a name.
+fn columns_alone(words: &mut Words<'_>) -> Option<Vec<Token>> {
+    let mut ahead = Words { next: words.next + 1, ..*words };
+    let queries = ["SELECT", "VALUES", "WITH", "TABLE", "INSERT", "UPDATE", "DELETE", "MERGE"];
+    (ahead.take_token(&Token::LParen) && !queries.iter().any(|word| ahead.take(word))).then(|| ahead.name())??;
+    ahead.name()?;
+    words.take("AS").then(|| vec![Token::make_keyword("AS"), Token::make_word("record", Some('"'))])
+}
+
+/// All texts are sorted so.
+fn bytewise(words: &mut Words<'_>) -> Option<Vec<Token>> {
+    let name = words.take("COLLATE").then(|| words.relation())??.1;
+    matches!(name.as_str(), "C" | "POSIX").then(Vec::new)
+}
+
+/// `ON CONFLICT (a) WHERE …`: a key over all rows is one over those, too.
+fn without_predicate(words: &mut Words<'_>) -> Option<Vec<Token>> {
+    let start = words.next;
+    (words.take("CONFLICT") && words.peek() == Some(&Token::LParen)).then(|| words.skip_parentheses())?;
+    let target = passed(words, start);
+    words.take("WHERE").then_some(())?;
+    words.next = (words.next..words.tokens.len()).find(|next| Words { next: *next, ..*words }.take("DO"))?;
+    Some(target)
+}
+
+/// Any other than a list of constants gets a name, by which the engine knows it.
+fn variadic(mut ahead: Words<'_>, words: &mut Words<'_>) -> Option<Vec<Token>> {
+    let listed = elements(&mut ahead).inspect(|_| words.next = ahead.next);
+    listed.or_else(|| words.take("VARIADIC").then(|| vec![Token::make_word(VARIADIC, Some('"')), Token::RArrow]))
+}
+
 /// Its elements are the arguments, where they are all texts or all whole numbers: an array would bring others to one type.
-fn variadic(words: &mut Words<'_>) -> Option<Vec<Token>> {
+fn elements(words: &mut Words<'_>) -> Option<Vec<Token>> {
     (words.take_all(&["VARIADIC", "ARRAY"]) && words.take_token(&Token::LBracket)).then_some(())?;
     let (first, are_texts) = (words.next, matches!(words.peek(), Some(Token::SingleQuotedString(_))));
     words.list(|words| match words.peek()? {
         Token::SingleQuotedString(_) => are_texts.then(|| words.next += 1),
         _ => words.integer().filter(|_| !are_texts).map(drop),
     })?;
-    let elements = words.tokens[first..words.next].iter().map(|token| token.token.clone()).collect();
+    let elements = passed(words, first);
     (words.take_token(&Token::RBracket) && words.peek() == Some(&Token::RParen)).then_some(elements)
 }

@@ -98,8 +98,9 @@ pub(super) fn is_word(word: &Word, wanted: &str) -> bool {
     word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted)
 }
 
-/// A stored query as its author may read it: each EXCLUDE in its place again.
+/// A stored query as its author may read it: each EXCLUDE and VARIADIC in its place again.
 pub fn shown_frames(sql: &str) -> String {
+    let sql = &sql.replace(&format!("\"{}\" =>", engine::semantics::VARIADIC), "VARIADIC");
     if !Exclusion::ALL.iter().any(|exclusion| sql.contains(&exclusion.named(""))) {
         return sql.to_owned();
     }

@@ -60,6 +60,15 @@ pub(super) fn command(mut words: Words<'_>, grant: bool) -> Option<Command> {
     words.is_done().then_some(Command::Grant(Granting { grant, subject, grantees, option, granted_by, cascade }))
 }
 
+/// Behind ALTER GROUP: `g ADD USER a, b` grants the role, `DROP USER` revokes it.
+pub(super) fn members(mut words: Words<'_>) -> Option<Command> {
+    let subject = Granted::Roles(vec![words.name()?]);
+    let grant = words.take_all(&["ADD", "USER"]);
+    let grantees = (grant || words.take_all(&["DROP", "USER"])).then(|| words.names())??;
+    let granting = Granting { grant, subject, grantees, option: false, granted_by: None, cascade: false };
+    words.is_done().then_some(Command::Members(granting))
+}
+
 pub(super) fn privileges(words: &mut Words<'_>) -> Option<Vec<(String, Vec<String>)>> {
     words.list(|words| {
         let name = if words.take_all(&["ALL", "PRIVILEGES"]) { "all".to_owned() } else { words.name()? };

@@ -2,7 +2,8 @@
 //! server, one role to another, …) are read from the same tokens by `own`, and the few spellings by `spelling`. `into` makes
 //! `CREATE TABLE AS` of `SELECT … INTO`. `sequence` and `like` read definitions whose options come in any order,
 //! `backup` what reads the past, `relation` what changes names and owners. `frames`, `merge`, `trigger`, `domain`, `comment` and `element` (`SET a[1] = x`) turn
-//! what sqlparser does not read into what it does. `position` points errors at their place.
+//! what sqlparser does not read into what it does, as do `clauses` and `grouping`. `table_action` reads the rest of ALTER TABLE.
+//! `position` points errors at their place, `unsupported` names what is not served.
 //! `secret` takes passwords out of texts that others may see. `values` reads long lists of
 //! constants.
 
@@ -13,6 +14,7 @@ mod domain;
 mod element;
 mod frames;
 mod grant;
+mod grouping;
 mod into;
 mod like;
 mod materialized;
@@ -27,11 +29,14 @@ mod rights;
 mod secret;
 mod sequence;
 mod spelling;
+mod table_action;
 mod trigger;
+mod unsupported;
 mod values;
 mod words;
 
 pub use backup::BackupCommand;
+pub use clauses::deferrable;
 pub use comment::Commented;
 pub use element::PUT;
 pub use frames::shown_frames;
@@ -42,12 +47,14 @@ pub use relation::{RelationChange, RelationKind};
 pub use rights::DefaultPrivileges;
 pub use secret::without_passwords;
 pub use sequence::{SequenceChange, SequenceCommand, SequenceSetting};
+pub use table_action::TableAction;
 
 use super::notifications::ChannelCommand;
 use super::shape::Sighting;
 use crate::cluster::ingest::copy::{Clauses, CopySetting};
 use datafusion::sql::sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, Statement};
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
+use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 use engine::semantics::adapted;
@@ -62,8 +69,7 @@ const RECURSION_MAX: usize = 128;
 /// To the column that is an identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IdentityChange {
-    /// `None`: at its start.
-    Restart(Option<i64>),
+    Sequence(Vec<SequenceSetting>),
     /// Or BY DEFAULT.
     Always(bool),
     Drop {
@@ -76,6 +82,18 @@ pub enum IdentityChange {
 pub enum Command {
     Sql(Statement),
     Grant(Granting),
+    /// `ALTER GROUP g ADD USER u`.
+    Members(Granting),
+    /// `SET CONSTRAINTS`; without names, of all.
+    Constraints {
+        names: Option<Vec<RelationName>>,
+        deferred: bool,
+    },
+    TableAction {
+        table: (Option<String>, String),
+        if_exists: bool,
+        action: TableAction,
+    },
     /// `ALTER TABLE t SET (name = value, …)`, whose names may have a dot.
     TableOptions {
         table: (Option<String>, String),
@@ -118,7 +136,7 @@ pub enum Command {
         table: (Option<String>, String),
         if_exists: bool,
         column: String,
-        change: IdentityChange,
+        changes: Vec<IdentityChange>,
     },
     /// COMMENT, without a text to take one away.
     Comment {
@@ -254,9 +272,23 @@ fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
     let tokens = Tokenizer::new(&dialect, sql)
         .tokenize_with_location()
         .map_err(|e| syntax(e.message, position(sql, e.location)))?;
+    check_numbers(sql, &tokens)?;
     let parts = tokens.split(|token| token.token == Token::SemiColon);
     let parts = parts.filter(|part| part.iter().any(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF)));
     parts.map(|part| parse_one(sql, part)).collect()
+}
+
+/// `0b101` is no 0 with the name `b101`. A keyword may follow a number at once, as before PostgreSQL 15.
+fn check_numbers(sql: &str, tokens: &[TokenWithSpan]) -> Result<()> {
+    for pair in tokens.windows(2) {
+        if let (Token::Number(digits, _), Token::Word(word)) = (&pair[0].token, &pair[1].token)
+            && (word.quote_style, word.keyword) == (None, Keyword::NoKeyword)
+        {
+            let text = format!("trailing junk after numeric literal at or near \"{digits}{word}\"");
+            return Err(syntax(text, position(sql, pair[0].span.start)));
+        }
+    }
+    Ok(())
 }
 
 fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
@@ -313,7 +345,7 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     let trigger = trigger::with_named_arguments(tokens);
     let rewritten = trigger.or_else(|| element::rewritten(tokens));
     let (mut statement, only) = read(sql, rewritten.as_deref().unwrap_or(tokens), |parser| parser.parse_statement())
-        .map_err(|error| own::unknown_namespace(&significant).unwrap_or(error))?;
+        .map_err(|error| unsupported::explained(&significant).unwrap_or(error))?;
     into::rewrite(&mut statement);
     overriding::keep(&mut statement, tokens)?;
     Ok(Parsed { command: Command::Sql(statement), text, offset, only, sighting: None })

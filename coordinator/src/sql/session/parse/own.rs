@@ -6,7 +6,6 @@ use super::{Command, Direction, IdentityChange, like, materialized, rights, sequ
 use crate::sql::session::notifications::{self, ChannelCommand};
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName, Reset, ResetStatement, Statement};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
-use proto::{Error, SqlState};
 
 /// CREATE and ALTER PROCEDURE have the grammar of functions.
 pub(super) fn procedure_as_function(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
@@ -36,9 +35,22 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
         }
     }
     for (keyword, read) in [("CREATE", sequence::create as fn(Words<'_>) -> _), ("ALTER", sequence::alter)] {
-        if words.take_all(&[keyword, "SEQUENCE"]) {
+        if words.take_all(&[keyword, "SEQUENCE"]) || words.take_all(&[keyword, "UNLOGGED", "SEQUENCE"]) {
             return read(words).map(|(name, command)| Command::Sequence { name, command });
         }
+    }
+    if ["TEMP", "TEMPORARY"].iter().any(|temporary| words.take_all(&["CREATE", temporary, "SEQUENCE"])) {
+        let ((schema, name), command) = sequence::create(words).filter(|((schema, _), _)| schema.is_none())?;
+        return Some(Command::Sequence { name: (schema.or(Some("pg_temp".to_owned())), name), command });
+    }
+    if words.take_all(&["ALTER", "GROUP"]) {
+        return super::grant::members(words);
+    }
+    if words.take_all(&["SET", "CONSTRAINTS"]) {
+        let names = if words.take("ALL") { None } else { Some(words.list(Words::relation)?) };
+        let deferred = words.take("DEFERRED");
+        return ((deferred || words.take("IMMEDIATE")) && words.is_done())
+            .then_some(Command::Constraints { names, deferred });
     }
     // Dumps of TimescaleDB have it; hypertables need none.
     if words.take_all(&["CREATE", "TRIGGER", "TS_INSERT_BLOCKER"]) {
@@ -58,8 +70,8 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
     if words.take_all(&["SECURITY", "LABEL"]) {
         return label(words);
     }
-    if (Words { ..words }).take_all(&["ALTER", "TYPE"]) {
-        return relation::alter(Words { next: words.next + 2, ..words }, RelationKind::Type);
+    if words.take_all(&["ALTER", "TYPE"]) {
+        return relation::alter(Words { ..words }, RelationKind::Type).or_else(|| attribute(words));
     }
     if words.take_all(&["ALTER", "DOMAIN"]) {
         let refused = Command::Refused { what: "changing the type and constraints of a domain" };
@@ -95,11 +107,9 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
     if words.take("RESET") {
         return reset(words);
     }
-    for tag in ["CHECKPOINT", "VACUUM", "ANALYZE", "REINDEX"] {
+    for tag in ["CHECKPOINT", "VACUUM", "ANALYZE", "REINDEX", "CLUSTER"] {
         if words.take(tag) {
-            let relations =
-                if matches!(tag, "VACUUM" | "ANALYZE" | "REINDEX") { maintained(words) } else { Vec::new() };
-            return Some(Command::Maintenance { tag, relations });
+            return Some(Command::Maintenance { tag, relations: maintained(words) });
         }
     }
     let refused: &[(&[&str], &'static str)] = &[
@@ -109,31 +119,9 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
         (&["ALTER", "SYSTEM"], "ALTER SYSTEM"),
         (&["CREATE", "SERVER"], "CREATE SERVER"),
         (&["DROP", "SERVER"], "DROP SERVER"),
-        (&["CLUSTER"], "CLUSTER"),
     ];
     let refused = refused.iter().find(|(keywords, _)| words.take_all(keywords));
     refused.map(|(_, what)| Command::Refused { what })
-}
-
-/// `CREATE TABLE … WITH (tsdb.hypertable)`: the error for a name with a dot, which is an extension's.
-pub(super) fn unknown_namespace(tokens: &[&TokenWithSpan]) -> Option<Error> {
-    if !(Words { tokens, next: 0 }).take("CREATE") {
-        return None;
-    }
-    let with = (0..tokens.len()).rev().find(|at| (Words { tokens, next: *at }).take("WITH"))?;
-    let mut words = Words { tokens, next: with + 1 };
-    words.take_token(&Token::LParen).then_some(())?;
-    while let Some(name) = words.name() {
-        if words.take_token(&Token::Period) {
-            let message = format!("unrecognized parameter namespace \"{name}\"");
-            return Some(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
-        }
-        while words.peek().is_some_and(|token| *token != Token::Comma) {
-            words.next += 1;
-        }
-        words.next += 1;
-    }
-    None
 }
 
 /// `[LANGUAGE plpgsql] 'block'`, in either order.
@@ -155,6 +143,14 @@ fn block(mut words: Words<'_>) -> Option<Command> {
         "plpgsql" => Command::Do { block: text? },
         _ => Command::Refused { what: "DO in another language than plpgsql" },
     })
+}
+
+/// `ALTER TYPE t ADD ATTRIBUTE …`: there are no composite types, whose relations PostgreSQL looks for.
+fn attribute(mut words: Words<'_>) -> Option<Command> {
+    let table = words.relation()?;
+    let is_one = ["ADD", "DROP", "ALTER", "RENAME"].iter().any(|verb| words.take_all(&[verb, "ATTRIBUTE"]));
+    let action = super::TableAction::Typed(table.1.clone());
+    is_one.then_some(Command::TableAction { table, if_exists: false, action })
 }
 
 /// A longer name is cut, as PostgreSQL cuts every name.
@@ -213,9 +209,12 @@ fn table_options(mut words: Words<'_>) -> Option<Command> {
     let if_exists = words.take_all(&["IF", "EXISTS"]);
     words.take("ONLY");
     let table = words.relation()?;
+    if let Some(action) = super::table_action::read(Words { ..words }) {
+        return Some(Command::TableAction { table, if_exists, action });
+    }
     if words.take("ALTER") {
-        if let Some((column, change)) = identity(Words { ..words }) {
-            return Some(Command::Identity { table, if_exists, column, change });
+        if let Some((column, changes)) = identity(Words { ..words }) {
+            return Some(Command::Identity { table, if_exists, column, changes });
         }
         let columns = storage_settings(&mut words)?;
         return Some(Command::ColumnStorage { table, if_exists, columns });
@@ -228,23 +227,26 @@ fn table_options(mut words: Words<'_>) -> Option<Command> {
     (done && known).then_some(Command::TableOptions { table, if_exists, options })
 }
 
-/// `id RESTART WITH 5`, `id SET GENERATED ALWAYS`, `id DROP IDENTITY`.
-fn identity(mut words: Words<'_>) -> Option<(String, IdentityChange)> {
+/// `id SET GENERATED ALWAYS SET INCREMENT BY 2 RESTART WITH 5`, `id DROP IDENTITY`.
+fn identity(mut words: Words<'_>) -> Option<(String, Vec<IdentityChange>)> {
     words.take("COLUMN");
     let column = words.name()?;
-    let change = if words.take("RESTART") {
-        words.take("WITH");
-        IdentityChange::Restart(if words.is_done() { None } else { Some(words.integer()?) })
-    } else if words.take_all(&["SET", "GENERATED", "ALWAYS"]) {
-        IdentityChange::Always(true)
-    } else if words.take_all(&["SET", "GENERATED", "BY", "DEFAULT"]) {
-        IdentityChange::Always(false)
-    } else if words.take_all(&["DROP", "IDENTITY"]) {
-        IdentityChange::Drop { if_exists: words.take_all(&["IF", "EXISTS"]) }
-    } else {
-        return None;
-    };
-    words.is_done().then_some((column, change))
+    if words.take_all(&["DROP", "IDENTITY"]) {
+        let change = IdentityChange::Drop { if_exists: words.take_all(&["IF", "EXISTS"]) };
+        return words.is_done().then_some((column, vec![change]));
+    }
+    let (mut changes, mut settings) = (Vec::new(), Vec::new());
+    while !words.is_done() {
+        if words.take_all(&["SET", "GENERATED"]) {
+            let always = words.take("ALWAYS");
+            changes.push((always || words.take_all(&["BY", "DEFAULT"])).then_some(IdentityChange::Always(always))?);
+        } else {
+            (words.take("SET") || Words { ..words }.take("RESTART")).then_some(())?;
+            settings.push(sequence::setting(&mut words)?);
+        }
+    }
+    changes.extend((!settings.is_empty()).then_some(IdentityChange::Sequence(settings)));
+    (!changes.is_empty()).then_some((column, changes))
 }
 
 /// Columns with `SET STATISTICS 100`, `SET STORAGE external`, `SET (n_distinct = 10)`, `RESET (n_distinct)`, … behind each.
@@ -268,7 +270,7 @@ fn storage_settings(words: &mut Words<'_>) -> Option<Vec<String>> {
     }
 }
 
-/// The tables that VACUUM, ANALYZE and REINDEX TABLE name behind their options, each perhaps with columns.
+/// The tables that VACUUM, ANALYZE, CLUSTER and REINDEX TABLE name behind their options, each perhaps with columns.
 fn maintained(mut words: Words<'_>) -> Vec<(Option<String>, String)> {
     words.skip_parentheses();
     if ["INDEX", "SCHEMA", "DATABASE", "SYSTEM"].iter().any(|other| words.take(other)) {

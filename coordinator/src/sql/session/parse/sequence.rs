@@ -46,6 +46,10 @@ pub(super) fn alter(mut words: Words<'_>) -> Option<((Option<String>, String), S
     let name = words.relation()?;
     let change = match relation::change(&mut words) {
         Some(change) => SequenceChange::Relation(change),
+        // All are logged.
+        None if words.take_all(&["SET", "LOGGED"]) || words.take_all(&["SET", "UNLOGGED"]) => {
+            SequenceChange::Set(Vec::new(), None)
+        }
         None => {
             let (settings, owner) = all_settings(&mut words)?;
             (!settings.is_empty() || owner.is_some()).then_some(())?;
@@ -77,7 +81,7 @@ fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-fn setting(words: &mut Words<'_>) -> Option<SequenceSetting> {
+pub(super) fn setting(words: &mut Words<'_>) -> Option<SequenceSetting> {
     if words.take("AS") {
         return PgType::parse(&words.name()?).map(SequenceSetting::As);
     }

@@ -127,7 +127,9 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Spelled {
             }
             // `CREATE USER MAPPING`, `ALTER GROUP … ADD USER` are others.
             _ if matches!(keyword, Keyword::USER | Keyword::GROUP)
-                && matches!(before, Before::Word(Keyword::CREATE | Keyword::ALTER))
+                && (matches!(before, Before::Word(Keyword::CREATE | Keyword::ALTER))
+                    || keyword == Keyword::GROUP
+                        && (before, first) == (Before::Word(Keyword::DROP), Keyword::DROP))
                 && !is_mapping(&tokens[at + 1..]) =>
             {
                 may_log_in = keyword == Keyword::USER && first == Keyword::CREATE;

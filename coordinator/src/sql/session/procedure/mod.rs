@@ -8,7 +8,6 @@ mod trigger;
 
 use super::Session;
 use super::dispatch::done;
-use super::parse::parse;
 use super::parse::procedure::{Block, Step, parse_block};
 use super::savepoint;
 use super::write::sql_type;
@@ -51,10 +50,7 @@ pub async fn call(session: &mut Session, def: &FunctionDef, values: Vec<ScalarVa
     let mut scope = scope(session, returns);
     bind(&mut scope, def, values);
     if def.language == "sql" {
-        for statement in parse(&def.body)? {
-            run_sql(session, &mut scope, &statement.text).await?;
-        }
-        return Ok(None);
+        return Ok(rows::of_statements(session, &mut scope, def).await?.pop().and_then(|mut row| row.pop()));
     }
     let block = parse_block(&def.body)?;
     run_block(session, &mut scope, &block).await?;

@@ -4,6 +4,7 @@ use super::sql::{Answer, Returns, Scope, Variable, run_query, run_sql};
 use super::{bind, call, null, run_block, scope};
 use crate::cluster::catalog::FunctionDef;
 use crate::sql::session::Session;
+use crate::sql::session::parse::parse;
 use crate::sql::session::parse::procedure::{Query, parse_block};
 use crate::sql::session::write::sql_type;
 use arrow::array::{ArrayRef, RecordBatch, new_empty_array};
@@ -62,6 +63,10 @@ pub async fn call_rows(session: &mut Session, def: &FunctionDef, values: Vec<Sca
     }
     let mut scope = scope(session, Returns::Columns);
     bind(&mut scope, def, values);
+    if def.language == "sql" {
+        of_statements(session, &mut scope, def).await?.into_iter().try_for_each(|row| found.push(row))?;
+        return found.batch();
+    }
     if def.has_out || def.names_columns {
         scope.variables.extend(variables(&def.columns)?);
     }
@@ -71,6 +76,31 @@ pub async fn call_rows(session: &mut Session, def: &FunctionDef, values: Vec<Sca
         next(session, &mut scope, None).await?;
     }
     scope.rows_of.ok_or_else(|| Error::internal("rows got lost"))?.batch()
+}
+
+/// Runs a function in `sql`: what it returns of the rows of its last statement.
+pub(super) async fn of_statements(
+    session: &mut Session,
+    scope: &mut Scope,
+    def: &FunctionDef,
+) -> Result<Vec<Vec<ScalarValue>>> {
+    let mut last = None;
+    for statement in parse(&def.body)? {
+        last = Some(run_sql(session, scope, &statement.text).await?);
+    }
+    if def.columns.is_empty() {
+        return Ok(Vec::new());
+    }
+    let Some(answer) = last.filter(|answer| answer.columns.len() == def.columns.len()) else {
+        let text = format!("return type mismatch in function {}", def.signature());
+        return Err(
+            Error::new(SqlState::new("42P13"), text).detail("Final statement returns too few or too many columns.")
+        );
+    };
+    let context = session.times()?;
+    let fitted = |(value, (_, ty)): (&ScalarValue, &(String, PgType))| engine::semantics::assigned(value, ty, &context);
+    let row = |at| answer.row(at)?.iter().zip(&def.columns).map(fitted).collect();
+    (0..if def.returns_set { answer.rows() } else { 1 }).map(row).collect()
 }
 
 /// One for each column; those of a row are one record.

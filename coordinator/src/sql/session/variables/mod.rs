@@ -282,6 +282,11 @@ pub fn check_setting(name: &str, value: &str) -> Result<()> {
     Variables::default().set_configured(name, value)
 }
 
+/// The name as `SHOW ALL` has it: `TimeZone`.
+pub fn spelled(name: &str) -> &str {
+    definition(name).map_or(name, |definition| definition.name)
+}
+
 /// Whether only superusers may set it.
 pub fn needs_superuser(name: &str) -> bool {
     definition(name).and_then(|definition| recorded::find(definition.name)).is_some_and(|it| it.context == "superuser")

@@ -24,7 +24,7 @@ use arrow::datatypes::{FieldRef, Int64Type, Schema};
 use arrow::row::{OwnedRow, RowConverter, SortField};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{
-    ConflictTarget, Expr, Ident, OnConflict, OnConflictAction, SelectItem, SetExpr, Statement,
+    ConflictTarget, Expr, Ident, OnConflict, OnConflictAction, Query, SelectItem, SetExpr, Statement, With,
 };
 use engine::plan::target::{INCOMING, Narrowing};
 use engine::plan::{PlanNode, Relation, Value};
@@ -57,7 +57,7 @@ impl Conflict {
     pub async fn prepare(
         session: &mut Session,
         target: &mut Target,
-        on: &OnConflict,
+        (on, with): (&OnConflict, Option<&With>),
         declared: &[Option<PgType>],
     ) -> Result<Conflict> {
         let keys = arbiters(&target.table, on.conflict_target.as_ref())?;
@@ -94,7 +94,8 @@ impl Conflict {
         target.check_rights(session).await?;
         let mut arbiters = Vec::with_capacity(keys.len());
         for key in keys {
-            let query = query::prepare_with(session, &join(target, &key, items.clone())?, &declared, &own).await?;
+            let query =
+                query::prepare_with(session, &join(target, &key, items.clone(), with)?, &declared, &own).await?;
             declared = query.params().into_iter().map(Some).collect();
             check_condition(&query)?;
             arbiters.push((key, query));
@@ -350,12 +351,12 @@ fn arbiters(table: &TableDef, target: Option<&ConflictTarget>) -> Result<Vec<Key
 }
 
 /// `SELECT <items> FROM <incoming> AS excluded JOIN <target> ON <keys are equal>`.
-fn join(target: &Target, key: &KeyDef, items: Vec<Expr>) -> Result<Statement> {
+fn join(target: &Target, key: &KeyDef, items: Vec<Expr>, with: Option<&With>) -> Result<Statement> {
     let names = key.columns.iter().filter_map(|id| target.table.column_by_id(*id)).map(|column| &column.name);
     let equal = names.map(|name| format!("excluded.{} = {}", quoted(name), target.column(name)));
     let equal = equal.collect::<Vec<_>>().join(" AND ");
     let sql = format!("SELECT 1 FROM {} AS excluded JOIN {} ON {equal}", quoted(INCOMING), target.in_from());
-    let mut query = parsed_query(&sql)?;
+    let mut query = Query { with: with.cloned(), ..parsed_query(&sql)? };
     if let SetExpr::Select(select) = &mut *query.body {
         let named = |(n, expr)| SelectItem::ExprWithAlias { expr, alias: Ident::with_quote('"', format!("c{n}")) };
         select.projection = items.into_iter().enumerate().map(named).collect();

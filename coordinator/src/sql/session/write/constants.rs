@@ -309,9 +309,10 @@ fn number<'a>(digits: &'a str, is_negative: bool, ty: &PgType) -> Option<Cell<'a
             Numeric::parse(signed).ok()?.write_key(&mut key);
             ScalarValue::BinaryView(Some(key))
         }
-        PgType::Numeric(Some((precision, scale))) => {
-            let limits = DecimalLimits { precision: *precision, scale: *scale };
-            ScalarValue::Decimal128(Some(parse_decimal(signed, limits).ok()?), *precision, *scale)
+        PgType::Numeric(Some((precision, scale))) if !ty.is_wide() => {
+            let (precision, scale) = (*precision as u8, *scale as i8);
+            let limits = DecimalLimits { precision, scale };
+            ScalarValue::Decimal128(Some(parse_decimal(signed, limits).ok()?), precision, scale)
         }
         _ => return None,
     };

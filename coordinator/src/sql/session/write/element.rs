@@ -1,10 +1,11 @@
 //! `SET a[1] = x` and `SET doc['key'] = x`: the column with another value in one place.
 
-use super::assign::{check_literal, parsed_expr, type_literal, type_parameter};
+use super::assign::{check_literal, type_literal, type_parameter};
 use super::new_row::cast_to;
 use crate::sql::session::define::object_name;
 use crate::sql::session::parse::PUT;
-use datafusion::sql::sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Value};
+use datafusion::sql::sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
+use engine::semantics::call;
 use engine::{ColumnDef, PgType};
 use proto::{Error, Result, SqlState};
 
@@ -24,26 +25,19 @@ pub(super) fn parts(value: &Expr) -> Option<Vec<Expr>> {
 /// `column` with that, where `before` is what it has.
 ///
 /// # Errors
-/// `42804` for a type without elements, `0A000` for several subscripts, and for those of a document that are no text.
+/// `42804` for a type without elements, `0A000` for several subscripts of an array.
 pub(super) fn put(
     column: &ColumnDef,
     before: &Expr,
     parts: &[Expr],
     declared: &mut Vec<Option<PgType>>,
 ) -> Result<Expr> {
-    let [value, subscript] = parts else { return Err(Error::unsupported("an assignment with several subscripts")) };
-    let (ty, template) = match &column.ty {
-        PgType::Array(element) => ((**element).clone(), "array_put(a, b, c)"),
-        PgType::Jsonb => {
-            let is_text =
-                matches!(subscript, Expr::Value(value) if matches!(value.value, Value::SingleQuotedString(_)));
-            if !is_text {
-                return Err(Error::unsupported("an assignment to jsonb whose subscript is no text"));
-            }
-            let template = "jsonb_set(coalesce(a, CAST('{}' AS jsonb)), ARRAY[b], coalesce(c, CAST('null' AS jsonb)))";
-            (PgType::Jsonb, template)
-        }
-        ty => {
+    let [value, subscripts @ ..] = parts else { return Err(Error::internal("an assignment has a value")) };
+    let ty = match (&column.ty, subscripts) {
+        (PgType::Array(element), [_]) => (**element).clone(),
+        (PgType::Array(_), _) => return Err(Error::unsupported("an assignment with several subscripts")),
+        (PgType::Jsonb, _) => PgType::Jsonb,
+        (ty, _) => {
             let text = format!("cannot subscript type {ty} because it does not support subscripting");
             return Err(Error::new(SqlState::DATATYPE_MISMATCH, text));
         }
@@ -53,30 +47,8 @@ pub(super) fn put(
     check_literal(&value, &element)?;
     type_literal(&mut value, &element)?;
     let value = cast_to(&element, &value)?;
-    let mut whole = parsed_expr(template)?;
-    let _ = engine::ast::visit_mut(&mut whole, &mut Places { before, subscript, value: &value });
-    Ok(whole)
-}
-
-/// What the letters of a template stand for.
-struct Places<'a> {
-    before: &'a Expr,
-    subscript: &'a Expr,
-    value: &'a Expr,
-}
-
-impl datafusion::sql::sqlparser::ast::VisitorMut for Places<'_> {
-    type Break = ();
-
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> std::ops::ControlFlow<()> {
-        if let Expr::Identifier(name) = expr {
-            let stands_for = match name.value.as_str() {
-                "a" => self.before,
-                "b" => self.subscript,
-                _ => self.value,
-            };
-            *expr = stands_for.clone();
-        }
-        std::ops::ControlFlow::Continue(())
-    }
+    Ok(match column.ty {
+        PgType::Jsonb => call("jsonb_put", [&[before.clone(), value], subscripts].concat()),
+        _ => call("array_put", vec![before.clone(), subscripts[0].clone(), value]),
+    })
 }

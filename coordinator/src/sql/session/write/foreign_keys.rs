@@ -8,6 +8,7 @@
 use super::assign::{Shape, parsed_query, quoted};
 use super::computed::{RowRules, begin};
 use super::target::{Target, Writing};
+use super::timing::Timing;
 use super::triggers::Event;
 use crate::cluster::catalog::CatalogState;
 use crate::cluster::ingest::Addresses;
@@ -46,7 +47,10 @@ pub(in crate::sql::session) enum KeyEvent {
 
 /// The keys that are still to be looked for.
 #[derive(Default)]
-pub(in crate::sql::session) struct PendingKeys(Vec<Keys>);
+pub(in crate::sql::session) struct PendingKeys {
+    keys: Vec<Keys>,
+    pub(super) timing: Timing,
+}
 
 /// Different keys of one foreign key.
 struct Keys {
@@ -73,44 +77,56 @@ impl PendingKeys {
         key: &ForeignKeyDef,
         event: KeyEvent,
         columns: Vec<ArrayRef>,
-        deferred: bool,
+        at_commit: bool,
     ) -> Result<()> {
+        let deferred = at_commit || self.timing.defers(key);
         let same =
             |keys: &Keys| (keys.table, keys.key.oid, keys.event, keys.deferred) == (table, key.oid, event, deferred);
-        let at = match self.0.iter().position(same) {
+        let at = match self.keys.iter().position(same) {
             Some(at) => at,
             None => {
                 let fields = columns.iter().map(|column| SortField::new(column.data_type().clone())).collect();
                 let converter = RowConverter::new(fields).map_err(internal)?;
                 let (seen, batches) = (HashSet::new(), Vec::new());
-                self.0.push(Keys { table, key: key.clone(), event, deferred, converter, seen, batches });
-                self.0.len() - 1
+                self.keys.push(Keys { table, key: key.clone(), event, deferred, converter, seen, batches });
+                self.keys.len() - 1
             }
         };
-        self.0[at].add(columns)
+        self.keys[at].add(columns)
     }
 
     /// Those of a statement that is taken back, or runs again.
     pub fn forget_statement(&mut self) {
-        self.0.retain(|keys| keys.deferred);
+        self.keys.retain(|keys| keys.deferred);
     }
 
     /// Those that are due at the end of the statement.
     pub(super) fn take_noted(&mut self) -> PendingKeys {
-        PendingKeys(self.take(false))
+        PendingKeys { keys: self.take(false), timing: Timing::default() }
     }
 
     pub(super) fn put_back(&mut self, keys: PendingKeys) {
-        self.0.extend(keys.0);
+        self.keys.extend(keys.keys);
+    }
+
+    /// Those that are not deferred any more become due. They are looked for at the commit again: what they find now may be
+    /// taken back to a savepoint.
+    pub(super) fn hasten(&mut self) -> Result<()> {
+        let due = self.keys.iter().filter(|keys| keys.deferred && !self.timing.defers(&keys.key));
+        let due = due.map(|keys| Ok((keys.table, keys.key.clone(), keys.event, keys.rows()?)));
+        for (table, key, event, rows) in due.collect::<Result<Vec<_>>>()? {
+            rows.map_or(Ok(()), |rows| self.note(table, &key, event, rows.columns().to_vec(), false))?;
+        }
+        Ok(())
     }
 
     pub fn clear(&mut self) {
-        self.0.clear();
+        *self = PendingKeys::default();
     }
 
     fn take(&mut self, at_commit: bool) -> Vec<Keys> {
-        let (due, later) = std::mem::take(&mut self.0).into_iter().partition(|keys| at_commit || !keys.deferred);
-        self.0 = later;
+        let (due, later) = std::mem::take(&mut self.keys).into_iter().partition(|keys| at_commit || !keys.deferred);
+        self.keys = later;
         due
     }
 }
@@ -158,7 +174,7 @@ fn columns_of(table: &TableDef, rows: &RecordBatch, wanted: &[ColumnId]) -> Resu
 pub(super) fn refer(pending: &Mutex<PendingKeys>, table: &TableDef, rows: &RecordBatch, at_commit: bool) -> Result<()> {
     for key in &table.foreign_keys {
         let columns = columns_of(table, rows, &key.columns)?;
-        pending.lock().note(table.id, key, KeyEvent::Referred, columns, at_commit || key.deferred)?;
+        pending.lock().note(table.id, key, KeyEvent::Referred, columns, at_commit)?;
     }
     Ok(())
 }
@@ -189,7 +205,7 @@ pub(super) async fn take_away(
         let column = |id: &ColumnId| columns.iter().find(|(of, _)| of == id).map(|(_, column)| Arc::clone(column));
         let columns = key.referenced.iter().map(column).collect::<Option<Vec<_>>>();
         let columns = columns.ok_or_else(|| Error::internal("a key that others refer to was not read"))?;
-        session.pending_keys.lock().note(other.id, &key, event, columns, key.deferred)?;
+        session.pending_keys.lock().note(other.id, &key, event, columns, false)?;
     }
     Ok(())
 }
@@ -217,7 +233,7 @@ pub(in crate::sql::session) async fn settle(session: &mut Session, at_commit: bo
                 KeyEvent::Deleted | KeyEvent::Updated => react(session, &keys, &rows).await?,
             }
             if isolated && !at_commit {
-                session.pending_keys.lock().0.push(Keys { deferred: true, ..keys });
+                session.pending_keys.lock().keys.push(Keys { deferred: true, ..keys });
             }
         }
         transaction.lock().await.settle().await?;

@@ -174,7 +174,7 @@ pub(super) async fn prepare(
     let mut declared = source.params().into_iter().map(Some).collect::<Vec<_>>();
     let conflict = match &insert.on {
         None => None,
-        Some(OnInsert::OnConflict(on)) => Some(Conflict::prepare(session, &mut target, on, &declared).await?),
+        Some(OnInsert::OnConflict(on)) => Some(Conflict::prepare(session, &mut target, (on, with), &declared).await?),
         Some(_) => return Err(Error::new(SqlState::SYNTAX_ERROR, "ON DUPLICATE KEY is not PostgreSQL's")),
     };
     if let Some(params) = conflict.as_ref().and_then(Conflict::params) {

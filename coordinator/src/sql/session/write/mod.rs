@@ -26,6 +26,7 @@ mod conflict;
 mod constants;
 mod element;
 mod foreign_keys;
+pub(super) use timing::set_constraints;
 pub(super) mod gather;
 mod insert;
 mod merge;
@@ -39,6 +40,7 @@ mod set;
 mod target;
 #[cfg(test)]
 mod tests;
+mod timing;
 mod triggers;
 mod view;
 mod with;
@@ -122,6 +124,15 @@ impl<'a> Write<'a> {
 }
 
 impl Write<'_> {
+    /// The name of its table, unless it writes one row at most.
+    pub fn table_of_several_rows(&self) -> Option<String> {
+        let is_one_row = |source: &Query| matches!(&*source.body, SetExpr::Values(values) if values.rows.len() == 1);
+        match self.body {
+            Body::Insert(insert) if insert.source.as_deref().is_none_or(is_one_row) => None,
+            _ => self.table_name().map(|(_, name)| name),
+        }
+    }
+
     /// As the statement spells it.
     fn table_name(&self) -> Option<(Option<String>, String)> {
         let of_factor = |factor: &TableFactor| match factor {

@@ -2,7 +2,7 @@
 
 use super::assign::{parsed_query, quoted};
 use crate::cluster::catalog::{CatalogState, Privilege, Relation as Found, Securable};
-use crate::sql::session::define::{no_relation, object_name};
+use crate::sql::session::define::{not_changeable, object_name};
 use crate::sql::session::parse::fold;
 use crate::sql::session::policies::Policies;
 use crate::sql::session::relations::{Own, bound_relation, find, is_unchecked};
@@ -91,7 +91,7 @@ async fn writable_table(
             let text = format!("cannot {} view \"{}\"", writing.view(), name.1);
             return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
         }
-        None => return Err(no_relation(name)),
+        None => return Err(not_changeable(name)),
     };
     check_right(session, &catalog, &table, Actor::of(name), writing.privilege(), &[])?;
     Ok(table)

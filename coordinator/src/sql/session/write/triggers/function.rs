@@ -90,11 +90,10 @@ impl RowFunction {
         let keys = session.pending_keys.lock().take_noted();
         let fired = std::mem::take(&mut *session.fired.lock());
         let firing = Firing { trigger: &self.trigger, table: &self.table, writing: self.writing, old, new };
-        let returned = match session.functions.enter() {
-            Ok(()) => {
+        let returned = match session.enter_function(&self.function) {
+            Ok(caller) => {
                 let returned = roomy_future(Box::pin(fire(session, &self.body, firing))).await;
-                session.functions.leave();
-                returned
+                session.leave_function(caller).and(returned)
             }
             Err(error) => Err(error),
         };

@@ -99,7 +99,7 @@ impl Triggers {
         for (trigger, function) in fired {
             let body = Arc::new(parse_block(&function.body)?);
             let of_row = !trigger.each_statement && !trigger.after;
-            if of_row && event.writing != Writing::Delete {
+            if of_row && event.writing != Writing::Delete && !function.has_environment() {
                 let what = (&*body, trigger.condition.as_deref());
                 // Else it does more, or something is wrong with it that may never be reached.
                 if let Ok(effect) = Effect::prepare(session, table, what, event.writing).await {

@@ -1,0 +1,58 @@
+//! Actions of `ALTER TABLE` that have a grammar of their own. Most are about what tables do not have here: files, parents,
+//! partitions.
+
+use super::table::owned;
+use super::{check_exist, index};
+use crate::cluster::catalog::CatalogChange;
+use crate::sql::session::Session;
+use crate::sql::session::parse::TableAction;
+use engine::{ForeignKeyDef, TableDef};
+use proto::{Error, Result, SqlState};
+
+/// # Errors
+/// As PostgreSQL, where no table is partitioned and no type is composite; `0A000` for inheritance.
+pub async fn run(
+    session: &mut Session,
+    name: &(Option<String>, String),
+    if_exists: bool,
+    action: &TableAction,
+) -> Result<()> {
+    session.check_writable("ALTER TABLE")?;
+    let Some(table) = owned(session, name, if_exists).await? else { return Ok(()) };
+    let undefined = |text: String| Err(Error::new(SqlState::UNDEFINED_OBJECT, text));
+    match action {
+        TableAction::OfFiles { index: None } => Ok(()),
+        TableAction::OfFiles { index: Some(index) } => {
+            let catalog = session.catalog().await;
+            match index::table_with(session, &catalog, &(Some(table.schema.clone()), index.clone())) {
+                Some(found) if found.id == table.id => Ok(()),
+                _ => undefined(format!("index \"{index}\" for table \"{}\" does not exist", table.name)),
+            }
+        }
+        TableAction::SetTablespace(name) if name == "pg_default" => Ok(()),
+        TableAction::SetTablespace(name) => undefined(format!("tablespace \"{name}\" does not exist")),
+        TableAction::Timing { constraint, deferrable, deferred } => {
+            let Some(key) = table.foreign_keys.iter().find(|key| key.name == *constraint) else {
+                return undefined(format!(
+                    "foreign key \"{constraint}\" of relation \"{}\" does not exist",
+                    table.name
+                ));
+            };
+            // Its oid stays, so that keys which are still to be looked for are.
+            let key = ForeignKeyDef { deferrable: *deferrable, deferred: *deferred, ..key.clone() };
+            session.change(CatalogChange::DropForeignKey { table: table.id, key: key.name.clone() }).await?;
+            session.change(CatalogChange::AddForeignKey { table: table.id, key }).await
+        }
+        TableAction::Partition => Err(not_partitioned(&table)),
+        TableAction::Inherit(parent) => {
+            check_exist(session, std::slice::from_ref(parent)).await?;
+            Err(Error::unsupported("INHERIT"))
+        }
+        TableAction::Typed(ty) => undefined(format!("composite type \"{ty}\" does not exist")),
+    }
+}
+
+pub fn not_partitioned(table: &TableDef) -> Error {
+    Error::new(SqlState::new("42P17"), format!("table \"{}\" is not partitioned", table.name))
+        .hint("There is no declarative partitioning. A hypertable is partitioned by itself: see create_hypertable.")
+}

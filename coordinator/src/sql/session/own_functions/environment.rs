@@ -1,0 +1,55 @@
+//! While a function runs statements: `SECURITY DEFINER` makes its owner the current role, `SET` gives settings other values.
+//! Both are changes of the session's settings, so that a statement that is cancelled takes them back with its transaction.
+
+use super::RUNNING_MAX;
+use crate::cluster::catalog::FunctionDef;
+use crate::sql::session::Session;
+use proto::{Error, Result, SqlState};
+
+/// What the caller had.
+pub struct Caller {
+    /// `None`: it had not set it.
+    settings: Vec<(String, Option<String>)>,
+    was_definer: bool,
+}
+
+impl Session {
+    /// # Errors
+    /// `54001` for one function too many within each other; of a setting.
+    pub(in crate::sql::session) fn enter_function(&mut self, def: &FunctionDef) -> Result<Caller> {
+        if self.functions.depth >= RUNNING_MAX {
+            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
+        }
+        let role = def.is_definer.then(|| ("role".to_owned(), def.owner.clone()));
+        let mut settings = Vec::new();
+        for (name, value) in def.settings.iter().chain(&role) {
+            settings.push((name.clone(), self.variables.own(name).cloned()));
+            self.variables.set(name, value)?;
+        }
+        let was_definer = self.functions.is_definer;
+        self.functions.is_definer |= def.is_definer;
+        self.functions.depth += 1;
+        Ok(Caller { settings, was_definer })
+    }
+
+    /// # Errors
+    /// None for values that the settings had.
+    pub(in crate::sql::session) fn leave_function(&mut self, caller: Caller) -> Result<()> {
+        self.functions.depth = self.functions.depth.saturating_sub(1);
+        self.functions.is_definer = caller.was_definer;
+        caller.settings.into_iter().rev().try_for_each(|(name, value)| match value {
+            Some(value) => self.variables.set(&name, &value),
+            None => self.variables.reset(&name),
+        })
+    }
+
+    /// # Errors
+    /// `42501` while a function runs as its owner.
+    pub(in crate::sql::session) fn check_no_definer(&self, setting: &str) -> Result<()> {
+        if !self.functions.is_definer {
+            return Ok(());
+        }
+        let text = format!("cannot set parameter \"{setting}\" within security-definer function");
+        Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text))
+    }
+}

@@ -1,0 +1,112 @@
+//! Texts with escapes in them: the patterns of `SIMILAR TO`, and `unistr`.
+
+use super::output::Output;
+use super::scalar::{Call, Function, Overload, raise};
+use super::text::text_at;
+use super::types::is_textual;
+use arrow::array::ArrayRef;
+use arrow::datatypes::DataType;
+use datafusion::common::Result;
+use datafusion::logical_expr::ScalarUDF;
+use proto::{Error, SqlState};
+use std::sync::Arc;
+
+/// `(pattern[, escape])`: the regular expression that means the same.
+pub const SIMILAR: &str = "similar_to_escape";
+
+pub fn functions() -> Vec<Arc<ScalarUDF>> {
+    vec![Function::new(SIMILAR, texts::<2>, similar).udf(), Function::new("unistr", texts::<1>, unistr).udf()]
+}
+
+fn texts<const MAX: usize>(types: &[DataType]) -> Option<Overload> {
+    let fits = (1..=MAX).contains(&types.len()) && types.iter().all(is_textual);
+    fits.then(|| Overload::new(vec![DataType::Utf8; types.len()], DataType::Utf8))
+}
+
+fn similar(call: &Call) -> Result<ArrayRef> {
+    let (patterns, escapes) = (call.array(0)?, (call.args.len() > 1).then(|| call.array(1)).transpose()?);
+    let mut output = Output::new(call);
+    for row in 0..call.rows {
+        let escape = escapes.as_ref().map_or(Some("\\"), |escapes| text_at(escapes, row));
+        let regex = text_at(&patterns, row).zip(escape).map(|(pattern, escape)| similar_regex(pattern, escape));
+        output.append_option(regex.transpose().map_err(raise)?)?;
+    }
+    output.texts()
+}
+
+/// `%` and `_` are wildcards, and all of the value must match. Two escaped double quotes enclose what `substring` returns;
+/// what stands before them takes as little as it can.
+fn similar_regex(pattern: &str, escape: &str) -> Result<String, Error> {
+    if escape.chars().count() > 1 {
+        let error = Error::new(SqlState::new("22025"), "invalid escape string");
+        return Err(error.hint("Escape string must be empty or one character."));
+    }
+    let (mut regex, mut characters) = ("^(?:".to_owned(), pattern.chars());
+    let (mut markers, mut in_class) = (["){1,1}?(", "){1,1}(?:"].into_iter(), false);
+    while let Some(c) = characters.next() {
+        match c {
+            c if escape.starts_with(c) => match characters.next() {
+                Some('"') if !in_class => regex.push_str(markers.next().ok_or_else(|| {
+                    let text = "SQL regular expression may not contain more than two escape-double-quote separators";
+                    Error::new(SqlState::new("2200C"), text)
+                })?),
+                Some(escaped) => regex.extend(['\\', escaped]),
+                None => {}
+            },
+            '\\' => regex.push_str("\\\\"),
+            '[' | ']' => {
+                in_class = c == '[';
+                regex.push(c);
+            }
+            c if in_class => regex.push(c),
+            '%' => regex.push_str(".*"),
+            '_' => regex.push('.'),
+            '(' => regex.push_str("(?:"),
+            '.' | '^' | '$' => regex.extend(['\\', c]),
+            c => regex.push(c),
+        }
+    }
+    Ok(regex + ")$")
+}
+
+fn unistr(call: &Call) -> Result<ArrayRef> {
+    let (texts, mut output) = (call.array(0)?, Output::new(call));
+    for row in 0..call.rows {
+        output.append_option(text_at(&texts, row).map(unescaped).transpose().map_err(raise)?)?;
+    }
+    output.texts()
+}
+
+/// `\0061`, `\u0061`, `\+000061` and `\U00000061` are `a`.
+fn unescaped(mut rest: &str) -> Result<String, Error> {
+    let syntax = |text: &str| Error::new(SqlState::SYNTAX_ERROR, text);
+    let mut units = Vec::with_capacity(rest.len());
+    while let Some((plain, escaped)) = rest.split_once('\\') {
+        units.extend(plain.encode_utf16());
+        let (start, end) = match escaped.as_bytes().first() {
+            Some(b'\\') => {
+                units.push(u16::from(b'\\'));
+                rest = &escaped[1..];
+                continue;
+            }
+            Some(b'u') => (1, 5),
+            Some(b'+') => (1, 7),
+            Some(b'U') => (1, 9),
+            _ => (0, 4),
+        };
+        let digits = escaped.get(start..end).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
+        let code = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok());
+        match code.ok_or_else(|| syntax("invalid Unicode escape"))? {
+            code @ 1..=0xffff => units.push(code as u16),
+            code => {
+                let invalid = format!("invalid Unicode code point: {code:04X}");
+                let c = char::from_u32(code).filter(|c| *c != '\0');
+                let c = c.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, invalid))?;
+                units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
+            }
+        }
+        rest = &escaped[end..];
+    }
+    units.extend(rest.encode_utf16());
+    String::from_utf16(&units).map_err(|_| syntax("invalid Unicode surrogate pair"))
+}
