@@ -303,6 +303,7 @@ async fn rows_are_there_after_close_and_open() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fragment_that_is_no_plan_is_an_error() {
     let node = open(&SimVfs::new(3));
+    node.attach(NodeIdentity { cluster: CLUSTER, name: "dn1".into() }).await.unwrap();
     let request = FragmentRequest {
         query: QueryId(1),
         plan: bytes::Bytes::from_static(b"\xff\xff nonsense"),
