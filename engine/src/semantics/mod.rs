@@ -51,6 +51,7 @@ mod tokens;
 mod type_names;
 mod unions;
 mod untyped;
+mod volatile_filters;
 mod zone;
 
 pub use crate::functions::excluded::Exclusion;

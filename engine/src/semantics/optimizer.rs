@@ -5,6 +5,7 @@
 use super::circular::CircularEqualities;
 use super::constants::LongConstants;
 use super::first_rows::FirstRows;
+use super::volatile_filters::PushDownStableFilters;
 use crate::security::PastBarrier;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
@@ -23,11 +24,12 @@ struct DistinctsByGroup(SingleDistinctToGroupBy);
 const OF_SUBQUERIES: [&str; 4] =
     ["rewrite_set_comparison", "decorrelate_predicate_subquery", "scalar_subquery_to_join", "decorrelate_lateral_join"];
 
-/// DataFusion's rules without those of sub-queries, with this one in the place of its own, and ours behind them.
+/// DataFusion's rules without those of sub-queries, with two in the places of its own, and ours behind them.
 pub fn optimizer_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
-    let ours: Arc<dyn OptimizerRule + Send + Sync> = Arc::new(DistinctsByGroup::default());
+    let mended: [Arc<dyn OptimizerRule + Send + Sync>; 2] =
+        [Arc::new(DistinctsByGroup::default()), Arc::new(PushDownStableFilters::default())];
     let rules = Optimizer::new().rules.into_iter().filter(|rule| !OF_SUBQUERIES.contains(&rule.name()));
-    let rules = rules.map(|rule| if rule.name() == ours.name() { Arc::clone(&ours) } else { rule });
+    let rules = rules.map(|rule| mended.iter().find(|ours| ours.name() == rule.name()).cloned().unwrap_or(rule));
     let ours: [Arc<dyn OptimizerRule + Send + Sync>; 5] = [
         Arc::new(PastBarrier),
         Arc::new(LongConstants),
