@@ -15,6 +15,8 @@ const HOSTS: i32 = 1000;
 const STEP_US: i64 = 300_000_000;
 const STEPS_PER_DAY: i64 = 288;
 const RUNS: usize = 21;
+/// Even, so that the two tables end in their first order.
+const COPIES: i64 = 200;
 
 const HOURLY: &str = "SELECT time_bucket('1 hour', time) AS hour, host, avg(usage), max(usage) FROM cpu";
 const DAILY: &str = "SELECT time_bucket('1 day', time) AS day, host, avg(usage), max(usage) FROM cpu";
@@ -51,18 +53,16 @@ pub async fn run(args: &AggregatesArgs) -> Result<()> {
     refreshes(&client, days).await?;
     copy(&client, "cpu", days * STEPS_PER_DAY, STEPS_PER_DAY / 24).await?;
     queries(&client).await?;
-    copies(&client, days + 1).await
+    copies(&client).await
 }
 
 async fn refreshes(client: &Client, days: i64) -> Result<()> {
     let bare =
         |condition: &str| format!("SELECT sum(avg), max(max) FROM ({HOURLY} WHERE {condition} GROUP BY 1, 2) groups");
-    let create =
-        |name, query| format!("CREATE MATERIALIZED VIEW {name} WITH (timescaledb.continuous) AS {query} GROUP BY 1, 2");
     compare(
         "first refresh",
         raw_ms(client, &bare("true")).await?,
-        median_ms(client, &create("hourly", HOURLY), 1).await?,
+        median_ms(client, &create_aggregate("hourly", HOURLY), 1).await?,
     );
     println!("refresh when nothing changed: {:.1} ms", median_ms(client, REFRESH, RUNS).await?);
     let late = |stride| {
@@ -78,7 +78,7 @@ async fn refreshes(client: &Client, days: i64) -> Result<()> {
     compare("refresh of 100 scattered hours", raw_ms(client, &same).await?, median_ms(client, REFRESH, 1).await?);
     client.batch_execute(&late(1)).await?;
     compare("refresh of 100 hours in a row", in_a_row, median_ms(client, REFRESH, 1).await?);
-    client.batch_execute(&create("daily", DAILY)).await?;
+    client.batch_execute(&create_aggregate("daily", DAILY)).await?;
     for view in ["hourly", "daily"] {
         client.batch_execute(&format!("ALTER MATERIALIZED VIEW {view} SET (timescaledb.compress)")).await?;
         client.batch_execute(&format!("SELECT compress_chunk(c) FROM show_chunks('{view}') c")).await?;
@@ -107,11 +107,15 @@ async fn queries(client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// In turn, so that what else the machine does hits both.
-async fn copies(client: &Client, first_day: i64) -> Result<()> {
-    create_table(client, "plain").await?;
-    let mut tables = [("plain", Vec::new()), ("cpu", Vec::new())];
-    for day in first_day..first_day + 2 * RUNS as i64 {
+/// Into two tables that differ by the aggregate alone. In turn, so that what else the machine does hits both.
+async fn copies(client: &Client) -> Result<()> {
+    let mut tables = [("plain", Vec::new()), ("aggregated", Vec::new())];
+    for (table, _) in &tables {
+        create_table(client, table).await?;
+        copy(client, table, 0, STEPS_PER_DAY).await?;
+    }
+    client.batch_execute(&create_aggregate("of_aggregated", &HOURLY.replace("cpu", "aggregated"))).await?;
+    for day in 1..=COPIES {
         for (table, times_ms) in &mut tables {
             times_ms.push(copy(client, table, day * STEPS_PER_DAY, STEPS_PER_DAY).await?);
         }
@@ -120,6 +124,10 @@ async fn copies(client: &Client, first_day: i64) -> Result<()> {
     let [without, with] = tables.map(|(_, times_ms)| median(times_ms));
     compare("COPY of a day", without, with);
     Ok(())
+}
+
+fn create_aggregate(name: &str, query: &str) -> String {
+    format!("CREATE MATERIALIZED VIEW {name} WITH (timescaledb.continuous) AS {query} GROUP BY 1, 2")
 }
 
 async fn create_table(client: &Client, name: &str) -> Result<()> {
