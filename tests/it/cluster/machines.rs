@@ -62,7 +62,7 @@ impl Machines {
     pub fn start(&mut self, machine: usize) {
         let (member, own) = ((machine + 1).to_string(), |at: usize| self.addrs[machine][at].to_string());
         let host = self.host(machine);
-        let mut command = host.map_or_else(binary, |host| host.command(env!("CARGO_BIN_EXE_seriatim")));
+        let mut command = host.map_or_else(binary, |host| host.command(&super::binary_path()));
         let peer =
             |addrs: &Vec<SocketAddr>| if host.is_some() { addrs[1].ip().to_string() } else { addrs[1].to_string() };
         command.current_dir(self.dir.path()).env("SERIATIM_SUPERUSER_PASSWORD", Machines::PASSWORD);

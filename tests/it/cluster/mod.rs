@@ -385,10 +385,13 @@ pub fn node_name(index: usize) -> String {
     format!("dn{}", index + 1)
 }
 
+fn binary_path() -> String {
+    std::env::var("SERIATIM_BINARY").unwrap_or_else(|_| env!("CARGO_BIN_EXE_seriatim").to_owned())
+}
+
 /// The binary, with nothing of the developer's environment that it would read.
 pub fn binary() -> Command {
-    let mut command =
-        Command::new(std::env::var_os("SERIATIM_BINARY").unwrap_or(env!("CARGO_BIN_EXE_seriatim").into()));
+    let mut command = Command::new(binary_path());
     command.env_remove("SERIATIM_SUPERUSER_PASSWORD").env_remove(FAILPOINT);
     command
 }
