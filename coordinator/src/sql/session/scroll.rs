@@ -17,7 +17,10 @@ const TRAIL_BYTES_MAX: usize = 256 << 10;
 
 /// The batches that a stream has given, and their bytes; `None` once they were too many.
 #[derive(Clone, Default)]
-pub struct Trail(Arc<Mutex<Option<(Vec<RecordBatch>, usize)>>>);
+pub struct Trail(Arc<Mutex<Option<Kept>>>);
+
+/// Batches, and their bytes.
+type Kept = (Vec<RecordBatch>, usize);
 
 impl Trail {
     pub fn behind(stream: RowStream) -> (Trail, RowStream) {
