@@ -95,13 +95,17 @@ impl SessionSequences {
 impl Sequences for SessionSequences {
     fn next(&self, sequence: &str, count: usize) -> Result<Vec<i64>> {
         let sequence = self.found(sequence, &[Privilege::Usage, Privilege::Update])?;
+        let before = self.given.lock().numbers.get(&sequence.id).copied();
         let numbers = match self.cluster.reserved_numbers(&sequence, count) {
             Some(numbers) => numbers,
             None => wait(self.cluster.next_numbers(&sequence, count))?,
         };
         if let Some(last) = numbers.last() {
             let mut given = self.given.lock();
-            given.numbers.insert(sequence.id, *last);
+            // Another thread of the statement may have drawn later numbers, and have been here first.
+            let meanwhile = given.numbers.get(&sequence.id).copied().filter(|other| Some(*other) != before);
+            let later = meanwhile.filter(|other| (other > last) == (sequence.increment > 0));
+            given.numbers.insert(sequence.id, later.unwrap_or(*last));
             given.last = Some(sequence.id);
         }
         Ok(numbers)
