@@ -49,8 +49,6 @@ pub fn name(time_us: i64) -> String {
     humantime::format_rfc3339_micros(UNIX_EPOCH + Duration::from_micros(time_us.unsigned_abs())).to_string()
 }
 
-pub type Closing = tokio::task::JoinHandle<std::io::Result<()>>;
-
 pub struct Repository(Arc<dyn ObjectStore>);
 
 impl Repository {
@@ -113,12 +111,12 @@ impl Repository {
         Ok(self.0.delete(&layer.into()).await?)
     }
 
-    /// All or nothing. Gives its bytes. It is there and durable once the task has ended, which the next layer need not wait for.
+    /// All or nothing. Gives its bytes.
     pub async fn put_layer(
         &self,
         layer: &str,
         frames: impl Stream<Item = anyhow::Result<Bytes>>,
-    ) -> anyhow::Result<(u64, Closing)> {
+    ) -> anyhow::Result<u64> {
         let (mut file, mut frames, mut bytes) = (BufWriter::new(Arc::clone(&self.0), layer.into()), pin!(frames), 0);
         let written = async {
             while let Some(frame) = frames.try_next().await? {
@@ -133,7 +131,8 @@ impl Repository {
             let _ = file.abort().await;
             return Err(error);
         }
-        Ok((bytes, tokio::spawn(async move { file.shutdown().await })))
+        file.shutdown().await?;
+        Ok(bytes)
     }
 
     pub async fn layer(&self, layer: &str) -> anyhow::Result<Layer> {

@@ -1,7 +1,7 @@
 //! Making a backup, and removing old ones.
 
 use super::Backup;
-use super::repository::{Closing, Manifest, Repository, name};
+use super::repository::{Manifest, Repository, name};
 use anyhow::Context;
 use coordinator::cluster::txn::CatalogBackup;
 use engine::ChunkDef;
@@ -32,7 +32,7 @@ pub async fn run(args: Backup) -> anyhow::Result<()> {
     let (after, mut earlier) = earlier.map(|(after, manifest)| (after, manifest.layers)).unwrap_or_default();
     let there = repository.files("chunks").await?;
     earlier.retain(|_, layers| layers.len() < LAYERS_MAX && layers.iter().all(|layer| there.contains(layer)));
-    let mut writer = Writer { client: &client, repository: &repository, cluster: backup.catalog.cluster(), last: None };
+    let writer = Writer { client: &client, repository: &repository, cluster: backup.catalog.cluster() };
     let (mut changed, mut bytes) = (0, 0);
     for chunk in backup.catalog.all_chunks() {
         let (after, mut layers) = earlier.remove(&chunk.id).map(|layers| (after, layers)).unwrap_or_default();
@@ -43,7 +43,6 @@ pub async fn run(args: Backup) -> anyhow::Result<()> {
         (changed, bytes) = (changed + usize::from(written > 0), bytes + written);
         manifest.layers.insert(chunk.id, layers);
     }
-    writer.wait_for_last().await?;
     client.batch_execute("COMMIT").await?;
     repository.put_manifest(backup.time_us, &manifest).await?;
     let (name, chunks) = (name(backup.time_us), manifest.layers.len());
@@ -69,13 +68,11 @@ struct Writer<'a> {
     client: &'a Client,
     repository: &'a Repository,
     cluster: ClusterId,
-    /// The layer before goes to disk while the next is read.
-    last: Option<(String, Closing)>,
 }
 
 impl Writer<'_> {
     /// Brings the layers, which go up to `after`, up to date. Gives the bytes written.
-    async fn chunk(&mut self, chunk: &ChunkDef, after: CommitSeq, layers: &mut Vec<String>) -> anyhow::Result<u64> {
+    async fn chunk(&self, chunk: &ChunkDef, after: CommitSeq, layers: &mut Vec<String>) -> anyhow::Result<u64> {
         let statement = format!("BACKUP CHUNK {} OF {} AFTER {after}", chunk.id, chunk.table);
         let mut frames = pin!(self.client.copy_out(&statement).await?.err_into::<anyhow::Error>());
         let first = frames.as_mut().take(EMPTY_FRAMES + 1).try_collect::<Vec<_>>().await?;
@@ -87,16 +84,9 @@ impl Writer<'_> {
             return Ok(0);
         }
         let layer = format!("chunks/{}/{}-{after}-{until}", self.cluster, chunk.id);
-        let (bytes, closing) = self.repository.put_layer(&layer, stream::iter(first).map(Ok).chain(frames)).await?;
-        self.wait_for_last().await?;
-        self.last = Some((layer.clone(), closing));
+        let bytes = self.repository.put_layer(&layer, stream::iter(first).map(Ok).chain(frames)).await?;
         layers.push(layer);
         Ok(bytes)
-    }
-
-    async fn wait_for_last(&mut self) -> anyhow::Result<()> {
-        let Some((layer, closing)) = self.last.take() else { return Ok(()) };
-        closing.await?.with_context(|| format!("cannot write {layer}"))
     }
 }
 
