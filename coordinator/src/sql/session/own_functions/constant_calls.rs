@@ -32,16 +32,7 @@ pub(super) fn take(
             calls.replace(cell, true);
         }
     }
-    if matches!(
-        statement,
-        Statement::Query(_)
-            | Statement::Insert(_)
-            | Statement::Update(_)
-            | Statement::Delete(_)
-            | Statement::Merge(_)
-            | Statement::Declare { .. }
-            | Statement::Explain { .. }
-    ) {
+    if super::is_about_rows(statement) {
         let _ = visit_mut(statement, &mut calls);
     }
     calls.taken

@@ -206,20 +206,27 @@ impl Session {
         }
         let lasts = match &statement {
             Statement::CreateTable(create) => create.query.is_none(),
-            Statement::Query(_)
-            | Statement::Insert(_)
-            | Statement::Update(_)
-            | Statement::Delete(_)
-            | Statement::Merge(_)
-            | Statement::Declare { .. }
-            | Statement::Explain { .. } => false,
-            _ => true,
+            other => !is_about_rows(other),
         };
         match lasts {
             true => Err(Error::unsupported("a function of one's own in a definition")),
             false => Ok(Some(statement)),
         }
     }
+}
+
+/// Whether it reads or writes rows, and keeps none of its expressions as a definition does.
+fn is_about_rows(statement: &Statement) -> bool {
+    matches!(
+        statement,
+        Statement::Query(_)
+            | Statement::Insert(_)
+            | Statement::Update(_)
+            | Statement::Delete(_)
+            | Statement::Merge(_)
+            | Statement::Declare { .. }
+            | Statement::Explain { .. }
+    )
 }
 
 fn with_statement(parsed: &Parsed, statement: Statement) -> Arc<Parsed> {
