@@ -45,9 +45,14 @@ async fn rounds(shape: Shape, count: usize) {
     let session = cluster.connect().await;
     session.run("CREATE TABLE t (time timestamptz NOT NULL, device integer, txn bigint)").await;
     session.run("SELECT create_distributed_hypertable('t', 'time', 'device')").await;
+    // A new chunk passes over a node that is down. Were the first ones made then, no writer would miss that node again.
+    let (nobody, _) = mpsc::channel(1);
+    write(&session, 0, &nobody).await.unwrap();
+    let holders = session.number("SELECT count(DISTINCT data_nodes::text) FROM timescaledb_information.chunks").await;
+    assert_eq!(holders, 2, "both nodes take part in every transaction");
     drop(session);
 
-    let mut ledger = Ledger::default();
+    let mut ledger = Ledger { next: 1, acknowledged: BTreeSet::from([0]), unknown: BTreeSet::new() };
     for round in 0..count {
         let victims = draw_victims(&cluster, &mut rng).await;
         let steps = rng.random_range(1..=STEPS_MAX);
@@ -83,7 +88,6 @@ async fn draw_victims(cluster: &Cluster, rng: &mut StdRng) -> Vec<Member> {
 }
 
 /// What the writer knows.
-#[derive(Default)]
 struct Ledger {
     next: i64,
     acknowledged: BTreeSet<i64>,
