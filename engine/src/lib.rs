@@ -8,6 +8,7 @@
 //! in a query) · `semantics` (where DataFusion and PostgreSQL differ, PostgreSQL wins) · `gapfill` (rows for empty
 //! buckets) · `subquery` (sub-queries with PostgreSQL's meaning) · `client` (results as Arrow clients get them). `ast` walks
 //! over syntax trees. `continuous` has what continuous aggregates store, `hyperfunctions` the summaries and their accessors.
+//! `computed_key` has the unique indexes that are partial or over expressions.
 //!
 //! A query is planned by `plan` on the coordinator and cut into a `fragment` for each node, which runs it by `exec`. Both use
 //! `resources` (memory, spill, admission control). Each of these four imports only those named after it.
@@ -22,6 +23,7 @@ pub mod ast;
 mod bind;
 pub mod chunk;
 pub mod client;
+pub mod computed_key;
 pub mod continuous;
 mod error;
 pub mod exec;

@@ -1,6 +1,7 @@
 //! Tables as the planner, the catalog and the ingest path see them: columns and partitioning. Plain descriptions;
 //! who may change them is the catalog's business.
 
+use crate::computed_key::ComputedKey;
 use crate::types::{PgType, TimeContext, parse_scalar};
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::common::ScalarValue;
@@ -153,14 +154,30 @@ pub struct SpaceDimension {
 }
 
 /// No two rows may be equal in all of its columns. On a hypertable these contain the partitioning columns.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct KeyDef {
     /// Of its index.
     pub oid: u32,
     /// Of the index and, where it is one, of the constraint.
     pub name: String,
     pub kind: KeyKind,
+    /// The table's, and those that `computed` stores.
     pub columns: Vec<ColumnId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub computed: Option<ComputedKey>,
+}
+
+impl KeyDef {
+    /// Whether its value depends on the column.
+    pub fn reads(&self, column: ColumnId) -> bool {
+        self.columns.contains(&column) || self.computed.as_ref().is_some_and(|key| key.reads.contains(&column))
+    }
+
+    /// What one that is computed was asked to be.
+    pub fn index(&self) -> Option<IndexDef> {
+        let ComputedKey { items, condition, .. } = self.computed.clone()?;
+        Some(IndexDef { oid: self.oid, name: self.name.clone(), method: "btree".to_owned(), items, condition })
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -364,6 +381,21 @@ impl TableDef {
         self.keys.iter().find(|key| key.name == name)
     }
 
+    /// With the oids of their indexes.
+    pub fn computed_keys(&self) -> impl Iterator<Item = (u32, &ComputedKey)> {
+        self.keys.iter().filter_map(|key| Some((key.oid, key.computed.as_ref()?)))
+    }
+
+    /// The columns of a primary key become NOT NULL; the ids of those that a key stores are taken.
+    pub fn add_key(&mut self, key: KeyDef) {
+        if key.kind == KeyKind::Primary {
+            let of_key = self.columns.iter_mut().filter(|column| key.columns.contains(&column.id));
+            of_key.for_each(|column| column.nullable = false);
+        }
+        self.next_column = key.columns.iter().map(|id| ColumnId(id.0 + 1)).fold(self.next_column, Ord::max);
+        self.keys.push(key);
+    }
+
     pub fn primary_key(&self) -> Option<&KeyDef> {
         self.keys.iter().find(|key| key.kind == KeyKind::Primary)
     }
@@ -388,7 +420,8 @@ impl TableDef {
     /// first unique key beside the time.
     fn series(&self, hypertable: &Hypertable) -> impl Iterator<Item = ColumnId> {
         let space = hypertable.space.as_ref().map(|space| vec![space.column]);
-        let columns = space.or_else(|| self.keys.first().map(|key| key.columns.clone())).unwrap_or_default();
+        let key = self.keys.iter().find(|key| key.computed.is_none());
+        let columns = space.or_else(|| key.map(|key| key.columns.clone())).unwrap_or_default();
         let time = hypertable.time_column;
         columns.into_iter().filter(move |column| *column != time)
     }

@@ -88,6 +88,8 @@ pub struct ChunkWrite {
 
 /// Metadata key under which an Arrow field names its `ColumnId`; Parquet readers know it as the field id.
 pub const FIELD_ID: &str = "PARQUET:field_id";
+/// What a field of a key is called in the error about a duplicate, if not by its name. Empty: it is left out.
+pub const KEY_LABEL: &str = "seriatim:key_label";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommitMode {

@@ -109,8 +109,9 @@ impl KeyRows {
 
     /// The violation that a row of these would be.
     pub(crate) fn violation(&self, key: &UniqueKey, names: &[String], row: u32) -> StorageError {
-        let values = self.given.iter().map(|column| shown(column, row as usize)).collect::<Vec<_>>().join(", ");
-        let detail = format!("Key ({})=({values}) already exists.", names.join(", "));
+        let named = names.iter().zip(&self.given).filter(|(name, _)| !name.is_empty());
+        let (names, values): (Vec<_>, Vec<_>) = named.map(|(name, all)| (&**name, shown(all, row as usize))).unzip();
+        let detail = format!("Key ({})=({}) already exists.", names.join(", "), values.join(", "));
         StorageError::Duplicate { key: key.name.clone(), detail }
     }
 }

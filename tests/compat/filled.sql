@@ -144,3 +144,12 @@ CREATE TABLE tolls (gate integer CONSTRAINT tolls_gate REFERENCES gates DEFERRAB
 INSERT INTO gates VALUES (1);
 INSERT INTO tolls VALUES (1, 1.5, 1250);
 CREATE FUNCTION count_of_tolls() RETURNS bigint LANGUAGE sql SECURITY DEFINER SET search_path = public AS 'SELECT 1; SELECT count(*) FROM tolls';
+-- Unique indexes that are partial and over expressions, views that are security barriers.
+-- > SELECT indexdef FROM pg_indexes WHERE tablename = 'badges'
+-- > INSERT INTO badges VALUES ('ANN', true, 0) ON CONFLICT (lower(holder)) WHERE valid DO UPDATE SET n = badges.n RETURNING holder, n
+-- > SELECT holder FROM valid_badges WHERE 1 / n = 1
+-- > SELECT reloptions FROM pg_class WHERE relname = 'valid_badges'
+CREATE TABLE badges (holder text, valid boolean, n integer);
+CREATE UNIQUE INDEX ON badges (lower(holder)) WHERE valid;
+INSERT INTO badges VALUES ('Ann', true, 1), ('ann', false, 0);
+CREATE VIEW valid_badges WITH (security_barrier) AS SELECT * FROM badges WHERE valid;

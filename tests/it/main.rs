@@ -28,6 +28,7 @@ mod capacity;
 mod clients;
 mod cluster;
 mod compat;
+mod computed_keys;
 mod container;
 mod continuous;
 mod contract;

@@ -53,6 +53,7 @@ mod output;
 mod overlaps;
 pub mod planned;
 pub mod quantified;
+mod raise_error;
 mod regexp;
 mod registry;
 pub mod row_text;
@@ -79,5 +80,6 @@ mod width_bucket;
 
 pub use ordered_set::BETWEEN;
 pub use output::LARGE_BYTES;
+pub use raise_error::RAISE_ERROR;
 pub use registry::{FUNCTIONS, Registry, call, volatility};
 pub use scalar::raise;

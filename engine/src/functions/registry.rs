@@ -6,8 +6,8 @@ use super::{
     date_arithmetic, date_makers, date_parts, date_trunc, degrees, encoding, enumeration, escapes, excluded, extremes,
     first_of_group, floats, gapfill, histogram, identity, integers, interval_arithmetic, json, json_build, json_edit,
     json_path, json_rows, lengthening, limited_time, math, money, narrowed, network, numeric, ordered_set, overlaps,
-    planned, quantified, regexp, row_text, sequences, series, spread, string_agg, subquery, substring, sum, text,
-    time_bucket, time_with_zone, to_char, to_number, typed_text, undefined, variadic,
+    planned, quantified, raise_error, regexp, row_text, sequences, series, spread, string_agg, subquery, substring,
+    sum, text, time_bucket, time_with_zone, to_char, to_number, typed_text, undefined, variadic,
 };
 use datafusion::execution::SessionStateDefaults;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -109,6 +109,7 @@ impl Registry {
             overlaps::functions(),
             planned::functions(),
             quantified::functions(),
+            raise_error::functions(),
             regexp::functions(),
             row_text::functions(),
             sequences::functions(),

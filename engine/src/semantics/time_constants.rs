@@ -16,7 +16,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::AnalyzerRule;
 
 /// What of a session decides how such texts are read.
-#[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Reading {
     time_zone: String,
     /// As `Styles::code`.
@@ -26,6 +26,11 @@ pub struct Reading {
 impl Reading {
     pub fn of(settings: &Settings) -> Reading {
         Reading { time_zone: settings.time_zone.clone(), styles: settings.styles.code() }
+    }
+
+    /// The defaults in all else.
+    pub(crate) fn settings(&self) -> Settings {
+        Settings { time_zone: self.time_zone.clone(), styles: Styles::from_code(self.styles), ..Settings::default() }
     }
 
     pub fn is_of(&self, settings: &Settings) -> bool {

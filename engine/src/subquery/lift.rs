@@ -3,7 +3,7 @@
 
 use super::expression::{Asked, Lifter, Place, has, inside};
 use super::node::{Apply, Kind};
-use super::outer::{from_inside, refers, used};
+use super::outer::{from_inside, from_outside, refers, used};
 use super::{filtered, narrowed, projected, unnest};
 use crate::as_of;
 use crate::functions::raise;
@@ -315,6 +315,15 @@ impl Lifter<'_> {
             conditions.push(inside(condition, left.schema(), right.schema())?);
         }
         conditions.retain(|condition| !matches!(condition, Expr::Literal(ScalarValue::Boolean(Some(true)), _)));
+        let keeps_all = join.join_type == JoinType::Inner || conditions.is_empty();
+        if self.unnest
+            && keeps_all
+            && !conditions.iter().any(has)
+            && let Some(repeated) = unnest::repeated(&left, &right, &self.numbers)?
+        {
+            let conditions = conditions.into_iter().map(|condition| from_outside(condition, left.schema()));
+            return filtered(repeated, conditions.collect::<Result<_>>()?);
+        }
         let right = match conjunction(conditions) {
             Some(predicate) => self.filter(Filter::try_new(predicate, Arc::new(right))?)?,
             None => right,

@@ -20,6 +20,7 @@ use crate::projection::{Projection, ScanColumn};
 use crate::segment::{READ_ROWS, Segment, SegmentScan};
 use arrow::array::AsArray;
 use arrow::datatypes::{Field, Int64Type};
+use proto::data_node::KEY_LABEL;
 use proto::{ColumnId, CommitSeq, ReplicaId, ScanTally, TxnId, UniqueKey};
 use std::sync::Arc;
 
@@ -274,5 +275,6 @@ fn overlap(a: Option<(i64, i64)>, b: Option<(i64, i64)>) -> bool {
 fn names(rows: &DeltaRows, key: &UniqueKey) -> Vec<String> {
     let schema = rows.batch.schema();
     let at = |id: &ColumnId| rows.ids.iter().position(|other| other == id);
-    key.columns.iter().filter_map(at).map(|at| schema.field(at).name().clone()).collect()
+    let label = |field: &Field| field.metadata().get(KEY_LABEL).unwrap_or(field.name()).clone();
+    key.columns.iter().filter_map(at).map(|at| label(schema.field(at))).collect()
 }

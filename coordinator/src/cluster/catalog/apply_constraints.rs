@@ -101,7 +101,9 @@ impl CatalogState {
     /// Whether the table may have this key: its name is free, its columns are there.
     pub(super) fn check_key(&self, table: &TableDef, key: &KeyDef) -> Result<()> {
         self.check_index_name(table, &key.name)?;
-        if key.columns.iter().any(|column| table.column_by_id(*column).is_none()) {
+        let is_stored = |id: &_| key.computed.iter().flat_map(|key| &key.stored).any(|(stored, _)| stored == id);
+        let mut named = key.columns.iter().chain(key.computed.iter().flat_map(|key| &key.reads));
+        if named.any(|column| table.column_by_id(*column).is_some() == is_stored(column)) {
             return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
         }
         table.hypertable.as_ref().map_or(Ok(()), |hypertable| check_partitioned(table, key, hypertable))
@@ -113,12 +115,7 @@ impl CatalogState {
         if key.kind == KeyKind::Primary && table.primary_key().is_some() {
             return Err(errors::several_primary_keys(&table.name));
         }
-        let table = self.edit_table(id)?;
-        if key.kind == KeyKind::Primary {
-            let of_key = table.columns.iter_mut().filter(|column| key.columns.contains(&column.id));
-            of_key.for_each(|column| column.nullable = false);
-        }
-        table.keys.push(key.clone());
+        self.edit_table(id)?.add_key(key.clone());
         self.oid_taken(key.oid);
         Ok(())
     }

@@ -278,7 +278,7 @@ impl CatalogState {
         self.owned_sequences(id, Some(column)).iter().for_each(|sequence| self.forget_sequence(sequence.id));
         let table = self.edit_table(id)?;
         table.columns.retain(|other| other.id != column);
-        table.keys.retain(|key| !key.columns.contains(&column));
+        table.keys.retain(|key| !key.reads(column));
         let is_of = |item: &IndexItem| matches!(item, IndexItem::Column { column: other, .. } if *other == column);
         table.indexes.retain(|index| !index.items.iter().any(is_of));
         Ok(())

@@ -35,7 +35,7 @@ pub(super) fn relation_exists(name: &str) -> Error {
     exists(SqlState::DUPLICATE_TABLE, "relation", name)
 }
 
-pub(super) fn column_exists(column: &str, table: &str) -> Error {
+pub fn column_exists(column: &str, table: &str) -> Error {
     let text = format!("column \"{column}\" of relation \"{table}\" already exists");
     Error::new(SqlState::DUPLICATE_COLUMN, text)
 }

@@ -193,6 +193,9 @@ pub struct ViewDef {
     pub columns: Vec<ColumnDef>,
     /// Tables and views it reads, with the columns they had: they cannot be dropped before it.
     pub reads: BTreeMap<TableId, ColumnNames>,
+    /// `security_barrier`: a reader's conditions see only the rows that it shows.
+    #[serde(default)]
+    pub is_barrier: bool,
     pub comment: Option<String>,
 }
 

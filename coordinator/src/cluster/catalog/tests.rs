@@ -92,6 +92,7 @@ fn chunk(id: u32, start: i64, partition: usize) -> Arc<ChunkDef> {
 
 fn view(oid: u32, name: &str, depends_on: &[u32]) -> ViewDef {
     ViewDef {
+        is_barrier: false,
         id: TableId(oid),
         database: "postgres".to_owned(),
         schema: "public".to_owned(),
@@ -330,6 +331,7 @@ fn keys_share_the_name_space_of_relations_and_need_the_partitioning_columns() {
     let key = |name: &str, kind, columns: &[u32]| CatalogChange::AddKey {
         table,
         key: KeyDef {
+            computed: None,
             oid: 30_000,
             name: name.to_owned(),
             kind,
@@ -380,7 +382,7 @@ fn without_a_word_on_series_the_definition_tells_them_apart() {
     assert_eq!(table.layout().sort, [ColumnId(2), ColumnId(1)]);
     table.hypertable.as_mut().unwrap().space = None;
     let columns = vec![ColumnId(1), ColumnId(3)];
-    table.keys = vec![KeyDef { oid: 1, name: "k".to_owned(), kind: KeyKind::Unique, columns }];
+    table.keys = vec![KeyDef { oid: 1, name: "k".to_owned(), kind: KeyKind::Unique, columns, computed: None }];
     assert_eq!(table.layout().sort, [ColumnId(3), ColumnId(1)]);
     table.keys.clear();
     assert_eq!(table.layout().sort, [ColumnId(1)]);

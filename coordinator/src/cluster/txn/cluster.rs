@@ -16,7 +16,7 @@ use super::sequence::Sequence;
 use super::serializable::Changes;
 use super::transaction::Transaction;
 use crate::cluster::catalog::{Catalog, CatalogChange, CatalogState};
-use crate::cluster::ingest::NewChunks;
+use crate::cluster::ingest::{KeyValues, NewChunks};
 use futures::future::{BoxFuture, OptionFuture, join_all};
 use parking_lot::{Mutex, RwLock};
 use proto::{Clock, ClusterId, CommitSeq, DataNode, Error, NodeName, Result, Rng};
@@ -128,6 +128,7 @@ pub struct Cluster {
     pub(super) owed: Mutex<Owed>,
     pub(super) nodes: Nodes,
     pub(super) new_chunks: NewChunks,
+    pub(crate) key_values: KeyValues,
     pub(super) numbers: Numbers,
     pub(super) history: Mutex<History>,
     pub(super) replication: Replication,
@@ -208,6 +209,7 @@ impl Cluster {
         Cluster {
             history: Mutex::new(History::new(options.history, clock.now_us(), &sequence, &catalog)),
             replication: Replication::new(clock.elapsed()),
+            key_values: KeyValues::new(Arc::clone(&clock)),
             clock,
             id: catalog.cluster(),
             epoch,

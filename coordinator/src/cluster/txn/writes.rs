@@ -26,14 +26,14 @@ impl Transaction {
     pub async fn write(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
         self.follow_replicas().await?;
         let rows = batch.num_rows() as u64;
-        let blocks = self.routed(table, batch, !table.keys.is_empty())?;
+        let blocks = self.routed(table, batch, !table.keys.is_empty()).await?;
         self.send(blocks).await?;
         Ok(rows)
     }
 
-    fn routed(&mut self, table: &TableDef, batch: RecordBatch, ranked: bool) -> Result<Vec<Block>> {
+    async fn routed(&mut self, table: &TableDef, batch: RecordBatch, ranked: bool) -> Result<Vec<Block>> {
         METRICS.rows_written.add(batch.num_rows() as u64);
-        let batch = ingest::check(table, batch)?;
+        let batch = self.cluster.key_values.appended(table, ingest::check(table, batch)?).await?;
         let routed = ingest::route(table, batch, &mut |time, slot| self.chunk_for(table, time, slot))?;
         if let Some((at, _)) = table.time_column() {
             for (chunk, rows) in &routed {
@@ -77,7 +77,7 @@ impl Transaction {
             }
             return Ok(());
         };
-        let blocks = self.routed(table, batch.clone(), true)?;
+        let blocks = self.routed(table, batch.clone(), true).await?;
         let go_together = |(rank, (removal, block)): (usize, (&Block, &Block))| {
             [removal.rank, block.rank] == [rank; 2] && removal.node == block.node && block.has_room_for(&removal.writes)
         };

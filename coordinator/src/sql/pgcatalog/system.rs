@@ -23,6 +23,7 @@ pub struct Schema {
 #[derive(Debug, Clone, PartialEq)]
 pub struct View {
     pub oid: u32,
+    pub is_barrier: bool,
     pub schema: String,
     pub name: String,
     pub owner: String,

@@ -211,6 +211,9 @@ pub(super) async fn execute(
         (Command::AlterRelation { kind, name, if_exists, change }, _) => {
             done(Box::pin(define::alter_relation(session, *kind, name, *if_exists, change)).await?)
         }
+        (Command::AlterView { name, if_exists, change }, _) => {
+            done(Box::pin(define::alter_view(session, name, *if_exists, change)).await?)
+        }
         (Command::CreateLike(like), _) => Box::pin(define::create_like(session, like)).await,
         (Command::ColumnStorage { table, if_exists, columns }, _) => {
             Box::pin(define::check_columns(session, table, *if_exists, columns)).await?;

@@ -1,14 +1,13 @@
 //! The condition of `COPY … FROM … WHERE`: which of the rows that come in are wanted. The engine decides, batch by batch.
 
 use super::Session;
+use super::expression::has_query;
 use super::write::RowExpressions;
 use arrow::array::{AsArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use datafusion::sql::sqlparser::ast::Expr;
-use engine::ast::visit_expressions;
 use engine::{PgType, TableDef};
 use proto::{Error, Result, SqlState};
-use std::ops::ControlFlow;
 
 pub(super) struct RowFilter(RowExpressions);
 
@@ -38,12 +37,4 @@ impl RowFilter {
         let values = self.0.values(rows).await?;
         filter_record_batch(rows, values[0].as_boolean()).map_err(|error| Error::internal(error.to_string()))
     }
-}
-
-pub(super) fn has_query(expr: &Expr) -> bool {
-    let found = visit_expressions(expr, |expr| match expr {
-        Expr::Subquery(_) | Expr::InSubquery { .. } | Expr::Exists { .. } => ControlFlow::Break(()),
-        _ => ControlFlow::Continue(()),
-    });
-    found.is_break()
 }

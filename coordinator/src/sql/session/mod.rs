@@ -5,7 +5,8 @@
 //! `copy` (`filter` is its WHERE, `copy_file` its files), `locking` (SELECT … FOR UPDATE), `cursor`, `control` (BEGIN, COMMIT), `savepoint`, `sequences`,
 //! `notifications` (LISTEN, NOTIFY), `settings` (SET, SHOW), `prepared` (PREPARE, EXECUTE), `procedure/` (DO), `label` (what a dump says of hypertables), and the
 //! definitions in `define/` (tables, roles, databases, grants); `temporary` tables; `policies` row-level security; `table_locks`; `table_rewrite` all rows of a table anew;
-//! `backup` the past, backups and restores; `continuous/` refreshes and retention of continuous aggregates; `job` what jobs run.
+//! `backup` the past, backups and restores; `continuous/` refreshes and retention of continuous aggregates; `job` what jobs run;
+//! `expression` facts about one that is to be copied.
 //!
 //! It is not where SQL is understood (`engine`), rows are routed (`ingest`) or transactions decided (`txn`).
 //!
@@ -28,6 +29,7 @@ mod define;
 mod dispatch;
 mod ending;
 mod explain;
+mod expression;
 mod filter;
 mod front;
 mod gate;

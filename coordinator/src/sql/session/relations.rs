@@ -8,10 +8,11 @@
 use super::parse::shown_frames;
 use super::policies::{Policies, check_not_circular, selection};
 use super::temporary;
+use super::write::parsed_query;
 use crate::cluster::catalog::{CatalogState, ColumnNames, Privilege, Relation as Found, Securable};
 use crate::cluster::txn::{ChangeView, Reads, ReplicaChoice};
 use crate::sql::pgcatalog::{self, SystemCatalog};
-use datafusion::sql::sqlparser::ast::{Expr, Ident, ObjectName, ObjectNamePart, Value};
+use datafusion::sql::sqlparser::ast::{Expr, Ident, ObjectName, ObjectNamePart, Statement, Value};
 use engine::TableDef;
 use engine::continuous::ContinuousDef;
 use engine::functions::sequences::Sequences;
@@ -162,6 +163,15 @@ impl<S: SystemCatalog> StatementRelations<S> {
                 let chunks = self.catalog.chunks(def.id).iter().cloned().collect();
                 self.at_replicas(Relation::Table { def: def.clone(), chunks: Arc::new(chunks) }, Some(&self.catalog))
             }
+            Found::View(view) if view.is_barrier => Relation::Restricted(Arc::new(Restricted {
+                query: Statement::Query(Box::new(
+                    parsed_query(&own_text(&view.bound, view.id)).expect("the query of a view reads back"),
+                )),
+                table: None,
+                hides_rows: true,
+                hidden_columns: Vec::new(),
+                shown_as: self.catalog.described(Securable::Relation(view.id)),
+            })),
             Found::View(view) => {
                 let reading = self.catalog.aggregates().get(&view.id).map(|aggregate| aggregate.reading.clone());
                 Relation::View { sql: own_text(&view.bound, view.id), reading }

@@ -47,6 +47,7 @@ pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
         Set::SetNames { charset_name, .. } => {
             assign(session, "client_encoding", Some(charset_name.value.clone()), false).await?;
         }
+        Set::SetTransaction { snapshot: Some(_), .. } => return Err(Error::unsupported("SET TRANSACTION SNAPSHOT")),
         Set::SetTransaction { modes, session: true, .. } => set_defaults(session, modes)?,
         Set::SetTransaction { modes, .. } => set_transaction(session, modes)?,
         Set::SetSessionAuthorization(param) => {

@@ -125,6 +125,7 @@ impl SystemCatalog for System {
                 .get(&view.id)
                 .map(|aggregate| (Arc::clone(aggregate), Arc::clone(self.catalog.partials_of(aggregate)))),
             reads: view.reads.keys().copied().collect(),
+            is_barrier: view.is_barrier,
             schema: view.schema.clone(),
             name: view.name.clone(),
             owner: view.owner.clone(),

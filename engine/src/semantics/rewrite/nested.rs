@@ -1,7 +1,8 @@
 //! Sub-queries, and rows beside them, in forms that DataFusion's planner does not know.
 
 use super::syntax::function;
-use crate::functions::identity::IDENTITY;
+use crate::ast::visit_expressions;
+use crate::functions::identity::CELL;
 use crate::functions::subquery::ARRAY_OF_ROWS;
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Expr, FunctionArguments, SelectItem, SetExpr, TableFactor, Value, ValueWithSpan,
@@ -9,6 +10,7 @@ use datafusion::sql::sqlparser::ast::{
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 use proto::Error;
+use std::ops::ControlFlow;
 
 /// # Errors
 /// None that a user could cause.
@@ -56,19 +58,19 @@ pub fn values(body: &mut SetExpr) {
         return;
     }
     for cell in values.rows.iter_mut().flat_map(|row| &mut row.content) {
-        if is_column(cell) {
+        if reads_column(cell) {
             let value = std::mem::replace(cell, Expr::Value(ValueWithSpan::from(Value::Null)));
-            *cell = function(IDENTITY, vec![value]);
+            *cell = function(CELL, vec![value]);
         }
     }
 }
 
-fn is_column(cell: &Expr) -> bool {
-    match cell {
-        Expr::Subquery(_) | Expr::CompoundIdentifier(_) => true,
-        Expr::Cast { expr, .. } | Expr::Nested(expr) => is_column(expr),
-        _ => false,
-    }
+fn reads_column(cell: &Expr) -> bool {
+    let found = visit_expressions(cell, |part| match part {
+        Expr::Subquery(_) | Expr::CompoundIdentifier(_) => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    });
+    found.is_break()
 }
 
 /// A column of the query around it that a LATERAL side hands on has the column's name.

@@ -6,12 +6,14 @@
 //! groups, limits or orders rows: each row is then judged by itself, wherever that is done. `partition` has what may stand
 //! between them all the same.
 
+mod listed;
 mod matching;
 mod nearest;
 mod partition;
 mod rows;
 mod value;
 
+pub use listed::repeated;
 pub use matching::{mark, semi};
 pub use rows::join;
 pub use value::looked_up;

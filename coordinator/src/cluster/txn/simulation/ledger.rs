@@ -93,6 +93,7 @@ pub(super) fn table(nodes: &[NodeName]) -> TableDef {
             compression: None,
         }),
         keys: vec![KeyDef {
+            computed: None,
             oid: 20_001,
             name: "ledger_turn".to_owned(),
             kind: KeyKind::Unique,

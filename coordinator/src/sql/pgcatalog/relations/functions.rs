@@ -169,7 +169,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
 /// Whether PostgreSQL has a function of this name that gives one value for each row, and no other of that name.
 pub(crate) fn is_of_single_rows(name: &str) -> bool {
     let mut found = schema::static_rows("pg_proc").filter(|row| row[1] == name).peekable();
-    found.peek().is_some() && found.all(|row| row[2] == "f" && row[3] == "f")
+    (found.peek().is_some() || FUNCTIONS.scalar(name).is_some()) && found.all(|row| row[2] == "f" && row[3] == "f")
 }
 
 /// Whether a function of PostgreSQL's can be called here, in whatever executor.

@@ -34,7 +34,7 @@ pub(in crate::sql::pgcatalog) struct Index {
     /// Column positions from 1, 0 for an expression, and whether they descend.
     pub columns: Vec<(usize, bool)>,
     pub key: Option<KeyKind>,
-    /// What it was asked to be, if it only has a name.
+    /// What it was asked to be, unless it is a key over columns or a default.
     pub named: Option<IndexDef>,
 }
 
@@ -79,11 +79,7 @@ pub(super) fn chunk_kind(table: &TableDef) -> char {
 }
 
 pub(in crate::sql::pgcatalog) fn indexes(table: &TableDef) -> Vec<Index> {
-    let keys = table.keys.iter().map(|key| {
-        let columns = key.columns.iter().filter_map(|id| position(table, *id)).map(|at| (at + 1, false));
-        Index { oid: key.oid, name: key.name.clone(), columns: columns.collect(), key: Some(key.kind), named: None }
-    });
-    let named = table.indexes.iter().map(|index| {
+    let named = |index: IndexDef, key: Option<KeyKind>| {
         let place = |item: &IndexItem| match item {
             IndexItem::Column { column, descending, .. } => {
                 (position(table, *column).map_or(0, |at| at + 1), *descending)
@@ -91,9 +87,17 @@ pub(in crate::sql::pgcatalog) fn indexes(table: &TableDef) -> Vec<Index> {
             IndexItem::Expression(_) => (0, false),
         };
         let columns = index.items.iter().map(place).collect();
-        Index { oid: index.oid, name: index.name.clone(), columns, key: None, named: Some(index.clone()) }
+        Index { oid: index.oid, name: index.name.clone(), columns, key, named: Some(index) }
+    };
+    let keys = table.keys.iter().map(|key| {
+        if let Some(index) = key.index() {
+            return named(index, Some(key.kind));
+        }
+        let columns = key.columns.iter().filter_map(|id| position(table, *id)).map(|at| (at + 1, false));
+        Index { oid: key.oid, name: key.name.clone(), columns: columns.collect(), key: Some(key.kind), named: None }
     });
-    default_indexes(table).into_iter().chain(keys).chain(named).collect()
+    let others = table.indexes.iter().map(|index| named(index.clone(), None));
+    default_indexes(table).into_iter().chain(keys).chain(others).collect()
 }
 
 fn position(table: &TableDef, id: ColumnId) -> Option<usize> {

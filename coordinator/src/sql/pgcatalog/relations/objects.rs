@@ -71,6 +71,7 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         fill.set(&mut row, "relowner", int(10));
         row
     });
+    let barriers = catalog.views().into_iter().filter(|view| view.is_barrier).map(|view| view.oid).collect::<Vec<_>>();
     let own = classes(catalog).into_iter().map(|class| {
         let columns = match &class.what {
             What::Table(table) | What::Chunk(table, _) => table.columns.len(),
@@ -99,6 +100,9 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         if let What::Table(table) = &class.what {
             fill.set(&mut row, "relrowsecurity", Value::Bool(table.security.is_enabled));
             fill.set(&mut row, "relforcerowsecurity", Value::Bool(table.security.is_forced));
+        }
+        if barriers.contains(&class.oid) {
+            fill.set(&mut row, "reloptions", Value::texts(["security_barrier=true".to_owned()]));
         }
         if let Some(acl) = catalog.acl(class.oid, None) {
             fill.set(&mut row, "relacl", Value::texts(acl));
@@ -362,7 +366,12 @@ fn index_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 |position: usize| position.checked_sub(1).map_or(PgType::Text.oid(), |at| table.columns[at].ty.oid());
             let types = || index.columns.iter().map(|(position, _)| i64::from(type_at(*position)));
             let operator = |ty: i64| operators.iter().find(|(input, _)| *input == ty).map_or(0, |(_, oid)| *oid);
+            let computed = (0..index.columns.len()).filter(|at| index.columns[*at].0 == 0);
+            let expressions = computed.filter_map(|at| index.item(&table, at, false)).collect::<Vec<_>>().join(", ");
+            let condition = index.named.as_ref().and_then(|named| named.condition.as_ref());
             rows.push(fill.row([
+                ("indexprs", if expressions.is_empty() { Value::Null } else { Value::text(&expressions) }),
+                ("indpred", condition.map_or(Value::Null, |condition| Value::text(format!("({condition})")))),
                 ("indexrelid", int(index.oid)),
                 ("indrelid", int(table.id.0)),
                 ("indnatts", Value::Int(count)),

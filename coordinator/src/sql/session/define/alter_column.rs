@@ -11,6 +11,7 @@ use crate::cluster::catalog::{CatalogChange, ColumnAlteration, sequence_of};
 use crate::cluster::txn::locks::Mode;
 use crate::service::Notice;
 use crate::sql::session::Session;
+use crate::sql::session::expression::calls_volatile;
 use crate::sql::session::parse::{Command, fold, parse};
 use crate::sql::session::prepared;
 use crate::sql::session::relations::unchecked_name;
@@ -117,7 +118,7 @@ async fn filling(session: &mut Session, column: &ColumnDef) -> Result<Filling> {
         engine::types::parse_scalar(&column.ty, &text, &TimeContext::UTC)?;
         return Ok(Filling::Same(text));
     }
-    if sequence_of(default).is_some() || checks::calls_volatile(&expression) {
+    if sequence_of(default).is_some() || calls_volatile(&expression) {
         return Ok(Filling::Each);
     }
     let text = format!("CAST(CAST({default} AS {}) AS text)", column.ty.in_sql());

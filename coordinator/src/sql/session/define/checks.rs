@@ -7,7 +7,7 @@ use super::object_name;
 use crate::cluster::catalog::CatalogChange;
 use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
-use crate::sql::session::filter::has_query;
+use crate::sql::session::expression::{any_part, calls_over_rows, has_query};
 use crate::sql::session::parse::{Command, fold, parse};
 use crate::sql::session::query::rows_of;
 use crate::sql::session::relations::unchecked_name;
@@ -18,6 +18,7 @@ use datafusion::sql::sqlparser::ast::{
     CheckConstraint, ColumnDef as ColumnAst, ColumnOption, Expr, Ident, TableConstraint, VisitorMut,
 };
 use engine::ast::{visit_expressions, visit_mut};
+use engine::semantics::returns_rows;
 use engine::{CheckDef, ColumnSource, IndexItem, PgType, TableDef, TriggerDef};
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
@@ -59,10 +60,7 @@ pub fn of_constraint(constraint: &TableConstraint) -> Option<Wanted> {
 /// `42710` for a name that is taken, `42804` for what is no condition, `0A000` for a sub-query.
 pub async fn add(session: &mut Session, table: &mut TableDef, wanted: Wanted) -> Result<CheckDef> {
     let Wanted { name, condition } = wanted;
-    if has_query(&condition) {
-        let text = "cannot use subquery in check constraint";
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
-    }
+    check_of_one_row(&condition, "check constraint")?;
     let expressions = RowExpressions::prepare(session, table, vec![condition.clone()]).await?;
     if *expressions.type_of(0) != PgType::Bool {
         let text = format!("argument of CHECK must be type boolean, not type {}", expressions.type_of(0));
@@ -91,17 +89,14 @@ pub async fn check_computed(session: &mut Session, table: &TableDef) -> Result<(
     for column in &table.columns {
         let ColumnSource::Computed(text) = &column.source else { continue };
         let expression = parsed_expr(text)?;
-        if has_query(&expression) {
-            let text = "cannot use subquery in column generation expression";
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
-        }
+        check_of_one_row(&expression, "column generation expression")?;
         let is_computed = |other: &&engine::ColumnDef| matches!(other.source, ColumnSource::Computed(_));
         if let Some(other) = table.columns.iter().filter(is_computed).find(|other| mentions(&expression, &other.name)) {
             let text = format!("cannot use generated column \"{}\" in column generation expression", other.name);
             let detail = "A generated column cannot reference another generated column.";
             return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, text).detail(detail));
         }
-        if calls(&expression, |volatility| volatility != Volatility::Immutable) {
+        if calls_mutable(&expression) {
             let text = "generation expression is not immutable";
             return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, text));
         }
@@ -110,19 +105,43 @@ pub async fn check_computed(session: &mut Session, table: &TableDef) -> Result<(
     Ok(())
 }
 
-/// Whether an expression has another value each time.
-pub fn calls_volatile(expression: &Expr) -> bool {
-    calls(expression, |volatility| volatility == Volatility::Volatile)
-}
-
-fn calls(expression: &Expr, kind: impl Fn(Volatility) -> bool) -> bool {
-    let found = visit_expressions(expression, |part| match part {
-        Expr::Function(call) if engine::functions::volatility(&object_name(&call.name).1).is_some_and(&kind) => {
-            ControlFlow::Break(())
+/// # Errors
+/// For an expression that needs other rows than its own, or gives several.
+pub fn check_of_one_row(expression: &Expr, place: &str) -> Result<()> {
+    if has_query(expression) {
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot use subquery in {place}")));
+    }
+    let has_window = |part: &Expr| matches!(part, Expr::Function(call) if call.over.is_some());
+    let refused = visit_expressions(expression, |part| match part {
+        Expr::Function(call) if call.over.is_some() => ControlFlow::Break(("42P20", "window")),
+        Expr::Function(_) if returns_rows(part) => ControlFlow::Break(("0A000", "set-returning")),
+        Expr::Function(_) if calls_over_rows(part) && !any_part(part, has_window) => {
+            ControlFlow::Break(("42803", "aggregate"))
         }
         _ => ControlFlow::Continue(()),
     });
-    found.is_break()
+    refused.break_value().map_or(Ok(()), |(code, kind)| {
+        Err(Error::new(SqlState::new(code), format!("{kind} functions are not allowed in {place}s")))
+    })
+}
+
+/// Whether it may have another value in another statement.
+pub fn calls_mutable(expression: &Expr) -> bool {
+    let is_of_session = |name: &str| {
+        name.starts_with("current_")
+            || ["localtime", "localtimestamp", "session_user", "user", "version"].contains(&name)
+    };
+    any_part(expression, |part| match part {
+        Expr::Function(call) => {
+            let name = object_name(&call.name).1;
+            is_of_session(&name)
+                || engine::functions::volatility(&name).is_some_and(|kind| kind != Volatility::Immutable)
+        }
+        Expr::Identifier(name) => {
+            name.quote_style.is_none() && ["current_role", "current_schema"].contains(&&*fold(name))
+        }
+        _ => false,
+    })
 }
 
 /// Whether an expression names the column.
@@ -168,6 +187,21 @@ pub fn renamed(text: &str, old: &str, new: &str) -> Result<Option<String>> {
     Ok(Some(expression.to_string()))
 }
 
+/// Whether an index named the column.
+fn rename_in(items: &mut [IndexItem], condition: &mut Option<String>, old: &str, new: &str) -> Result<bool> {
+    let expressions = items.iter_mut().filter_map(|item| match item {
+        IndexItem::Expression(text) => Some(text),
+        IndexItem::Column { .. } => None,
+    });
+    let mut changed = false;
+    for text in expressions.chain(condition) {
+        if let Some(renamed) = renamed(text, old, new)? {
+            (*text, changed) = (renamed, true);
+        }
+    }
+    Ok(changed)
+}
+
 /// What a column's new name changes beside it.
 pub fn renaming(table: &TableDef, old: &str, new: &str) -> Result<Vec<CatalogChange>> {
     let mut changes = Vec::new();
@@ -178,21 +212,18 @@ pub fn renaming(table: &TableDef, old: &str, new: &str) -> Result<Vec<CatalogCha
             changes.push(CatalogChange::AddCheck { table: table.id, check });
         }
     }
-    for index in &table.indexes {
-        let mut index = index.clone();
-        let expressions = index.items.iter_mut().filter_map(|item| match item {
-            IndexItem::Expression(text) => Some(text),
-            IndexItem::Column { .. } => None,
-        });
-        let mut changed = false;
-        for text in expressions.chain(&mut index.condition) {
-            if let Some(renamed) = renamed(text, old, new)? {
-                (*text, changed) = (renamed, true);
-            }
-        }
-        if changed {
+    for mut index in table.indexes.iter().cloned() {
+        if rename_in(&mut index.items, &mut index.condition, old, new)? {
             changes.push(CatalogChange::DropIndex { table: table.id, index: index.name.clone() });
             changes.push(CatalogChange::AddIndex { table: table.id, index });
+        }
+    }
+    for mut key in table.keys.iter().cloned() {
+        if let Some(computed) = &mut key.computed
+            && rename_in(&mut computed.items, &mut computed.condition, old, new)?
+        {
+            changes.push(CatalogChange::DropKey { table: table.id, key: key.name.clone() });
+            changes.push(CatalogChange::AddKey { table: table.id, key });
         }
     }
     for trigger in &table.triggers {

@@ -3,11 +3,11 @@
 use super::alter::refuse_violating;
 use super::checks::{self, first_row, mentions};
 use super::columns::column_type;
-use super::{foreign_keys, keys};
+use super::{computed_key, foreign_keys, keys};
 use crate::cluster::catalog::{CatalogChange, ColumnAlteration, ColumnNames};
 use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
-use crate::sql::session::filter::has_query;
+use crate::sql::session::expression::has_query;
 use crate::sql::session::write::{assigns, parsed_expr, parsed_query, quoted, sql_type};
 use datafusion::sql::sqlparser::ast::{DataType, Expr, Select, SelectItem, Visitor};
 use engine::ast::visit;
@@ -35,6 +35,11 @@ pub async fn change_type(
     session.exclude_writers(table, Mode::AccessExclusive).await?;
     let alteration = ColumnAlteration { ty: Some(ty.clone()), ..ColumnAlteration::default() };
     let change = CatalogChange::AlterColumn { table: table.id, column: column.id, alteration };
+    // Their expressions may get other types and values.
+    let computed = table.keys.iter().filter(|key| key.computed.is_some() && key.reads(column.id)).collect::<Vec<_>>();
+    for key in &computed {
+        session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await?;
+    }
     let has_rows = !session.catalog().await.chunks(table.id).is_empty();
     if !has_rows || (using.is_none() && stays(session, table, column, &ty).await?) {
         session.change(change).await?;
@@ -47,6 +52,9 @@ pub async fn change_type(
         let item = |other: &ColumnDef| if other.id == column.id { value.clone() } else { quoted(&other.name) };
         let items = table.columns.iter().map(item).collect::<Vec<_>>().join(", ");
         session.rewrite_table(table, &items, vec![change]).await?;
+    }
+    for (index, key) in computed.iter().filter_map(|key| key.index().zip(key.computed.as_ref())) {
+        computed_key::add(session, table, index, key.reading.clone()).await?;
     }
     check_constraints(session, table, column).await
 }

@@ -6,7 +6,7 @@ use super::names::free_name;
 use super::{object_name, skip_or};
 use crate::cluster::catalog::{CatalogChange, DomainDef};
 use crate::sql::session::Session;
-use crate::sql::session::filter::has_query;
+use crate::sql::session::expression::has_query;
 use crate::sql::session::parse::{Command, RelationChange, parse};
 use crate::sql::session::query;
 use datafusion::sql::sqlparser::ast::{

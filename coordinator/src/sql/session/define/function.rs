@@ -123,6 +123,20 @@ pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure
     Ok(tag)
 }
 
+/// As in PostgreSQL, what a function takes and gives has no length, precision or scale.
+fn type_of(declared: &DataType) -> Result<PgType> {
+    fn without_modifier(ty: &PgType) -> PgType {
+        match ty.unlimited() {
+            PgType::Varchar(_) => PgType::Varchar(None),
+            PgType::Bpchar(_) => PgType::Bpchar(None),
+            PgType::Numeric(_) => PgType::Numeric(None),
+            PgType::Array(element) => PgType::Array(Box::new(without_modifier(element))),
+            other => other.clone(),
+        }
+    }
+    column_type(declared).map(|ty| without_modifier(&ty))
+}
+
 fn volatility(behavior: &FunctionBehavior) -> char {
     match behavior {
         FunctionBehavior::Immutable => 'i',
@@ -215,7 +229,7 @@ fn argument(arg: &OperateFunctionArg) -> Result<ArgumentDef> {
         return Err(Error::unsupported("INOUT and VARIADIC arguments, and OUT arguments of procedures"));
     }
     let name = arg.name.as_ref().map_or(Ok(String::new()), |name| checked_name(fold(name)))?;
-    Ok(ArgumentDef { name, ty: column_type(&arg.data_type)?, default: arg.default_expr.as_ref().map(Expr::to_string) })
+    Ok(ArgumentDef { name, ty: type_of(&arg.data_type)?, default: arg.default_expr.as_ref().map(Expr::to_string) })
 }
 
 /// What `OUT` arguments give. One that is a row of a table is there as its fields.
@@ -234,7 +248,7 @@ async fn out_columns(
         };
         let table = table.and_then(|found| if let Relation::Table(table) = found { Some(table) } else { None });
         match table {
-            None => columns.push((name, column_type(&arg.data_type)?)),
+            None => columns.push((name, type_of(&arg.data_type)?)),
             // Its columns may be others later.
             Some(_) if !is_temporary => {
                 return Err(Error::unsupported("rows of tables as OUT arguments but in pg_temp"));
@@ -254,13 +268,13 @@ fn returned(ty: Option<&FunctionReturnType>, name: &str, language: &str) -> Resu
         "void" => Ok(Vec::new()),
         "trigger" if language == "plpgsql" => Ok(Vec::new()),
         "trigger" | "record" => Err(Error::unsupported(format!("functions that return {ty}"))),
-        _ => column_type(ty).map(|ty| vec![(name.to_owned(), ty)]),
+        _ => type_of(ty).map(|ty| vec![(name.to_owned(), ty)]),
     };
     match ty {
         None => Err(invalid("function result type must be specified".to_owned())),
         Some(FunctionReturnType::DataType(DataType::Table(Some(columns)))) => {
             let columns =
-                columns.iter().map(|column| Ok((checked_name(fold(&column.name))?, column_type(&column.data_type)?)));
+                columns.iter().map(|column| Ok((checked_name(fold(&column.name))?, type_of(&column.data_type)?)));
             Ok((columns.collect::<Result<_>>()?, true, true))
         }
         Some(FunctionReturnType::DataType(ty)) => Ok((one(ty)?, false, false)),
@@ -330,7 +344,7 @@ pub async fn drop(session: &mut Session, all: &[FunctionDesc], if_exists: bool, 
 
 pub fn found(session: &Session, catalog: &CatalogState, wanted: &FunctionDesc) -> Result<Option<Arc<FunctionDef>>> {
     let (schema, name) = object_name(&wanted.name);
-    let types = wanted.args.as_ref().map(|args| args.iter().map(|arg| column_type(&arg.data_type)).collect());
+    let types = wanted.args.as_ref().map(|args| args.iter().map(|arg| type_of(&arg.data_type)).collect());
     let types: Option<Vec<PgType>> = types.transpose()?;
     let path = session.functions_path(schema);
     for schema in path {

@@ -2,6 +2,7 @@
 //! kept sorted and carry statistics, and has a name only.
 
 use super::columns::{checked_name, unserved};
+use super::computed_key::{self, unqualified};
 use super::names::free_name;
 use super::relation::renamed_part;
 use super::table::{column_of, owned};
@@ -10,7 +11,9 @@ use crate::cluster::catalog::{CatalogChange, CatalogState};
 use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
-use datafusion::sql::sqlparser::ast::{CreateIndex, Expr, OrderBySort};
+use crate::sql::session::write::parsed_expr;
+use datafusion::sql::sqlparser::ast::{CreateIndex, Expr, OrderByExpr, OrderBySort};
+use engine::semantics::Reading;
 use engine::{IndexDef, IndexItem, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -28,63 +31,42 @@ pub async fn create(session: &mut Session, create: &CreateIndex) -> Result<&'sta
         return Ok("CREATE INDEX");
     };
     if create.unique {
-        return create_unique(session, &table, create).await;
+        check_unique(create)?;
     }
-    let mut items = Vec::with_capacity(create.columns.len());
-    for column in &create.columns {
-        let options = &column.column.options;
-        let descending = options.sort == Some(OrderBySort::Desc);
-        items.push(match &column.column.expr {
-            Expr::Identifier(ident) => IndexItem::Column {
-                column: column_of(&table, &fold(ident))?.id,
-                descending,
-                nulls_first: options.nulls_first.unwrap_or(descending),
-            },
-            expression => IndexItem::Expression(expression.to_string()),
-        });
-    }
+    let items = create.columns.iter().map(|column| item(&table, &column.column)).collect::<Result<Vec<_>>>()?;
     let catalog = session.catalog().await;
-    let taken = |name: &str| {
-        catalog.has_key(&table.database, &table.schema, name)
-            || catalog.relation(&table.database, &table.schema, name).is_some()
-    };
     let name = match &create.name {
         Some(name) => object_name(name).1,
-        None => {
-            let name = |item: &IndexItem| match item {
-                IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| column.name.clone()),
-                // As PostgreSQL calls the column of an index over a function.
-                IndexItem::Expression(text) => Some(match text.split_once('(') {
-                    Some((function, _)) if function.chars().all(|c| c.is_alphanumeric() || c == '_') => {
-                        function.to_lowercase()
-                    }
-                    _ => "expr".to_owned(),
-                }),
-            };
-            free_name(&table.name, &items.iter().filter_map(name).collect::<Vec<_>>(), "idx", taken)
-        }
+        None => default_name(&catalog, &table, &items),
     };
-    if create.if_not_exists && taken(&name) {
+    if create.if_not_exists && is_taken(&catalog, &table, &name) {
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
         return Ok("CREATE INDEX");
     }
     let method = create.using.as_ref().map_or_else(|| "btree".to_owned(), |using| using.to_string().to_lowercase());
-    let condition = create.predicate.as_ref().map(|condition| match condition {
-        Expr::Nested(inner) => inner.to_string(),
-        other => other.to_string(),
-    });
+    let condition = create.predicate.as_ref().map(|condition| unqualified(&table, bare(condition)).to_string());
     let index = IndexDef { oid: session.new_oid(), name: checked_name(name)?, method, items, condition };
-    session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
-    session.notice(
-        Notice::notice(format!("no index was built on \"{}\"", table.name))
-            .detail("Chunks are kept sorted by their space column and time, with statistics for everything else."),
-    );
+    if !create.unique {
+        session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
+        session.notice(
+            Notice::notice(format!("no index was built on \"{}\"", table.name))
+                .detail("Chunks are kept sorted by their space column and time, with statistics for everything else."),
+        );
+    } else if computed_key::is_needed_for(&index) {
+        let reading = Reading::of(&session.settings());
+        computed_key::add(session, &table, index, reading).await?;
+    } else {
+        let columns = index.items.iter().filter_map(|item| name_of(&table, item)).collect();
+        let wanted = keys::Wanted { name: Some(index.name), kind: KeyKind::Index, columns };
+        let key = keys::resolved(session, &catalog, &table, wanted)?;
+        keys::check_rows(session, &table, &key).await?;
+        session.change(CatalogChange::AddKey { table: table.id, key }).await?;
+    }
     Ok("CREATE INDEX")
 }
 
-async fn create_unique(session: &mut Session, table: &TableDef, create: &CreateIndex) -> Result<&'static str> {
+fn check_unique(create: &CreateIndex) -> Result<()> {
     let unserved_parts = [
-        (create.predicate.is_some(), "a partial UNIQUE index"),
         (!create.include.is_empty(), "INCLUDE in a UNIQUE index"),
         (create.nulls_distinct == Some(false), "NULLS NOT DISTINCT"),
         (
@@ -92,24 +74,52 @@ async fn create_unique(session: &mut Session, table: &TableDef, create: &CreateI
             "this index type",
         ),
     ];
-    if let Some((_, what)) = unserved_parts.iter().find(|(given, _)| *given) {
-        return Err(unserved(what));
+    unserved_parts.iter().find(|(given, _)| *given).map_or(Ok(()), |(_, what)| Err(unserved(what)))
+}
+
+fn item(table: &TableDef, given: &OrderByExpr) -> Result<IndexItem> {
+    let (expr, descending) = (unqualified(table, &given.expr), given.options.sort == Some(OrderBySort::Desc));
+    Ok(match bare(&expr) {
+        Expr::Identifier(ident) => IndexItem::Column {
+            column: column_of(table, &fold(ident))
+                .map_err(|error| Error::new(error.code, format!("column \"{}\" does not exist", fold(ident))))?
+                .id,
+            descending,
+            nulls_first: given.options.nulls_first.unwrap_or(descending),
+        },
+        _ => IndexItem::Expression(expr.to_string()),
+    })
+}
+
+/// Without the parentheses around it.
+fn bare(mut expr: &Expr) -> &Expr {
+    while let Expr::Nested(inner) = expr {
+        expr = inner;
     }
-    let catalog = session.catalog().await;
-    let name = create.name.as_ref().map(|name| object_name(name).1);
-    let exists = |name: &String| {
-        catalog.has_key(&table.database, &table.schema, name)
-            || catalog.relation(&table.database, &table.schema, name).is_some()
-    };
-    if let Some(name) = name.as_ref().filter(|name| create.if_not_exists && exists(name)) {
-        session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
-        return Ok("CREATE INDEX");
+    expr
+}
+
+fn is_taken(catalog: &CatalogState, table: &TableDef, name: &str) -> bool {
+    table.key(name).is_some()
+        || catalog.has_key(&table.database, &table.schema, name)
+        || catalog.relation(&table.database, &table.schema, name).is_some()
+}
+
+/// The one PostgreSQL gives.
+pub fn default_name(catalog: &CatalogState, table: &TableDef, items: &[IndexItem]) -> String {
+    let names = items.iter().filter_map(|item| name_of(table, item)).collect::<Vec<_>>();
+    free_name(&table.name, &names, "idx", |name| is_taken(catalog, table, name))
+}
+
+/// As PostgreSQL calls a column of an index.
+fn name_of(table: &TableDef, item: &IndexItem) -> Option<String> {
+    match item {
+        IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| column.name.clone()),
+        IndexItem::Expression(text) => Some(match parsed_expr(text).as_ref().map(bare) {
+            Ok(Expr::Function(call)) => object_name(&call.name).1,
+            _ => "expr".to_owned(),
+        }),
     }
-    let wanted = keys::Wanted { name, kind: KeyKind::Index, columns: keys::column_names(&create.columns)? };
-    let key = keys::resolved(session, &catalog, table, wanted)?;
-    keys::check_rows(session, table, &key).await?;
-    session.change(CatalogChange::AddKey { table: table.id, key }).await?;
-    Ok("CREATE INDEX")
 }
 
 /// The table that has an index of this name.

@@ -12,11 +12,11 @@ use crate::sql::session::write::quoted;
 use datafusion::sql::sqlparser::ast::{
     ColumnDef as ColumnAst, ColumnOption, Expr, IndexColumn, NullsDistinctOption, TableConstraint,
 };
-use engine::{ColumnDef, KeyDef, KeyKind, PgType, TableDef};
+use engine::{KeyDef, KeyKind, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 
 /// PostgreSQL's limit on the columns of an index.
-const COLUMNS_MAX: usize = 32;
+pub const COLUMNS_MAX: usize = 32;
 
 /// A key as a statement asks for it.
 pub struct Wanted {
@@ -43,12 +43,12 @@ pub fn of_column(ast: &ColumnAst) -> Result<Vec<Wanted>> {
     Ok(wanted)
 }
 
-/// Those of another table, without their names.
+/// Those of another table that are over columns, without their names.
 pub fn of_other(table: &TableDef) -> Vec<Wanted> {
     let name = |id: &ColumnId| table.column_by_id(*id).map(|column| column.name.clone());
     let wanted =
         |key: &KeyDef| Wanted { name: None, kind: key.kind, columns: key.columns.iter().filter_map(name).collect() };
-    table.keys.iter().map(wanted).collect()
+    table.keys.iter().filter(|key| key.computed.is_none()).map(wanted).collect()
 }
 
 /// # Errors
@@ -79,7 +79,7 @@ fn refuse_deferrable(given: bool) -> Result<()> {
 
 /// # Errors
 /// 0A000 for an expression.
-pub fn column_names(columns: &[IndexColumn]) -> Result<Vec<String>> {
+fn column_names(columns: &[IndexColumn]) -> Result<Vec<String>> {
     let name = |column: &IndexColumn| match &column.column.expr {
         Expr::Identifier(ident) => Ok(fold(ident)),
         _ => Err(unserved("a unique key over an expression")),
@@ -96,11 +96,7 @@ pub fn of_table(session: &Session, catalog: &CatalogState, table: &mut TableDef,
     }
     for key in primary.into_iter().chain(others) {
         let key = resolved(session, catalog, table, key)?;
-        if key.kind == KeyKind::Primary {
-            let of_key = table.columns.iter_mut().filter(|column| key.columns.contains(&column.id));
-            of_key.for_each(|column| column.nullable = false);
-        }
-        table.keys.push(key);
+        table.add_key(key);
     }
     Ok(())
 }
@@ -125,7 +121,7 @@ pub fn resolved(session: &Session, catalog: &CatalogState, table: &TableDef, wan
             free_name(&table.name, columns, label, taken)
         }
     };
-    Ok(KeyDef { oid: session.new_oid(), name, kind: wanted.kind, columns })
+    Ok(KeyDef { oid: session.new_oid(), name, kind: wanted.kind, columns, computed: None })
 }
 
 /// Whether the rows that are there keep a new key. Writers are kept out from now on.
@@ -165,7 +161,7 @@ fn columns(table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {
             };
             Error::new(SqlState::UNDEFINED_COLUMN, text)
         })?;
-        check_type(column)?;
+        check_type(&column.ty)?;
         if columns.contains(&column.id) && wanted.kind != KeyKind::Index {
             let of = if wanted.kind == KeyKind::Primary { "primary key" } else { "unique" };
             let text = format!("column \"{name}\" appears twice in {of} constraint");
@@ -176,23 +172,27 @@ fn columns(table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {
         }
     }
     match columns.len() > COLUMNS_MAX {
-        true => {
-            Err(Error::new(SqlState::new("54011"), format!("cannot use more than {COLUMNS_MAX} columns in an index")))
-        }
+        true => Err(too_many_columns()),
         false => Ok(columns),
     }
 }
 
-fn check_type(column: &ColumnDef) -> Result<()> {
-    match column.ty.unlimited() {
+pub fn too_many_columns() -> Error {
+    Error::new(SqlState::new("54011"), format!("cannot use more than {COLUMNS_MAX} columns in an index"))
+}
+
+/// # Errors
+/// For a type whose values the nodes cannot compare.
+pub fn check_type(ty: &PgType) -> Result<()> {
+    match ty.unlimited() {
         PgType::Json => Err(Error::new(
             SqlState::UNDEFINED_OBJECT,
-            format!("data type {} has no default operator class for access method \"btree\"", column.ty),
+            format!("data type {ty} has no default operator class for access method \"btree\""),
         )
         .hint(
             "You must specify an operator class for the index or define a default operator class for the data type.",
         )),
-        PgType::Jsonb | PgType::Array(_) | PgType::Interval => Err(unserved(&format!("a key over type {}", column.ty))),
+        PgType::Jsonb | PgType::Array(_) | PgType::Interval => Err(unserved(&format!("a key over type {ty}"))),
         _ => Ok(()),
     }
 }

@@ -2,7 +2,7 @@
 //! ROLLBACK.
 //!
 //! `columns` types and column definitions · `keys` PRIMARY KEY and UNIQUE · `checks` CHECK and generated columns ·
-//! `foreign_keys` · `sequence` and what takes numbers from one, `identity` · `index` · `names` where none is given · `table`
+//! `foreign_keys` · `sequence` and what takes numbers from one, `identity` · `index`, `computed_key` · `names` where none is given · `table`
 //! CREATE, TRUNCATE · `alter`, `table_action`, `alter_column`, `column_type` · `relation` other names and owners · `drop` tables and views ·
 //! `view` views, `bound` their queries, `materialized`, `continuous` · `enumeration`, `domain` types · `function` · `trigger` · `database` databases, schemas, extensions ·
 //! `role` roles and their passwords · `grant`, `rights` privileges · `policy` row-level security.
@@ -14,6 +14,7 @@ mod checks;
 mod column_type;
 mod columns;
 mod comment;
+mod computed_key;
 mod continuous;
 mod database;
 mod domain;
@@ -44,6 +45,7 @@ pub(super) use domain::{bare_type, create as create_domain, declare};
 pub(super) use identity::alter as alter_identity;
 pub(super) use materialized::refresh;
 pub(super) use relation::alter as alter_relation;
+pub(super) use view::alter as alter_view;
 
 pub(super) use rights::{default_privileges, owned};
 pub(super) use table_action::run as table_action;

@@ -411,6 +411,7 @@ pub async fn restart_of(session: &mut Session, table: TableId) -> Result<()> {
 
 /// A default as it is kept: what takes numbers from a sequence names it by its oid, so that it may be renamed.
 pub fn bound_default(session: &Session, catalog: &CatalogState, default: &Expr) -> Result<Option<String>> {
+    super::checks::check_of_one_row(default, "DEFAULT expression")?;
     let Some(name) = sequence_named(default) else { return Ok(None) };
     let name = qualified_name(&name)?;
     match session.find(catalog, &name) {

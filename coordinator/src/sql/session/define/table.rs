@@ -181,6 +181,7 @@ pub async fn create_like(session: &mut Session, like: &LikeTable) -> Result<&'st
     }
     if copies(Copied::Indexes) {
         keys::of_table(session, &catalog, &mut table, keys::of_other(&source))?;
+        super::computed_key::copy(session, &source, &mut table).await?;
     }
     let sequences = sequence::of_table(session, &catalog, &mut table, numbers)?;
     add(session, &table, sequences).await?;

@@ -5,15 +5,16 @@ use super::bound::bind;
 use super::column_type::reads;
 use super::columns::checked_name;
 use super::drop::drop_dependants;
-use super::object_name;
 use super::table::temporary_schema;
-use crate::cluster::catalog::{CatalogChange, CatalogState, ColumnNames, Relation, ViewDef};
+use super::{no_relation, object_name, skip_or};
+use crate::cluster::catalog::{CatalogChange, CatalogState, ColumnNames, Relation, ViewDef, errors};
 use crate::service::Notice;
 use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
+use crate::sql::session::parse::{ViewChange, fold, is_on};
 use crate::sql::session::query;
 use crate::sql::session::relations::bound_name;
 use crate::sql::session::temporary;
+use crate::sql::session::write::quoted;
 use datafusion::sql::sqlparser::ast::{CreateTableOptions, CreateView, Query, SqlOption, Statement};
 use engine::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
@@ -28,7 +29,7 @@ pub async fn create(session: &mut Session, create: &CreateView) -> Result<&'stat
 
 /// A view, or that of a continuous aggregate.
 pub async fn define(session: &mut Session, create: &CreateView) -> Result<TableId> {
-    check_options(&create.options)?;
+    let is_barrier = is_barrier(&create.options)?;
     let (schema, name) = object_name(&create.name);
     let name = checked_name(name)?;
     let catalog = session.catalog().await;
@@ -78,27 +79,30 @@ pub async fn define(session: &mut Session, create: &CreateView) -> Result<TableI
         bound,
         columns,
         reads,
+        is_barrier,
         comment: None,
     };
     session.change(if replaces { CatalogChange::ReplaceView(view) } else { CatalogChange::CreateView(view) }).await?;
     Ok(id)
 }
 
-/// A view reads with the rights of its owner, and gives no row away that it does not show.
-fn check_options(options: &CreateTableOptions) -> Result<()> {
-    let CreateTableOptions::With(options) = options else { return Ok(()) };
-    for option in options {
-        let (name, is_on) = match option {
-            SqlOption::KeyValue { key, value } => {
-                let text = value.to_string();
-                (fold(key), !matches!(text.trim_matches('\'').to_lowercase().as_str(), "false" | "off" | "0" | "no"))
-            }
-            SqlOption::Ident(name) => (fold(name), true),
-            other => (other.to_string(), true),
-        };
+/// # Errors
+/// For other options: a view reads with the rights of its owner.
+fn is_barrier(options: &CreateTableOptions) -> Result<bool> {
+    let CreateTableOptions::With(options) = options else { return Ok(false) };
+    let read = |option: &SqlOption| match option {
+        SqlOption::KeyValue { key, value } => (fold(key), is_on(&value.to_string())),
+        SqlOption::Ident(name) => (fold(name), true),
+        other => (other.to_string(), true),
+    };
+    with_options(false, &options.iter().map(read).collect::<Vec<_>>())
+}
+
+fn with_options(mut is_barrier: bool, options: &[(String, bool)]) -> Result<bool> {
+    for (name, is_on) in options {
         match name.as_str() {
-            "security_barrier" => {}
-            "security_invoker" if !is_on => {}
+            "security_barrier" => is_barrier = *is_on,
+            "security_invoker" | "check_option" if !is_on => {}
             "security_invoker" | "check_option" => {
                 return Err(Error::unsupported(format!("the option {name} of a view")));
             }
@@ -108,7 +112,44 @@ fn check_options(options: &CreateTableOptions) -> Result<()> {
             }
         }
     }
-    Ok(())
+    Ok(is_barrier)
+}
+
+pub async fn alter(
+    session: &mut Session,
+    name: &(Option<String>, String),
+    if_exists: bool,
+    change: &ViewChange,
+) -> Result<&'static str> {
+    session.check_writable("ALTER VIEW")?;
+    let catalog = session.catalog().await;
+    let mut view = match session.find(&catalog, name) {
+        Some(Relation::View(view)) if !catalog.aggregates().contains_key(&view.id) => ViewDef::clone(view),
+        Some(_) => return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a view", name.1))),
+        None => return skip_or(session, if_exists, no_relation(name)).map(|()| "ALTER VIEW"),
+    };
+    session.check_owner_of("view", &view.name, &view.owner).await?;
+    match change {
+        ViewChange::Options(options) => view.is_barrier = with_options(view.is_barrier, options)?,
+        ViewChange::RenameColumn(old, new) => {
+            let place = |name: &str| view.columns.iter().position(|column| column.name == name);
+            let missing = || Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist"));
+            let at = place(old).ok_or_else(missing)?;
+            if place(new).is_some() {
+                return Err(errors::column_exists(new, &view.name));
+            }
+            view.columns[at].name = checked_name(new.clone())?;
+            (view.sql, view.bound) = (named(&view.sql, &view.columns), named(&view.bound, &view.columns));
+        }
+    }
+    session.change(CatalogChange::ReplaceView(view)).await?;
+    Ok("ALTER VIEW")
+}
+
+/// The query, with these names for its columns.
+fn named(query: &str, columns: &[ColumnDef]) -> String {
+    let names = columns.iter().map(|column| quoted(&column.name)).collect::<Vec<_>>();
+    format!("SELECT * FROM ({query}) AS named({})", names.join(", "))
 }
 
 /// What a view's statement says of it.
@@ -146,14 +187,11 @@ pub async fn described(session: &mut Session, create: &CreateView, bound: Bound)
         source: ColumnSource::Given,
     });
     let columns = columns.collect::<Vec<_>>();
-    let named = |query: &Query| match create.columns.is_empty() {
+    let text = |query: &Query| match create.columns.is_empty() {
         true => query.to_string(),
-        false => {
-            let quoted = names.iter().map(|name| format!("\"{}\"", name.replace('"', "\"\""))).collect::<Vec<_>>();
-            format!("SELECT * FROM ({query}) AS named({})", quoted.join(", "))
-        }
+        false => named(&query.to_string(), &columns),
     };
-    let (sql, bound, reads) = (named(&create.query), named(&bound.query), bound.reads);
+    let (sql, bound, reads) = (text(&create.query), text(&bound.query), bound.reads);
     Ok(Described { sql, bound, reads, columns })
 }
 

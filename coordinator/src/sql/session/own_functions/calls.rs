@@ -3,17 +3,20 @@
 use super::arguments::{
     Places, Uses, cast, expression, expression_mut, find, is_constant, is_simple, typed_arguments, value_of,
 };
+use super::{hygiene, inlining};
 use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::sql::session::Session;
 use crate::sql::session::define::object_name;
+use crate::sql::session::expression::{any_part, calls_over_rows, has_query};
 use crate::sql::session::write::{parsed_expr, parsed_query, quoted};
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, Function, FunctionArg, FunctionArguments, Ident, LimitClause, ObjectName, Query, SelectItem,
-    SetExpr, Statement, TableAlias, TableAliasColumnDef, TableFactor, TableWithJoins, Value, VisitorMut,
+    BinaryOperator, Expr, Function, FunctionArg, FunctionArguments, Ident, ObjectName, Query, Select, SelectItem,
+    SetExpr, Statement, TableAlias, TableAliasColumnDef, TableFactor, TableWithJoins, VisitorMut,
 };
 use engine::PgType;
 use engine::ast::{visit_mut, visit_relations};
 use proto::{Error, Result, SqlState};
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -23,20 +26,30 @@ const DEPTH_MAX: usize = 20;
 
 /// Puts queries in the place of calls.
 pub(super) struct Calls<'a> {
-    pub session: &'a Session,
-    pub catalog: &'a CatalogState,
+    session: &'a Session,
+    catalog: &'a CatalogState,
     /// Only types are wanted.
-    pub describes: bool,
+    describes: bool,
     /// The table that the statement writes several rows of.
-    pub written: Option<&'a str>,
-    pub depth: usize,
+    written: Option<&'a str>,
+    depth: usize,
     /// How many there were.
-    pub count: usize,
+    count: usize,
+    /// The statement's WITH queries.
+    taken: BTreeSet<String>,
+    /// How many of the statements and SELECTs around the current place go over rows.
+    over_rows: usize,
 }
 
-impl Calls<'_> {
+impl<'a> Calls<'a> {
+    pub fn new(session: &'a Session, catalog: &'a CatalogState, describes: bool, written: Option<&'a str>) -> Self {
+        Calls { session, catalog, describes, written, depth: 0, count: 0, taken: BTreeSet::new(), over_rows: 0 }
+    }
+
     /// Whether there were any.
     pub fn replace_in(mut self, statement: &mut Statement) -> Result<bool> {
+        self.taken = hygiene::names_of_with(&*statement);
+        self.over_rows = matches!(statement, Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_)).into();
         if self.depth > DEPTH_MAX {
             return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
         }
@@ -73,11 +86,13 @@ impl Calls<'_> {
         let query = known.ok_or_else(itself)?.1.as_ref().map_err(Clone::clone)?;
         let mut statement = Statement::Query(Box::new(Query::clone(query)));
         self.check_unwritten(def, &statement)?;
-        Calls { depth: self.depth + 1, count: 0, ..*self }.replace_in(&mut statement)?;
-        match statement {
-            Statement::Query(query) => Ok(*query),
-            _ => Err(Error::internal("a function's query reads back as one")),
-        }
+        let within = Calls::new(self.session, self.catalog, self.describes, self.written);
+        Calls { depth: self.depth + 1, ..within }.replace_in(&mut statement)?;
+        let Statement::Query(mut query) = statement else {
+            return Err(Error::internal("a function's query reads back as one"));
+        };
+        hygiene::qualify(self.session, self.catalog, &mut query, &self.taken)?;
+        Ok(*query)
     }
 
     /// Puts values in the places of arguments. Those that are computed are computed once, in a relation beside the query:
@@ -92,7 +107,7 @@ impl Calls<'_> {
         // Calls that are alike read alike, so that one in GROUP BY is known again.
         let mut named = DefaultHasher::new();
         values.iter().for_each(|value| value.to_string().hash(&mut named));
-        let beside = format!("\u{2063}{}.{:x}", self.depth, named.finish());
+        let beside = format!("{}{}.{:x}", hygiene::ARGUMENTS, self.depth, named.finish());
         let mut computed = Vec::new();
         let places = values.into_iter().enumerate().map(|(at, value)| {
             if inline(at, &value) {
@@ -122,8 +137,7 @@ impl Calls<'_> {
     /// Of a function that is no query: something of its type, where nothing runs.
     fn described(&mut self, def: &FunctionDef, args: &[FunctionArg]) -> Result<Expr> {
         if !self.describes {
-            return Err(Error::unsupported(format!("a call of {} for each row", def.signature())).hint(
-"A function that runs statements may get constants if it is STABLE or IMMUTABLE, and anything in a SELECT without FROM."));
+            return Err(inlining::refusal(def));
         }
         self.count += 1;
         let ty = def.columns.first().map_or(PgType::Text, |(_, ty)| ty.clone());
@@ -139,18 +153,21 @@ impl Calls<'_> {
             let error = Error::new(SqlState::WRONG_OBJECT_TYPE, format!("{} is a procedure", def.signature()));
             return Err(error.hint("To call a procedure, use CALL."));
         }
-        if !def.is_query() {
+        if !def.is_query() && (self.describes || !inlining::is_candidate(def)) {
             return self.described(def, args);
         }
         let values = typed_arguments(def, args)?;
         let mut query = self.body(def)?;
-        let is_expression = expression(&query).is_some();
+        let is_expression = expression(&query).is_some_and(|value| !calls_over_rows(value));
+        // In a sub-query the names of an argument could mean its columns.
+        let takes_names = is_expression && !expression(&query).is_some_and(has_query);
         let mut uses = vec![usize::from(def.strict); values.len()];
         let _ = visit_mut(&mut query, &mut Uses(&mut uses));
-        if !is_expression && query.limit_clause.is_none() {
-            let limit = Some(Expr::value(Value::Number("1".to_owned(), false)));
-            query.limit_clause = Some(LimitClause::LimitOffset { limit, offset: None, limit_by: Vec::new() });
+        if !is_expression {
+            query = hygiene::first_row(query)?;
         }
+        let is_column = |part: &Expr| matches!(part, Expr::Identifier(_) | Expr::CompoundIdentifier(_));
+        let gets_column = values.iter().any(|value| !has_query(value) && any_part(value, is_column));
         if def.strict {
             let any = (1..=values.len()).map(|at| format!("${at} IS NULL")).collect::<Vec<_>>().join(" OR ");
             if !any.is_empty() {
@@ -162,7 +179,7 @@ impl Calls<'_> {
             }
         }
         let beside = self.filled(&mut query, values, |at, value| {
-            is_constant(value) || is_expression && (uses[at] <= 1 || is_simple(value))
+            is_constant(value) || takes_names && (uses[at] <= 1 || is_simple(value))
         })?;
         let value = match beside {
             None => value_of(query),
@@ -175,6 +192,9 @@ impl Calls<'_> {
                 Expr::Subquery(Box::new(around))
             }
         };
+        if self.over_rows > 0 {
+            hygiene::check_runs_for_each_row(def, &value, gets_column)?;
+        }
         cast(value, &def.columns[0].1)
     }
 
@@ -201,9 +221,8 @@ impl Calls<'_> {
         }
         let values = typed_arguments(def, args)?;
         let mut query = self.body(def)?;
-        if !def.returns_set && query.limit_clause.is_none() {
-            let limit = Some(Expr::value(Value::Number("1".to_owned(), false)));
-            query.limit_clause = Some(LimitClause::LimitOffset { limit, offset: None, limit_by: Vec::new() });
+        if !def.returns_set {
+            query = hygiene::first_row(query)?;
         }
         if def.strict {
             return Err(Error::unsupported("a STRICT function in FROM"));
@@ -217,14 +236,22 @@ impl Calls<'_> {
         let items = items.collect::<Vec<_>>().join(", ");
         let columns = (0..def.columns.len()).map(|at| format!("c{at}")).collect::<Vec<_>>().join(", ");
         let lateral = beside.is_some();
-        let from = if lateral { "LATERAL (SELECT 1)" } else { "(SELECT 1)" };
-        let mut around = parsed_query(&format!("SELECT {items} FROM {from} AS q({columns})"))?;
+        let rows = format!("{}(SELECT 1) AS q({columns})", if lateral { "LATERAL " } else { "" });
+        // One that returns no set gives a row also when its query finds none.
+        let from = match (def.returns_set, lateral) {
+            (true, false) => rows,
+            (true, true) => format!("(SELECT 1) AS one CROSS JOIN {rows}"),
+            (false, _) => format!("(SELECT 1) AS one LEFT JOIN {rows} ON true"),
+        };
+        let mut around = parsed_query(&format!("SELECT {items} FROM {from}"))?;
         if let SetExpr::Select(select) = around.body.as_mut() {
-            if let TableFactor::Derived { subquery, .. } = &mut select.from[0].relation {
-                **subquery = query;
+            let TableWithJoins { relation, joins } = &mut select.from[0];
+            if let Some(beside) = beside {
+                *relation = beside;
             }
-            if let Some(relation) = beside {
-                select.from.insert(0, TableWithJoins { relation, joins: Vec::new() });
+            if let TableFactor::Derived { subquery, .. } = joins.first_mut().map_or(relation, |join| &mut join.relation)
+            {
+                **subquery = query;
             }
         }
         let name = Ident::with_quote('"', def.name.clone());
@@ -328,6 +355,16 @@ impl VisitorMut for Calls<'_> {
 
     fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Error> {
         self.name_all(&mut query.body);
+        ControlFlow::Continue(())
+    }
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
+        self.over_rows += usize::from(!select.from.is_empty());
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<Error> {
+        self.over_rows -= usize::from(!select.from.is_empty());
         ControlFlow::Continue(())
     }
 

@@ -1,7 +1,7 @@
 //! Calls of functions that users have made. The function's query takes the place of each call, so that whoever plans the
 //! statement needs to know nothing of them, and sends to the nodes what it can.
 //!
-//! `calls` their places in a statement · `arguments` what they are given · `bound` the query of a function · `fields` of rows
+//! `calls` their places in a statement · `arguments` what they are given · `bound` the query of a function, `inlining` of one in PL/pgSQL, `hygiene` keeps its meaning · `fields` of rows
 //! among what it gives · `run` functions and procedures that are no query: those run first, `constant_calls` also within
 //! statements about rows · `environment` their role and settings.
 
@@ -11,6 +11,8 @@ mod calls;
 mod constant_calls;
 mod environment;
 mod fields;
+mod hygiene;
+mod inlining;
 mod run;
 
 pub use bound::bound;
@@ -88,7 +90,7 @@ impl Session {
         }
         for def in called {
             // What was missing may be there by now.
-            if !def.is_query() {
+            if !def.is_query() && !inlining::is_candidate(&def) {
                 continue;
             }
             let known = self.functions.known.get(&def.oid);
@@ -96,7 +98,10 @@ impl Session {
             if is_known || !self.functions.wanted.insert(def.oid) {
                 continue;
             }
-            let query = Box::pin(bound(self, &def)).await.map(Arc::new);
+            let query = match def.is_query() {
+                true => Box::pin(bound(self, &def)).await.map(Arc::new),
+                false => Box::pin(inlining::query(self, catalog, &def)).await.map(Arc::new),
+            };
             self.functions.wanted.remove(&def.oid);
             self.functions.known.insert(def.oid, (Arc::clone(&def), query));
         }
@@ -200,7 +205,7 @@ impl Session {
     fn replaced(&self, catalog: &CatalogState, statement: &Statement, describes: bool) -> Result<Option<Statement>> {
         let mut statement = statement.clone();
         let written = Write::of(&statement).ok().flatten().and_then(|write| write.table_of_several_rows());
-        let calls = Calls { session: self, catalog, describes, written: written.as_deref(), depth: 0, count: 0 };
+        let calls = Calls::new(self, catalog, describes, written.as_deref());
         if !calls.replace_in(&mut statement)? {
             return Ok(None);
         }

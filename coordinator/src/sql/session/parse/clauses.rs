@@ -1,13 +1,19 @@
 //! Clauses that PostgreSQL has and sqlparser lacks, written as ones that mean the same: a text continued on the next line,
-//! `CONNECTION LIMIT -1`, `ALTER ROLE … SET name = a, b`, `VARIADIC`, `CREATE RECURSIVE VIEW`, `f() AS (a int)`, and what
-//! changes nothing here: `COST`, `ROWS`, `WITHOUT OIDS`, `COLLATE "C"` behind a type, the predicate of `ON CONFLICT`.
+//! `CONNECTION LIMIT -1`, `ALTER ROLE … SET name = a, b`, `VARIADIC`, `CREATE RECURSIVE VIEW`, `f() AS (a int)`, the target of
+//! `ON CONFLICT`, and what changes nothing here: `COST`, `ROWS`, `WITHOUT OIDS`, `COLLATE "C"` behind a type.
 
 use super::grouping;
 use super::words::Words;
 use crate::sql::session::settings::list_value;
+use crate::sql::session::write::quoted;
+use datafusion::sql::sqlparser::ast::Value;
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use engine::semantics::VARIADIC;
+
+/// Before the text of an expression, and of the predicate, among the names behind `ON CONFLICT`.
+pub const CONFLICT_EXPRESSION: &str = "\0expression ";
+pub const CONFLICT_PREDICATE: &str = "\0predicate ";
 
 /// `None` for a statement that has none of them.
 pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
@@ -41,7 +47,7 @@ pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>>
                     columns_alone(&mut words)
                 }
                 Keyword::COLLATE if !of_view => bytewise(&mut words),
-                Keyword::CONFLICT => without_predicate(&mut words),
+                Keyword::CONFLICT => conflict_target(&mut words),
                 Keyword::LOCAL if start == 1 => words
                     .take_all(&["LOCAL", "SESSION", "AUTHORIZATION"])
                     .then(|| vec![token.token.clone(), Token::make_word("session_authorization", None), Token::Eq]),
@@ -149,14 +155,41 @@ fn bytewise(words: &mut Words<'_>) -> Option<Vec<Token>> {
     matches!(name.as_str(), "C" | "POSIX").then(Vec::new)
 }
 
-/// `ON CONFLICT (a) WHERE …`: a key over all rows is one over those, too.
-fn without_predicate(words: &mut Words<'_>) -> Option<Vec<Token>> {
-    let start = words.next;
-    (words.take("CONFLICT") && words.peek() == Some(&Token::LParen)).then(|| words.skip_parentheses())?;
-    let target = passed(words, start);
-    words.take("WHERE").then_some(())?;
-    words.next = (words.next..words.tokens.len()).find(|next| Words { next: *next, ..*words }.take("DO"))?;
-    Some(target)
+/// Expressions and the predicate become further names in the list, marked as what they are.
+fn conflict_target(words: &mut Words<'_>) -> Option<Vec<Token>> {
+    (words.take("CONFLICT") && words.take_token(&Token::LParen)).then_some(())?;
+    let marked = |mark: &str, tokens: &[Token]| {
+        let text = |token: &Token| match token {
+            Token::SingleQuotedString(text) => Value::SingleQuotedString(text.clone()).to_string(),
+            Token::EscapedStringLiteral(text) => Value::EscapedStringLiteral(text.clone()).to_string(),
+            Token::Word(word) if word.quote_style.is_some() => quoted(&word.value),
+            other => other.to_string(),
+        };
+        Token::make_word(&format!("{mark}{}", tokens.iter().map(text).collect::<Vec<_>>().join(" ")), Some('"'))
+    };
+    let mut items = words.list(|words| {
+        let start = words.next;
+        while !matches!(words.peek()?, Token::Comma | Token::RParen) {
+            if words.peek() == Some(&Token::LParen) { words.skip_parentheses() } else { words.next += 1 }
+        }
+        match &passed(words, start)[..] {
+            [] => None,
+            [name] => Some(name.clone()),
+            expression => Some(marked(CONFLICT_EXPRESSION, expression)),
+        }
+    })?;
+    words.take_token(&Token::RParen).then_some(())?;
+    if words.take("WHERE") {
+        let start = words.next;
+        words.next = (start..words.tokens.len()).find(|next| Words { next: *next, ..*words }.take("DO"))?;
+        items.push(marked(CONFLICT_PREDICATE, &passed(words, start)));
+    }
+    let is_marked = |item: &Token| matches!(item, Token::Word(word) if word.value.starts_with('\0'));
+    let is_target = Words { ..*words }.take("DO") && items.iter().any(is_marked);
+    let list = items.into_iter().flat_map(|item| [Token::Comma, item]).skip(1);
+    is_target.then(|| {
+        [Token::make_keyword("CONFLICT"), Token::LParen].into_iter().chain(list).chain([Token::RParen]).collect()
+    })
 }
 
 /// Any other than a list of constants gets a name, by which the engine knows it.

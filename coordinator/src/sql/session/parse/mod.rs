@@ -36,14 +36,14 @@ mod values;
 mod words;
 
 pub use backup::BackupCommand;
-pub use clauses::deferrable;
+pub use clauses::{CONFLICT_EXPRESSION, CONFLICT_PREDICATE, deferrable};
 pub use comment::Commented;
 pub use element::PUT;
 pub use frames::shown_frames;
 pub use grant::{Granted, Granting, Objects};
 pub use like::{Copied, LikeTable};
 pub use overriding::Overriding;
-pub use relation::{RelationChange, RelationKind};
+pub use relation::{RelationChange, RelationKind, ViewChange, is_on};
 pub use rights::DefaultPrivileges;
 pub use secret::without_passwords;
 pub use sequence::{SequenceChange, SequenceCommand, SequenceSetting};
@@ -157,6 +157,11 @@ pub enum Command {
         command: SequenceCommand,
     },
     /// `ALTER VIEW v RENAME TO w`, also for indexes; `ALTER TABLE t SET SCHEMA s`.
+    AlterView {
+        name: (Option<String>, String),
+        if_exists: bool,
+        change: ViewChange,
+    },
     AlterRelation {
         kind: RelationKind,
         name: (Option<String>, String),

@@ -2,6 +2,7 @@
 
 use super::Command;
 use super::words::Words;
+use datafusion::sql::sqlparser::tokenizer::Token;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RelationKind {
@@ -18,6 +19,38 @@ pub enum RelationChange {
     Rename(String),
     SetSchema(String),
     SetOwner(String),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ViewChange {
+    /// `SET (…)` and `RESET (…)`: names, and whether they are on.
+    Options(Vec<(String, bool)>),
+    RenameColumn(String, String),
+}
+
+fn view_change(words: &mut Words<'_>) -> Option<ViewChange> {
+    if words.take("RENAME") {
+        words.take("COLUMN");
+        let old = words.name()?;
+        return words.take("TO").then(|| words.name())?.map(|new| ViewChange::RenameColumn(old, new));
+    }
+    let sets = words.take("SET");
+    ((sets || words.take("RESET")) && words.take_token(&Token::LParen)).then_some(())?;
+    let options = words.list(|words| {
+        let name = words.name()?;
+        if !words.take_token(&Token::Eq) {
+            return Some((name, sets));
+        }
+        let value = words.peek()?.to_string();
+        words.next += 1;
+        Some((name, is_on(&value)))
+    })?;
+    words.take_token(&Token::RParen).then_some(ViewChange::Options(options))
+}
+
+/// Of the value of an option.
+pub fn is_on(value: &str) -> bool {
+    !matches!(value.trim_matches('\'').to_lowercase().as_str(), "false" | "off" | "0" | "no")
 }
 
 /// `None`: another change.
@@ -37,6 +70,12 @@ pub(super) fn change(words: &mut Words<'_>) -> Option<RelationChange> {
 pub(super) fn alter(mut words: Words<'_>, kind: RelationKind) -> Option<Command> {
     let if_exists = words.take_all(&["IF", "EXISTS"]);
     let name = words.relation()?;
+    let mut rest = Words { ..words };
+    if kind == RelationKind::View
+        && let Some(change) = view_change(&mut rest).filter(|_| rest.is_done())
+    {
+        return Some(Command::AlterView { name, if_exists, change });
+    }
     let change = change(&mut words)?;
     // Tables have a grammar of their own for the rest.
     let is_own = kind != RelationKind::Table || matches!(change, RelationChange::SetSchema(_));

@@ -32,18 +32,7 @@ pub(super) fn explained(tokens: &[&TokenWithSpan]) -> Option<Error> {
     if [["SEARCH", "DEPTH"], ["SEARCH", "BREADTH"]].iter().any(|phrase| behind(phrase).is_some()) {
         return Some(Error::unsupported("SEARCH in a recursive query"));
     }
-    if behind(&["ON", "CONFLICT"]).is_some_and(has_expression) {
-        let text = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-        return Some(Error::new(SqlState::new("42P10"), text));
-    }
     of_object(Words { tokens, next: 0 }).or_else(|| unknown_namespace(tokens))
-}
-
-/// No key is over one.
-fn has_expression(mut words: Words<'_>) -> bool {
-    let start = words.next;
-    words.skip_parentheses();
-    words.tokens[start..words.next].iter().skip(1).any(|token| token.token == Token::LParen)
 }
 
 fn of_object(mut words: Words<'_>) -> Option<Error> {

@@ -285,9 +285,19 @@ impl RowRules {
     /// # Errors
     /// Of triggers BEFORE it.
     pub(super) async fn begin(self: &Arc<Self>, session: &mut Session) -> Result<()> {
-        self.triggers.begin(session).await?;
-        if self.triggers.has_end() {
-            self.fired.lock().note_statement(self);
+        RowRules::begin_all(session, &[self]).await
+    }
+
+    /// Of a statement with several events. They end in the opposite order.
+    ///
+    /// # Errors
+    /// As `begin`.
+    pub(super) async fn begin_all(session: &mut Session, all: &[&Arc<RowRules>]) -> Result<()> {
+        for rules in all {
+            rules.triggers.begin(session).await?;
+        }
+        for rules in all.iter().rev().filter(|rules| rules.triggers.has_end()) {
+            rules.fired.lock().note_statement(rules);
         }
         Ok(())
     }

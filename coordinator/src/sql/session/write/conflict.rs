@@ -5,6 +5,7 @@
 //! A concurrent transaction that adds an equal key in between is found by the nodes when the rows are staged; the
 //! statement then runs again (see `write::run`).
 
+use super::arbiters::arbiters;
 use super::assign::{Shape, parsed_expr, parsed_query, quoted};
 use super::computed::{RowRules, begin, refer};
 use super::row_checks::RowChecks;
@@ -14,7 +15,6 @@ use super::triggers::Event;
 use super::{Done, Kept};
 use crate::cluster::ingest::{self, Addresses};
 use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
 use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
 use crate::sql::session::relations::Own;
@@ -24,12 +24,12 @@ use arrow::datatypes::{FieldRef, Int64Type, Schema};
 use arrow::row::{OwnedRow, RowConverter, SortField};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{
-    ConflictTarget, Expr, Ident, OnConflict, OnConflictAction, Query, SelectItem, SetExpr, Statement, With,
+    Expr, Ident, OnConflict, OnConflictAction, Query, SelectItem, SetExpr, Statement, With,
 };
 use engine::plan::target::{INCOMING, Narrowing};
 use engine::plan::{PlanNode, Relation, Value};
 use engine::security::PolicyCommand;
-use engine::{KeyDef, KeyKind, PgType, TableDef};
+use engine::{KeyDef, PgType, TableDef};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState};
 use std::collections::{HashMap, HashSet};
@@ -45,6 +45,8 @@ const ROW_FROM: usize = 5;
 pub struct Conflict {
     /// Each with the query that finds the rows it meets.
     arbiters: Vec<(KeyDef, QueryPlan)>,
+    /// The table with the columns that its computed keys store.
+    keyed: Arc<TableDef>,
     updates: bool,
     sets_key: bool,
     /// What DO UPDATE is to triggers.
@@ -61,7 +63,8 @@ impl Conflict {
         declared: &[Option<PgType>],
     ) -> Result<Conflict> {
         let keys = arbiters(&target.table, on.conflict_target.as_ref())?;
-        let own = own(session, target, empty_rows(&target.table), Vec::new()).await;
+        let keyed = with_key_columns(&target.table);
+        let own = own(session, target, &keyed, empty_rows(&keyed), Vec::new()).await;
         let mut declared = declared.to_vec();
         let mut items = vec![parsed_expr(&format!("excluded.{}", quoted(NUMBER)))?];
         let mut event = Event { writing: Writing::Update, set: Vec::new() };
@@ -70,6 +73,9 @@ impl Conflict {
             OnConflictAction::DoUpdate(_) if on.conflict_target.is_none() => {
                 let text = "ON CONFLICT DO UPDATE requires inference specification or constraint name";
                 return Err(Error::new(SqlState::SYNTAX_ERROR, text).hint("For example, ON CONFLICT (column_name)."));
+            }
+            OnConflictAction::DoUpdate(_) if keys.len() > 1 => {
+                return Err(Error::unsupported("ON CONFLICT DO UPDATE that means several partial unique indexes"));
             }
             OnConflictAction::DoUpdate(update) => {
                 let assigned = assigned(target, &update.assignments, &mut declared)?;
@@ -89,18 +95,20 @@ impl Conflict {
             }
         };
         if on.conflict_target.is_some() {
-            target.note_read(keys[0].columns.clone());
+            let read = target.table.columns.iter().map(|column| column.id);
+            target.note_read(read.filter(|id| keys.iter().any(|key| key.reads(*id))).collect::<Vec<_>>());
         }
         target.check_rights(session).await?;
         let mut arbiters = Vec::with_capacity(keys.len());
         for key in keys {
             let query =
-                query::prepare_with(session, &join(target, &key, items.clone(), with)?, &declared, &own).await?;
+                query::prepare_with(session, &join(target, &keyed, &key, items.clone(), with)?, &declared, &own)
+                    .await?;
             declared = query.params().into_iter().map(Some).collect();
             check_condition(&query)?;
             arbiters.push((key, query));
         }
-        Ok(Conflict { arbiters, updates, sets_key, event })
+        Ok(Conflict { arbiters, keyed, updates, sets_key, event })
     }
 
     pub fn queries(&self) -> impl Iterator<Item = &QueryPlan> {
@@ -143,13 +151,15 @@ impl Conflict {
     ) -> Result<Done> {
         let table = &target.table;
         let rows = ingest::check(table, rows)?;
+        let keyed = session.front.cluster.key_values.appended(table, rows.clone()).await?;
+        let keyed = RecordBatch::try_new(self.keyed.schema(), keyed.columns().to_vec()).map_err(internal)?;
         let written = match self.updates {
             false => {
-                let wanted = self.without_conflict(session, target, &rows, params).await?;
+                let wanted = self.without_conflict(session, target, &keyed, params).await?;
                 let rows = taken(&rows, &wanted)?;
                 Written { removed: None, inserted: rows.clone(), rows }
             }
-            true => self.inserted_or_updated(session, target, &rows, params).await?,
+            true => self.inserted_or_updated(session, target, (&rows, &keyed), params).await?,
         };
         let rules = RowRules::of(session, table, Some(&Event::INSERT)).await?;
         refer(rules.as_ref(), &written.inserted)?;
@@ -176,10 +186,10 @@ impl Conflict {
         let mut meets = vec![false; rows.num_rows()];
         let mut keys = Vec::with_capacity(self.arbiters.len());
         for (key, query) in &self.arbiters {
-            for batch in found(session, target, rows, key, query, params).await? {
+            for batch in found(session, target, (&self.keyed, rows), key, query, params).await? {
                 numbers(&batch)?.values().iter().for_each(|number| meets[*number as usize] = true);
             }
-            keys.push((values(&target.table, rows, key)?, HashSet::new()));
+            keys.push((values(&self.keyed, rows, key)?, HashSet::new()));
         }
         let mut wanted = Vec::new();
         for (row, meets) in meets.into_iter().enumerate() {
@@ -198,7 +208,7 @@ impl Conflict {
         &self,
         session: &mut Session,
         target: &Target,
-        rows: &RecordBatch,
+        (rows, keyed): (&RecordBatch, &RecordBatch),
         params: &[ScalarValue],
     ) -> Result<Written> {
         let table = &target.table;
@@ -207,7 +217,7 @@ impl Conflict {
         };
         let rules = RowRules::of(session, table, Some(&self.event)).await?;
         begin(session, rules.as_ref()).await?;
-        let found = found(session, target, rows, key, query, params).await?;
+        let found = found(session, target, (&self.keyed, keyed), key, query, params).await?;
         let found = match found.first() {
             Some(first) => Some(super::concat(&first.schema(), &found)?),
             None => None,
@@ -217,7 +227,7 @@ impl Conflict {
             met.extend(numbers(found)?.values().iter().enumerate().map(|(at, number)| (*number, at)));
         }
         let applies = found.as_ref().map(|found| found.column(ROW_FROM - 1).as_boolean());
-        let values = values(table, rows, key)?;
+        let values = values(&self.keyed, keyed, key)?;
         // Where each written row is: among the incoming ones or, behind them, among those that are updated.
         let (mut places, mut removed, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
         for (row, value) in values.into_iter().enumerate() {
@@ -304,7 +314,7 @@ struct Written {
     inserted: RecordBatch,
 }
 
-fn internal(error: arrow::error::ArrowError) -> Error {
+pub(super) fn internal(error: arrow::error::ArrowError) -> Error {
     Error::internal(error.to_string())
 }
 
@@ -316,43 +326,18 @@ fn under(shape: &Shape<'_>, rows: &RecordBatch) -> Result<RecordBatch> {
     RecordBatch::try_new(shape.schema(), rows.columns().to_vec()).map_err(internal)
 }
 
-/// The keys a conflict is looked for in.
-///
-/// # Errors
-/// `42P10`, or `42704` for a constraint that is not there.
-fn arbiters(table: &TableDef, target: Option<&ConflictTarget>) -> Result<Vec<KeyDef>> {
-    match target {
-        None => Ok(table.keys.clone()),
-        Some(ConflictTarget::OnConstraint(name)) => {
-            let name = crate::sql::session::define::object_name(name).1;
-            let key = table.key(&name).filter(|key| key.kind != KeyKind::Index).cloned();
-            key.map(|key| vec![key]).ok_or_else(|| {
-                let text = format!("constraint \"{name}\" for table \"{}\" does not exist", table.name);
-                Error::new(SqlState::UNDEFINED_OBJECT, text)
-            })
-        }
-        Some(ConflictTarget::Columns(columns)) => {
-            let mut wanted: Vec<ColumnId> = Vec::new();
-            for name in columns.iter().map(fold) {
-                let column = table.column(&name).ok_or_else(|| {
-                    Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{name}\" does not exist"))
-                })?;
-                wanted.push(column.id);
-            }
-            let same = |key: &&KeyDef| {
-                key.columns.iter().all(|id| wanted.contains(id)) && wanted.iter().all(|id| key.columns.contains(id))
-            };
-            table.keys.iter().find(same).map(|key| vec![key.clone()]).ok_or_else(|| {
-                let text = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-                Error::new(SqlState::new("42P10"), text)
-            })
-        }
+/// The table with the columns that its computed keys store.
+fn with_key_columns(table: &Arc<TableDef>) -> Arc<TableDef> {
+    let stored = table.computed_keys().flat_map(|(_, key)| key.columns()).collect::<Vec<_>>();
+    if stored.is_empty() {
+        return Arc::clone(table);
     }
+    Arc::new(TableDef { columns: [table.columns.clone(), stored].concat(), ..TableDef::clone(table) })
 }
 
 /// `SELECT <items> FROM <incoming> AS excluded JOIN <target> ON <keys are equal>`.
-fn join(target: &Target, key: &KeyDef, items: Vec<Expr>, with: Option<&With>) -> Result<Statement> {
-    let names = key.columns.iter().filter_map(|id| target.table.column_by_id(*id)).map(|column| &column.name);
+fn join(target: &Target, keyed: &TableDef, key: &KeyDef, items: Vec<Expr>, with: Option<&With>) -> Result<Statement> {
+    let names = key.columns.iter().filter_map(|id| keyed.column_by_id(*id)).map(|column| &column.name);
     let equal = names.map(|name| format!("excluded.{} = {}", quoted(name), target.column(name)));
     let equal = equal.collect::<Vec<_>>().join(" AND ");
     let sql = format!("SELECT 1 FROM {} AS excluded JOIN {} ON {equal}", quoted(INCOMING), target.in_from());
@@ -364,9 +349,18 @@ fn join(target: &Target, key: &KeyDef, items: Vec<Expr>, with: Option<&With>) ->
     Ok(Statement::Query(Box::new(query)))
 }
 
-async fn own(session: &mut Session, target: &Target, incoming: RecordBatch, only: Vec<Narrowing>) -> Own {
-    let catalog = session.catalog().await;
-    vec![target.relation(&catalog, only), ((None, INCOMING.to_owned()), Relation::Rows(incoming))]
+async fn own(
+    session: &mut Session,
+    target: &Target,
+    keyed: &Arc<TableDef>,
+    incoming: RecordBatch,
+    only: Vec<Narrowing>,
+) -> Own {
+    let (name, mut relation) = target.relation(&*session.catalog().await, only);
+    if let Relation::Target { def, .. } = &mut relation {
+        *def = Arc::clone(keyed);
+    }
+    vec![(name, relation), ((None, INCOMING.to_owned()), Relation::Rows(incoming))]
 }
 
 pub(super) fn empty_rows(table: &TableDef) -> RecordBatch {
@@ -400,14 +394,14 @@ fn columns(table: &TableDef, rows: &RecordBatch, key: &KeyDef) -> Vec<(String, A
 async fn found(
     session: &mut Session,
     target: &Target,
-    rows: &RecordBatch,
+    (keyed, rows): (&Arc<TableDef>, &RecordBatch),
     key: &KeyDef,
     query: &QueryPlan,
     params: &[ScalarValue],
 ) -> Result<Vec<RecordBatch>> {
-    let of_key = columns(&target.table, rows, key);
+    let of_key = columns(keyed, rows, key);
     let only = of_key.iter().filter_map(|(name, values)| Narrowing::to(name, values, VALUES_FEW)).collect();
-    let own = own(session, target, numbered(rows)?, only).await;
+    let own = own(session, target, keyed, numbered(rows)?, only).await;
     let (_, mut stream) = query::rows_with(session, query, &params[..query.params().len()], &own).await?;
     let mut found = Vec::new();
     while let Some(batch) = stream.next().await {

@@ -1,20 +1,23 @@
 //! MERGE: one query over the source and, beside it, the target yields what is to be done for each row: the row's address, the
-//! number of the WHEN clause that applies, and the row as it is to be.
+//! number of the WHEN clause that applies, the row as it is to be and, for triggers, as it is.
 
 use super::assign::{
     Shape, check_literal, check_types, parsed_expr, parsed_query, target_columns, type_literal, type_parameter,
 };
 use super::change::{Scope, address, columns};
-use super::computed::{RowRules, applied, check_given, refer};
+use super::computed::{RowRules, check_given};
+use super::conflict::internal;
 use super::foreign_keys::{KeyEvent, referred_columns, take_away};
 use super::new_row::cast_to;
 use super::returning::FromColumn;
-use super::set::{Assigned, assigned};
+use super::set::{Assigned, assigned, new_row};
 use super::target::{Target, Writing};
+use super::triggers::Event;
 use super::{Done, Kept};
 use crate::cluster::ingest::{Addresses, Met};
 use crate::sql::session::Session;
 use crate::sql::session::define::object_name;
+use crate::sql::session::expression::calls_volatile;
 use crate::sql::session::parse::fold;
 use crate::sql::session::query::{self, QueryPlan};
 use arrow::array::{Array, AsArray, RecordBatch, UInt32Array};
@@ -40,6 +43,8 @@ pub struct MergePlan {
     query: QueryPlan,
     /// What each WHEN clause does; `None` is DO NOTHING.
     actions: Vec<Option<Writing>>,
+    /// What those are to triggers: at most one of each kind.
+    events: Vec<Event>,
     /// Columns that others refer to: read behind the head.
     referred: Vec<ColumnId>,
 }
@@ -135,9 +140,18 @@ pub(super) async fn prepare(
         let values = clauses.iter().map(|clause| new_value(&target, clause, column));
         items.push(cast_to(column, &case(&conditions, values.collect::<Result<_>>()?)?)?);
     }
+    if !target.table.triggers.is_empty() {
+        items.extend(new_row(&target, &[])?);
+    }
+    let event = |writing: Writing| {
+        let updates = clauses.iter().filter(|clause| writing == Writing::Update && clause.action == Some(writing));
+        Event { writing, set: updates.flat_map(|clause| &clause.assigned).map(|set| set.column.id).collect() }
+    };
+    let kinds = [Writing::Insert, Writing::Update, Writing::Delete].into_iter();
+    let events = kinds.filter(|writing| actions.contains(&Some(*writing))).map(event).collect();
     let statement = joined(merge, with, &target, items, Some(Expr::IsNotNull(Box::new(number))))?;
     let query = query::prepare_with(session, &statement, &declared, &own).await?;
-    Ok(MergePlan { target, query, actions, referred })
+    Ok(MergePlan { target, query, actions, events, referred })
 }
 
 fn read(target: &Target, clause: &MergeClause, declared: &mut Vec<Option<PgType>>) -> Result<Clause> {
@@ -148,6 +162,10 @@ fn read(target: &Target, clause: &MergeClause, declared: &mut Vec<Option<PgType>
             return Err(Error::unsupported("WHEN NOT MATCHED BY SOURCE"));
         }
     };
+    // Each column asks it anew.
+    if clause.predicate.as_ref().is_some_and(calls_volatile) {
+        return Err(Error::unsupported("a volatile function in the condition of a WHEN clause"));
+    }
     let (action, assigned) = match &clause.action {
         MergeAction::DoNothing { .. } => (None, Vec::new()),
         MergeAction::Delete { .. } => (Some(Writing::Delete), Vec::new()),
@@ -321,48 +339,62 @@ fn joined(
 pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[ScalarValue]) -> Result<Done> {
     let table = &plan.target.table;
     plan.target.refuse_policies(session, "MERGE").await?;
+    let mut rules = Vec::new();
+    for event in &plan.events {
+        rules.extend(RowRules::of(session, table, Some(event)).await?.map(|of_event| (event.writing, of_event)));
+    }
+    RowRules::begin_all(session, &rules.iter().map(|(_, rules)| rules).collect::<Vec<_>>()).await?;
     let own = plan.target.own(session).await?;
     let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
-    if !table.triggers.is_empty() {
-        return Err(Error::unsupported("MERGE into a table with triggers"));
-    }
-    let rules = RowRules::of(session, table, None).await?;
-    let shape = Shape::new(table, session.times()?);
+    let (shape, width) = (Shape::new(table, session.times()?), table.columns.len());
     let kept = Kept::new(session, false);
-    let (mut met, mut count) = (Met::default(), 0);
-    let (mut removed, mut rows) = (Vec::new(), Vec::new());
+    // What triggers write is not to be met.
+    let mut batches = Vec::new();
     while let Some(batch) = stream.next().await {
         let batch = batch?;
         kept.count(&batch)?;
+        batches.push(batch);
+    }
+    let (mut met, mut count) = (Met::default(), 0);
+    let (mut removed, mut rows) = (Vec::new(), Vec::new());
+    for batch in batches {
         for (number, action) in plan.actions.iter().enumerate() {
-            let Some(writing) = action else { continue };
-            let chosen = chosen(&batch, number)?;
+            let Some(writing) = *action else { continue };
+            let mut chosen = chosen(&batch, number)?;
             if chosen.num_rows() == 0 {
                 continue;
             }
-            count += chosen.num_rows() as u64;
-            if *writing != Writing::Insert {
-                let addresses = Addresses::of(&chosen)?;
-                if met.first(&addresses).len() < addresses.len() {
-                    let hint = "Ensure that not more than one source row matches any one target row.";
-                    let text = "MERGE command cannot affect row a second time";
-                    return Err(Error::new(SqlState::CARDINALITY_VIOLATION, text).hint(hint));
+            if writing != Writing::Insert && met.first(&Addresses::of(&chosen)?).len() < chosen.num_rows() {
+                let hint = "Ensure that not more than one source row matches any one target row.";
+                let text = "MERGE command cannot affect row a second time";
+                return Err(Error::new(SqlState::CARDINALITY_VIOLATION, text).hint(hint));
+            }
+            let part = |nth: usize| {
+                let first = HEAD + plan.referred.len() + nth * width;
+                shape.fit(&chosen.project(&(first..first + width).collect::<Vec<_>>()).map_err(internal)?)
+            };
+            let mut new = (writing != Writing::Delete).then(|| part(0)).transpose()?;
+            let mut old = (writing != Writing::Insert && !table.triggers.is_empty()).then(|| part(1)).transpose()?;
+            let rules = rules.iter().find(|(of, _)| *of == writing).filter(|_| new.is_some() || old.is_some());
+            if let Some((_, rules)) = rules {
+                let left = rules.left(session, old.as_ref(), new).await?;
+                new = (writing != Writing::Delete).then_some(left.rows);
+                if let Some(places) = left.places {
+                    chosen = take_record_batch(&chosen, &places).map_err(internal)?;
+                    old = old.map(|old| take_record_batch(&old, &places)).transpose().map_err(internal)?;
                 }
-                removed.push(addresses);
-                let event = if *writing == Writing::Delete { KeyEvent::Deleted } else { KeyEvent::Updated };
+                rules.written(old.as_ref(), new.as_ref(), false)?;
+            }
+            count += chosen.num_rows() as u64;
+            if writing != Writing::Insert && chosen.num_rows() > 0 {
+                removed.push(Addresses::of(&chosen)?);
+                let event = if writing == Writing::Delete { KeyEvent::Deleted } else { KeyEvent::Updated };
                 let old = plan.referred.iter().copied().zip(chosen.columns()[HEAD..].iter().cloned());
                 take_away(session, table, &old.collect::<Vec<_>>(), event).await?;
             }
-            if *writing != Writing::Delete {
-                let new = (HEAD + plan.referred.len()..chosen.num_columns()).collect::<Vec<_>>();
-                let new = chosen.project(&new).map_err(|error| Error::internal(error.to_string()))?;
-                let new = applied(rules.as_ref(), shape.fit(&new)?).await?;
-                refer(rules.as_ref(), &new)?;
-                rows.push(new);
-            }
+            rows.extend(new);
         }
     }
-    drop(stream);
     let transaction = session.transaction();
     let mut transaction = transaction.lock().await;
     match removed.is_empty() {
@@ -383,5 +415,5 @@ fn chosen(batch: &RecordBatch, number: usize) -> Result<RecordBatch> {
     let numbers = numbers.ok_or_else(|| Error::internal("a clause's number is an integer"))?;
     let is_of = |row: &u32| numbers.is_valid(*row as usize) && numbers.value(*row as usize) as usize == number;
     let rows = (0..batch.num_rows() as u32).filter(is_of).collect::<UInt32Array>();
-    take_record_batch(batch, &rows).map_err(|error| Error::internal(error.to_string()))
+    take_record_batch(batch, &rows).map_err(internal)
 }

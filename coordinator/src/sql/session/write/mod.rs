@@ -2,7 +2,7 @@
 //! it. Batches stay columns all the way.
 //!
 //! `target` the table and its rights · `insert`, `constants` (VALUES without a query), `gather` (many of them in one
-//! write) · `set` SET lists, `element` of their subscripts, `new_row` what they make · `change` UPDATE and DELETE · `merge` · `conflict` ON CONFLICT ·
+//! write) · `set` SET lists, `element` of their subscripts, `new_row` what they make · `change` UPDATE and DELETE · `merge` · `conflict` ON CONFLICT, `arbiters` its keys ·
 //! `returning` · `assign` values to columns · `computed` what each row has of its own · `row_checks` policies ·
 //! `foreign_keys` · `with` parts that write · `view` what goes through one · `renewal` of plans · `rerun` what lost a race, `row_key` avoids most ·
 //! `alone` the only statement of a transaction.
@@ -19,6 +19,7 @@
 //! - Each run has a plan for the table as it is once the statement has its lock: a row keeps columns that were added meanwhile.
 
 mod alone;
+mod arbiters;
 mod assign;
 mod change;
 mod computed;

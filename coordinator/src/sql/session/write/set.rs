@@ -1,14 +1,17 @@
 //! The SET list of UPDATE and of DO UPDATE: which columns get which expressions.
 
-use super::assign::{check_literal, is_default, parsed_expr, type_literal, type_parameter};
+use super::assign::{check_literal, is_default, parsed_expr, parsed_query, type_literal, type_parameter};
 use super::computed::check_given;
 use super::element;
 use super::new_row::cast_to;
 use super::target::Target;
 use crate::sql::session::define::object_name;
-use datafusion::sql::sqlparser::ast::{Assignment, AssignmentTarget, Expr, ObjectName, Query, SetExpr};
+use crate::sql::session::expression::calls_volatile;
+use datafusion::sql::sqlparser::ast::{
+    Assignment, AssignmentTarget, Distinct, Expr, ObjectName, Query, Select, SetExpr, TableFactor,
+};
 use engine::{ColumnDef, PgType, TableDef};
-use proto::{ColumnId, Error, Result, SqlState};
+use proto::{Error, Result, SqlState};
 
 /// One column and its new value.
 pub struct Assigned {
@@ -91,17 +94,7 @@ fn spread(value: &Expr, wanted: usize) -> Result<Vec<Expr>> {
                 _ => return Err(Error::unsupported("this ROW in a SET list")),
             }
         }
-        Expr::Subquery(query) => {
-            let SetExpr::Select(select) = &*query.body else {
-                return Err(Error::unsupported("a set operation as the source of a multiple-column UPDATE"));
-            };
-            let of_column = |index: usize| {
-                let mut one = select.clone();
-                one.projection = vec![select.projection[index].clone()];
-                Expr::Subquery(Box::new(Query { body: Box::new(SetExpr::Select(one)), ..(**query).clone() }))
-            };
-            (0..select.projection.len()).map(of_column).collect()
-        }
+        Expr::Subquery(query) => columns_of(query)?,
         _ => {
             let text = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
@@ -126,6 +119,38 @@ pub fn new_row(target: &Target, assigned: &[Assigned]) -> Result<Vec<Expr>> {
 
 /// Whether a column of any of the table's keys is set.
 pub fn sets_key(table: &TableDef, assigned: &[Assigned]) -> bool {
-    let is_set = |id: &ColumnId| assigned.iter().any(|assigned| assigned.column.id == *id);
-    table.keys.iter().any(|key| key.columns.iter().any(is_set))
+    table.keys.iter().any(|key| assigned.iter().any(|assigned| key.reads(assigned.column.id)))
+}
+
+/// A sub-query for each of its columns. All of them find the same row.
+fn columns_of(query: &Query) -> Result<Vec<Expr>> {
+    let SetExpr::Select(select) = &*query.body else {
+        return Err(Error::unsupported("a set operation as the source of a multiple-column UPDATE"));
+    };
+    let width = select.projection.len();
+    let picks =
+        query.limit_clause.is_some() || query.fetch.is_some() || matches!(select.distinct, Some(Distinct::On(_)));
+    let body = Box::new(SetExpr::Select(Box::new(Select { projection: Vec::new(), ..(**select).clone() })));
+    let without_items = Query { body, ..query.clone() };
+    // Only a column's own value may differ from run to run.
+    if width > 1 && calls_volatile(&without_items) {
+        return Err(Error::unsupported("a volatile function that chooses the row of a multiple-column UPDATE"));
+    }
+    let mut query = query.clone();
+    if picks && width > 1 {
+        let last = (1..=width).map(|place| place.to_string()).collect::<Vec<_>>().join(", ");
+        let order = query.order_by.as_ref().map_or_else(|| "ORDER BY".to_owned(), |order| format!("{order},"));
+        query.order_by = parsed_query(&format!("SELECT 1 {order} {last}"))?.order_by;
+    }
+    let names = (0..width).map(|place| format!("c{place}")).collect::<Vec<_>>();
+    let of_column = |name: &String| {
+        let mut one = parsed_query(&format!("SELECT {name} FROM (SELECT 1) AS row_of_set ({})", names.join(", ")))?;
+        if let SetExpr::Select(select) = one.body.as_mut()
+            && let TableFactor::Derived { subquery, .. } = &mut select.from[0].relation
+        {
+            **subquery = query.clone();
+        }
+        Ok(Expr::Subquery(Box::new(one)))
+    };
+    names.iter().map(of_column).collect()
 }

@@ -2,7 +2,7 @@
 //! table: the view's columns are replaced by what they stand for, and its condition is added. The table is written with the
 //! rights of the view's owner, as it is read.
 
-use super::assign::{parsed_query, quoted};
+use super::assign::{parsed_expr, parsed_query, quoted};
 use crate::cluster::catalog::{CatalogState, Privilege, Relation, ViewDef};
 use crate::sql::pgcatalog::is_of_single_rows;
 use crate::sql::session::Session;
@@ -11,8 +11,8 @@ use crate::sql::session::parse::{Command, Parsed, fold};
 use crate::sql::session::relations::{bound_in, bound_relation};
 use datafusion::sql::sqlparser::ast::{
     Assignment, AssignmentTarget, BinaryOperator, Expr, FromTable, GroupByExpr, Ident, ObjectName, ObjectNamePart,
-    Query, Select, SelectItem, SetExpr, Statement, TableAliasWithoutColumns, TableFactor, TableObject, TableWithJoins,
-    VisitorMut,
+    OnConflict, OnConflictAction, OnInsert, Query, Select, SelectItem, SetExpr, Statement, TableAliasWithoutColumns,
+    TableFactor, TableObject, TableWithJoins, VisitorMut,
 };
 use engine::ast::visit_mut;
 use proto::{Error, Result, SqlState, TableId};
@@ -294,6 +294,13 @@ impl<'a> Shown<'a> {
         self.over_table(selection)?;
         let nested = |expr: Expr| Box::new(Expr::Nested(Box::new(expr)));
         *selection = match (self.condition.clone(), selection.take()) {
+            (Some(own), Some(given)) if self.view.is_barrier => {
+                let mut guarded = parsed_expr("CASE WHEN TRUE THEN TRUE END")?;
+                if let Expr::Case { conditions, .. } = &mut guarded {
+                    (conditions[0].condition, conditions[0].result) = (own, given);
+                }
+                Some(guarded)
+            }
             (Some(own), Some(given)) => {
                 Some(Expr::BinaryOp { left: nested(own), op: BinaryOperator::And, right: nested(given) })
             }
@@ -324,6 +331,13 @@ impl<'a> Shown<'a> {
             Statement::Insert(insert) => {
                 if insert.on.is_some() && !self.is_whole {
                     return Err(Error::unsupported("ON CONFLICT for a view that does not show its table as it is"));
+                }
+                let updates = |on: &OnInsert| {
+                    matches!(on, OnInsert::OnConflict(OnConflict { action: OnConflictAction::DoUpdate(_), .. }))
+                };
+                // The row that it meets may be a hidden one.
+                if self.view.is_barrier && insert.on.as_ref().is_some_and(updates) {
+                    return Err(Error::unsupported("ON CONFLICT DO UPDATE for a view that is a security barrier"));
                 }
                 let width = match insert.source.as_deref().map(|source| &*source.body) {
                     Some(SetExpr::Values(values)) => values.rows.first().map_or(0, |row| row.content.len()),

@@ -6,6 +6,7 @@ use super::super::computed::RowExpressions;
 use super::super::target::Writing;
 use super::old_row::{beside_old, old_column};
 use crate::sql::session::Session;
+use crate::sql::session::expression::calls_volatile;
 use crate::sql::session::parse::fold;
 use crate::sql::session::parse::procedure::{Block, Step};
 use crate::sql::session::procedure::{Record, code_of, spell_out};
@@ -54,6 +55,7 @@ impl Effects {
 
     /// `guard`: only rows for which it is true are meant.
     fn add(&mut self, steps: &[Step], guard: Option<&str>, table: &TableDef, event: Writing) -> Result<()> {
+        guard.map(repeatable).transpose()?;
         for step in steps {
             match step {
                 Step::Assign { variable, value } => {
@@ -133,6 +135,15 @@ pub(super) fn records(table: &TableDef) -> [Record; 2] {
     ["new", "old"].map(|name| Record { name: name.to_owned(), fields: fields() })
 }
 
+/// Of a text that is about to be copied.
+fn repeatable(text: &str) -> Result<Expr> {
+    let expr = parsed_expr(text)?;
+    match calls_volatile(&expr) {
+        true => Err(Error::unsupported("a trigger's function that uses a volatile value twice")),
+        false => Ok(expr),
+    }
+}
+
 fn unknown_variable(name: &str) -> Error {
     Error::new(SqlState::SYNTAX_ERROR, format!("\"{name}\" is not a known variable"))
 }
@@ -183,7 +194,7 @@ impl Fields<'_> {
                     ("old", _) => quoted(&old_column(&field)),
                     _ => self.effects.columns.get(&place).cloned().unwrap_or_else(|| quoted(&field)),
                 };
-                Some(Expr::Nested(Box::new(parsed_expr(&value)?)))
+                Some(Expr::Nested(Box::new(repeatable(&value)?)))
             }
             Expr::Identifier(name) => match fold(name).as_str() {
                 "tg_op" => text(if self.event == Writing::Insert { "INSERT" } else { "UPDATE" }),

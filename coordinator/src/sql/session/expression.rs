@@ -1,0 +1,61 @@
+//! What is to be known of an expression before it is copied, or written into another query: there it must mean the same.
+
+use super::define::object_name;
+use datafusion::logical_expr::Volatility;
+use datafusion::sql::sqlparser::ast::{Expr, Query, Visitor};
+use engine::ast::{Tree, visit, visit_expressions};
+use engine::functions::{FUNCTIONS, volatility};
+use engine::semantics::returns_rows;
+use std::ops::ControlFlow;
+
+/// Whether the expression or a part of it is such a one.
+pub(super) fn any_part(tree: &impl Tree, is_one: impl Fn(&Expr) -> bool) -> bool {
+    visit_expressions(tree, |part| if is_one(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        .is_break()
+}
+
+pub(super) fn is_query(expr: &Expr) -> bool {
+    matches!(expr, Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. })
+}
+
+pub(super) fn has_query(expr: &Expr) -> bool {
+    any_part(expr, is_query)
+}
+
+/// Whether each copy of it would have a value of its own.
+pub(super) fn calls_volatile(tree: &impl Tree) -> bool {
+    any_part(
+        tree,
+        |part| matches!(part, Expr::Function(call) if volatility(&object_name(&call.name).1) == Some(Volatility::Volatile)),
+    )
+}
+
+/// Whether it aggregates, has a window or gives several rows: what it does depends on the query that it stands in.
+pub(super) fn calls_over_rows(expr: &Expr) -> bool {
+    struct Search {
+        depth: usize,
+    }
+    impl Visitor for Search {
+        type Break = ();
+
+        fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+            self.depth += 1;
+            ControlFlow::Continue(())
+        }
+
+        fn post_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
+            self.depth -= 1;
+            ControlFlow::Continue(())
+        }
+
+        fn pre_visit_expr(&mut self, part: &Expr) -> ControlFlow<()> {
+            let Expr::Function(call) = part else { return ControlFlow::Continue(()) };
+            let is_aggregate = FUNCTIONS.aggregate(&object_name(&call.name).1).is_some();
+            match self.depth == 0 && (call.over.is_some() || is_aggregate || returns_rows(part)) {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            }
+        }
+    }
+    visit(expr, &mut Search { depth: 0 }).is_break()
+}
