@@ -117,7 +117,7 @@ impl KeyRows {
 }
 
 /// A column in which equal values have equal bits.
-fn comparable(column: &ArrayRef) -> ArrayRef {
+pub fn comparable(column: &ArrayRef) -> ArrayRef {
     match column.data_type() {
         DataType::Float64 => {
             let canonical = |value: f64| if value.is_nan() { f64::NAN } else { value + 0.0 };

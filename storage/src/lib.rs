@@ -54,6 +54,7 @@ mod segment;
 
 pub use dump::dump_segment;
 pub use error::{SYNC, StorageError};
+pub use keys::comparable;
 pub use log::{Log, LogOptions, Lsn};
 pub use projection::ScanColumn;
 pub use reserve::{RESERVE_BYTES, Reserve};

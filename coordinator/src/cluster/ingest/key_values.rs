@@ -1,6 +1,7 @@
 //! Rows get the columns of their table's computed keys (`engine::computed_key`), whoever writes them.
 
 use arrow::array::{RecordBatch, new_empty_array};
+use arrow::compute::cast;
 use arrow::datatypes::Schema;
 use engine::computed_key::{ComputedKey, KeyPlan};
 use engine::exec::EngineOptions;
@@ -50,7 +51,11 @@ impl KeyValues {
                 _ => columns.extend(Box::pin(self.known(table, oid, key)?.plan.values(&self.engine, &rows)).await?),
             }
         }
-        RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(|error| Error::internal(error.to_string()))
+        // A function may give its texts in another layout than columns have.
+        let columns = columns.iter().zip(&fields).map(|(values, field)| cast(values, field.data_type()));
+        let columns = columns.collect::<Result<Vec<_>, _>>();
+        let batch = columns.and_then(|columns| RecordBatch::try_new(Arc::new(Schema::new(fields)), columns));
+        batch.map_err(|error| Error::internal(error.to_string()))
     }
 
     fn known(&self, table: &TableDef, oid: u32, key: &ComputedKey) -> Result<Arc<Known>> {

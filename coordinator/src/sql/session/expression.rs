@@ -2,7 +2,7 @@
 
 use super::define::object_name;
 use datafusion::logical_expr::Volatility;
-use datafusion::sql::sqlparser::ast::{Expr, Query, Visitor};
+use datafusion::sql::sqlparser::ast::{Expr, Function, FunctionArg, FunctionArguments, Query, Visitor};
 use engine::ast::{Tree, visit, visit_expressions};
 use engine::functions::{FUNCTIONS, volatility};
 use engine::semantics::returns_rows;
@@ -58,4 +58,14 @@ pub(super) fn calls_over_rows(expr: &Expr) -> bool {
         }
     }
     visit(expr, &mut Search { depth: 0 }).is_break()
+}
+
+/// In `f(days => days)` the first is no name of a value, and is not to be visited as one.
+pub(super) fn keep_argument_names(expr: &mut Expr) {
+    let Expr::Function(Function { args: FunctionArguments::List(list), .. }) = expr else { return };
+    for given in &mut list.args {
+        if let FunctionArg::ExprNamed { name: Expr::Identifier(name), arg, operator } = given {
+            *given = FunctionArg::Named { name: name.clone(), arg: arg.clone(), operator: operator.clone() };
+        }
+    }
 }

@@ -48,6 +48,7 @@ pub(super) use relation::alter as alter_relation;
 pub(super) use view::alter as alter_view;
 
 pub(super) use rights::{default_privileges, owned};
+pub(super) use table::new_column;
 pub(super) use table_action::run as table_action;
 
 use super::Session;

@@ -226,7 +226,7 @@ fn id_at(position: usize) -> ColumnId {
     ColumnId(position as u32 + 1)
 }
 
-fn new_column(id: ColumnId, name: &str, ty: &PgType) -> ColumnDef {
+pub fn new_column(id: ColumnId, name: &str, ty: &PgType) -> ColumnDef {
     let name = name.to_owned();
     ColumnDef {
         id,

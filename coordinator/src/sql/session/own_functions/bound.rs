@@ -2,6 +2,7 @@
 
 use crate::cluster::catalog::{ArgumentDef, FunctionDef};
 use crate::sql::session::Session;
+use crate::sql::session::expression::keep_argument_names;
 use crate::sql::session::parse::{Command, Parsed, fold, parse};
 use crate::sql::session::query;
 use crate::sql::session::write::assigns;
@@ -100,6 +101,7 @@ impl VisitorMut for Names<'_> {
     type Break = ();
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        keep_argument_names(expr);
         let find = |name: &Ident| {
             let name = fold(name);
             self.arguments.iter().position(|argument| !name.is_empty() && argument.name == name)

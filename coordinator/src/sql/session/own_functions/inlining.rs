@@ -1,5 +1,5 @@
 //! A function in PL/pgSQL as one expression, so that it can be called for each row, on the nodes too. That takes a function
-//! which only computes: variables, `IF`, `RETURN`, `RAISE EXCEPTION`, and `SELECT … INTO` one variable.
+//! which only computes: variables, `IF`, `CASE`, `RETURN`, `RAISE EXCEPTION`, and `SELECT … INTO` one variable.
 //!
 //! A variable is replaced by the expression it was last given, and what follows an `IF` is written into each of its branches.
 
@@ -7,8 +7,8 @@ use super::bound;
 use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::sql::session::Session;
 use crate::sql::session::define::object_name;
-use crate::sql::session::expression::{any_part, calls_over_rows, calls_volatile};
-use crate::sql::session::parse::procedure::{Query as Asked, Step, parse_block};
+use crate::sql::session::expression::{any_part, calls_over_rows, calls_volatile, keep_argument_names};
+use crate::sql::session::parse::procedure::{Block, Query as Asked, Step, parse_block};
 use crate::sql::session::parse::{Command, fold, parse};
 use crate::sql::session::procedure::code_of;
 use crate::sql::session::write::parsed_expr;
@@ -65,23 +65,29 @@ struct Inliner<'a> {
 impl Inliner<'_> {
     fn function(&mut self) -> Result<String> {
         let block = parse_block(&self.def.body)?;
-        self.require(block.handlers.is_empty())?;
         let mut variables = Variables::from([("found".to_owned(), ("boolean".to_owned(), "false".to_owned()))]);
         for (at, argument) in self.def.arguments.iter().enumerate() {
             variables.insert(argument.name.clone(), (argument.ty.in_sql(), format!("${}", at + 1)));
         }
+        self.block(&block, &[], variables, 0)
+    }
+
+    /// `rest` comes behind it.
+    fn block(&mut self, block: &Block, rest: &[&Step], mut variables: Variables, depth: usize) -> Result<String> {
+        self.require(block.handlers.is_empty())?;
         for declared in &block.declared {
             // A cast to a text of limited length would cut where an assignment fails.
             let ty = declared.ty.to_lowercase();
             let is_limited =
                 (ty.contains("char") || ty.contains("bit")) && !["varchar", "character varying"].contains(&&*ty);
-            let is_argument = self.def.arguments.iter().any(|argument| argument.name == declared.name);
-            self.require(ty != "record" && !ty.contains('%') && !is_limited && !is_argument)?;
+            // It stays known behind its block, so it must not hide anything there.
+            let hides = variables.contains_key(&declared.name) || (depth > 0 && !ty.is_empty());
+            self.require(ty != "record" && !ty.contains('%') && !is_limited && !hides && !declared.not_null)?;
             let value = self.read(declared.value.as_deref().unwrap_or("NULL"), &variables)?;
             variables.insert(declared.name.clone(), (declared.ty.clone(), String::new()));
             self.assign(&mut variables, &declared.name, &value)?;
         }
-        self.value(&block.body.iter().collect::<Vec<_>>(), variables, 0)
+        self.value(&block.body.iter().chain(rest.iter().copied()).collect::<Vec<_>>(), variables, depth)
     }
 
     fn require(&self, holds: bool) -> Result<()> {
@@ -103,6 +109,7 @@ impl Inliner<'_> {
                     self.assign(&mut variables, &into[0], &format!("(SELECT c FROM {query} AS q (c) LIMIT 1)"))?;
                     self.assign(&mut variables, "found", &format!("EXISTS {query}"))?;
                 }
+                Step::Block(block) => return self.block(block, &steps[at + 1..], variables, depth + 1),
                 Step::If(branches) => {
                     let (rest, mut case) = (&steps[at + 1..], String::from("CASE"));
                     for (condition, own) in branches {
@@ -118,7 +125,7 @@ impl Inliner<'_> {
                 Step::Return(Some(value)) => {
                     return Ok(format!("CAST({} AS {})", self.read(value, &variables)?, self.returned().in_sql()));
                 }
-                Step::Raise { level, format, args, code } if level == "EXCEPTION" => {
+                Step::Raise { level, format, args, code, options } if level == "EXCEPTION" && options.is_empty() => {
                     let mut args = args.iter();
                     let mut parts = Vec::new();
                     // `%%` is one that stands for itself.
@@ -156,7 +163,7 @@ impl Inliner<'_> {
         let expr = parsed_expr(value)?;
         self.require(!calls_volatile(&expr) && !any_part(&expr, is_volatile))?;
         let (ty, known) = variables.get_mut(name).ok_or_else(|| refusal(self.def))?;
-        *known = format!("CAST({value} AS {ty})");
+        *known = if ty.is_empty() { value.to_owned() } else { format!("CAST({value} AS {ty})") };
         Ok(())
     }
 
@@ -221,6 +228,11 @@ struct Values<'a> {
 
 impl VisitorMut for Values<'_> {
     type Break = ();
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        keep_argument_names(expr);
+        ControlFlow::Continue(())
+    }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         let arguments = &self.def.arguments;

@@ -3,7 +3,7 @@
 //! `CREATE TABLE AS` of `SELECT … INTO`. `sequence` and `like` read definitions whose options come in any order,
 //! `backup` what reads the past, `relation` what changes names and owners. `frames`, `merge`, `trigger`, `domain`, `comment` and `element` (`SET a[1] = x`) turn
 //! what sqlparser does not read into what it does, as do `clauses` and `grouping`. `table_action` reads the rest of ALTER TABLE.
-//! `position` points errors at their place, `unsupported` names what is not served.
+//! `plpgsql` and `plpgsql_errors` read the blocks of `procedure`. `position` points errors at their place, `unsupported` names what is not served.
 //! `secret` takes passwords out of texts that others may see. `values` reads long lists of
 //! constants.
 
@@ -22,6 +22,8 @@ mod merge;
 mod options;
 mod overriding;
 mod own;
+mod plpgsql;
+mod plpgsql_errors;
 mod position;
 pub mod procedure;
 mod relation;

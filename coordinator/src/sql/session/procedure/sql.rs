@@ -6,6 +6,7 @@ use crate::service::{Outcome, OutputColumn, Prepared, Statement as Text};
 use crate::sql::session::Session;
 use crate::sql::session::define::object_name;
 use crate::sql::session::dispatch::{self, Typed};
+use crate::sql::session::expression::keep_argument_names;
 use crate::sql::session::own_functions::Parameters;
 use crate::sql::session::parse::procedure::Query;
 use crate::sql::session::parse::{Command, Parsed, fold, parse};
@@ -17,7 +18,7 @@ use engine::ast::{visit, visit_mut};
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 #[derive(Clone)]
@@ -27,11 +28,14 @@ pub struct Variable {
     pub value: ScalarValue,
     /// Of a record: its columns.
     pub fields: Option<Vec<Variable>>,
+    /// Those stay, whatever it is given.
+    pub has_row_type: bool,
+    pub not_null: bool,
 }
 
 impl Variable {
     pub fn new(name: &str, ty: PgType, value: ScalarValue) -> Variable {
-        Variable { name: name.to_owned(), ty, value, fields: None }
+        Variable { name: name.to_owned(), ty, value, fields: None, has_row_type: false, not_null: false }
     }
 }
 
@@ -59,6 +63,8 @@ pub struct Scope {
     pub rows_of: Option<FunctionRows>,
     /// What EXCEPTION has caught.
     pub caught: Option<Error>,
+    /// Its name, and which variables are its arguments: `f.a` and `$1` are other names for them.
+    pub function: Option<(String, Range<usize>)>,
 }
 
 /// Rows of a query, and how many it touched.
@@ -196,13 +202,23 @@ impl VisitorMut for Names<'_> {
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         let find = |name: &str| self.scope.variables.iter().rev().find(|variable| variable.name == name);
+        let (function, arguments) = match &self.scope.function {
+            Some((name, places)) => (name.as_str(), &self.scope.variables[places.clone()]),
+            None => ("", &[][..]),
+        };
+        keep_argument_names(expr);
         let found = match &*expr {
             Expr::Identifier(name) => find(&fold(name)).filter(|variable| variable.fields.is_none()).cloned(),
             Expr::Value(value) => match &value.value {
-                Value::Placeholder(name) => find(name).cloned(),
+                Value::Placeholder(name) => {
+                    name[1..].parse::<usize>().ok().and_then(|at| arguments.get(at.checked_sub(1)?)).cloned()
+                }
                 _ => None,
             },
             Expr::CompoundIdentifier(parts) => match parts.as_slice() {
+                [name, argument] if fold(name) == function && find(function).is_none() => {
+                    arguments.iter().find(|variable| variable.name == fold(argument)).cloned()
+                }
                 [record, field] => find(&fold(record)).and_then(|record| {
                     record.fields.as_ref()?.iter().find(|variable| variable.name == fold(field)).cloned()
                 }),

@@ -1,19 +1,20 @@
 //! Values on their way to columns, as PostgreSQL assigns them: what a literal or a parameter becomes, which types fit,
 //! and the form in which a column keeps them.
 
-use crate::sql::session::define::column_type;
+use crate::sql::session::define::{column_type, new_column};
 use crate::sql::session::parameters::declare;
 use crate::sql::session::parse::fold;
 use crate::sql::session::query::QueryPlan;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{Schema, SchemaRef};
+use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{Expr, Query, Statement, Value as Literal};
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use engine::types::{ColumnBuilder, TimeContext, limited_column, numeric};
 use engine::{ColumnDef, PgType, TableDef};
-use proto::{Error, Result, SqlState};
+use proto::{ColumnId, Error, Result, SqlState};
 use std::sync::Arc;
 
 /// # Errors
@@ -214,6 +215,20 @@ pub fn fitted(columns: &[ColumnDef], batch: &RecordBatch, context: TimeContext) 
     let fields = columns.iter().map(|column| column.field().with_nullable(true)).collect::<Vec<_>>();
     let fitted = RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays.collect::<Result<Vec<_>>>()?);
     fitted.map_err(|error| Error::internal(error.to_string()))
+}
+
+/// As [`Shape::fit`], for a variable: a text gets the length of its type.
+///
+/// # Errors
+/// `22001` for one that is too long.
+pub fn fitted_value(ty: &PgType, value: ScalarValue, context: TimeContext) -> Result<ScalarValue> {
+    if !matches!(ty, PgType::Varchar(Some(_)) | PgType::Bpchar(Some(_))) {
+        return Ok(value);
+    }
+    let column = new_column(ColumnId(0), "", ty);
+    let internal = |error: datafusion::error::DataFusionError| Error::internal(error.to_string());
+    ScalarValue::try_from_array(&fitted_column(&column, &value.to_array().map_err(internal)?, context)?, 0)
+        .map_err(internal)
 }
 
 fn fitted_column(column: &ColumnDef, array: &ArrayRef, context: TimeContext) -> Result<ArrayRef> {

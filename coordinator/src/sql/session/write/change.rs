@@ -323,7 +323,7 @@ async fn plan(
     let query = query::prepare_with(session, &scope.query(&target, items)?, declared, &own).await?;
     let declared = query.params().into_iter().map(Some).collect::<Vec<_>>();
     let returning = match returning {
-        Some(items) => Some(Returning::prepare(session, items, &target, &from, &declared).await?),
+        Some(items) => Some(Returning::prepare(session, (items, scope.with), &target, &from, &declared).await?),
         None => None,
     };
     Ok(ChangePlan {

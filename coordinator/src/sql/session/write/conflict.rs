@@ -412,7 +412,8 @@ async fn found(
 
 /// Each row's key as one value that can be compared; `None` with a NULL in it, which equals nothing.
 fn values(table: &TableDef, rows: &RecordBatch, key: &KeyDef) -> Result<Vec<Option<OwnedRow>>> {
-    let columns = columns(table, rows, key).into_iter().map(|(_, values)| values).collect::<Vec<_>>();
+    let columns =
+        columns(table, rows, key).into_iter().map(|(_, values)| storage::comparable(&values)).collect::<Vec<_>>();
     let fields = columns.iter().map(|column| SortField::new(column.data_type().clone())).collect();
     let converter = RowConverter::new(fields).map_err(internal)?;
     let converted = converter.convert_columns(&columns).map_err(internal)?;

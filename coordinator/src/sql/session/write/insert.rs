@@ -181,7 +181,7 @@ pub(super) async fn prepare(
         declared = params.into_iter().map(Some).collect();
     }
     let returning = match &insert.returning {
-        Some(items) => Some(Returning::prepare(session, items, &target, &[], &declared).await?),
+        Some(items) => Some(Returning::prepare(session, (items, with), &target, &[], &declared).await?),
         None => None,
     };
     Ok(InsertPlan { target, source, conflict, returning })

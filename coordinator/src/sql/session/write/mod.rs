@@ -47,7 +47,9 @@ mod view;
 mod with;
 
 pub(super) use alone::Alone;
-pub(super) use assign::{Shape, assigns, fitted, parsed_expr, parsed_query, quoted, sql_type, target_columns};
+pub(super) use assign::{
+    Shape, assigns, fitted, fitted_value, parsed_expr, parsed_query, quoted, sql_type, target_columns,
+};
 pub(super) use computed::{RowExpressions, RowRules, applied};
 pub(super) use constants::is_constant;
 pub(super) use foreign_keys::PendingKeys;

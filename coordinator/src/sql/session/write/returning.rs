@@ -5,13 +5,16 @@ use super::assign::parsed_query;
 use super::target::{Target, reads};
 use crate::service::{OutputColumn, RowStream};
 use crate::sql::session::Session;
+use crate::sql::session::define::object_name;
+use crate::sql::session::expression::calls_volatile;
+use crate::sql::session::parse::fold;
 use crate::sql::session::query::{self, QueryPlan};
 use crate::sql::session::relations::Own;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{Expr, Query, SelectItem, SetExpr, Statement, Visitor};
+use datafusion::sql::sqlparser::ast::{Expr, ObjectName, Query, SelectItem, SetExpr, Statement, Visitor, With};
 use engine::ast;
 use engine::plan::Relation;
 use engine::plan::target::{CHANGED, changed_column};
@@ -40,7 +43,7 @@ impl Returning {
     /// the new rows already.
     pub async fn prepare(
         session: &mut Session,
-        items: &[SelectItem],
+        (items, with): (&[SelectItem], Option<&With>),
         target: &Target,
         from: &[FromColumn],
         declared: &[Option<PgType>],
@@ -58,6 +61,19 @@ impl Returning {
         let mut statement = parsed_query(&format!("SELECT 1 FROM {}", super::assign::quoted(CHANGED)))?;
         if let SetExpr::Select(select) = &mut *statement.body {
             select.projection = items.to_vec();
+        }
+        let parts = with.iter().flat_map(|with| &with.cte_tables);
+        let is_named =
+            |name: &ObjectName| match parts.clone().any(|part| object_name(name) == (None, fold(&part.alias.name))) {
+                true => ControlFlow::Break(()),
+                false => ControlFlow::Continue(()),
+            };
+        if ast::visit_relations(&statement, is_named).is_break() {
+            statement.with = with.cloned();
+            // It runs once more here.
+            if parts.clone().any(|part| calls_volatile(&*part.query)) {
+                return Err(Error::unsupported("a sub-query in RETURNING that reads a volatile WITH query"));
+            }
         }
         if reads(session, &statement, &target.table).await {
             return Err(Error::unsupported("a sub-query in RETURNING that reads the changed table"));

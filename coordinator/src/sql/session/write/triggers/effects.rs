@@ -92,7 +92,7 @@ impl Effects {
                         self.add(steps, Some(&guard), table, event)?;
                     }
                 }
-                Step::Raise { level, format, args, code } if level == "EXCEPTION" => {
+                Step::Raise { level, format, args, code, options } if level == "EXCEPTION" && options.is_empty() => {
                     let mut args = args.iter();
                     let mut parts = Vec::new();
                     // `%%` is one that stands for itself.
