@@ -149,7 +149,11 @@ CREATE FUNCTION count_of_tolls() RETURNS bigint LANGUAGE sql SECURITY DEFINER SE
 -- > INSERT INTO badges VALUES ('ANN', true, 0) ON CONFLICT (lower(holder)) WHERE valid DO UPDATE SET n = badges.n RETURNING holder, n
 -- > SELECT holder FROM valid_badges WHERE 1 / n = 1
 -- > SELECT reloptions FROM pg_class WHERE relname = 'valid_badges'
+-- > SELECT extract(epoch FROM morning) FROM tokyo
 CREATE TABLE badges (holder text, valid boolean, n integer);
 CREATE UNIQUE INDEX ON badges (lower(holder)) WHERE valid;
 INSERT INTO badges VALUES ('Ann', true, 1), ('ann', false, 0);
 CREATE VIEW valid_badges WITH (security_barrier) AS SELECT * FROM badges WHERE valid;
+SET TIME ZONE 'Asia/Tokyo';
+CREATE VIEW tokyo AS SELECT timestamptz '1970-01-01 09:00' AS morning;
+SET TIME ZONE 'UTC';

@@ -196,6 +196,9 @@ pub struct ViewDef {
     /// `security_barrier`: a reader's conditions see only the rows that it shows.
     #[serde(default)]
     pub is_barrier: bool,
+    /// How times among its constants are read; `None`: it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reading: Option<engine::semantics::Reading>,
     pub comment: Option<String>,
 }
 

@@ -93,6 +93,7 @@ fn chunk(id: u32, start: i64, partition: usize) -> Arc<ChunkDef> {
 fn view(oid: u32, name: &str, depends_on: &[u32]) -> ViewDef {
     ViewDef {
         is_barrier: false,
+        reading: None,
         id: TableId(oid),
         database: "postgres".to_owned(),
         schema: "public".to_owned(),

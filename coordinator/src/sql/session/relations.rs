@@ -8,11 +8,10 @@
 use super::parse::shown_frames;
 use super::policies::{Policies, check_not_circular, selection};
 use super::temporary;
-use super::write::parsed_query;
 use crate::cluster::catalog::{CatalogState, ColumnNames, Privilege, Relation as Found, Securable};
 use crate::cluster::txn::{ChangeView, Reads, ReplicaChoice};
 use crate::sql::pgcatalog::{self, SystemCatalog};
-use datafusion::sql::sqlparser::ast::{Expr, Ident, ObjectName, ObjectNamePart, Statement, Value};
+use datafusion::sql::sqlparser::ast::{Expr, Ident, ObjectName, ObjectNamePart, Value};
 use engine::TableDef;
 use engine::continuous::ContinuousDef;
 use engine::functions::sequences::Sequences;
@@ -129,7 +128,8 @@ impl<S: SystemCatalog> StatementRelations<S> {
         let mut hidden =
             if self.catalog.may(&role, found.id(), Privilege::Select) { Vec::new() } else { found.column_names() };
         hidden.retain(|(id, _)| !self.catalog.may_on(&role, object, Privilege::Select, Some(*id)));
-        if guarded.is_none() && hidden.is_empty() {
+        let hides_rows = guarded.is_some() || matches!(found, Found::View(view) if view.is_barrier);
+        if !hides_rows && hidden.is_empty() {
             return self.opened(found);
         }
         let source = unchecked_name(found.id());
@@ -150,7 +150,7 @@ impl<S: SystemCatalog> StatementRelations<S> {
         Relation::Restricted(Arc::new(Restricted {
             query: query.expect("a SELECT of all columns reads back"),
             table: table.cloned(),
-            hides_rows: guarded.is_some(),
+            hides_rows,
             hidden_columns: hidden.into_iter().map(|(_, name)| name).collect(),
             shown_as: self.catalog.described(object),
         }))
@@ -163,18 +163,12 @@ impl<S: SystemCatalog> StatementRelations<S> {
                 let chunks = self.catalog.chunks(def.id).iter().cloned().collect();
                 self.at_replicas(Relation::Table { def: def.clone(), chunks: Arc::new(chunks) }, Some(&self.catalog))
             }
-            Found::View(view) if view.is_barrier => Relation::Restricted(Arc::new(Restricted {
-                query: Statement::Query(Box::new(
-                    parsed_query(&own_text(&view.bound, view.id)).expect("the query of a view reads back"),
-                )),
-                table: None,
-                hides_rows: true,
-                hidden_columns: Vec::new(),
-                shown_as: self.catalog.described(Securable::Relation(view.id)),
-            })),
             Found::View(view) => {
                 let reading = self.catalog.aggregates().get(&view.id).map(|aggregate| aggregate.reading.clone());
-                Relation::View { sql: own_text(&view.bound, view.id), reading }
+                Relation::View {
+                    sql: own_text(&view.bound, view.id),
+                    reading: reading.or_else(|| view.reading.clone()),
+                }
             }
             Found::Sequence(sequence) => pgcatalog::sequence_rows(&self.system, sequence.id),
         }

@@ -117,6 +117,7 @@ impl SystemCatalog for Tutorial {
 
     fn views(&self) -> Vec<View> {
         vec![View {
+            is_barrier: false,
             continuous: None,
             reads: Vec::new(),
             oid: WARM,

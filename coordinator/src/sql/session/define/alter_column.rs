@@ -33,7 +33,7 @@ pub async fn add_column(session: &mut Session, table: &TableDef, ast: &ColumnAst
     let catalog = session.catalog().await;
     policy::check_new_name(&catalog, table, &column.name)?;
     if let Some(text) = &column.default
-        && let Some(bound) = bound_default(session, &catalog, &parsed_expr(text)?)?
+        && let Some(bound) = bound_default(session, &catalog, &parsed_expr(text)?, &column.ty)?
     {
         column.default = Some(bound);
     }
@@ -92,6 +92,9 @@ pub async fn add_column(session: &mut Session, table: &TableDef, ast: &ColumnAst
     }
     for wanted in checks::of_column(ast) {
         let check = checks::add(session, &mut with_column, wanted).await?;
+        if has_rows {
+            super::alter::refuse_violating(session, &with_column, &check).await?;
+        }
         session.change(CatalogChange::AddCheck { table: table.id, check }).await?;
     }
     Ok(())
@@ -196,7 +199,7 @@ pub async fn change_column(
             check_default(table, column)?;
             super::columns::check_no_columns(value)?;
             let catalog = session.catalog().await;
-            let bound = bound_default(session, &catalog, value)?.unwrap_or_else(|| value.to_string());
+            let bound = bound_default(session, &catalog, value, &column.ty)?.unwrap_or_else(|| value.to_string());
             ColumnAlteration { default: Some(Some(bound)), ..ColumnAlteration::default() }
         }
         AlterColumnOperation::DropDefault => {

@@ -6,7 +6,7 @@ use super::keys::{self, COLUMNS_MAX};
 use crate::cluster::catalog::CatalogChange;
 use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
-use crate::sql::session::write::{RowExpressions, parsed_expr, quoted};
+use crate::sql::session::write::{RowExpressions, parsed_expr};
 use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Visitor, VisitorMut};
 use engine::ast::{visit, visit_mut};
 use engine::computed_key::{ComputedKey, KeyPlan};
@@ -33,12 +33,7 @@ pub async fn add(session: &mut Session, table: &TableDef, index: IndexDef, readi
     if catalog.chunks(table.id).is_empty() {
         return session.change(change).await;
     }
-    if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
-        let text = "operation not supported on hypertables that have compression enabled";
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
-    }
-    let items = table.columns.iter().map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ");
-    session.rewrite_table(table, &items, vec![change]).await.map_err(|error| match &error.detail {
+    keys::rewrite_rows(session, table, vec![change]).await.map_err(|error| match &error.detail {
         Some(detail) if error.code == SqlState::UNIQUE_VIOLATION => {
             let key = detail.trim_end_matches(" already exists.");
             Error::new(error.code, format!("could not create unique index \"{name}\""))

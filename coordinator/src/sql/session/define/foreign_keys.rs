@@ -17,7 +17,7 @@ use datafusion::sql::sqlparser::ast::{
     ColumnDef as ColumnAst, ColumnOption, ConstraintReferenceMatchKind, DeferrableInitial, ForeignKeyConstraint,
     ReferentialAction, Statement, TableConstraint,
 };
-use engine::{ColumnDef, ForeignKeyDef, KeyKind, ReferenceAction, TableDef};
+use engine::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 
 /// Those among a column's own constraints.
@@ -246,13 +246,13 @@ pub async fn truncated_with(session: &mut Session, tables: &mut Vec<TableId>, ca
     Ok(())
 }
 
-/// Whether others refer to one of these columns by this key.
+/// Whether others refer to one of these columns by this key, and no other would do.
 pub fn needs_key(catalog: &CatalogState, table: &TableDef, key: &engine::KeyDef) -> bool {
     let others = table.referenced_by.iter().filter_map(|id| catalog.table_by_id(*id));
     let mut keys = others.flat_map(|other| &other.foreign_keys).filter(|other| other.references == table.id);
     let same =
         |columns: &[ColumnId]| columns.len() == key.columns.len() && columns.iter().all(|id| key.columns.contains(id));
-    key.kind != KeyKind::Index && keys.any(|other| same(&other.referenced))
+    keys.any(|other| same(&other.referenced)) && table.keys.iter().filter(|other| same(&other.columns)).count() == 1
 }
 
 /// The constraints of others that refer to a column which goes.

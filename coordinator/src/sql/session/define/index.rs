@@ -6,7 +6,7 @@ use super::computed_key::{self, unqualified};
 use super::names::free_name;
 use super::relation::renamed_part;
 use super::table::{column_of, owned};
-use super::{keys, no_relation, object_name, skip_or};
+use super::{foreign_keys, keys, no_relation, object_name, skip_or};
 use crate::cluster::catalog::{CatalogChange, CatalogState};
 use crate::service::Notice;
 use crate::sql::session::Session;
@@ -166,6 +166,10 @@ pub async fn drop(session: &mut Session, name: &(Option<String>, String), if_exi
         let text = format!("cannot drop index {} because {constraint} requires it", key.name);
         return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text)
             .hint(format!("You can drop {constraint} instead.")));
+    }
+    if foreign_keys::needs_key(&catalog, table, key) {
+        let text = format!("cannot drop index {} because other objects depend on it", key.name);
+        return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
     }
     session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await
 }

@@ -5,7 +5,7 @@
 use super::checks;
 use super::columns::{checked_name, unserved};
 use super::names::free_name;
-use crate::cluster::catalog::{CatalogState, errors};
+use crate::cluster::catalog::{CatalogChange, CatalogState, errors};
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::quoted;
@@ -144,11 +144,30 @@ pub async fn check_rows(session: &mut Session, table: &TableDef, key: &KeyDef) -
     let items = names.iter().map(|name| format!("{name}::text")).collect::<Vec<_>>().join(", ");
     let there = names.iter().map(|name| format!("{name} IS NOT NULL")).collect::<Vec<_>>().join(" AND ");
     let clauses = format!("WHERE {there} GROUP BY {} HAVING count(*) > 1", names.join(", "));
-    let Some(values) = checks::first_row(session, table, &items, &clauses).await? else { return Ok(()) };
+    let Some(values) = checks::first_row(session, table, &items, &clauses).await? else {
+        // The nodes compare what is stored, and rows that are older than a column have its default nowhere.
+        return match columns.iter().any(|column| column.missing.is_some()) {
+            true => rewrite_rows(session, table, Vec::new()).await,
+            false => Ok(()),
+        };
+    };
     let plain = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
     let text = format!("could not create unique index \"{}\"", key.name);
     let detail = format!("Key ({plain})=({}) is duplicated.", values.join(", "));
     Err(Error::new(SqlState::UNIQUE_VIOLATION, text).detail(detail))
+}
+
+/// Writes all rows again, as they are, behind these changes.
+///
+/// # Errors
+/// `0A000` for a hypertable with compression.
+pub async fn rewrite_rows(session: &mut Session, table: &TableDef, changes: Vec<CatalogChange>) -> Result<()> {
+    if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
+        let text = "operation not supported on hypertables that have compression enabled";
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+    }
+    let items = table.columns.iter().map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ");
+    session.rewrite_table(table, &items, changes).await
 }
 
 fn columns(table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {

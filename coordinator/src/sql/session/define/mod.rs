@@ -1,7 +1,7 @@
 //! Definitions: statements that change the catalog. Each only adds changes to the transaction; what they do is undone by
 //! ROLLBACK.
 //!
-//! `columns` types and column definitions · `keys` PRIMARY KEY and UNIQUE · `checks` CHECK and generated columns ·
+//! `columns` types and column definitions · `keys` PRIMARY KEY and UNIQUE · `checks` CHECK and generated columns, `time_constants` in them ·
 //! `foreign_keys` · `sequence` and what takes numbers from one, `identity` · `index`, `computed_key` · `names` where none is given · `table`
 //! CREATE, TRUNCATE · `alter`, `table_action`, `alter_column`, `column_type` · `relation` other names and owners · `drop` tables and views ·
 //! `view` views, `bound` their queries, `materialized`, `continuous` · `enumeration`, `domain` types · `function` · `trigger` · `database` databases, schemas, extensions ·
@@ -35,6 +35,7 @@ mod role;
 mod sequence;
 mod table;
 mod table_action;
+mod time_constants;
 mod trigger;
 mod view;
 

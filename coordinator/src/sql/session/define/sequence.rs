@@ -410,9 +410,14 @@ pub async fn restart_of(session: &mut Session, table: TableId) -> Result<()> {
 }
 
 /// A default as it is kept: what takes numbers from a sequence names it by its oid, so that it may be renamed.
-pub fn bound_default(session: &Session, catalog: &CatalogState, default: &Expr) -> Result<Option<String>> {
+/// `None`: as it was written.
+pub fn bound_default(session: &Session, catalog: &CatalogState, default: &Expr, ty: &PgType) -> Result<Option<String>> {
     super::checks::check_of_one_row(default, "DEFAULT expression")?;
-    let Some(name) = sequence_named(default) else { return Ok(None) };
+    let Some(name) = sequence_named(default) else {
+        let mut bound = default.clone();
+        super::time_constants::bind_value(&mut bound, ty, &session.times()?);
+        return Ok((bound != *default).then(|| bound.to_string()));
+    };
     let name = qualified_name(&name)?;
     match session.find(catalog, &name) {
         // The table might outlive it.

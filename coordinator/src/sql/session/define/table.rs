@@ -6,8 +6,9 @@ use super::{check_exist, checks, foreign_keys, keys, no_relation, not_changeable
 use crate::cluster::catalog::{CatalogChange, CatalogState, Privilege, Relation, SequenceDef};
 use crate::service::{Notice, Outcome};
 use crate::sql::session::Session;
-use crate::sql::session::dispatch::rows_of_any;
+use crate::sql::session::dispatch::{done, rows_of_any};
 use crate::sql::session::parse::{Copied, LikeTable};
+use crate::sql::session::query;
 use crate::sql::session::temporary;
 use crate::sql::session::write::{Shape, parsed_expr};
 use datafusion::sql::sqlparser::ast::{
@@ -34,20 +35,24 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
         let message = "ON COMMIT can only be used on temporary tables";
         return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message));
     }
-    let name = checked_name(name)?;
-    let catalog = session.catalog().await;
+    let (name, catalog) = (checked_name(name)?, session.catalog().await);
+    let tag = if create.query.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
     if create.if_not_exists && catalog.relation(&session.database, &schema, &name).is_some() {
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
-        return Ok(Outcome::Done {
-            tag: if create.query.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" }.to_owned(),
-        });
+        return done(tag);
     }
     let mut filling = None;
     let columns = match &create.query {
         None => create.columns.iter().enumerate().map(|(n, ast)| column(ast, id_at(n))).collect::<Result<Vec<_>>>()?,
         Some(query) => {
-            let (output, stream) = rows_of_any(session, &Statement::Query(query.clone())).await?;
-            filling = Some(stream);
+            let query = Statement::Query(query.clone());
+            let output = if create.with_data.as_ref().is_none_or(|with| with.data) {
+                let (output, stream) = rows_of_any(session, &query).await?;
+                filling = Some(stream);
+                output
+            } else {
+                query::prepare(session, &query, &[]).await?.columns().into()
+            };
             let plain =
                 |(n, column): (usize, &crate::service::OutputColumn)| new_column(id_at(n), &column.name, &column.ty);
             output.iter().enumerate().map(plain).collect()
@@ -89,7 +94,7 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
     if let Some(on_commit @ (OnCommit::Drop | OnCommit::DeleteRows)) = create.on_commit {
         temporary::remember(session, table.id, on_commit);
     }
-    let Some(mut stream) = filling else { return Ok(Outcome::Done { tag: "CREATE TABLE".to_owned() }) };
+    let Some(mut stream) = filling else { return done(tag) };
     let shape = Shape::new(&table, session.times()?);
     let transaction = session.transaction();
     let mut rows = 0;
@@ -112,7 +117,7 @@ async fn add(session: &mut Session, table: &TableDef, sequences: Vec<SequenceDef
 fn bind_defaults(session: &Session, catalog: &CatalogState, table: &mut TableDef) -> Result<()> {
     for column in &mut table.columns {
         if let Some(text) = &column.default
-            && let Some(bound) = sequence::bound_default(session, catalog, &parsed_expr(text)?)?
+            && let Some(bound) = sequence::bound_default(session, catalog, &parsed_expr(text)?, &column.ty)?
         {
             column.default = Some(bound);
         }

@@ -10,12 +10,14 @@ use super::{no_relation, object_name, skip_or};
 use crate::cluster::catalog::{CatalogChange, CatalogState, ColumnNames, Relation, ViewDef, errors};
 use crate::service::Notice;
 use crate::sql::session::Session;
+use crate::sql::session::expression::any_part;
 use crate::sql::session::parse::{ViewChange, fold, is_on};
 use crate::sql::session::query;
 use crate::sql::session::relations::bound_name;
 use crate::sql::session::temporary;
 use crate::sql::session::write::quoted;
-use datafusion::sql::sqlparser::ast::{CreateTableOptions, CreateView, Query, SqlOption, Statement};
+use datafusion::sql::sqlparser::ast::{CreateTableOptions, CreateView, Expr, Query, SqlOption, Statement, Value};
+use engine::semantics::Reading;
 use engine::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,10 +82,21 @@ pub async fn define(session: &mut Session, create: &CreateView) -> Result<TableI
         columns,
         reads,
         is_barrier,
+        reading: has_date(&create.query).then(|| Reading::of(&session.settings())),
         comment: None,
     };
     session.change(if replaces { CatalogChange::ReplaceView(view) } else { CatalogChange::CreateView(view) }).await?;
     Ok(id)
+}
+
+/// Whether one of its texts may be one.
+fn has_date(query: &Query) -> bool {
+    let is_date = |value: &Value| matches!(value, Value::SingleQuotedString(text) if text.bytes().filter(u8::is_ascii_digit).count() > 3);
+    any_part(query, |part| match part {
+        Expr::Value(value) => is_date(&value.value),
+        Expr::TypedString(typed) => is_date(&typed.value.value),
+        _ => false,
+    })
 }
 
 /// # Errors

@@ -21,15 +21,18 @@ pub use run::{Parameters, call};
 use crate::cluster::catalog::{CatalogState, FunctionDef, Privilege, Right, Securable};
 use crate::service::{OutputColumn, Prepared};
 use crate::sql::session::Session;
+use crate::sql::session::define::object_name;
 use crate::sql::session::dispatch::{self, Plan};
 use crate::sql::session::parse::{Command, Parsed};
 use crate::sql::session::write::Write;
 use calls::Calls;
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{Query, Statement};
+use engine::ast::visit_relations;
 use fields::spell_fields;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId};
 use std::collections::{BTreeSet, HashMap};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// Functions and triggers that run statements, within each other.
@@ -48,12 +51,15 @@ pub(super) struct Queries {
     depth: usize,
     /// One of them runs as its owner.
     is_definer: bool,
+    /// Tables for which a trigger runs behind rows of its statement that are not stored yet. In PostgreSQL it would see them.
+    pub unstored: Vec<TableId>,
 }
 
 impl Queries {
     /// The last statement may have been cancelled between two of its parts.
     pub fn begin(&mut self) {
         self.wanted.clear();
+        self.unstored.clear();
         (self.depth, self.is_definer) = (0, false);
     }
 }
@@ -70,6 +76,27 @@ impl Session {
             ));
         }
         if catalog.may_on(role, function, Privilege::Execute, None) { Ok(()) } else { Err(catalog.denied(function)) }
+    }
+
+    /// Of a statement within a function.
+    ///
+    /// # Errors
+    /// `0A000` when it names a table that lacks rows which it should see.
+    pub(super) async fn check_stored(&mut self, parsed: &Parsed) -> Result<()> {
+        let (Command::Sql(statement), false) = (&parsed.command, self.functions.unstored.is_empty()) else {
+            return Ok(());
+        };
+        let catalog = self.catalog().await;
+        let named = visit_relations(statement, |name| match self.find(&catalog, &object_name(name)) {
+            Some(table) if self.functions.unstored.contains(&table.id()) => ControlFlow::Break(table.name().to_owned()),
+            _ => ControlFlow::Continue(()),
+        });
+        named.break_value().map_or(Ok(()), |table| {
+            Err(Error::unsupported(format!(
+                "this statement over several rows of \"{table}\", whose trigger reads them,"
+            ))
+            .hint("Declare its function STABLE if the rows may be seen as they were before the statement."))
+        })
     }
 
     /// The queries of all functions that may be called, where they are not known yet.

@@ -263,6 +263,7 @@ pub async fn execute(session: &mut Session, parsed: Parsed, mut params: Paramete
     let parsed = Arc::new(parsed);
     let parsed = session.with_own_types(&parsed).await?.unwrap_or(parsed);
     let parsed = session.with_values_of_functions(&parsed, &mut params).await?.unwrap_or(parsed);
+    session.check_stored(&parsed).await?;
     let declared = params.iter().map(|(ty, _)| Some(ty.clone())).collect::<Vec<_>>();
     let Typed { params: types, columns, plan } = Box::pin(dispatch::prepare(session, &parsed, &declared)).await?;
     let statement = Text { text: parsed.text.as_str().into(), interruptible: true, body: None };

@@ -27,7 +27,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 use engine::plan::{PlanNode, Title};
 use engine::security::PolicyCommand;
-use engine::{ColumnDef, PgType};
+use engine::{ColumnDef, ColumnSource, PgType};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState};
 
@@ -232,7 +232,12 @@ pub(super) async fn update(
     let (new, read) = NewRow::of(&target, &assigned, &declared)?;
     let catalog = session.catalog().await;
     let mut referred = referred_columns(&catalog, &target.table);
-    if !changes_any && !assigned.iter().any(|assigned| referred.contains(&assigned.column.id)) {
+    let is_computed =
+        |column: &ColumnDef| referred.contains(&column.id) && matches!(column.source, ColumnSource::Computed(_));
+    if !changes_any
+        && !target.table.columns.iter().any(is_computed)
+        && !assigned.iter().any(|assigned| referred.contains(&assigned.column.id))
+    {
         referred.clear();
     }
     let items = [located(&target)?, columns(&target, &referred)?, old(&target, &event)?, read].concat();

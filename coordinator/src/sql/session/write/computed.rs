@@ -175,6 +175,8 @@ impl RowRules {
         table: &Arc<TableDef>,
         event: Option<&Event>,
     ) -> Result<Option<Arc<RowRules>>> {
+        let is_replica = || session.variables.raw("session_replication_role") == "replica";
+        let event = event.filter(|_| table.triggers.is_empty() || !is_replica());
         let is_computed = |column: &ColumnDef| matches!(column.source, ColumnSource::Computed(_));
         let fires = |trigger: &&TriggerDef| event.is_some_and(|event| event.fires(trigger));
         let fired = table.triggers.iter().filter(fires).collect::<Vec<_>>();
@@ -296,6 +298,7 @@ impl RowRules {
         for rules in all {
             rules.triggers.begin(session).await?;
         }
+        session.fired.lock().has_unstored_rows = false;
         for rules in all.iter().rev().filter(|rules| rules.triggers.has_end()) {
             rules.fired.lock().note_statement(rules);
         }

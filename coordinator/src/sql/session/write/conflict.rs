@@ -8,6 +8,7 @@
 use super::arbiters::arbiters;
 use super::assign::{Shape, parsed_expr, parsed_query, quoted};
 use super::computed::{RowRules, begin, refer};
+use super::foreign_keys::{KeyEvent, take_away};
 use super::row_checks::RowChecks;
 use super::set::{assigned, new_row, sets_key};
 use super::target::{Target, Writing};
@@ -29,7 +30,7 @@ use datafusion::sql::sqlparser::ast::{
 use engine::plan::target::{INCOMING, Narrowing};
 use engine::plan::{PlanNode, Relation, Value};
 use engine::security::PolicyCommand;
-use engine::{KeyDef, PgType, TableDef};
+use engine::{ColumnSource, KeyDef, PgType, TableDef};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState};
 use std::collections::{HashMap, HashSet};
@@ -39,7 +40,7 @@ use std::sync::Arc;
 pub(in crate::sql::session) const NUMBER: &str = "\0n";
 /// So many different values of a column are looked for one by one; of more, their range.
 const VALUES_FEW: usize = 16;
-/// Of DO UPDATE's query: number, address, whether WHERE holds; then the row as it is to be and, for triggers and policies, as it is.
+/// Of DO UPDATE's query: number, address, whether WHERE holds; then the row as it is to be and, for triggers, policies and foreign keys, as it is.
 const ROW_FROM: usize = 5;
 
 pub struct Conflict {
@@ -284,6 +285,10 @@ impl Conflict {
             }
             rules.written(old.as_ref(), Some(&new), false)?;
         }
+        if let Some(old) = &old {
+            let columns = table.columns.iter().map(|column| column.id).zip(old.columns().iter().cloned());
+            take_away(session, table, &columns.collect::<Vec<_>>(), KeyEvent::Updated).await?;
+        }
         RowChecks::of(session, target, PolicyCommand::Update, Clause::Check).await?.check(&new).await?;
         let inserted = places.iter().copied().filter(|place| *place < first).collect::<UInt32Array>();
         let all = super::concat(&shape.schema(), &[under(&shape, rows)?, new])?;
@@ -293,7 +298,14 @@ impl Conflict {
 
 /// Whether the row as it was is wanted.
 fn needs_old(table: &TableDef, event: &Event) -> bool {
-    table.security.is_enabled || table.triggers.iter().any(|trigger| event.fires(trigger))
+    let is_of_key = |id: &ColumnId| table.keys.iter().any(|key| key.columns.contains(id));
+    // A trigger or a generated column may change a key that is not set.
+    let may_change_key = event.set.iter().any(is_of_key)
+        || !table.triggers.is_empty()
+        || table.columns.iter().any(|column| column.source != ColumnSource::Given);
+    (may_change_key && !table.referenced_by.is_empty())
+        || table.security.is_enabled
+        || table.triggers.iter().any(|trigger| event.fires(trigger))
 }
 
 /// What WHERE says is a boolean.

@@ -29,6 +29,7 @@ use engine::semantics::returns_rows;
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use std::sync::Arc;
 
 pub struct InsertPlan {
     pub target: Target,
@@ -317,17 +318,28 @@ pub(super) async fn run(
             let rows = constant_rows(session, insert, plan, constants, params)?;
             let rules = RowRules::of(session, &plan.target.table, Some(&Event::INSERT)).await?;
             begin(session, rules.as_ref()).await?;
-            let rows = inserted(session, rules.as_ref(), rows).await?;
-            RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?.check(&rows).await?;
-            refer(rules.as_ref(), &rows)?;
-            let kept = Kept::new(session, false);
-            kept.count(&rows)?;
-            let rows = store(session, &plan.target.table, rows).await?;
-            Ok(Done { rows, kept })
+            let (kept, mut count) = (Kept::new(session, false), 0);
+            for rows in in_turn(rules.as_ref(), &rows) {
+                let rows = inserted(session, rules.as_ref(), rows).await?;
+                RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?.check(&rows).await?;
+                refer(rules.as_ref(), &rows)?;
+                kept.count(&rows)?;
+                count += store(session, &plan.target.table, rows).await?;
+                session.fired.lock().has_unstored_rows = false;
+            }
+            Ok(Done { rows: count, kept })
         }
         Source::Query { plan: query, reads_target } => {
             Box::pin(run_query(session, plan, query, *reads_target, params)).await
         }
+    }
+}
+
+/// One by one where a trigger is to see those before; else all at once.
+fn in_turn(rules: Option<&Arc<RowRules>>, rows: &RecordBatch) -> Vec<RecordBatch> {
+    match rules.is_some_and(|rules| rules.triggers().see_earlier_rows()) {
+        true => (0..rows.num_rows()).map(|at| rows.slice(at, 1)).collect(),
+        false => vec![rows.clone()],
     }
 }
 
@@ -392,11 +404,14 @@ async fn run_query(
     }
     let mut rows = 0;
     while let Some(batch) = stream.next().await {
-        let batch = inserted(session, rules.as_ref(), shape.fit(&batch?)?).await?;
-        checks.check(&batch).await?;
-        refer(rules.as_ref(), &batch)?;
-        kept.keep(&batch)?;
-        rows += transaction.lock().await.write(table, batch).await?;
+        for batch in in_turn(rules.as_ref(), &shape.fit(&batch?)?) {
+            let batch = inserted(session, rules.as_ref(), batch).await?;
+            checks.check(&batch).await?;
+            refer(rules.as_ref(), &batch)?;
+            kept.keep(&batch)?;
+            rows += transaction.lock().await.write(table, batch).await?;
+            session.fired.lock().has_unstored_rows = false;
+        }
     }
     if !table.keys.is_empty() {
         transaction.lock().await.settle().await?;

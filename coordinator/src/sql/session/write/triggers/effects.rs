@@ -6,7 +6,7 @@ use super::super::computed::RowExpressions;
 use super::super::target::Writing;
 use super::old_row::{beside_old, old_column};
 use crate::sql::session::Session;
-use crate::sql::session::expression::calls_volatile;
+use crate::sql::session::expression::{calls_over_rows, calls_volatile};
 use crate::sql::session::parse::fold;
 use crate::sql::session::parse::procedure::{Block, Step};
 use crate::sql::session::procedure::{Record, code_of, spell_out};
@@ -122,6 +122,9 @@ impl Effects {
     /// An expression with the row's columns in the place of NEW's fields.
     fn read(&self, text: &str, table: &TableDef, event: Writing) -> Result<String> {
         let mut expr = parsed_expr(text)?;
+        if calls_over_rows(&expr) {
+            return Err(Error::unsupported("a trigger's function that aggregates"));
+        }
         spell_out(&mut expr, &records(table))?;
         match visit_mut(&mut expr, &mut Fields { effects: self, table, event, is_condition: false }) {
             ControlFlow::Break(error) => Err(error),

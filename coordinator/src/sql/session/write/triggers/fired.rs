@@ -13,6 +13,8 @@ use std::sync::Arc;
 pub struct Fired {
     rows: Vec<Rows>,
     statements: Vec<Arc<RowRules>>,
+    /// The statement has rows behind their BEFORE triggers that no query sees yet.
+    pub has_unstored_rows: bool,
 }
 
 struct Rows {
@@ -34,6 +36,7 @@ impl Fired {
     }
 
     pub fn put_back(&mut self, earlier: Fired) {
+        self.has_unstored_rows = earlier.has_unstored_rows;
         self.rows.splice(0..0, earlier.rows);
         self.statements.splice(0..0, earlier.statements);
     }
@@ -63,7 +66,7 @@ impl Fired {
 /// # Errors
 /// Of the functions.
 pub async fn settle(session: &mut Session) -> Result<bool> {
-    let Fired { rows, statements } = std::mem::take(&mut *session.fired.lock());
+    let Fired { rows, statements, .. } = std::mem::take(&mut *session.fired.lock());
     let any = !rows.is_empty() || !statements.is_empty();
     for Rows { rules, old, new, .. } in &rows {
         let (old, new) = (old.as_ref(), new.as_ref());

@@ -67,6 +67,17 @@ impl RowFunction {
         })
     }
 
+    /// Whether, by its text, it would see in PostgreSQL what its statement has done to the rows before this one.
+    pub fn sees_earlier_rows(&self) -> bool {
+        let (body, table) = (self.function.body.to_lowercase().replace('"', ""), self.table.name.to_lowercase());
+        let words =
+            body.split(|c: char| !c.is_alphanumeric() && !matches!(c, '_' | '.')).filter(|word| !word.is_empty());
+        let names_table = |(before, word): (&str, &str)| {
+            ["from", "join", "update", "using"].contains(&before) && word.rsplit('.').next() == Some(&table)
+        };
+        self.function.volatility == 'v' && words.clone().zip(words.skip(1)).any(names_table)
+    }
+
     /// For which rows it runs.
     pub async fn is_meant(&self, old: Option<&RecordBatch>, new: Option<&RecordBatch>) -> Result<Vec<bool>> {
         let rows = new.or(old).ok_or_else(|| Error::internal("a trigger without a row"))?;
@@ -112,11 +123,19 @@ impl RowFunction {
         shape: &Shape<'_>,
     ) -> Result<Left> {
         let is_meant = self.is_meant(old, new).await?;
+        let follows_others = session.fired.lock().has_unstored_rows;
         let (mut rows, mut places) = (Vec::new(), Vec::new());
         for (at, is_meant) in is_meant.iter().enumerate() {
             let (before, after) = (old.map(|old| row(old, at)).transpose()?, new.map(|new| row(new, at)).transpose()?);
             let returned = match is_meant {
-                true => self.run(session, before, after).await?,
+                true => {
+                    let would_see = self.function.volatility == 'v' && (follows_others || at > 0);
+                    let outer = session.functions.unstored.len();
+                    session.functions.unstored.extend(would_see.then_some(self.table.id));
+                    let returned = self.run(session, before, after).await;
+                    session.functions.unstored.truncate(outer);
+                    returned?
+                }
                 false => after.or(before),
             };
             if let Some(returned) = returned {

@@ -159,6 +159,11 @@ impl Triggers {
         self.before.iter().any(|before| matches!(before, Before::Function(_)))
     }
 
+    /// Whether each row must be stored before the triggers of the next one run.
+    pub fn see_earlier_rows(&self) -> bool {
+        self.before.iter().any(|before| matches!(before, Before::Function(function) if function.sees_earlier_rows()))
+    }
+
     /// What they make of rows without a session at hand.
     ///
     /// # Errors
@@ -214,6 +219,7 @@ impl Triggers {
                 Some(before) => places.values().iter().map(|place| before.value(*place as usize)).collect(),
             });
         }
+        session.fired.lock().has_unstored_rows = true;
         Ok(left)
     }
 }
