@@ -23,6 +23,7 @@
 //! | `92bcf52` | continuous aggregates, summaries of hyperfunctions, records of jobs' runs |
 //! | `828fa8b` | row-level policies, privileges on columns and functions, further dimensions; `money`, `timetz`, nested arrays |
 //! | `9065d92` | functions run as their owner and with settings, foreign keys can be deferred; `numeric` of up to 1,000 digits |
+//! | `240a223` | unique indexes that are partial or over expressions; views keep `security_barrier` and their zone |
 //!
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
@@ -38,9 +39,9 @@ use std::fs::{File, create_dir_all, read_to_string};
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-const RELEASES: [&str; 12] = [
+const RELEASES: [&str; 13] = [
     "81e22bd", "b8da413", "fcc8d7d", "18753da", "68de591", "c07ed91", "57d6938", "5535502", "84afa75", "92bcf52",
-    "828fa8b", "9065d92",
+    "828fa8b", "9065d92", "240a223",
 ];
 
 const FIRST_WITH_BACKUP: usize = 8;
