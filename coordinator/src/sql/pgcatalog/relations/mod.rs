@@ -11,6 +11,7 @@ mod dependencies;
 mod domains;
 mod enums;
 mod functions;
+mod index_rows;
 mod jobs;
 mod model;
 mod objects;

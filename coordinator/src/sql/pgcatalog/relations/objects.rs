@@ -2,7 +2,7 @@
 
 use super::model::{Class, Names, What, classes, indexes, schemas};
 use super::sequences::{identity, shown_default};
-use super::{attached, domains, enums, oids, recorded};
+use super::{attached, domains, enums, index_rows, oids, recorded};
 use crate::sql::pgcatalog::schema::{self, Filler};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
@@ -16,7 +16,7 @@ pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Op
         "pg_class" => class_rows(fill, catalog),
         "pg_attribute" => attributes(fill, catalog),
         "pg_attrdef" => defaults(fill, catalog),
-        "pg_index" => index_rows(fill, catalog),
+        "pg_index" => index_rows::rows(fill, catalog),
         "pg_constraint" => constraints(fill, catalog),
         "pg_inherits" => inherits(fill, catalog),
         "pg_trigger" => attached::triggers(fill, catalog),
@@ -356,45 +356,6 @@ fn defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows
 }
 
-fn index_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let mut rows = Vec::new();
-    let operators: Vec<(i64, i64)> = recorded_opclasses();
-    for table in catalog.tables() {
-        for index in indexes(&table) {
-            let count = index.columns.len() as i64;
-            let type_at =
-                |position: usize| position.checked_sub(1).map_or(PgType::Text.oid(), |at| table.columns[at].ty.oid());
-            let types = || index.columns.iter().map(|(position, _)| i64::from(type_at(*position)));
-            let operator = |ty: i64| operators.iter().find(|(input, _)| *input == ty).map_or(0, |(_, oid)| *oid);
-            let computed = (0..index.columns.len()).filter(|at| index.columns[*at].0 == 0);
-            let expressions = computed.filter_map(|at| index.item(&table, at, false)).collect::<Vec<_>>().join(", ");
-            let condition = index.named.as_ref().and_then(|named| named.condition.as_ref());
-            rows.push(fill.row([
-                ("indexprs", if expressions.is_empty() { Value::Null } else { Value::text(&expressions) }),
-                ("indpred", condition.map_or(Value::Null, |condition| Value::text(format!("({condition})")))),
-                ("indexrelid", int(index.oid)),
-                ("indrelid", int(table.id.0)),
-                ("indnatts", Value::Int(count)),
-                ("indnkeyatts", Value::Int(count)),
-                ("indisunique", Value::Bool(index.key.is_some())),
-                ("indisprimary", Value::Bool(index.key == Some(KeyKind::Primary))),
-                ("indimmediate", Value::Bool(true)),
-                ("indisvalid", Value::Bool(true)),
-                ("indisready", Value::Bool(true)),
-                ("indislive", Value::Bool(true)),
-                ("indkey", Value::array(index.columns.iter().map(|(position, _)| Value::Int(*position as i64)))),
-                ("indcollation", Value::array(index.columns.iter().map(|_| Value::Int(0)))),
-                ("indclass", Value::array(types().map(operator).map(Value::Int))),
-                (
-                    "indoption",
-                    Value::array(index.columns.iter().map(|(_, down)| Value::Int(if *down { 3 } else { 0 }))),
-                ),
-            ]));
-        }
-    }
-    rows
-}
-
 /// PRIMARY KEY, UNIQUE, CHECK and FOREIGN KEY.
 fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let schemas = Names::schemas(catalog);
@@ -478,12 +439,6 @@ fn action(action: ReferenceAction) -> char {
         ReferenceAction::SetNull => 'n',
         ReferenceAction::SetDefault => 'd',
     }
-}
-
-/// `(input type, operator class)` of the B-tree defaults.
-fn recorded_opclasses() -> Vec<(i64, i64)> {
-    let rows = schema::static_rows("pg_opclass").filter(|row| row[1] == "403");
-    rows.filter_map(|row| Some((row[6].parse().ok()?, row[0].parse().ok()?))).collect()
 }
 
 fn inherits(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
