@@ -6,7 +6,7 @@ use super::columns::{checked_name, column, column_type, numbered};
 use super::policy;
 use super::sequence::{self, Numbered, bound_default, settings};
 use super::table::{column_of, no_column};
-use super::{foreign_keys, keys, skip_or, view};
+use super::{foreign_keys, keys, skip_or, time_constants, view};
 use crate::cluster::catalog::{CatalogChange, ColumnAlteration, sequence_of};
 use crate::cluster::txn::locks::Mode;
 use crate::service::Notice;
@@ -16,8 +16,7 @@ use crate::sql::session::parse::{Command, fold, parse};
 use crate::sql::session::prepared;
 use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{self, Write, parsed_expr, quoted};
-use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Expr, Ident, Value as Literal};
+use datafusion::sql::sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Expr, Ident};
 use engine::types::TimeContext;
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{Error, Result, SqlState};
@@ -116,33 +115,18 @@ async fn filling(session: &mut Session, column: &ColumnDef) -> Result<Filling> {
         return Ok(Filling::Each);
     }
     let Some(default) = &column.default else { return Ok(Filling::None) };
-    let expression = parsed_expr(default)?;
-    if let Some(text) = literal_text(&expression) {
-        engine::types::parse_scalar(&column.ty, &text, &TimeContext::UTC)?;
-        return Ok(Filling::Same(text));
-    }
-    if sequence_of(default).is_some() || calls_volatile(&expression) {
+    if sequence_of(default).is_some() || calls_volatile(&parsed_expr(default)?) {
         return Ok(Filling::Each);
     }
-    let text = format!("CAST(CAST({default} AS {}) AS text)", column.ty.in_sql());
-    Ok(match prepared::constant(session, &text, &PgType::Text).await? {
-        ScalarValue::Utf8(Some(text)) => Filling::Same(text),
-        _ => Filling::None,
-    })
-}
-
-fn literal_text(expr: &Expr) -> Option<String> {
-    match expr {
-        Expr::Value(value) => match &value.value {
-            Literal::Number(digits, _) => Some(digits.clone()),
-            Literal::SingleQuotedString(text) | Literal::EscapedStringLiteral(text) => Some(text.clone()),
-            Literal::Boolean(value) => Some(value.to_string()),
-            _ => None,
-        },
-        Expr::Cast { expr, .. } | Expr::Nested(expr) => literal_text(expr),
-        Expr::UnaryOp { op, expr } if op.to_string() == "-" => Some(format!("-{}", literal_text(expr)?)),
-        _ => None,
+    // A cast would cut a text that is too long.
+    let ty = if matches!(column.ty, PgType::Varchar(_) | PgType::Bpchar(_)) { &PgType::Text } else { &column.ty };
+    let value = prepared::constant(session, default, ty).await?;
+    if value.is_null() {
+        return Ok(Filling::None);
     }
+    let text = time_constants::plain_text(&value, ty)?;
+    engine::types::parse_scalar(&column.ty, &text, &TimeContext::UTC)?;
+    Ok(Filling::Same(text))
 }
 
 pub async fn drop_columns(
