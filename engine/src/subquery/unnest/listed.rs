@@ -1,7 +1,7 @@
 //! `LATERAL (VALUES ('a', a), ('b', b))`, which turns columns into rows: each outer row is repeated with the numbers of the
 //! listed rows, and the number picks the values.
 
-use super::super::outer::from_outside;
+use super::super::outer::{from_outside, refers};
 use super::super::{extended, projected};
 use super::Numbers;
 use crate::PgType;
@@ -25,7 +25,8 @@ pub fn repeated(left: &LogicalPlan, right: &LogicalPlan, numbers: &Numbers) -> R
         let mut branches = Vec::with_capacity(rows.len());
         for (place, row) in (0_i32..).zip(&rows) {
             let value = from_outside(row[at].clone(), outer)?;
-            if value.get_type(outer)? != *field.data_type() {
+            // A sub-query in it that uses the outer row needs that row to be bound.
+            if refers(&value, outer)? || value.get_type(outer)? != *field.data_type() {
                 return Ok(None);
             }
             branches.push((Box::new(Expr::Column(number.clone()).eq(lit(place))), Box::new(value)));
