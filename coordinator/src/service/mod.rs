@@ -1,5 +1,5 @@
 //! The contract between front ends and SQL: connect, prepare, execute, cancel; and how a client proves who it is: `access`
-//! rules, `scram` passwords, `audit` who came and went.
+//! rules, `scram` passwords, `audit` who came and went. `input` checks what clients send, whatever their protocol.
 //!
 //! A front end knows messages, formats and connections; SQL knows statements, transactions and roles. Neither knows the
 //! other: front ends call [`Frontdoor`] and [`Conversation`], `sql::session` implements them, and tests put a fake there. So this
@@ -15,6 +15,7 @@ pub(crate) mod cancel;
 mod configuration;
 mod conversation;
 mod copy_files;
+pub mod input;
 mod notice;
 mod notification;
 mod offer;

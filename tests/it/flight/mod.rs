@@ -1,7 +1,7 @@
 //! Arrow Flight SQL on the SQL port: the scripts of `tests/slt` give the same rows as over the PostgreSQL wire, and what only
 //! Flight has does what it says.
 
-mod client;
+pub mod client;
 mod nodes;
 
 use crate::cluster::{Cluster, Process, Shape, binary, reference, scratch_dir};

@@ -31,6 +31,11 @@ async fn a_point_that_comes_again_gets_the_later_values() {
     port.post("/write", &[], "m,a=1,b=2 y=3,z=4i 5\nm x=9 5").is(204, "");
     assert_eq!(session.lines("SELECT x, y, z FROM m ORDER BY x").await, ["2|3|4", "7||", "8||", "9||"]);
 
+    session.run("CREATE TYPE mood AS ENUM ('good', 'bad'); ALTER TABLE m ADD COLUMN mood mood").await;
+    port.post("/write", &[], "m mood=\"bad\" 5").is(204, "");
+    port.post("/write", &[], "m mood=\"other\" 5").is(400, "invalid input value for enum");
+    assert_eq!(session.value("SELECT mood FROM m WHERE x = 9").await, "bad");
+
     session.run("CREATE TABLE own (time timestamptz, id uuid, v real CHECK (v > 0), n smallint DEFAULT 4)").await;
     port.post("/write", &[], "own,id=C4CA4238A0B923820DCC509A6F75849B v=1.5 0").is(204, "");
     port.post("/write", &[], "m x=10 10\nown v=-1").is(400, "check constraint");

@@ -2,6 +2,7 @@
 
 mod access;
 mod clients;
+mod front_ends;
 mod members;
 mod strangers;
 

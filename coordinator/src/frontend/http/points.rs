@@ -170,12 +170,12 @@ impl Points {
                 SingleRowListArrayBuilder::new(incoming(&values.slice(first, count), &sent_as, &context)?)
                     .build_list_scalar(),
             );
-            sources.push(format!(
-                "unnest(${}::{}[])::{} AS {name}",
-                arrays.len(),
-                sent_as.in_sql(),
-                column.ty.in_sql()
-            ));
+            // An enum's name may not be on the search path; its column takes the text as it is.
+            let cast = match column.ty.innermost().0 {
+                PgType::Enum(_) => String::new(),
+                _ => format!("::{}", column.ty.in_sql()),
+            };
+            sources.push(format!("unnest(${}::{}[]){cast} AS {name}", arrays.len(), sent_as.in_sql()));
             updates.extend(
                 (!KEY.contains(&column.name.as_str()))
                     .then(|| format!("{name} = coalesce(excluded.{name}, known.{name})")),

@@ -1,8 +1,9 @@
-//! The door while leadership comes and goes: open when this coordinator leads, else it says who does.
+//! The door while leadership comes and goes: open when this coordinator leads, else it says who does. All front ends
+//! come in here, so this is where their sessions get the checks of `service::input`.
 
 use super::front::{Front, Load};
 use crate::cluster::txn::Coordinator;
-use crate::service::{Authentication, Conversation, Frontdoor, Startup};
+use crate::service::{Authentication, Conversation, Frontdoor, Startup, input};
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use proto::tls::Origin;
@@ -74,6 +75,9 @@ impl Frontdoor for Gate {
     }
 
     fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn Conversation>>> {
-        Box::pin(async move { self.front()?.connect(startup).await })
+        Box::pin(async move {
+            let front = self.front()?;
+            input::connect(&*front, startup).await
+        })
     }
 }

@@ -1,0 +1,241 @@
+//! Checks of what clients send, made once for all front ends.
+//!
+//! No text that reaches a session contains a NUL character: not SQL, a name, a parameter, an ingested value or a start-up value.
+//! PostgreSQL cannot store one, and sessions depend on that: their internal names contain it, and some of those names bypass
+//! privileges.
+
+use super::{
+    BatchSink, Conversation, Frontdoor, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn,
+    Prepared, Startup, Statement, Statements, TransactionStatus,
+};
+use arrow::array::{Array, AsArray, RecordBatch};
+use datafusion::scalar::ScalarValue;
+use engine::types::TimeContext;
+use futures::future::{BoxFuture, ready};
+use proto::{Error, Result, SqlState};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Opens a client's session, in which all input is checked.
+///
+/// # Errors
+/// `22021` for a NUL character in `startup`, and those of [`Frontdoor::connect`].
+pub async fn connect(front: &dyn Frontdoor, startup: Startup) -> Result<Box<dyn Conversation>> {
+    check_text(&startup.user)?;
+    check_text(&startup.database)?;
+    startup.options.iter().try_for_each(|(name, value)| check_text(name).and_then(|()| check_text(value)))?;
+    let conversation = front.connect(startup).await?;
+    Ok(Box::new(Checked(conversation)))
+}
+
+fn nul_character() -> Error {
+    Error::new(SqlState::CHARACTER_NOT_IN_REPERTOIRE, "invalid byte sequence for encoding \"UTF8\": 0x00")
+}
+
+fn check_text(text: &str) -> Result<()> {
+    if text.contains('\0') { Err(nul_character()) } else { Ok(()) }
+}
+
+fn check_parameters(values: &[ScalarValue]) -> Result<()> {
+    values.iter().try_for_each(|value| match value {
+        ScalarValue::Utf8(Some(text)) | ScalarValue::LargeUtf8(Some(text)) | ScalarValue::Utf8View(Some(text)) => {
+            check_text(text)
+        }
+        ScalarValue::List(list) if has_nul(list.as_ref()) => Err(nul_character()),
+        _ => Ok(()),
+    })
+}
+
+/// Whether a column, in the Arrow type of its PostgreSQL type, has a text with a NUL character. The bytes of all its rows are
+/// searched at once; a hit is then confirmed row by row, since it may lie under a NULL.
+fn has_nul(array: &dyn Array) -> bool {
+    let span = |offsets: &[i32]| offsets[0] as usize..offsets[array.len()] as usize;
+    if let Some(texts) = array.as_string_opt::<i32>() {
+        return memchr::memchr(0, &texts.value_data()[span(texts.value_offsets())]).is_some()
+            && texts.iter().flatten().any(|text| text.contains('\0'));
+    }
+    array.as_list_opt::<i32>().is_some_and(|lists| {
+        let items = span(lists.value_offsets());
+        has_nul(lists.values().slice(items.start, items.len()).as_ref())
+            && lists.iter().flatten().any(|list| has_nul(list.as_ref()))
+    })
+}
+
+/// A conversation that checks its input before it passes it on.
+struct Checked(Box<dyn Conversation>);
+
+#[deny(clippy::missing_trait_methods, reason = "a default method would hide the session's own")]
+impl Conversation for Checked {
+    fn parse(&mut self, sql: &str) -> Result<Vec<Statement>> {
+        check_text(sql)?;
+        self.0.parse(sql)
+    }
+
+    fn execute<'a>(&'a mut self, prepared: &'a Prepared, params: Vec<ScalarValue>) -> BoxFuture<'a, Result<Outcome>> {
+        match check_parameters(&params) {
+            Ok(()) => self.0.execute(prepared, params),
+            Err(error) => Box::pin(ready(Err(error))),
+        }
+    }
+
+    fn gather<'a>(
+        &'a mut self,
+        prepared: &'a Prepared,
+        params: &'a [ScalarValue],
+    ) -> BoxFuture<'a, Result<Option<Gathered>>> {
+        match check_parameters(params) {
+            Ok(()) => self.0.gather(prepared, params),
+            Err(error) => Box::pin(ready(Err(error))),
+        }
+    }
+
+    fn ingest<'a>(
+        &'a mut self,
+        schema: Option<&'a str>,
+        table: &'a str,
+        columns: Vec<String>,
+    ) -> BoxFuture<'a, Result<Box<dyn BatchSink>>> {
+        Box::pin(async move {
+            check_text(schema.unwrap_or_default())?;
+            check_text(table)?;
+            columns.iter().try_for_each(|name| check_text(name))?;
+            let sink = self.0.ingest(schema, table, columns).await?;
+            Ok(Box::new(CheckedSink(sink)) as Box<dyn BatchSink>)
+        })
+    }
+
+    fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>> {
+        self.0.prepare(statement, param_types)
+    }
+
+    fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {
+        self.0.write_gathered()
+    }
+
+    fn offer_rows(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
+        self.0.offer_rows(wanted)
+    }
+
+    fn sync(&mut self) -> BoxFuture<'_, Result<()>> {
+        self.0.sync()
+    }
+
+    fn announce_sync(&mut self) {
+        self.0.announce_sync();
+    }
+
+    fn sync_alone(&mut self) -> BoxFuture<'_, Result<bool>> {
+        self.0.sync_alone()
+    }
+
+    fn fail(&mut self) -> BoxFuture<'_, ()> {
+        self.0.fail()
+    }
+
+    fn transaction_status(&self) -> TransactionStatus {
+        self.0.transaction_status()
+    }
+
+    fn ended(&self) -> CancellationToken {
+        self.0.ended()
+    }
+
+    fn era(&self) -> u64 {
+        self.0.era()
+    }
+
+    fn is_alive(&self, era: u64) -> bool {
+        self.0.is_alive(era)
+    }
+
+    fn statements(&mut self) -> &mut Statements {
+        self.0.statements()
+    }
+
+    fn cursor_columns(&self, name: &str) -> Option<Vec<OutputColumn>> {
+        self.0.cursor_columns(name)
+    }
+
+    fn execute_cursor<'a>(
+        &'a mut self,
+        name: &'a str,
+        rows_max: Option<u64>,
+    ) -> BoxFuture<'a, Result<Option<Outcome>>> {
+        self.0.execute_cursor(name, rows_max)
+    }
+
+    fn close_cursor(&mut self, name: &str) {
+        self.0.close_cursor(name);
+    }
+
+    fn deliver_to(&mut self, inbox: Arc<Inbox>) {
+        self.0.deliver_to(inbox);
+    }
+
+    fn take_notices(&mut self) -> Vec<Notice> {
+        self.0.take_notices()
+    }
+
+    fn take_parameter_changes(&mut self) -> Vec<(String, String)> {
+        self.0.take_parameter_changes()
+    }
+
+    fn time_context(&self) -> TimeContext {
+        self.0.time_context()
+    }
+
+    fn statement_timeout(&self) -> Option<Duration> {
+        self.0.statement_timeout()
+    }
+
+    fn close(&mut self) -> BoxFuture<'_, ()> {
+        self.0.close()
+    }
+}
+
+struct CheckedSink(Box<dyn BatchSink>);
+
+impl BatchSink for CheckedSink {
+    fn columns(&self) -> &[OutputColumn] {
+        self.0.columns()
+    }
+
+    fn write(&mut self, batch: RecordBatch) -> BoxFuture<'_, Result<()>> {
+        match batch.columns().iter().position(|array| has_nul(array.as_ref())) {
+            None => self.0.write(batch),
+            Some(at) => {
+                let error = nul_character().context(format!("column {}", batch.schema_ref().field(at).name()));
+                Box::pin(ready(Err(error)))
+            }
+        }
+    }
+
+    fn finish(self: Box<Self>) -> BoxFuture<'static, Result<u64>> {
+        self.0.finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use arrow::array::{BinaryArray, ListBuilder, StringArray, StringBuilder};
+
+    #[test]
+    fn only_texts_that_a_column_shows_are_searched() {
+        let texts = StringArray::from(vec![Some("a"), None, Some("b\0")]);
+        assert!(has_nul(&texts));
+        assert!(!has_nul(&texts.slice(0, 2)));
+        assert!(!has_nul(&texts.slice(3, 0)));
+        assert!(!has_nul(&BinaryArray::from_vec(vec![&b"\0"[..]])));
+
+        let mut lists = ListBuilder::new(StringBuilder::new());
+        for (item, is_valid) in [("a", true), ("under a NULL\0", false), ("b\0", true)] {
+            lists.values().append_value(item);
+            lists.append(is_valid);
+        }
+        let lists = lists.finish();
+        assert!(!has_nul(&lists.slice(0, 2)));
+        assert!(check_parameters(&[ScalarValue::List(Arc::new(lists.slice(2, 1)))]).is_err());
+    }
+}
