@@ -1,5 +1,6 @@
 //! The contract between front ends and SQL: connect, prepare, execute, cancel; and how a client proves who it is: `access`
-//! rules, `scram` passwords, `audit` who came and went. `input` checks what clients send, whatever their protocol.
+//! rules, `scram` passwords, `login` for each call of Flight and HTTP,
+//! `audit` who came and went. `input` checks what clients send, whatever their protocol.
 //!
 //! A front end knows messages, formats and connections; SQL knows statements, transactions and roles. Neither knows the
 //! other: front ends call [`Frontdoor`] and [`Conversation`], `sql::session` implements them, and tests put a fake there. So this
@@ -16,6 +17,7 @@ mod configuration;
 mod conversation;
 mod copy_files;
 pub mod input;
+pub mod login;
 mod notice;
 mod notification;
 mod offer;

@@ -1,6 +1,6 @@
 //! The same cases over the PostgreSQL wire, Arrow Flight SQL and HTTP: all of them check input and access alike.
 
-use super::Secured;
+use super::{PASSWORD, Secured};
 use crate::cluster::{RawClient, free_addrs};
 use crate::flight::client::Client;
 use arrow::array::{ArrayRef, AsArray, RecordBatch, StringArray};
@@ -17,6 +17,8 @@ use tonic::Status;
 use tonic::transport::Channel;
 
 const TRUSTED: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+const NEEDS_PASSWORD: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
+const REJECTED: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 3));
 const RULES: &str =
     "host all all 127.0.0.1/32 trust\nhost all all 127.0.0.2/32 scram-sha-256\nhost all all all reject\n";
 
@@ -205,4 +207,40 @@ async fn no_front_end_lets_a_nul_character_in() {
         assert_eq!(server.ask(front_end, caller, "SELECT 'a'::text").await.unwrap_err(), "22021", "{front_end:?}");
     }
     assert_eq!(server.admin("SELECT count(*) FROM notes").await, (1 + FRONT_ENDS.len()).to_string());
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn every_call_is_judged_by_where_it_comes_from() {
+    let (server, sql) = (Server::start().await, "SELECT current_user::text");
+    for front_end in FRONT_ENDS {
+        // Each refusal follows a call with the same credentials that was let in.
+        for (caller, is_let_in) in [
+            (ADMIN, true),
+            (Caller { from: NEEDS_PASSWORD, ..ADMIN }, false),
+            (Caller { from: REJECTED, ..ADMIN }, false),
+            (Caller { password: Some("wrong"), ..APP }, true),
+            (Caller { from: NEEDS_PASSWORD, password: Some("wrong"), ..APP }, false),
+            (Caller { from: NEEDS_PASSWORD, ..APP }, true),
+            (Caller { from: REJECTED, ..APP }, false),
+        ] {
+            let answer = server.ask(front_end, caller, sql).await;
+            match &answer {
+                Ok(user) => assert!(is_let_in && user == caller.user, "{front_end:?}, {caller:?}: {answer:?}"),
+                Err(state) => assert!(!is_let_in && state.starts_with("28"), "{front_end:?}, {caller:?}: {answer:?}"),
+            }
+        }
+    }
+
+    // A token of Flight stands for what was proved at its login, and for no more.
+    for (login_from, call_from, is_let_in) in
+        [(TRUSTED, NEEDS_PASSWORD, false), (NEEDS_PASSWORD, REJECTED, false), (NEEDS_PASSWORD, TRUSTED, true)]
+    {
+        let mut owner = server.flight(Caller { from: login_from, ..ADMIN }).await;
+        owner.log_in("postgres", PASSWORD).await.unwrap();
+        let mut other = server.flight(Caller { from: call_from, ..ADMIN }).await;
+        other.headers.clone_from(&owner.headers);
+        let refusal = other.rows(sql, None).await.err().map(|status| flight_state(&status));
+        assert_eq!(refusal.as_deref(), (!is_let_in).then_some("28000"), "{login_from} to {call_from}");
+        owner.rows(sql, None).await.unwrap();
+    }
 }

@@ -9,6 +9,7 @@
 //! It is not gRPC, and knows no statement by its meaning.
 //!
 //! Invariants
+//! - The access rules judge every call by its own origin, with or without a token.
 //! - A statement that was begun runs to its end or is cancelled and rolled back, also when the caller has gone: each has a
 //!   task of its own.
 //! - Rows of a transaction that wrote are not read behind its end: they would lack what it wrote.
@@ -20,8 +21,8 @@ mod results;
 mod session;
 mod statement;
 
-use super::login::{DEFAULT_USER, Logins};
 use crate::frontend::quoted;
+use crate::service::login::{DEFAULT_USER, Logins};
 use crate::service::{Cancels, Frontdoor};
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -72,7 +73,7 @@ impl Flight {
         let seats = Arc::new(Semaphore::new(connections_max));
         let results = Arc::new(Results::new(Arc::clone(&clock)));
         let (sessions, by_password) = (Mutex::default(), Mutex::default());
-        Flight { logins: Logins::new(), front, cancels, rng, clock, seats, sessions, by_password, results }
+        Flight { logins: Logins::default(), front, cancels, rng, clock, seats, sessions, by_password, results }
     }
 
     fn random(&self) -> String {
@@ -90,14 +91,13 @@ impl Flight {
         let user = named.as_ref().map_or(DEFAULT_USER, |(user, _)| user).to_owned();
         let database = caller.database.clone().unwrap_or_else(|| user.clone());
         let password = named.map(|(_, password)| password);
-        let verifier = self.logins.check(&*self.front, &user, password, &database, &caller.origin).await?;
+        let login = self.logins.check(&*self.front, &user, password, &database, &caller.origin).await?;
         let access = Access {
             front: Arc::clone(&self.front),
             cancels: Arc::clone(&self.cancels),
             seats: Arc::clone(&self.seats),
-            user,
+            login,
             database,
-            verifier,
             application: caller.application.clone(),
             origin: caller.origin.clone(),
         };
@@ -143,8 +143,11 @@ impl Flight {
         let unknown =
             || Error::new(SqlState::INVALID_AUTHORIZATION, "this token is not known (any more): log in again");
         let session = session.ok_or_else(unknown)?;
-        if let Err(error) = session.check_access() {
-            self.sessions.lock().remove(&token);
+        if let Err(error) = session.admit(&caller.origin) {
+            // A call from the wrong place does not end the session of the rightful client.
+            if session.is_revoked() {
+                self.sessions.lock().remove(&token);
+            }
             return Err(error);
         }
         session.touch(now);
@@ -197,6 +200,8 @@ impl FlightServer for Flight {
 
     async fn log_out(&self, caller: &Caller) -> Result<()> {
         if let Some(Credentials::Token(token)) = &caller.credentials {
+            let session = self.sessions.lock().get(token).cloned();
+            session.map_or(Ok(()), |session| session.admit(&caller.origin))?;
             // What it left open is rolled back when it is dropped.
             self.sessions.lock().remove(token);
         }
@@ -210,6 +215,7 @@ impl FlightServer for Flight {
                 return Err(Error::unsupported("another database without a token"));
             };
             let moved = Arc::new(session.in_database(value, self.clock.elapsed()));
+            moved.admit(&caller.origin)?;
             moved.check().await?;
             self.sessions.lock().insert(token.clone(), moved);
             return Ok(());

@@ -6,7 +6,8 @@
 
 use super::statement::PreparedStatement;
 use crate::frontend::worker::Worker;
-use crate::service::{Authentication, Cancels, Frontdoor, Startup, TransactionStatus};
+use crate::service::login::Login;
+use crate::service::{Cancels, Frontdoor, Startup, TransactionStatus, audit};
 use bytes::Bytes;
 use engine::client::Forms;
 use parking_lot::Mutex;
@@ -38,11 +39,10 @@ pub(super) struct Access {
     pub front: Arc<dyn Frontdoor>,
     pub cancels: Arc<Cancels>,
     pub seats: Arc<Semaphore>,
-    pub user: String,
+    pub login: Login,
     pub database: String,
-    /// What the password was held against. `None`: there was no need for one.
-    pub verifier: Option<String>,
     pub application: String,
+    /// Where the login came from. Later calls may come from elsewhere.
     pub origin: Origin,
 }
 
@@ -131,7 +131,7 @@ impl Session {
     }
 
     pub(super) fn user(&self) -> &str {
-        &self.access.user
+        self.access.login.user()
     }
 
     /// Grafana's plugin names the library alone that it is written with, and draws neither decimals nor microseconds.
@@ -163,21 +163,21 @@ impl Session {
         Ok(())
     }
 
-    /// Whether the role still is who it was when the token was given.
-    pub(super) fn check_access(&self) -> Result<()> {
-        let Access { front, user, database, verifier, origin, .. } = &self.access;
-        match (front.authentication(user, database, origin), verifier) {
-            (Authentication::Refuse(error), _) => Err(error),
-            (Authentication::Trust, _) => Ok(()),
-            (Authentication::Scram { verifier: now, known: true }, Some(then)) if now.to_string() == *then => Ok(()),
-            (Authentication::Scram { .. }, _) => {
-                Err(Error::new(SqlState::INVALID_AUTHORIZATION, "the role or its password has changed: log in again"))
-            }
-        }
+    /// Applies the access rules to a call from `origin`.
+    pub(super) fn admit(&self, origin: &Origin) -> Result<()> {
+        let Access { front, login, database, .. } = &self.access;
+        let checked = login.check(&**front, database, origin);
+        checked.inspect_err(|error| audit::turned_away(login.user(), database, origin, &error.message))
+    }
+
+    /// Whether the client would be refused even where it logged in: the rules or its password have changed.
+    pub(super) fn is_revoked(&self) -> bool {
+        let Access { front, login, database, origin, .. } = &self.access;
+        login.check(&**front, database, origin).is_err()
     }
 
     async fn connect(&self) -> Result<Worker> {
-        let Access { front, cancels, seats, user, database, application, origin, .. } = &self.access;
+        let Access { front, cancels, seats, login, database, application, origin, .. } = &self.access;
         let full = || Error::new(SqlState::TOO_MANY_CONNECTIONS, "sorry, too many clients already");
         let seat = Arc::clone(seats).try_acquire_owned().map_err(|_| full())?;
         let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| {
@@ -186,7 +186,7 @@ impl Session {
         let terminated = CancellationToken::new();
         let registration = cancels.register(4, terminated.clone());
         let startup = Startup {
-            user: user.clone(),
+            user: login.user().to_owned(),
             database: database.clone(),
             options: BTreeMap::from([("application_name".to_owned(), application.chars().take(63).collect())]),
             origin: origin.clone(),

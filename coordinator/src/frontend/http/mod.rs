@@ -21,8 +21,8 @@ pub(super) use server::converse;
 pub use server::serve;
 
 use super::Relay;
-use super::login::Logins;
 use super::worker::Worker;
+use crate::service::login::Logins;
 use crate::service::{Cancels, Frontdoor, Startup};
 use axum::Router;
 use axum::response::Response;
@@ -71,7 +71,7 @@ pub struct Http {
 impl Http {
     pub fn new(options: HttpOptions) -> Arc<Http> {
         let [seats, room] = [REQUESTS_MAX, BODY_BYTES_MAX].map(Semaphore::new).map(Arc::new);
-        Arc::new(Http { options, logins: Logins::new(), seats, room })
+        Arc::new(Http { options, logins: Logins::default(), seats, room })
     }
 
     /// With a `relay`, requests go to the leader while this is another coordinator.
@@ -135,7 +135,7 @@ impl Http {
     async fn admit(&self, request: &Request, origin: Origin, gone: CancellationToken) -> Result<Client> {
         let (HttpOptions { front, cancels, .. }, (user, password)) = (&self.options, request.credentials()?);
         let database = request.database().unwrap_or_else(|| user.clone());
-        if self.logins.check(&**front, &user, password, &database, &origin).await?.is_none() {
+        if !self.logins.check(&**front, &user, password, &database, &origin).await?.gave_password() {
             request.check_own_page(&origin)?;
         }
         let (seat, terminated) = (waited_for(&self.seats, 1).await?, CancellationToken::new());

@@ -1,7 +1,7 @@
 //! What a request says: who sends it, for which database, and its body unpacked.
 
 use super::answer::{UNKNOWN_MEDIA, invalid, too_large};
-use crate::frontend::login::DEFAULT_USER;
+use crate::service::login::DEFAULT_USER;
 use axum::body::Body;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
