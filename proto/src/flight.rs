@@ -73,6 +73,8 @@ pub struct Part {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Ingest {
+    /// The table's database; `None`: the session's.
+    pub catalog: Option<String>,
     pub schema: Option<String>,
     pub table: String,
     pub mode: IngestMode,

@@ -189,6 +189,18 @@ async fn columns_are_written_once_under_a_key() {
     let messages = messages.try_collect::<Vec<_>>().await.unwrap();
     client.service.do_put(Request::new(stream::iter(messages))).await.unwrap();
     assert_eq!(client.number("SELECT count(*) FROM t").await, 101_010);
+    // The table of another database is not the session's table of that name.
+    client.update("CREATE DATABASE staging", None).await.unwrap();
+    let in_database = |name: &str, command| CommandStatementIngest { catalog: Some(name.to_owned()), ..command };
+    let refused = client.put(in_database("staging", ingest(1, 3)), vec![numbers(0..1)]).await.unwrap_err();
+    assert!(refused.message().ends_with("[0A000]"), "{refused:?}");
+    let path = FlightDescriptor::new_path(["staging", "public", "t"].map(str::to_owned).to_vec());
+    let messages = FlightDataEncoderBuilder::new().with_flight_descriptor(Some(path));
+    let messages = messages.build(stream::iter([Ok(numbers(0..1))])).try_collect::<Vec<_>>().await.unwrap();
+    let refused = client.service.do_put(Request::new(stream::iter(messages))).await.err().unwrap();
+    assert!(refused.message().ends_with("[0A000]"), "{refused:?}");
+    client.put(in_database("postgres", append()), vec![numbers(0..1)]).await.unwrap();
+    assert_eq!(client.number("SELECT count(*) FROM t").await, 101_011);
     // A value that does not fit takes all of them back.
     client.update("CREATE TABLE small (id smallint, name varchar(3))", None).await.unwrap();
     let small = |batch| (CommandStatementIngest { table: "small".to_owned(), ..append() }, vec![numbers(0..10), batch]);

@@ -23,6 +23,14 @@ pub(super) async fn run(
     key: Option<String>,
     gone: CancellationToken,
 ) -> Result<u64> {
+    if let Some(catalog) = target.catalog.as_deref().filter(|catalog| *catalog != session.database()) {
+        let text = format!("cross-database references are not implemented: cannot ingest into database \"{catalog}\"");
+        let hint = format!(
+            "The session is in database \"{}\". Choose another with the header `database`.",
+            session.database()
+        );
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(hint));
+    }
     let mut place = session.place(target.transaction.as_ref()).await?;
     let mut watch = place.worker().watch(&gone);
     match watch.guard(written(&mut place, &target, rows, key)).await {

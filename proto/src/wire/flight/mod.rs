@@ -216,7 +216,17 @@ fn ingest(command: CommandStatementIngest) -> Result<Ingest, Status> {
         (TableNotExistOption::Create, _) => IngestMode::Create,
         _ => IngestMode::Append,
     };
-    Ok(Ingest { schema: command.schema, table: command.table, mode, transaction: command.transaction_id })
+    let catalog = command.catalog.filter(|name| !name.is_empty());
+    Ok(Ingest { catalog, schema: command.schema, table: command.table, mode, transaction: command.transaction_id })
+}
+
+/// The table that a descriptor's path names, to be appended to.
+fn ingest_by_path(path: &[String]) -> Result<Ingest, Status> {
+    let mut names = path.iter().rev().cloned();
+    let (Some(table), schema, catalog, None) = (names.next(), names.next(), names.next(), names.next()) else {
+        return Err(invalid("a path has at most three names: database, schema and table"));
+    };
+    Ok(Ingest { catalog, schema, table, mode: IngestMode::Append, transaction: None })
 }
 
 /// A message in the body of an action: packed as Flight SQL does, or bare as Flight does.
@@ -429,13 +439,8 @@ impl FlightService for Adapter {
             None => None,
         };
         let descriptor = descriptor.ok_or_else(|| invalid("the first message must say what to do"))?;
-        if let [names @ .., table] = &descriptor.path[..] {
-            let target = Ingest {
-                schema: names.last().cloned(),
-                table: table.clone(),
-                mode: IngestMode::Append,
-                transaction: None,
-            };
+        if !descriptor.path.is_empty() {
+            let target = ingest_by_path(&descriptor.path)?;
             let rows = self.server.ingest(&caller, target, batches(messages)).await.map_err(to_status)?;
             return put_result(count(rows));
         }
