@@ -22,6 +22,8 @@ pub struct Caller {
     /// The client's program.
     pub application: String,
     pub origin: Origin,
+    /// The number of the connection that the call came over. No two connections of a server have the same.
+    pub connection: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -132,8 +134,11 @@ pub trait FlightServer: Send + Sync + 'static {
     /// Whether the caller may call at all.
     async fn admit(&self, caller: &Caller) -> Result<()>;
 
-    /// Ends the session of a token, and rolls back what it left open.
+    /// Ends the caller's session, and rolls back what it left open.
     async fn log_out(&self, caller: &Caller) -> Result<()>;
+
+    /// A connection has closed: ends the sessions of those who called over it without a token.
+    fn disconnected(&self, connection: u64);
 
     /// `catalog` is the database, `schema` the first of the search path, all others are settings.
     async fn set_option(&self, caller: &Caller, name: &str, value: String) -> Result<()>;

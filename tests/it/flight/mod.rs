@@ -3,6 +3,7 @@
 
 pub mod client;
 mod nodes;
+mod sessions;
 
 use crate::cluster::{Cluster, Process, Shape, binary, reference, scratch_dir};
 use crate::slt;

@@ -1,7 +1,8 @@
 //! Arrow Flight SQL over `service`: what `proto::wire::serve_flight` unpacked is run by the same conversations as queries of
 //! PostgreSQL clients.
 //!
-//! A client has a token, and behind it a `session::Session`: its role and database, its transactions, and conversations for
+//! A client's token, or without one its connection, stands for a `session::Session`:
+//! its role and database, its transactions, and conversations for
 //! calls that run at the same time. A statement is run when its `FlightInfo` is asked for, once; its rows wait in `results`
 //! until they are read. Small results are complete by then, so a function with effects has had them whether or not anybody
 //! reads on.
@@ -40,7 +41,7 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-/// Tokens that are known. The one that was not used for the longest time goes.
+/// Sessions that are kept. The one that was not used for the longest time goes.
 const SESSIONS_MAX: usize = 10_000;
 /// After this time without a call a token is not known any more.
 const SESSION_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
@@ -56,10 +57,31 @@ pub struct Flight {
     clock: Arc<dyn Clock>,
     /// Conversations at a time.
     seats: Arc<Semaphore>,
-    sessions: Mutex<HashMap<String, Arc<Session>>>,
-    /// Tokens of callers that send their password with every call.
-    by_password: Mutex<HashMap<(Credentials, Option<String>), String>>,
+    sessions: Mutex<HashMap<SessionKey, Arc<Session>>>,
     results: Arc<Results>,
+}
+
+/// How a call finds its session.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum SessionKey {
+    Token(String),
+    /// Of a client that sends its password, or no credentials, with every call. Other clients may send the same.
+    Connection {
+        number: u64,
+        credentials: Option<Credentials>,
+        database: Option<String>,
+    },
+}
+
+impl SessionKey {
+    fn of(caller: &Caller) -> SessionKey {
+        match caller.credentials.clone() {
+            Some(Credentials::Token(token)) => SessionKey::Token(token),
+            credentials => {
+                SessionKey::Connection { number: caller.connection, credentials, database: caller.database.clone() }
+            }
+        }
+    }
 }
 
 impl Flight {
@@ -72,8 +94,7 @@ impl Flight {
     ) -> Flight {
         let seats = Arc::new(Semaphore::new(connections_max));
         let results = Arc::new(Results::new(Arc::clone(&clock)));
-        let (sessions, by_password) = (Mutex::default(), Mutex::default());
-        Flight { logins: Logins::default(), front, cancels, rng, clock, seats, sessions, by_password, results }
+        Flight { logins: Logins::default(), front, cancels, rng, clock, seats, sessions: Mutex::default(), results }
     }
 
     fn random(&self) -> String {
@@ -82,8 +103,8 @@ impl Flight {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Lets a role in that has proved who it is.
-    async fn open(&self, caller: &Caller) -> Result<String> {
+    /// Logs the caller in, and keeps its new session under `key`.
+    async fn open(&self, caller: &Caller, key: SessionKey) -> Result<Arc<Session>> {
         let named = match &caller.credentials {
             Some(Credentials::Password { user, password }) => Some((user.clone(), password.clone())),
             _ => None,
@@ -105,48 +126,33 @@ impl Flight {
         self.make_room();
         // Finds out whether there is such a database before the client believes that it is in.
         session.check().await?;
-        let token = self.random();
         let mut sessions = self.sessions.lock();
         let oldest =
             (sessions.len() >= SESSIONS_MAX).then(|| sessions.iter().min_by_key(|(_, session)| session.used()));
-        if let Some(oldest) = oldest.flatten().map(|(token, _)| token.clone()) {
+        if let Some(oldest) = oldest.flatten().map(|(key, _)| key.clone()) {
             sessions.remove(&oldest);
         }
-        sessions.insert(token.clone(), session);
-        Ok(token)
+        // Of a connection's first calls, which may come at the same time, one opens the session for all.
+        Ok(Arc::clone(sessions.entry(key).or_insert(session)))
     }
 
     /// The session of a call.
     async fn session(&self, caller: &Caller) -> Result<Arc<Session>> {
-        let token = match &caller.credentials {
-            Some(Credentials::Token(token)) => token.clone(),
-            other => {
-                let anyone = || Credentials::Password { user: DEFAULT_USER.to_owned(), password: String::new() };
-                let key = (other.clone().unwrap_or_else(anyone), caller.database.clone());
-                let known = self.by_password.lock().get(&key).cloned();
-                match known.filter(|token| self.sessions.lock().contains_key(token)) {
-                    Some(token) => token,
-                    None => {
-                        let token = self.open(caller).await?;
-                        let mut by_password = self.by_password.lock();
-                        let sessions = self.sessions.lock();
-                        by_password.retain(|_, token| sessions.contains_key(token));
-                        by_password.insert(key, token.clone());
-                        token
-                    }
-                }
+        let (key, now) = (SessionKey::of(caller), self.clock.elapsed());
+        let known = self.sessions.lock().get(&key).cloned();
+        let session = match (known, &key) {
+            (Some(session), SessionKey::Connection { .. }) => session,
+            (None, SessionKey::Connection { .. }) => self.open(caller, key.clone()).await?,
+            (Some(session), SessionKey::Token(_)) if now.saturating_sub(session.used()) < SESSION_AGE_MAX => session,
+            (_, SessionKey::Token(_)) => {
+                let text = "this token is not known (any more): log in again";
+                return Err(Error::new(SqlState::INVALID_AUTHORIZATION, text));
             }
         };
-        let now = self.clock.elapsed();
-        let session = self.sessions.lock().get(&token).cloned();
-        let session = session.filter(|session| now.saturating_sub(session.used()) < SESSION_AGE_MAX);
-        let unknown =
-            || Error::new(SqlState::INVALID_AUTHORIZATION, "this token is not known (any more): log in again");
-        let session = session.ok_or_else(unknown)?;
         if let Err(error) = session.admit(&caller.origin) {
             // A call from the wrong place does not end the session of the rightful client.
             if session.is_revoked() {
-                self.sessions.lock().remove(&token);
+                self.sessions.lock().remove(&key);
             }
             return Err(error);
         }
@@ -191,7 +197,9 @@ impl Flight {
 #[async_trait]
 impl FlightServer for Flight {
     async fn log_in(&self, caller: &Caller) -> Result<String> {
-        self.open(caller).await
+        let token = self.random();
+        self.open(caller, SessionKey::Token(token.clone())).await?;
+        Ok(token)
     }
 
     async fn admit(&self, caller: &Caller) -> Result<()> {
@@ -199,25 +207,27 @@ impl FlightServer for Flight {
     }
 
     async fn log_out(&self, caller: &Caller) -> Result<()> {
-        if let Some(Credentials::Token(token)) = &caller.credentials {
-            let session = self.sessions.lock().get(token).cloned();
-            session.map_or(Ok(()), |session| session.admit(&caller.origin))?;
-            // What it left open is rolled back when it is dropped.
-            self.sessions.lock().remove(token);
-        }
+        let key = SessionKey::of(caller);
+        let session = self.sessions.lock().get(&key).cloned();
+        session.map_or(Ok(()), |session| session.admit(&caller.origin))?;
+        // What it left open is rolled back when it is dropped.
+        self.sessions.lock().remove(&key);
         Ok(())
+    }
+
+    fn disconnected(&self, connection: u64) {
+        self.sessions
+            .lock()
+            .retain(|key, _| !matches!(key, SessionKey::Connection { number, .. } if *number == connection));
     }
 
     async fn set_option(&self, caller: &Caller, name: &str, value: String) -> Result<()> {
         let session = self.session(caller).await?;
         if name == "catalog" {
-            let Some(Credentials::Token(token)) = &caller.credentials else {
-                return Err(Error::unsupported("another database without a token"));
-            };
             let moved = Arc::new(session.in_database(value, self.clock.elapsed()));
             moved.admit(&caller.origin)?;
             moved.check().await?;
-            self.sessions.lock().insert(token.clone(), moved);
+            self.sessions.lock().insert(SessionKey::of(caller), moved);
             return Ok(());
         }
         let name = if name == "schema" { "search_path".to_owned() } else { quoted(name) };

@@ -1,4 +1,4 @@
-//! What a token stands for: a role in a database, its transactions and prepared statements, and conversations for calls that
+//! A client's session: a role in a database, its transactions and prepared statements, and conversations for calls that
 //! run at the same time.
 //!
 //! Calls outside of a transaction share conversations: the one used last is taken first, so a client that does one thing after
@@ -21,7 +21,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-/// Conversations of one token at a time.
+/// Conversations of one session at a time.
 const CONVERSATIONS_MAX: usize = 16;
 /// What a new conversation is told of SET.
 const SETTINGS_MAX: usize = 1000;

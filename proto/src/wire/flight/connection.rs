@@ -1,8 +1,10 @@
 //! A client's connection as the gRPC server takes it.
 
+use crate::flight::FlightServer;
 use crate::tls::{Origin, Socket};
 use std::io;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tonic::transport::server::Connected;
@@ -11,19 +13,41 @@ use tonic::transport::server::Connected;
 pub struct FlightConnection {
     socket: Socket,
     _held: Box<dyn Send + Sync>,
+    /// Its number, and the server that is told when it closes. A data node keeps nothing for a connection, and has neither.
+    served: Option<(u64, Arc<dyn FlightServer>)>,
+}
+
+/// What each call knows of its connection.
+#[derive(Clone)]
+pub struct Source {
+    pub origin: Origin,
+    pub connection: u64,
 }
 
 impl FlightConnection {
     pub fn new(socket: Socket, held: impl Send + Sync + 'static) -> FlightConnection {
-        FlightConnection { socket, _held: Box::new(held) }
+        FlightConnection { socket, _held: Box::new(held), served: None }
+    }
+
+    pub(super) fn served_by(mut self, server: Arc<dyn FlightServer>, number: u64) -> FlightConnection {
+        self.served = Some((number, server));
+        self
+    }
+}
+
+impl Drop for FlightConnection {
+    fn drop(&mut self) {
+        if let Some((number, server)) = &self.served {
+            server.disconnected(*number);
+        }
     }
 }
 
 impl Connected for FlightConnection {
-    type ConnectInfo = Origin;
+    type ConnectInfo = Source;
 
-    fn connect_info(&self) -> Origin {
-        self.socket.origin()
+    fn connect_info(&self) -> Source {
+        Source { origin: self.socket.origin(), connection: self.served.as_ref().map_or(0, |(number, _)| *number) }
     }
 }
 

@@ -15,7 +15,6 @@ pub use tickets::serve_tickets;
 use crate::flight::{
     BatchStream, Caller, Credentials, FlightEnd, FlightServer, Ingest, IngestMode, Part, PreparedQuery, Query,
 };
-use crate::tls::Origin;
 use crate::{Error, SqlState};
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
@@ -40,6 +39,7 @@ use base64::Engine;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use bytes::Bytes;
+use connection::Source;
 use futures::stream::{BoxStream, Peekable};
 use futures::{StreamExt, TryStreamExt, stream};
 use options::{OptionError, SetSessionOptionsRequest, SetSessionOptionsResult};
@@ -79,8 +79,12 @@ pub async fn serve_flight(
     connections: mpsc::Receiver<FlightConnection>,
     shutdown: impl Future<Output = ()> + Send,
 ) -> io::Result<()> {
-    let service = FlightServiceServer::new(Adapter { server }).max_decoding_message_size(CLIENT_MESSAGE_BYTES_MAX);
-    serve(service, ReceiverStream::new(connections).map(Ok).boxed(), shutdown).await
+    let adapter = Adapter { server: Arc::clone(&server) };
+    let service = FlightServiceServer::new(adapter).max_decoding_message_size(CLIENT_MESSAGE_BYTES_MAX);
+    let connections = ReceiverStream::new(connections).enumerate();
+    let connections =
+        connections.map(move |(number, connection)| Ok(connection.served_by(Arc::clone(&server), number as u64)));
+    serve(service, connections.boxed(), shutdown).await
 }
 
 async fn serve<S: FlightService>(
@@ -112,12 +116,16 @@ fn caller<T>(request: &Request<T>) -> Result<Caller, Status> {
         None => None,
         Some(header) => Some(credentials(&header).ok_or_else(|| Status::unauthenticated("unreadable authorization"))?),
     };
+    // Without an origin the access rules would take the call for a local one.
+    let source = request.extensions().get::<Source>().filter(|source| source.origin.peer.is_some()).cloned();
+    let Source { origin, connection } = source.ok_or_else(|| Status::internal("the client's address is not known"))?;
     Ok(Caller {
         credentials,
         database: text("database").filter(|name| !name.is_empty()),
         idempotency_key: text("seriatim-idempotency-key").filter(|key| !key.is_empty()),
         application: text("user-agent").unwrap_or_default(),
-        origin: request.extensions().get::<Origin>().cloned().unwrap_or_default(),
+        origin,
+        connection,
     })
 }
 
