@@ -78,6 +78,9 @@ pub struct Startup {
     pub pid: i32,
 }
 
+/// Values of settings by their names, in the form in which a session keeps them.
+pub type OwnSettings = BTreeMap<String, String>;
+
 /// One per connection.
 ///
 /// The futures of `prepare` and `execute`, and the streams of an [`Outcome`], are dropped when the client cancels, goes
@@ -231,6 +234,17 @@ pub trait Conversation: Send {
 
     /// How long a statement may take from its start to its last row.
     fn statement_timeout(&self) -> Option<Duration>;
+
+    /// What the session has set since it was opened, by any means. Asked between transactions.
+    fn own_settings(&self) -> OwnSettings {
+        OwnSettings::new()
+    }
+
+    /// Replaces them, between transactions, by those of another conversation of the same client. They are not checked again,
+    /// so they must come from `own_settings` and never from the client.
+    fn replace_own_settings(&mut self, settings: &OwnSettings) {
+        let _ = settings;
+    }
 
     /// The client has gone: roll back and release everything.
     fn close(&mut self) -> BoxFuture<'_, ()>;

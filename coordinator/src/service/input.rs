@@ -6,7 +6,7 @@
 
 use super::{
     BatchSink, Conversation, Frontdoor, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn,
-    Prepared, Startup, Statement, Statements, TransactionStatus,
+    OwnSettings, Prepared, Startup, Statement, Statements, TransactionStatus,
 };
 use arrow::array::{Array, AsArray, RecordBatch};
 use datafusion::scalar::ScalarValue;
@@ -187,6 +187,14 @@ impl Conversation for Checked {
 
     fn statement_timeout(&self) -> Option<Duration> {
         self.0.statement_timeout()
+    }
+
+    fn own_settings(&self) -> OwnSettings {
+        self.0.own_settings()
+    }
+
+    fn replace_own_settings(&mut self, settings: &OwnSettings) {
+        self.0.replace_own_settings(settings);
     }
 
     fn close(&mut self) -> BoxFuture<'_, ()> {

@@ -1,6 +1,6 @@
 //! The contract between front ends and SQL: connect, prepare, execute, cancel; and how a client proves who it is: `access`
-//! rules, `scram` passwords, `login` for each call of Flight and HTTP,
-//! `audit` who came and went. `input` checks what clients send, whatever their protocol.
+//! rules, `scram` passwords, `login` for each call of Flight and HTTP, `audit` who came and went. `input` checks what
+//! clients send, whatever their protocol.
 //!
 //! A front end knows messages, formats and connections; SQL knows statements, transactions and roles. Neither knows the
 //! other: front ends call [`Frontdoor`] and [`Conversation`], `sql::session` implements them, and tests put a fake there. So this
@@ -29,7 +29,7 @@ pub mod tokens;
 pub use cancel::Cancels;
 pub use configuration::{Configuration, ConfigurationFiles, Configured};
 pub use conversation::{
-    Authentication, Conversation, Frontdoor, Gathered, REPORTED_PARAMETERS, Startup, TransactionStatus,
+    Authentication, Conversation, Frontdoor, Gathered, OwnSettings, REPORTED_PARAMETERS, Startup, TransactionStatus,
 };
 pub use copy_files::{CopyFiles, FileContent};
 pub use notice::{Notice, Severity};

@@ -3,6 +3,7 @@
 use super::client::Client;
 use super::{address, start};
 use arrow::array::AsArray;
+use arrow_flight::sql::CommandStatementQuery;
 use bytes::Bytes;
 
 async fn text(client: &mut Client, sql: &str, transaction: Option<&Bytes>) -> String {
@@ -27,4 +28,35 @@ async fn clients_without_a_token_share_no_session() {
     first.update("INSERT INTO t VALUES (2)", None).await.unwrap();
     drop(first);
     assert_eq!(second.update("INSERT INTO t VALUES (2)", None).await.unwrap(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_setting_that_changes_while_a_large_result_waits_holds_afterwards() {
+    let (_cluster, mut client) = start().await;
+    client.update("CREATE ROLE app", None).await.unwrap();
+    client.update("SET app.tenant = '7'", None).await.unwrap();
+    let tenant = "SELECT current_setting('app.tenant')";
+    for (change, question, wanted) in [
+        ("SET app.tenant = '8'", tenant, "8"),
+        ("SELECT set_config('app.tenant', '9', false)", tenant, "9"),
+        ("SET ROLE app", "SELECT current_user::text", "app"),
+        ("RESET ROLE", "SELECT current_user::text", "postgres"),
+    ] {
+        let query = "SELECT g, repeat('x', 100) FROM generate_series(1, 50000) AS s(g)".to_owned();
+        let large = client.info(CommandStatementQuery { query, transaction_id: None }).await.unwrap();
+        assert_eq!(large.total_records, -1, "its conversation is still busy");
+        client.rows(change, None).await.unwrap();
+        client.read(&large).await.unwrap();
+        // The transaction takes one of the two conversations, and leaves the other to the next call.
+        let open = client.begin().await;
+        for transaction in [Some(&open), None] {
+            assert_eq!(text(&mut client, question, transaction).await, wanted, "{change}");
+        }
+        client.end(&open, true).await.unwrap();
+    }
+
+    let undone = client.begin().await;
+    client.update("SET app.tenant = '10'", Some(&undone)).await.unwrap();
+    client.end(&undone, false).await.unwrap();
+    assert_eq!(text(&mut client, tenant, None).await, "9");
 }

@@ -1,6 +1,7 @@
 //! Record batches into a table: straight into its columns, all of them in one transaction.
 
 use super::session::{Place, Session};
+use super::settings::IDEMPOTENCY_KEY;
 use super::statement::prepared;
 use crate::frontend::quoted;
 use crate::service::{Conversation, Outcome, TransactionStatus};
@@ -35,7 +36,7 @@ pub(super) async fn run(
     let mut watch = place.worker().watch(&gone);
     match watch.guard(written(&mut place, &target, rows, key)).await {
         Ok(rows_count) => {
-            session.done(place, true, "COPY", "").await?;
+            session.done(place, true, "COPY").await?;
             Ok(rows_count)
         }
         Err(error) => {
@@ -55,13 +56,6 @@ async fn command(conversation: &mut dyn Conversation, sql: &str) -> Result<()> {
 
 async fn written(place: &mut Place, target: &Ingest, mut rows: BatchStream, key: Option<String>) -> Result<u64> {
     let conversation = place.worker().conversation();
-    if let Some(key) = key {
-        if conversation.transaction_status() != TransactionStatus::Idle {
-            let text = "an idempotency key is for an ingest with a transaction of its own";
-            return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, text));
-        }
-        command(conversation, &format!("SET seriatim.idempotency_key = '{}'", key.replace('\'', "''"))).await?;
-    }
     let Some(first) = rows.try_next().await? else {
         // Without a batch there are no columns to make a table of.
         return match target.mode {
@@ -69,6 +63,14 @@ async fn written(place: &mut Place, target: &Ingest, mut rows: BatchStream, key:
             _ => Err(Error::new(SqlState::PROTOCOL_VIOLATION, "no rows came, and so no columns")),
         };
     };
+    // Only now: a key that no write uses up would name the client's next transaction.
+    if let Some(key) = key {
+        if conversation.transaction_status() != TransactionStatus::Idle {
+            let text = "an idempotency key is for an ingest with a transaction of its own";
+            return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, text));
+        }
+        command(conversation, &format!("SET {IDEMPOTENCY_KEY} = '{}'", key.replace('\'', "''"))).await?;
+    }
     let schema = first.schema();
     define(conversation, target, &schema).await?;
     let names = schema.fields().iter().map(|field| field.name().clone()).collect::<Vec<_>>();

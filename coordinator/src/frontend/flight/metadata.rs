@@ -56,7 +56,7 @@ async fn columns(session: &Session, schema: &str, name: &str, gone: &Cancellatio
     let mut watch = place.worker().watch(gone);
     match watch.guard(prepared(place.worker().conversation(), &sql)).await {
         Ok(prepared) => {
-            session.done(place, false, "", "").await?;
+            session.done(place, false, "").await?;
             let columns = prepared.and_then(|prepared| prepared.columns);
             Ok(schema_of(columns.as_deref().unwrap_or_default(), session.forms()).as_ref().clone())
         }

@@ -1,11 +1,10 @@
 //! Arrow Flight SQL over `service`: what `proto::wire::serve_flight` unpacked is run by the same conversations as queries of
 //! PostgreSQL clients.
 //!
-//! A client's token, or without one its connection, stands for a `session::Session`:
-//! its role and database, its transactions, and conversations for
-//! calls that run at the same time. A statement is run when its `FlightInfo` is asked for, once; its rows wait in `results`
-//! until they are read. Small results are complete by then, so a function with effects has had them whether or not anybody
-//! reads on.
+//! A client's token, or without one its connection, stands for a `session::Session`: its role and database, its transactions,
+//! and conversations for calls that run at the same time, which share their `settings`. A statement is run when its
+//! `FlightInfo` is asked for, once; its rows wait in `results` until they are read. Small results are complete by then, so a
+//! function with effects has had them whether or not anybody reads on.
 //!
 //! It is not gRPC, and knows no statement by its meaning.
 //!
@@ -20,6 +19,7 @@ mod metadata;
 mod placeholders;
 mod results;
 mod session;
+mod settings;
 mod statement;
 
 use crate::frontend::quoted;

@@ -182,7 +182,7 @@ fn read_on(rest: Rest, reader: Reader) -> impl Stream<Item = Result<RecordBatch>
                 drop(stream);
                 match owner {
                     Owner::Own(session, place) => {
-                        let ended = tokio::spawn(async move { session.done(place, false, "SELECT", "").await }).await;
+                        let ended = tokio::spawn(async move { session.done(place, false, "SELECT").await }).await;
                         let ended = ended.unwrap_or_else(|_| Err(Error::internal("a transaction did not end")));
                         ended.err().map(|error| (Err(error), None))
                     }

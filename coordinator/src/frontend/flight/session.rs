@@ -2,12 +2,13 @@
 //! run at the same time.
 //!
 //! Calls outside of a transaction share conversations: the one used last is taken first, so a client that does one thing after
-//! the other has one session, as over the PostgreSQL wire. What SET changed there, others are told when they are opened.
+//! the other has one session, as over the PostgreSQL wire. All of them have the same `settings`.
 
+use super::settings::SharedSettings;
 use super::statement::PreparedStatement;
 use crate::frontend::worker::Worker;
 use crate::service::login::Login;
-use crate::service::{Cancels, Frontdoor, Startup, TransactionStatus, audit};
+use crate::service::{Cancels, Frontdoor, OwnSettings, Startup, TransactionStatus, audit};
 use bytes::Bytes;
 use engine::client::Forms;
 use parking_lot::Mutex;
@@ -23,8 +24,6 @@ use tokio_util::sync::CancellationToken;
 
 /// Conversations of one session at a time.
 const CONVERSATIONS_MAX: usize = 16;
-/// What a new conversation is told of SET.
-const SETTINGS_MAX: usize = 1000;
 /// A conversation that nobody used for so long is closed, with its temporary tables.
 const IDLE_MAX: Duration = Duration::from_secs(300);
 /// The client of a transaction that has not called for so long is taken for gone.
@@ -50,19 +49,23 @@ pub(super) struct Session {
     access: Access,
     places: Arc<Semaphore>,
     idle: Mutex<Vec<Worker>>,
-    /// Each entry as it was run: one statement, or a transaction that changed settings.
-    settings: Mutex<Vec<Vec<String>>>,
+    settings: SharedSettings,
     transactions: Mutex<HashMap<Bytes, Arc<Transaction>>>,
     statements: Mutex<HashMap<Bytes, Arc<PreparedStatement>>>,
     used: Mutex<Duration>,
 }
 
+/// A conversation that a call or a transaction has taken.
+pub(super) struct Taken {
+    worker: Worker,
+    /// The settings that it was given then.
+    settings: OwnSettings,
+}
+
 pub(super) struct Transaction {
     /// `None` before the first statement, and behind the end.
-    worker: Arc<tokio::sync::Mutex<Option<Worker>>>,
+    taken: Arc<tokio::sync::Mutex<Option<Taken>>>,
     begun: AtomicBool,
-    /// Its statements about settings and savepoints.
-    settings: Mutex<Vec<String>>,
     /// Whether it may have changed something.
     wrote: AtomicBool,
     /// Ends the rows that are still being read.
@@ -71,11 +74,10 @@ pub(super) struct Transaction {
 
 impl Transaction {
     /// Without a worker it begins with its first statement: drivers keep one open all the time.
-    fn new(worker: Option<Worker>) -> Transaction {
+    fn new(taken: Option<Taken>) -> Transaction {
         Transaction {
-            begun: AtomicBool::new(worker.is_some()),
-            worker: Arc::new(tokio::sync::Mutex::new(worker)),
-            settings: Mutex::default(),
+            begun: AtomicBool::new(taken.is_some()),
+            taken: Arc::new(tokio::sync::Mutex::new(taken)),
             wrote: AtomicBool::new(false),
             over: CancellationToken::new(),
         }
@@ -87,23 +89,31 @@ impl Transaction {
 
     /// A statement has failed while its rows were read.
     pub(super) async fn fail(&self) {
-        if let Some(worker) = &mut *self.worker.lock().await {
-            worker.conversation().fail().await;
+        if let Some(taken) = &mut *self.taken.lock().await {
+            taken.worker.conversation().fail().await;
+        }
+    }
+
+    /// Rows that nobody has read yet are at the transaction's snapshot. They stay right behind its end unless it wrote: its
+    /// own rows are found as its own only while it is open.
+    fn close_rows(&self, undone: bool) {
+        if undone || self.wrote.load(Ordering::Relaxed) {
+            self.over.cancel();
         }
     }
 }
 
 /// Where a statement runs.
 pub(super) enum Place {
-    Own(Worker),
-    Inside(Arc<Transaction>, OwnedMutexGuard<Option<Worker>>),
+    Own(Taken),
+    Inside(Arc<Transaction>, OwnedMutexGuard<Option<Taken>>),
 }
 
 impl Place {
     pub(super) fn worker(&mut self) -> &mut Worker {
         match self {
-            Place::Own(worker) => worker,
-            Place::Inside(_, worker) => worker.as_mut().expect("checked when it was locked"),
+            Place::Own(taken) => &mut taken.worker,
+            Place::Inside(_, taken) => &mut taken.as_mut().expect("checked when it was locked").worker,
         }
     }
 }
@@ -118,7 +128,7 @@ impl Session {
             access,
             places: Arc::new(Semaphore::new(CONVERSATIONS_MAX)),
             idle: Mutex::default(),
-            settings: Mutex::default(),
+            settings: SharedSettings::default(),
             transactions: Mutex::default(),
             statements: Mutex::default(),
             used: Mutex::new(now),
@@ -193,26 +203,27 @@ impl Session {
             pid: registration.pid,
         };
         let conversation = front.connect(startup).await?;
-        let mut worker = Worker::new(conversation, registration, terminated, vec![seat, place]);
-        let settings = self.settings.lock().clone();
-        for setting in settings.iter().flatten() {
-            worker.command(setting, &CancellationToken::new()).await?;
-        }
-        Ok(worker)
+        Ok(Worker::new(conversation, registration, terminated, vec![seat, place]))
     }
 
-    async fn worker(&self) -> Result<Worker> {
-        loop {
+    /// A conversation that rests, or a new one, with the session's current settings.
+    async fn take(&self) -> Result<Taken> {
+        let mut worker = loop {
             let idle = self.idle.lock().pop();
-            match idle {
-                Some(mut worker) => {
-                    if !worker.is_over() {
-                        return Ok(worker);
-                    }
-                }
-                None => return self.connect().await,
+            let Some(mut worker) = idle else { break self.connect().await? };
+            if !worker.is_over() {
+                break worker;
             }
-        }
+        };
+        let settings = self.settings.lend();
+        worker.conversation().replace_own_settings(&settings);
+        Ok(Taken { worker, settings })
+    }
+
+    /// Lets a conversation rest whose transaction has ended. The settings that it has changed hold for later calls.
+    fn give_back(&self, Taken { mut worker, settings }: Taken) {
+        self.settings.merge(&settings, worker.conversation().own_settings());
+        self.idle.lock().push(worker);
     }
 
     /// Where a statement runs that was prepared in a transaction. Drivers keep it when that one has ended, and mean the one
@@ -232,28 +243,28 @@ impl Session {
         let open = self.transactions.lock().get(transaction.unwrap_or(&BY_SQL)).cloned();
         match (open, transaction) {
             (Some(open), _) => {
-                let mut worker = Arc::clone(&open.worker).lock_owned().await;
-                if worker.is_none() {
+                let mut taken = Arc::clone(&open.taken).lock_owned().await;
+                if taken.is_none() {
                     if open.begun.load(Ordering::Relaxed) {
                         return Err(no_transaction());
                     }
-                    let mut begun = self.worker().await?;
-                    begun.command("BEGIN", &CancellationToken::new()).await?;
+                    let mut begun = self.take().await?;
+                    begun.worker.command("BEGIN", &CancellationToken::new()).await?;
                     open.begun.store(true, Ordering::Relaxed);
-                    *worker = Some(begun);
+                    *taken = Some(begun);
                 }
-                Ok(Place::Inside(open, worker))
+                Ok(Place::Inside(open, taken))
             }
             (None, Some(_)) => Err(no_transaction()),
-            (None, None) => Ok(Place::Own(self.worker().await?)),
+            (None, None) => Ok(Place::Own(self.take().await?)),
         }
     }
 
-    /// A statement has come to its end. `sql` is told to other conversations when it changed a setting.
+    /// A statement has come to its end.
     ///
     /// # Errors
     /// Of the commit.
-    pub(super) async fn done(&self, mut place: Place, wrote: bool, tag: &str, sql: &str) -> Result<()> {
+    pub(super) async fn done(&self, mut place: Place, wrote: bool, tag: &str) -> Result<()> {
         let synced = place.worker().conversation().sync().await;
         if let Err(error) = synced {
             self.failed(place).await;
@@ -261,31 +272,21 @@ impl Session {
         }
         let status = place.worker().conversation().transaction_status();
         match place {
-            Place::Own(worker) if status == TransactionStatus::Idle => {
-                let remembered = match tag {
-                    "SET" | "RESET" | "DISCARD ALL" => self.remember(vec![sql.to_owned()]),
-                    _ => Ok(()),
-                };
-                self.idle.lock().push(worker);
-                remembered?;
+            Place::Own(taken) if status == TransactionStatus::Idle => self.give_back(taken),
+            Place::Own(taken) => {
+                self.transactions.lock().insert(BY_SQL, Arc::new(Transaction::new(Some(taken))));
             }
-            Place::Own(worker) => {
-                self.transactions.lock().insert(BY_SQL, Arc::new(Transaction::new(Some(worker))));
-            }
-            Place::Inside(transaction, mut worker) => {
+            Place::Inside(transaction, mut taken) => {
                 transaction.wrote.fetch_or(wrote, Ordering::Relaxed);
-                if matches!(tag, "SET" | "RESET" | "SAVEPOINT" | "RELEASE" | "ROLLBACK") {
-                    transaction.settings.lock().push(sql.to_owned());
-                }
                 let mut transactions = self.transactions.lock();
                 let by_sql = transactions.get(&BY_SQL).is_some_and(|open| Arc::ptr_eq(open, &transaction));
                 if by_sql && status == TransactionStatus::Idle {
                     transactions.remove(&BY_SQL);
                     drop(transactions);
                     transaction.close_rows(tag != "COMMIT");
-                    let remembered = if tag == "COMMIT" { self.remember(transaction.set()) } else { Ok(()) };
-                    self.idle.lock().extend(worker.take());
-                    remembered?;
+                    if let Some(taken) = taken.take() {
+                        self.give_back(taken);
+                    }
                 }
             }
         }
@@ -295,32 +296,11 @@ impl Session {
     /// A statement has failed, and what it did is taken back.
     pub(super) async fn failed(&self, mut place: Place) {
         place.worker().conversation().fail().await;
-        if let Place::Own(mut worker) = place
-            && worker.conversation().transaction_status() == TransactionStatus::Idle
+        if let Place::Own(mut taken) = place
+            && taken.worker.conversation().transaction_status() == TransactionStatus::Idle
         {
-            self.idle.lock().push(worker);
+            self.give_back(taken);
         }
-    }
-
-    /// Other conversations are told of it when they are opened; those that rest are closed.
-    ///
-    /// # Errors
-    /// `53400` for more than can be kept.
-    fn remember(&self, set: Vec<String>) -> Result<()> {
-        if set.is_empty() {
-            return Ok(());
-        }
-        let mut settings = self.settings.lock();
-        if let [only] = &set[..] {
-            let variable = variable(only);
-            settings.retain(|before| !matches!(&before[..], [before] if self::variable(before) == variable));
-        }
-        if settings.len() >= SETTINGS_MAX {
-            return Err(Error::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, "too many settings: log in again"));
-        }
-        settings.push(set);
-        self.idle.lock().clear();
-        Ok(())
     }
 
     /// Closes conversations that rest, if the client has not called for so long.
@@ -348,17 +328,14 @@ impl Session {
     /// Of the commit; `25P02` when there was nothing left to commit because a statement had failed.
     pub(super) async fn end(&self, id: &Bytes, end: FlightEnd, gone: &CancellationToken) -> Result<()> {
         let transaction = self.transactions.lock().remove(id).ok_or_else(no_transaction)?;
-        let worker = transaction.worker.lock().await.take();
-        let Some(mut worker) = worker else {
+        let taken = transaction.taken.lock().await.take();
+        let Some(mut taken) = taken else {
             return if transaction.begun.load(Ordering::Relaxed) { Err(no_transaction()) } else { Ok(()) };
         };
         transaction.close_rows(end == FlightEnd::Undo);
         let command = if end == FlightEnd::Keep { "COMMIT" } else { "ROLLBACK" };
-        let tag = worker.command(command, gone).await;
-        let committed = tag.as_ref().is_ok_and(|tag| tag == "COMMIT");
-        let remembered = if committed { self.remember(transaction.set()) } else { Ok(()) };
-        self.idle.lock().push(worker);
-        remembered?;
+        let tag = taken.worker.command(command, gone).await;
+        self.give_back(taken);
         match tag?.as_str() {
             "ROLLBACK" if end == FlightEnd::Keep => {
                 let text = "the transaction was rolled back: one of its statements had failed";
@@ -385,37 +362,5 @@ impl Session {
 
     pub(super) fn forget_statement(&self, handle: &Bytes) {
         self.statements.lock().remove(handle);
-    }
-}
-
-/// Which variable a statement sets. Characteristics are several, and each of them counts.
-fn variable(sql: &str) -> String {
-    let lower = sql.to_ascii_lowercase();
-    let mut words =
-        lower.split(|c: char| c.is_whitespace() || c == '=').filter(|word| !matches!(*word, "" | "session"));
-    match words.nth(1) {
-        Some("characteristics") | None => lower.clone(),
-        Some(name) => name.to_owned(),
-    }
-}
-
-impl Transaction {
-    /// What makes the same settings elsewhere; nothing when it changed none.
-    fn set(&self) -> Vec<String> {
-        let statements = std::mem::take(&mut *self.settings.lock());
-        let sets =
-            |sql: &String| ["set", "reset"].iter().any(|word| sql.trim_start().to_ascii_lowercase().starts_with(word));
-        if !statements.iter().any(sets) {
-            return Vec::new();
-        }
-        [vec!["BEGIN".to_owned()], statements, vec!["COMMIT".to_owned()]].concat()
-    }
-
-    /// Rows that nobody has read yet are at the transaction's snapshot. They stay right behind its end unless it wrote: its
-    /// own rows are found as its own only while it is open.
-    fn close_rows(&self, undone: bool) {
-        if undone || self.wrote.load(Ordering::Relaxed) {
-            self.over.cancel();
-        }
     }
 }

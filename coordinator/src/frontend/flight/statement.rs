@@ -85,7 +85,7 @@ pub(super) async fn prepare(
             return Err(error);
         }
     };
-    session.done(place, false, "", "").await?;
+    session.done(place, false, "").await?;
     let parameters =
         prepared.params.iter().enumerate().map(|(n, ty)| client_field(&format!("${}", n + 1), ty, Forms::Exact));
     let answer = PreparedQuery {
@@ -254,7 +254,7 @@ pub(super) async fn run(
                 results.offer(ticket.clone(), &session, Arc::clone(&schema), rows)?;
                 parts.push(Part { ticket, node });
             }
-            session.done(place, false, tag_of(&ran.tag), &sql).await?;
+            session.done(place, false, tag_of(&ran.tag)).await?;
             return Ok(Answer { columns: schema, parts, rows_count: None });
         }
     }
@@ -267,11 +267,11 @@ pub(super) async fn run(
         }
     };
     if ran.columns.is_empty() && head.is_empty() {
-        session.done(place, ran.wrote, tag_of(&ran.tag), &sql).await?;
+        session.done(place, ran.wrote, tag_of(&ran.tag)).await?;
         return Ok(Answer { columns: schema, parts: Vec::new(), rows_count: Some(ran.rows_count) });
     }
     let Some(stream) = ran.rest else {
-        session.done(place, ran.wrote, tag_of(&ran.tag), &sql).await?;
+        session.done(place, ran.wrote, tag_of(&ran.tag)).await?;
         results.keep(ticket.clone(), &session, Arc::clone(&schema), head, None)?;
         return Ok(Answer {
             columns: schema,
@@ -310,7 +310,7 @@ pub(super) async fn update(
     let changed = watch.guard(changed(place.worker().conversation(), &sql, bound, rows)).await;
     match changed {
         Ok((rows_count, tag)) => {
-            session.done(place, true, tag_of(&tag), &sql).await?;
+            session.done(place, true, tag_of(&tag)).await?;
             Ok(rows_count)
         }
         Err(error) => {
@@ -401,7 +401,7 @@ pub(super) async fn texts(session: &Session, sql: &str, gone: &CancellationToken
         }
     }
     let context = place.worker().conversation().time_context();
-    session.done(place, false, "", "").await?;
+    session.done(place, false, "").await?;
     let mut rows = Vec::new();
     for batch in &ran.head {
         let columns = ran.columns.iter().zip(batch.columns());

@@ -8,8 +8,8 @@ use super::parse::Parsed;
 use super::shape::{self, SharedPlan, Sighting};
 use super::{Session, copy, parse, schemas, temporary, write};
 use crate::service::{
-    BatchSink, Conversation, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, Prepared,
-    Statement, Statements, TransactionStatus,
+    BatchSink, Conversation, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings,
+    Prepared, Statement, Statements, TransactionStatus,
 };
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
@@ -265,6 +265,18 @@ impl Conversation for Session {
             let direction = parse::Direction::Forward(rows_max.unwrap_or(u64::MAX));
             self.cursors.fetch(name, direction).await.map(Some)
         })
+    }
+
+    fn own_settings(&self) -> OwnSettings {
+        self.variables.all_own().clone()
+    }
+
+    fn replace_own_settings(&mut self, settings: &OwnSettings) {
+        if self.variables.all_own() != settings {
+            self.variables.set_all_own(settings.clone());
+            let catalog = self.cluster().catalog();
+            self.note_superuser(&catalog);
+        }
     }
 
     fn close_cursor(&mut self, name: &str) {

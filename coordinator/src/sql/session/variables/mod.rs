@@ -149,6 +149,16 @@ impl Variables {
         self.0.values.get(&key(name))
     }
 
+    /// Everything that the session itself has set.
+    pub fn all_own(&self) -> &BTreeMap<String, String> {
+        &self.0.values
+    }
+
+    /// Replaces that by what [`Variables::all_own`] returned, here or in another session.
+    pub fn set_all_own(&mut self, values: BTreeMap<String, String>) {
+        self.change().values = values;
+    }
+
     /// Brings back what [`Variables::own`] said.
     pub fn set_own(&mut self, name: &str, value: Option<String>) {
         match value {
