@@ -263,12 +263,12 @@ impl FlightServer for Flight {
 
     async fn read(&self, caller: &Caller, ticket: &Bytes) -> Result<(arrow::datatypes::SchemaRef, BatchStream)> {
         let session = self.session(caller).await?;
-        self.results.read(&session, ticket)
+        self.results.read(session.user(), ticket)
     }
 
     async fn cancel(&self, caller: &Caller, ticket: &Bytes) -> Result<bool> {
         let session = self.session(caller).await?;
-        Ok(self.results.cancel(&session, ticket))
+        Ok(self.results.cancel(session.user(), ticket))
     }
 
     async fn ingest(&self, caller: &Caller, target: Ingest, rows: BatchStream) -> Result<u64> {

@@ -251,7 +251,7 @@ pub(super) async fn run(
             drop(ran.rest);
             let mut parts = Vec::with_capacity(offered.len());
             for OfferedRows { ticket, node, rows } in offered {
-                results.offer(ticket.clone(), &session, Arc::clone(&schema), rows)?;
+                results.offer(ticket.clone(), session.user(), Arc::clone(&schema), rows);
                 parts.push(Part { ticket, node });
             }
             session.done(place, false, tag_of(&ran.tag)).await?;
@@ -272,7 +272,7 @@ pub(super) async fn run(
     }
     let Some(stream) = ran.rest else {
         session.done(place, ran.wrote, tag_of(&ran.tag)).await?;
-        results.keep(ticket.clone(), &session, Arc::clone(&schema), head, None)?;
+        results.keep(ticket.clone(), session.user(), Arc::clone(&schema), head);
         return Ok(Answer {
             columns: schema,
             parts: vec![Part { ticket, node: None }],
@@ -289,7 +289,7 @@ pub(super) async fn run(
             Owner::Inside(transaction)
         }
     };
-    results.keep(ticket.clone(), &session, Arc::clone(&schema), head, Some(Rest { stream, watch, owner }))?;
+    results.keep_running(ticket.clone(), session.user(), Arc::clone(&schema), head, Rest { stream, watch, owner })?;
     Ok(Answer { columns: schema, parts: vec![Part { ticket, node: None }], rows_count: None })
 }
 
