@@ -220,10 +220,13 @@ impl Session {
         Ok(Taken { worker, settings })
     }
 
-    /// Lets a conversation rest whose transaction has ended. The settings that it has changed hold for later calls.
+    /// Lets a conversation rest whose transaction has ended. The settings that it has changed hold for later calls. One
+    /// that is still in a transaction, because its ROLLBACK was cancelled, is closed instead.
     fn give_back(&self, Taken { mut worker, settings }: Taken) {
-        self.settings.merge(&settings, worker.conversation().own_settings());
-        self.idle.lock().push(worker);
+        if worker.conversation().transaction_status() == TransactionStatus::Idle {
+            self.settings.merge(&settings, worker.conversation().own_settings());
+            self.idle.lock().push(worker);
+        }
     }
 
     /// Where a statement runs that was prepared in a transaction. Drivers keep it when that one has ended, and mean the one
@@ -296,9 +299,7 @@ impl Session {
     /// A statement has failed, and what it did is taken back.
     pub(super) async fn failed(&self, mut place: Place) {
         place.worker().conversation().fail().await;
-        if let Place::Own(mut taken) = place
-            && taken.worker.conversation().transaction_status() == TransactionStatus::Idle
-        {
+        if let Place::Own(taken) = place {
             self.give_back(taken);
         }
     }
