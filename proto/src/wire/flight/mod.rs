@@ -6,6 +6,7 @@
 mod connection;
 mod metadata;
 mod options;
+mod split;
 mod status;
 mod tickets;
 
@@ -55,8 +56,6 @@ use tonic::{Request, Response, Status, Streaming};
 
 /// A client's batch. Programs send a whole table as one.
 const CLIENT_MESSAGE_BYTES_MAX: usize = 512 << 20;
-/// Of a result. Clients take 4 MiB unless they were told otherwise.
-const RESULT_MESSAGE_BYTES: usize = 2 << 20;
 const HEADER_BYTES_MAX: u32 = 16 << 10;
 /// Clients written in Go leave the padding out.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -171,10 +170,10 @@ fn endpoint(part: Part, encrypted: bool) -> FlightEndpoint {
 
 fn data(schema: SchemaRef, batches: BatchStream) -> Replies<FlightData> {
     let batches = batches.map_err(|error| FlightError::Tonic(Box::new(to_status(error))));
-    let encoder = FlightDataEncoderBuilder::new()
-        .with_schema(schema)
-        .with_max_flight_data_size(RESULT_MESSAGE_BYTES)
-        .build(batches);
+    let messages = batches.map_ok(|batch| stream::iter(split::split(batch)).map(Ok::<_, FlightError>)).try_flatten();
+    // The encoder would split them again, by the size of the buffers that they share.
+    let encoder =
+        FlightDataEncoderBuilder::new().with_schema(schema).with_max_flight_data_size(usize::MAX).build(messages);
     encoder.map_err(Status::from).boxed()
 }
 
