@@ -9,6 +9,7 @@ pub(super) fn numbered(sql: &str) -> String {
         return sql.to_owned();
     }
     let (mut out, mut rest, mut before, mut count) = (String::with_capacity(sql.len() + 8), sql, Before::Other, 0);
+    let mut previous = "";
     while let Some(first) = rest.chars().next() {
         let (length, now) = token(rest, first);
         if first == '?' {
@@ -34,11 +35,21 @@ pub(super) fn numbered(sql: &str) -> String {
         if first == '$' && rest[1..].starts_with(|c: char| c.is_ascii_digit()) {
             return sql.to_owned();
         }
-        out.push_str(&rest[..length]);
+        let text = &rest[..length];
+        out.push_str(text);
         rest = &rest[length..];
-        before = now.unwrap_or(before);
+        if let Some(now) = now {
+            before = if is_before_operand(previous, text) { Before::Other } else { now };
+            previous = text;
+        }
     }
     out
+}
+
+/// Whether two words are a phrase that an operand follows. By itself the second could be a column.
+fn is_before_operand(first: &str, second: &str) -> bool {
+    let phrases = [("fetch", "first"), ("fetch", "next"), ("time", "zone")];
+    phrases.iter().any(|phrase| first.eq_ignore_ascii_case(phrase.0) && second.eq_ignore_ascii_case(phrase.1))
 }
 
 /// Whether an operand follows, so that what stands before it is an operator.
@@ -46,6 +57,8 @@ fn begins_operand(mut rest: &str) -> bool {
     while let Some(first) = rest.chars().next() {
         match token(rest, first) {
             (length, None) => rest = &rest[length..],
+            // `ROWS ? PRECEDING`
+            (length, _) if rest[..length].eq_ignore_ascii_case("preceding") => return false,
             (_, Some(before)) => {
                 return before == Before::Operand && !matches!(first, ')' | ']') || matches!(first, '(' | '?');
             }
@@ -68,6 +81,13 @@ mod tests {
             ),
             ("SELECT /* ? /* ? */ ? */ ?::int", "SELECT /* ? /* ? */ ? */ $1::int"),
             ("SELECT a FROM t LIMIT ? OFFSET ?", "SELECT a FROM t LIMIT $1 OFFSET $2"),
+            ("TABLE t OFFSET ? ROWS FETCH FIRST ? ROWS ONLY", "TABLE t OFFSET $1 ROWS FETCH FIRST $2 ROWS ONLY"),
+            (
+                "SELECT next ? 'k' FROM t fetch /**/ next ? row only",
+                "SELECT next ? 'k' FROM t fetch /**/ next $1 row only",
+            ),
+            ("SELECT sum(a) OVER (ROWS ? PRECEDING) FROM t", "SELECT sum(a) OVER (ROWS $1 PRECEDING) FROM t"),
+            ("SELECT now() AT TIME ZONE ? ORDER BY 1", "SELECT now() AT TIME ZONE $1 ORDER BY 1"),
             ("VALUES (?, ?)", "VALUES ($1, $2)"),
         ] {
             assert_eq!(numbered(given), wanted);
