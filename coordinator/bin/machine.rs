@@ -23,15 +23,17 @@ fn memory(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
         // `0::/a/b` in version 2; in version 1 a line per set of controllers, `5:memory:/a/b`.
         let mut fields = line.splitn(3, ':').skip(1);
         let (controllers, group) = (fields.next()?, fields.next()?);
-        let (root, file) = match controllers.split(',').any(|controller| controller == "memory") {
-            true => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
-            false if controllers.is_empty() => ("/sys/fs/cgroup", "memory.max"),
+        let (root, files) = match controllers.split(',').any(|controller| controller == "memory") {
+            true => ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"][..]),
+            // Above `memory.high` a process is not killed, but throttled until it hardly runs.
+            false if controllers.is_empty() => ("/sys/fs/cgroup", &["memory.max", "memory.high"][..]),
             false => return None,
         };
         // A group is bound by its ancestors too. In a container the names may be the host's and the root our own group.
         let within = Path::new(root).join(group.trim_start_matches('/'));
         let groups = within.ancestors().take_while(|path| path.starts_with(root));
-        groups.filter_map(|path| read(&path.join(file))?.trim().parse::<u64>().ok()).min()
+        let paths = groups.flat_map(|group| files.iter().map(move |file| group.join(file)));
+        paths.filter_map(|path| read(&path)?.trim().parse::<u64>().ok()).min()
     });
     Some(limits.fold(total, u64::min))
 }
@@ -68,6 +70,7 @@ mod tests {
         let limit = |path, text| memory_of(&[MEMINFO, group, ("/sys/fs/cgroup/a/b/memory.max", "max\n"), (path, text)]);
         assert_eq!(limit("/sys/fs/cgroup/a/memory.max", "4096\n"), Some(4096));
         assert_eq!(limit("/sys/fs/cgroup/memory.max", "8192\n"), Some(8192));
+        assert_eq!(limit("/sys/fs/cgroup/a/b/memory.high", "1024\n"), Some(1024));
         assert_eq!(limit("/sys/fs/memory.max", "1\n"), Some(1_024_000), "that is no group");
         assert_eq!(limit("/sys/fs/cgroup/a/memory.max", "99999999999\n"), Some(1_024_000));
         let old = ("/proc/self/cgroup", "7:cpu,cpuacct:/x\n5:memory:/x\n");
