@@ -9,6 +9,8 @@ use node::{Node, NodeOptions, OverGrpc};
 use proto::tls::Encryption;
 use proto::wire::{serve_node, serve_tickets};
 use proto::{Clock, Rng, SystemClock, SystemRng};
+use std::ffi::OsStr;
+use std::io;
 use std::net::SocketAddr;
 use std::os::unix::net::UnixDatagram;
 use std::sync::Arc;
@@ -98,11 +100,22 @@ pub fn announce(what: &str, address: SocketAddr) {
 
 /// Tells systemd, where it asked to be told: `READY=1`, `STOPPING=1`.
 pub fn notify(state: &str) {
-    let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return };
-    let told = UnixDatagram::unbound().and_then(|socket| socket.send_to(state.as_bytes(), &path));
-    if let Err(error) = told {
+    let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
+    if let Err(error) = send_state(&socket, state) {
         warn!(%error, "cannot tell systemd how this process is");
     }
+}
+
+/// `socket` is a path, or `@` and a name in Linux's abstract namespace, as sd_notify(3) has it.
+fn send_state(socket: &OsStr, state: &str) -> io::Result<()> {
+    let sender = UnixDatagram::unbound()?;
+    #[cfg(target_os = "linux")]
+    if let Some(name) = socket.as_encoded_bytes().strip_prefix(b"@") {
+        use std::os::linux::net::SocketAddrExt;
+        let address = std::os::unix::net::SocketAddr::from_abstract_name(name)?;
+        return sender.send_to_addr(state.as_bytes(), &address).map(drop);
+    }
+    sender.send_to(state.as_bytes(), socket).map(drop)
 }
 
 /// A data node answers from the moment its store is open.
@@ -200,4 +213,22 @@ pub async fn node(args: args::Node) -> anyhow::Result<()> {
     }
     node.close().await.context("closing the node")?;
     Ok(())
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+    use std::os::linux::net::SocketAddrExt;
+
+    #[test]
+    fn systemd_is_told_at_an_abstract_name() {
+        let name = format!("seriatim-test-{}", std::process::id());
+        let address = std::os::unix::net::SocketAddr::from_abstract_name(&name).unwrap();
+        let systemd = UnixDatagram::bind_addr(&address).unwrap();
+        send_state(OsStr::new(&format!("@{name}")), "READY=1").unwrap();
+        let mut received = [0; 16];
+        let length = systemd.recv(&mut received).unwrap();
+        assert_eq!(&received[..length], b"READY=1");
+    }
 }
