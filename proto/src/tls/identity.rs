@@ -14,10 +14,12 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName,
 use tokio_rustls::rustls::server::WantsServerCert;
 use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore, ServerConfig};
 use x509_parser::oid_registry::{
-    OID_PKCS1_MD5WITHRSAENC, OID_PKCS1_SHA1WITHRSA, OID_PKCS1_SHA256WITHRSA, OID_PKCS1_SHA384WITHRSA,
+    OID_HASH_SHA1, OID_NIST_HASH_SHA256, OID_NIST_HASH_SHA384, OID_NIST_HASH_SHA512, OID_PKCS1_MD5WITHRSAENC,
+    OID_PKCS1_RSASSAPSS, OID_PKCS1_SHA1WITHRSA, OID_PKCS1_SHA256WITHRSA, OID_PKCS1_SHA384WITHRSA,
     OID_PKCS1_SHA512WITHRSA, OID_SIG_ECDSA_WITH_SHA256, OID_SIG_ECDSA_WITH_SHA384, OID_SIG_ECDSA_WITH_SHA512,
 };
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
+use x509_parser::signature_algorithm::RsaSsaPssParams;
 
 /// A machine's key, its certificate, and the CAs it trusts.
 pub struct Identity {
@@ -124,14 +126,23 @@ fn is_root(certificate: &CertificateDer<'_>) -> bool {
 /// cannot be bound.
 pub(super) fn binding_of(certificate: &CertificateDer<'_>) -> Option<Binding> {
     let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
-    let algorithm = &parsed.signature_algorithm.algorithm;
-    let is = |known: &[x509_parser::der_parser::Oid<'_>]| known.contains(algorithm);
+    let signature = &parsed.signature_algorithm;
+    // RSA-PSS names its hash among its parameters.
+    let pss = match signature.algorithm == OID_PKCS1_RSASSAPSS {
+        true => Some(RsaSsaPssParams::try_from(signature.parameters.as_ref()?).ok()?),
+        false => None,
+    };
+    let algorithm = match &pss {
+        Some(parameters) => parameters.hash_algorithm_oid().as_bytes(),
+        None => signature.algorithm.as_bytes(),
+    };
+    let is = |known: &[x509_parser::der_parser::Oid<'_>]| known.iter().any(|oid| oid.as_bytes() == algorithm);
     // MD5 and SHA-1 are to be replaced by SHA-256.
     let sha256 = [OID_PKCS1_MD5WITHRSAENC, OID_PKCS1_SHA1WITHRSA, OID_PKCS1_SHA256WITHRSA, OID_SIG_ECDSA_WITH_SHA256];
     let hash = match () {
-        () if is(&sha256) => &ring::digest::SHA256,
-        () if is(&[OID_PKCS1_SHA384WITHRSA, OID_SIG_ECDSA_WITH_SHA384]) => &ring::digest::SHA384,
-        () if is(&[OID_PKCS1_SHA512WITHRSA, OID_SIG_ECDSA_WITH_SHA512]) => &ring::digest::SHA512,
+        () if is(&sha256) || is(&[OID_HASH_SHA1, OID_NIST_HASH_SHA256]) => &ring::digest::SHA256,
+        () if is(&[OID_PKCS1_SHA384WITHRSA, OID_SIG_ECDSA_WITH_SHA384, OID_NIST_HASH_SHA384]) => &ring::digest::SHA384,
+        () if is(&[OID_PKCS1_SHA512WITHRSA, OID_SIG_ECDSA_WITH_SHA512, OID_NIST_HASH_SHA512]) => &ring::digest::SHA512,
         () => return None,
     };
     Some(ring::digest::digest(hash, certificate).as_ref().into())
@@ -143,4 +154,37 @@ pub(super) fn common_name(certificate: &CertificateDer<'_>) -> Option<String> {
     let name = parsed.subject().iter_common_name().next()?.as_str().ok()?.to_owned();
     // PostgreSQL refuses such a name: it would end early for whoever reads it as C does.
     (!name.contains('\0')).then_some(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Made by `openssl req -x509 -sha384 -sigopt rsa_padding_mode:pss`.
+    const SIGNED_WITH_PSS: &str = "\
+-----BEGIN CERTIFICATE-----
+MIICYDCCAZWgAwIBAgIUcc/7bg1ScRgMqwCnAMYuiRref1EwQQYJKoZIhvcNAQEK
+MDSgDzANBglghkgBZQMEAgIFAKEcMBoGCSqGSIb3DQEBCDANBglghkgBZQMEAgIF
+AKIDAgFOMA4xDDAKBgNVBAMMA3BzczAeFw0yNjEyMjYxMjEyNTRaFw0yNjEyMjcx
+MjEyNTRaMA4xDDAKBgNVBAMMA3BzczCBnzANBgkqhkiG9w0BAQEFAAOBjQAwgYkC
+gYEA1lzb/96wkwcuDUJMA+Ni45vvv0Z65D5LDVqFdHvmz2QdaEIX0N0foPJC1YWq
+3AIWUjMI5lkyCHecBXrkcTpt5C4FSYiThD+KmCTez1JjefpEuk/SvPlXsBEw0gBx
+r1nIxjHVMb4hR4QdiuisD3HvFsTas0vvMWCbPVJHpg3zVtkCAwEAAaNTMFEwHQYD
+VR0OBBYEFLjaPfW2lY5JqL0Emitfjmwt2bKZMB8GA1UdIwQYMBaAFLjaPfW2lY5J
+qL0Emitfjmwt2bKZMA8GA1UdEwEB/wQFMAMBAf8wQQYJKoZIhvcNAQEKMDSgDzAN
+BglghkgBZQMEAgIFAKEcMBoGCSqGSIb3DQEBCDANBglghkgBZQMEAgIFAKIDAgFO
+A4GBABA8d5WqEoW3uuTnJlnenx8Cnxblwd0nZVB74lBGc0uByb6qA7JYgmjW8KxF
+HFLtnSZVOdOfViaLsyACfq5DtUmsirILAWaMdAUJJP+8SHhGicH0w6IES7L5qFfm
+H0XOYg2Xx6ngdRGp+Twt25HQzMKBltfT0+v6ZzjGi1e+MH3J
+-----END CERTIFICATE-----
+";
+
+    #[test]
+    fn a_certificate_signed_with_pss_is_bound_by_the_hash_in_its_parameters() {
+        let certificate = CertificateDer::from_pem_slice(SIGNED_WITH_PSS.as_bytes()).unwrap();
+        let binding = binding_of(&certificate).unwrap().iter().map(|byte| format!("{byte:02X}")).collect::<String>();
+        // As `openssl x509 -fingerprint -sha384` prints it.
+        let wanted = "9087F73347337A1BCC11D780EF0344322E9547FC4F5838927BDA093B39956A0CC46F11905184A02235F2B7EADA01D7E3";
+        assert_eq!(binding, wanted);
+    }
 }
