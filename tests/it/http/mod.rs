@@ -122,7 +122,12 @@ async fn any_server_takes_writes_of_roles_with_passwords_and_rights() {
     let port = Port(machines.http_addr(follower));
     let once = || port.deliver("/write?u=postgres&p=secret", &["Idempotency-Key: it's 1"], "m v=1").is(204, "");
     once();
-    port.deliver(path, &[], "m v=2").is(401, "no user name");
+    assert!(port.deliver(path, &[], "m v=2").is(401, "no user name").head.contains("www-authenticate: Basic realm="));
+    for (path, headers) in [("/console/sql", &[][..]), (path, &["Origin: http://other.test"][..])] {
+        assert!(
+            port.deliver(path, headers, "").is(401, "no user name").head.contains("www-authenticate: Token realm=")
+        );
+    }
     port.deliver(path, &["Authorization: Token secret"], "m v=2").is(401, "ROLE:PASSWORD");
     port.deliver(path, &token, "m v=2").is(403, "permission denied");
     port.deliver("/write?db=none", &token, "m v=2").is(404, "does not exist");

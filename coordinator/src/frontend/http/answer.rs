@@ -42,3 +42,14 @@ pub fn failure(error: &Error) -> Response {
     }
     response
 }
+
+/// Tells a client that got 401 how to log in; some send their password only then. A browser is not offered `Basic`: it would
+/// ask for a password in a dialog of its own, and then send it with the requests of any page.
+pub fn with_challenge(mut response: Response, is_browser: bool) -> Response {
+    if response.status() == StatusCode::UNAUTHORIZED {
+        let challenge =
+            if is_browser { "Token realm=\"seriatim\"" } else { "Basic realm=\"seriatim\", charset=\"UTF-8\"" };
+        response.headers_mut().insert("www-authenticate", HeaderValue::from_static(challenge));
+    }
+    response
+}

@@ -78,8 +78,10 @@ impl Http {
     pub fn routes(self: &Arc<Self>, relay: Option<&Arc<Relay>>) -> Router {
         let to = |endpoint| {
             let (http, relay) = (Arc::clone(self), relay.cloned());
-            post(async move |request| {
-                http.handle(endpoint, request, relay).await.unwrap_or_else(|error| answer::failure(&error))
+            post(async move |request: axum::extract::Request| {
+                let is_browser = matches!(endpoint, Endpoint::Sql) || request.headers().contains_key("origin");
+                let answered = http.handle(endpoint, request, relay).await;
+                answer::with_challenge(answered.unwrap_or_else(|error| answer::failure(&error)), is_browser)
             })
         };
         console::files()
