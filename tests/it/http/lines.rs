@@ -22,6 +22,11 @@ m v=1" -1"#;
     assert_eq!(session.lines("SELECT time, count(*) FROM m GROUP BY 1").await, ["1970-01-01 01:00:00+00|6"]);
     port.post("/write?precision=d", &[], "m v=1").is(400, "invalid precision");
     port.post("/write", &[], "").is(204, "");
+
+    // As Telegraf's inputs timex and libvirt name their fields.
+    port.post("/write", &[], "timex,status=ok status=0i,offset_ns=7i 0\nvcpu,id=0 state=1i,time=5i 0").is(204, "");
+    assert_eq!(session.value("SELECT status, status_field, offset_ns FROM timex").await, "ok|0|7");
+    assert_eq!(session.value("SELECT time, time_field FROM vcpu").await, "1970-01-01 00:00:00+00|5");
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -59,8 +64,8 @@ async fn wrong_lines_are_named_and_the_others_stored() {
         (b"m v=1 1700000000000", "is the precision right"),
         (b"m v=1 1.5", "bad timestamp"),
         (b"m v=1 1 2", "behind the timestamp"),
-        (b"m time=1", "cannot be tags or fields"),
-        (b"m,v=1 v=1", "same name"),
+        (b"m,time=1 v=1", "cannot be tags"),
+        (b"m,v=1 v=1,v_field=1", "that name is taken"),
         (b"m s=\"open", "unbalanced quotes"),
         (b"m s=\"a\0\"", "NUL"),
         (b"m,a=\xff s=\"\nm v=100\n\"", "UTF-8"),

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 /// Of tables and columns.
-const NAME_BYTES_MAX: usize = 63;
+pub const NAME_BYTES_MAX: usize = 63;
 const STRING_BYTES_MAX: usize = 1 << 20;
 /// Tags and fields, in a line and in a table.
 pub const KEYS_MAX: usize = 1597;

@@ -1,7 +1,7 @@
 //! The lines of one measurement on their way into columns. A column's type is the table's, or that of its first value.
 
 use super::Rejected;
-use super::lines::{KEYS_MAX, Line, Result, Value};
+use super::lines::{KEYS_MAX, Line, NAME_BYTES_MAX, Result, Value};
 use crate::frontend::http::points::{KEY, NANOS, Points, SERIES, TIME};
 use crate::service::OutputColumn;
 use arrow::array::{
@@ -10,7 +10,7 @@ use arrow::array::{
 };
 use engine::PgType;
 use std::borrow::Cow;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -41,13 +41,11 @@ impl<'a> Measurement<'a> {
     /// # Errors
     /// For names that cannot be columns.
     pub fn add(&mut self, line: &mut Line<'a>) -> Result<()> {
+        if line.tags.iter().any(|(name, _)| KEY.contains(&&**name)) {
+            return Err("time, _series and _nanos cannot be tags");
+        }
+        rename_fields(line)?;
         let names = line.tags.iter().map(|(name, _)| name).chain(line.fields.iter().map(|(name, _)| name));
-        if names.clone().any(|name| KEY.contains(&&**name)) {
-            return Err("time, _series and _nanos cannot be tags or fields");
-        }
-        if line.fields.iter().any(|(name, _)| line.tags.binary_search_by(|(tag, _)| tag.cmp(name)).is_ok()) {
-            return Err("a tag and a field have the same name");
-        }
         let room = KEYS_MAX - self.columns.len();
         if names.clone().count() > room && names.filter(|name| !self.positions.contains_key(*name)).count() > room {
             return Err("the measurement has too many tags and fields");
@@ -157,6 +155,25 @@ impl Column<'_> {
             }
         })
     }
+}
+
+/// Gives a suffix to each field whose name belongs to a tag of its line or to a column of the key.
+fn rename_fields(line: &mut Line<'_>) -> Result<()> {
+    let Line { tags, fields, .. } = line;
+    let is_tag = |name: &str| tags.binary_search_by(|(tag, _)| str::cmp(tag, name)).is_ok();
+    let is_taken = |name: &str| KEY.contains(&name) || is_tag(name);
+    if !fields.iter().any(|(name, _)| is_taken(name)) {
+        return Ok(());
+    }
+    let sent = fields.iter().map(|(name, _)| name.to_string()).collect::<HashSet<_>>();
+    for (name, _) in fields.iter_mut().filter(|(name, _)| is_taken(name)) {
+        let renamed = format!("{name}_field");
+        if renamed.len() > NAME_BYTES_MAX || is_tag(&renamed) || sent.contains(&renamed) {
+            return Err("a field needs the suffix _field, and that name is taken or too long");
+        }
+        *name = Cow::Owned(renamed);
+    }
+    Ok(())
 }
 
 fn type_of(value: &Value<'_>) -> PgType {
