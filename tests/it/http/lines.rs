@@ -14,6 +14,8 @@ m v=1" -1"#;
         session.value(r#"SELECT time, _nanos, "a b", path, f, i, u, b, """s""" FROM "°C ,""x')""#).await,
         "1969-12-31 23:59:59.999999+00|999|c,=d|C:\\tmp|-1500|-9223372036854775808|18446744073709551615|t|a, \"b\"=\\ \\n\nm v=1"
     );
+    port.post("/write", &[], r#"q\"m,t\"=\" f\"=1"#).is(204, "");
+    assert_eq!(session.value(r#"SELECT "t\""", "f""" FROM "q""m""#).await, r#"\"|1"#);
     for (precision, time) in
         [("h", 1_i64), ("m", 60), ("s", 3600), ("ms", 3_600_000), ("u", 3_600_000_000), ("ns", 3_600_000_000_000)]
     {

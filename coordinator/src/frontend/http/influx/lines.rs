@@ -1,5 +1,6 @@
 //! The syntax: `measurement[,tag=value…] field=value[,…] [time]`. A backslash takes their meaning from commas, blanks and equals
-//! signs, and within a string from quotes and itself; elsewhere it is a character.
+//! signs, in the name of a measurement or field also from quotes, and within a string from quotes and itself; elsewhere it is a
+//! character.
 
 use std::borrow::Cow;
 
@@ -69,16 +70,16 @@ impl<'a> Lines<'a> {
     fn point(&mut self, line: &mut Line<'a>) -> Result<()> {
         line.tags.clear();
         line.fields.clear();
-        let mut sound = self.name(b", ").map(|name| line.measurement = name);
+        let mut sound = self.name(b", ", b",= \"").map(|name| line.measurement = name);
         while self.takes(b',') {
-            let (key, has_value, value) = (self.name(b",= "), self.takes(b'='), self.word(b", ", b",= "));
+            let (key, has_value, value) = (self.name(b",= ", b",= "), self.takes(b'='), self.word(b", ", b",= "));
             let value = value
                 .and_then(|value| if has_value && !value.is_empty() { Ok(value) } else { Err("missing tag value") });
             sound = sound.and_then(|()| push(&mut line.tags, (key?, value?)));
         }
         self.skip_blanks();
         loop {
-            let key = self.name(b",= ");
+            let key = self.name(b",= ", b",= \"");
             if !self.takes(b'=') {
                 return sound.and(Err("missing fields, or a field without a value"));
             }
@@ -143,8 +144,8 @@ impl<'a> Lines<'a> {
         unescaped(text, b"\"\\")
     }
 
-    fn name(&mut self, ends: &[u8]) -> Result<Cow<'a, str>> {
-        match self.word(ends, b",= ")? {
+    fn name(&mut self, ends: &[u8], escapable: &[u8]) -> Result<Cow<'a, str>> {
+        match self.word(ends, escapable)? {
             name if name.is_empty() => Err("missing name"),
             name if name.len() > NAME_BYTES_MAX => Err("a name has more than 63 bytes"),
             name => Ok(name),
