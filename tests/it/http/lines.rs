@@ -25,6 +25,17 @@ m v=1" -1"#;
     port.post("/write?precision=d", &[], "m v=1").is(400, "invalid precision");
     port.post("/write", &[], "").is(204, "");
 
+    // InfluxDB 3 guesses the precision unless it is told.
+    let v3 = "/api/v3/write_lp?db=postgres";
+    let times = ["", "000", "000000", "000000000"].map(|zeros| format!("v3,zeros=x{zeros} v=1 1700000000{zeros}\n"));
+    port.post(v3, &[], times.concat()).is(204, "");
+    port.post(&format!("{v3}&precision=millisecond"), &[], "v3 v=1 1000").is(204, "");
+    port.post(&format!("{v3}&accept_partial=false"), &[], "v3 v=1 2\nv3 v=true 3").is(400, "nothing was written");
+    assert_eq!(
+        session.lines("SELECT time, count(*) FROM v3 GROUP BY 1 ORDER BY 1").await,
+        ["1970-01-01 00:00:01+00|1", "2023-11-14 22:13:20+00|4"]
+    );
+
     // As Telegraf's inputs timex and libvirt name their fields.
     port.post("/write", &[], "timex,status=ok status=0i,offset_ns=7i 0\nvcpu,id=0 state=1i,time=5i 0").is(204, "");
     assert_eq!(session.value("SELECT status, status_field, offset_ns FROM timex").await, "ok|0|7");

@@ -54,7 +54,7 @@ pub struct HttpOptions {
 
 #[derive(Clone, Copy)]
 enum Endpoint {
-    Lines,
+    Lines(influx::Api),
     RemoteWrite,
     RemoteRead,
     Sql,
@@ -86,8 +86,9 @@ impl Http {
         };
         console::files()
             .route("/console/sql", to(Endpoint::Sql))
-            .route("/write", to(Endpoint::Lines))
-            .route("/api/v2/write", to(Endpoint::Lines))
+            .route("/write", to(Endpoint::Lines(influx::Api::V1AndV2)))
+            .route("/api/v2/write", to(Endpoint::Lines(influx::Api::V1AndV2)))
+            .route("/api/v3/write_lp", to(Endpoint::Lines(influx::Api::V3)))
             .route("/ping", get(influx::ping))
             .route("/health", get(influx::health))
             .route("/query", any(influx::query))
@@ -125,7 +126,9 @@ impl Http {
             let body = request.body(body).await?;
             let _room = waited_for(&self.room, body.len()).await?;
             match endpoint {
-                Endpoint::Lines => influx::write(&mut client, &request, &body, self.options.clock.now_us()).await,
+                Endpoint::Lines(api) => {
+                    influx::write(&mut client, api, &request, &body, self.options.clock.now_us()).await
+                }
                 Endpoint::RemoteWrite => prometheus::write(&mut client, &request, &body).await,
                 Endpoint::RemoteRead => prometheus::read(&mut client, &body).await,
                 Endpoint::Sql => console::run(&mut client, &request, &body, self.options.member).await,

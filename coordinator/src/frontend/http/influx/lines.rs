@@ -36,13 +36,14 @@ pub struct Line<'a> {
 pub struct Lines<'a> {
     rest: &'a [u8],
     number: usize,
-    unit_ns: i64,
+    /// `None`: each time has the unit that its size suggests.
+    unit_ns: Option<i64>,
     /// For lines without a time.
     now_ns: i64,
 }
 
 impl<'a> Lines<'a> {
-    pub fn new(body: &'a [u8], unit_ns: i64, now_ns: i64) -> Lines<'a> {
+    pub fn new(body: &'a [u8], unit_ns: Option<i64>, now_ns: i64) -> Lines<'a> {
         Lines { rest: body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body), number: 1, unit_ns, now_ns }
     }
 
@@ -93,11 +94,11 @@ impl<'a> Lines<'a> {
         self.skip_blanks();
         line.time_ns = match &*self.word(b" \t\r", b"")? {
             "" => self.now_ns,
-            time => time
-                .parse::<i64>()
-                .map_err(|_| "bad timestamp")?
-                .checked_mul(self.unit_ns)
-                .ok_or("time outside the years 1677 to 2262: is the precision right?")?,
+            time => {
+                let time = time.parse::<i64>().map_err(|_| "bad timestamp")?;
+                let unit_ns = self.unit_ns.unwrap_or_else(|| guessed_unit_ns(time));
+                time.checked_mul(unit_ns).ok_or("time outside the years 1677 to 2262: is the precision right?")?
+            }
         };
         self.skip_blanks();
         line.tags.sort_unstable();
@@ -173,6 +174,16 @@ impl<'a> Lines<'a> {
 
     fn skip_blanks(&mut self) {
         while self.takes(b' ') || self.takes(b'\t') || self.takes(b'\r') {}
+    }
+}
+
+/// As InfluxDB 3 guesses it: the coarsest unit in which the time lies within 158 years of 1970.
+fn guessed_unit_ns(time: i64) -> i64 {
+    match time.unsigned_abs() / 1_000_000_000 {
+        0..5 => 1_000_000_000,
+        5..5_000 => 1_000_000,
+        5_000..5_000_000 => 1_000,
+        _ => 1,
     }
 }
 

@@ -56,18 +56,37 @@ impl Rejected {
     }
 }
 
-pub async fn write(client: &mut Client, request: &Request, body: &[u8], now_us: i64) -> Result<Response> {
-    let unit_ns = match request.parameter("precision").as_deref() {
-        None | Some("n" | "ns") => 1,
-        Some("u" | "us" | "µ") => 1_000,
-        Some("ms") => 1_000_000,
-        Some("s") => 1_000_000_000,
+/// The version of InfluxDB whose route a request came by.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Api {
+    V1AndV2,
+    V3,
+}
+
+/// The unit of a request's times. `None`: it is guessed for each line.
+fn unit_ns(api: Api, precision: Option<&str>) -> Result<Option<i64>> {
+    Ok(Some(match precision {
+        None | Some("auto") if api == Api::V3 => return Ok(None),
+        None | Some("n" | "ns" | "nanosecond") => 1,
+        Some("u" | "us" | "µ" | "microsecond") => 1_000,
+        Some("ms" | "millisecond") => 1_000_000,
+        Some("s" | "second") => 1_000_000_000,
         Some("m") => 60_000_000_000,
         Some("h") => 3_600_000_000_000,
         Some(other) => return Err(invalid(format!("invalid precision \"{other}\": use ns, us, ms, s, m or h"))),
+    }))
+}
+
+pub async fn write(client: &mut Client, api: Api, request: &Request, body: &[u8], now_us: i64) -> Result<Response> {
+    let unit_ns = unit_ns(api, request.parameter("precision").as_deref())?;
+    let accepts_partial = match request.parameter("accept_partial").filter(|_| api == Api::V3).as_deref() {
+        None | Some("true") => true,
+        Some("false") => false,
+        Some(other) => return Err(invalid(format!("invalid accept_partial \"{other}\": use true or false"))),
     };
     let (mut rejected, mut tables) = (Rejected::default(), Vec::new());
-    let lines = Lines::new(body, unit_ns, now_us.saturating_mul(1000) / unit_ns * unit_ns);
+    let now_ns = now_us.saturating_mul(1000);
+    let lines = Lines::new(body, unit_ns, now_ns - now_ns % unit_ns.unwrap_or(1));
     for (name, measurement) in block_in_place(|| measurements(lines, &mut rejected))? {
         match points::defined(client, &name, &measurement.wanted()).await {
             Ok(columns) => tables.extend(block_in_place(|| measurement.points(&name, &columns, &mut rejected))),
@@ -78,10 +97,15 @@ pub async fn write(client: &mut Client, request: &Request, body: &[u8], now_us: 
             Err(error) => return Err(error),
         }
     }
-    points::store(client, &tables, request.header("idempotency-key")).await?;
+    if accepts_partial || rejected.count == 0 {
+        points::store(client, &tables, request.header("idempotency-key")).await?;
+    }
     let Some((line, why)) = rejected.first.first_key_value() else { return Ok(ping().await.into_response()) };
-    // Agents know by these words that they are not to send it again.
-    let message = format!("partial write: line {line}: {why} dropped={}", rejected.count);
+    let message = match accepts_partial {
+        // Agents know by these words that they are not to send it again.
+        true => format!("partial write: line {line}: {why} dropped={}", rejected.count),
+        false => format!("nothing was written: line {line}: {why}"),
+    };
     let lines = rejected.first.iter().map(|(line, why)| json!({"line": line, "error": why})).collect::<Vec<_>>();
     Ok(in_json(
         StatusCode::BAD_REQUEST,
