@@ -4,7 +4,8 @@
 mod lines;
 mod prometheus;
 
-use crate::cluster::{Cluster, Machines, Session, Shape, free_addrs};
+use crate::backup;
+use crate::cluster::{Cluster, Machines, Session, Shape, free_addrs, scratch_dir};
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 
@@ -162,4 +163,27 @@ async fn the_console_runs_sql_within_limits_and_for_no_other_page() {
     assert_eq!(session.value(slow).await, "1");
     session.run("CREATE ROLE other; SET ROLE other").await;
     assert_eq!(session.value(slow).await, "0");
+}
+
+/// Agents drop what is answered with 400.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn agents_are_asked_to_send_again_during_a_restore() {
+    let ((source, _, port), dir) = (started().await, scratch_dir());
+    let place = dir.path().to_str().unwrap();
+    port.post("/write", &[], "m v=1 1").is(204, "");
+    backup::run(&source, &[], &["backup", place]).unwrap();
+    // A flipped bit stops the restore in its middle.
+    let entries = |dir: std::path::PathBuf| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    for layer in entries(dir.path().join("chunks")).flat_map(entries) {
+        let mut bytes = std::fs::read(&layer).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        std::fs::write(layer, bytes).unwrap();
+    }
+    let (target, _, port) = started().await;
+    backup::run(&target, &[], &["restore", place]).unwrap_err();
+    for line in ["m v=2 2", "new v=2 2"] {
+        port.post("/write", &[], line).is(503, "55000");
+    }
+    prometheus::send(port, "/api/v1/write", "", &prometheus::series("a", &[1.0])).is(503, "55000");
 }

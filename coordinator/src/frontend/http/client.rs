@@ -2,8 +2,10 @@
 
 use crate::frontend::worker::Worker;
 use crate::service::{Outcome, OutputColumn, Statement};
-use arrow::array::RecordBatch;
+use arrow::array::{AsArray, RecordBatch};
 use datafusion::scalar::ScalarValue;
+use engine::PgType;
+use engine::client::incoming;
 use engine::types::TimeContext;
 use futures::TryStreamExt;
 use proto::{Error, Result, SqlState};
@@ -30,6 +32,19 @@ impl Client {
 
     pub async fn run(&mut self, sql: &str, parameters: Vec<ScalarValue>) -> Result<()> {
         self.query(sql, parameters, &mut |_, _, _| Ok(true)).await
+    }
+
+    /// The first column of a query of our own, as text, in a transaction of its own.
+    pub async fn texts(&mut self, sql: &str) -> Result<Vec<String>> {
+        let mut texts = Vec::new();
+        let done = self
+            .query(sql, Vec::new(), &mut |rows, _, context| {
+                let column = incoming(rows.column(0), &PgType::Text, context)?;
+                texts.extend(column.as_string::<i32>().iter().flatten().map(str::to_owned));
+                Ok(true)
+            })
+            .await;
+        self.end(done).await.map(|()| texts)
     }
 
     /// Returns the command's tag and columns.

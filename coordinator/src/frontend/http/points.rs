@@ -50,6 +50,28 @@ fn busy(table: &str) -> Error {
     Error::new(SqlState::SERIALIZATION_FAILURE, format!("others keep changing the columns of \"{table}\""))
 }
 
+/// The columns that can be written.
+///
+/// # Errors
+/// `42P01` if there is no such table, `42809` if the name is something else's; `55000` while the cluster takes no writes.
+pub async fn columns(client: &mut Client, table: &str) -> Result<Vec<OutputColumn>> {
+    let conversation = client.worker.conversation();
+    let found = conversation.ingest(Some(SCHEMA), table, Vec::new()).await.map(|sink| sink.columns().to_vec());
+    conversation.fail().await;
+    // A view is refused with the same code as a write during a restore, which is worth sending again.
+    if found.as_ref().is_err_and(|error| error.code == SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE) {
+        let sql = format!(
+            "SELECT c.relname::text FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
+             WHERE n.nspname = '{SCHEMA}' AND c.relname = {} AND c.relkind = 'v'",
+            literal(table)
+        );
+        if !client.texts(&sql).await?.is_empty() {
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot insert into view \"{table}\"")));
+        }
+    }
+    found
+}
+
 /// The table's columns, once it has the `wanted` ones. A table that somebody else made gets none of the key.
 ///
 /// # Errors
@@ -59,14 +81,7 @@ pub async fn defined(client: &mut Client, table: &str, wanted: &[(&str, PgType)]
         (qualified(table), |(name, ty): &(&str, PgType)| format!("{} {}", quoted(name), ty.in_sql()));
     let mut was_taken = false;
     for tries_count in 0..TRIES_MAX {
-        let found = client
-            .worker
-            .conversation()
-            .ingest(Some(SCHEMA), table, Vec::new())
-            .await
-            .map(|sink| sink.columns().to_vec());
-        client.worker.conversation().fail().await;
-        let statements = match found {
+        let statements = match columns(client, table).await {
             Ok(columns) => {
                 let lacking = wanted
                     .iter()

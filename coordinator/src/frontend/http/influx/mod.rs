@@ -91,7 +91,7 @@ pub async fn write(client: &mut Client, api: Api, request: &Request, body: &[u8]
         match points::defined(client, &name, &measurement.wanted()).await {
             Ok(columns) => tables.extend(block_in_place(|| measurement.points(&name, &columns, &mut rejected))),
             // It is no table, or has too many columns.
-            Err(error) if matches!(error.code.as_str(), "42809" | "42P07" | "55000" | "54011") => {
+            Err(error) if matches!(error.code.as_str(), "42809" | "42P07" | "54011") => {
                 measurement.lines().for_each(|line| rejected.add(line, &error.message))
             }
             Err(error) => return Err(error),
