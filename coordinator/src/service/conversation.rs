@@ -175,6 +175,11 @@ pub trait Conversation: Send {
 
     fn transaction_status(&self) -> TransactionStatus;
 
+    /// How long the session may wait for the client's next statement, in its present [`TransactionStatus`].
+    fn idle_timeout(&self) -> Option<Duration> {
+        None
+    }
+
     /// Fires when there is nothing left that the session could serve: this coordinator does not lead any more.
     fn ended(&self) -> CancellationToken {
         CancellationToken::new()

@@ -137,6 +137,10 @@ impl Conversation for Checked {
         self.0.transaction_status()
     }
 
+    fn idle_timeout(&self) -> Option<Duration> {
+        self.0.idle_timeout()
+    }
+
     fn ended(&self) -> CancellationToken {
         self.0.ended()
     }

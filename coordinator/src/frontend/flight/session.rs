@@ -87,6 +87,16 @@ impl Transaction {
         &self.over
     }
 
+    /// Rolls it back if the client has not called for longer than `idle_in_transaction_session_timeout`.
+    fn time_out(&self, unused_for: Duration) {
+        let Ok(mut taken) = self.taken.try_lock() else { return };
+        let timeout = taken.as_mut().and_then(|taken| taken.worker.conversation().idle_timeout());
+        if timeout.is_some_and(|timeout| unused_for > timeout) {
+            self.close_rows(true);
+            *taken = None;
+        }
+    }
+
     /// A statement has failed while its rows were read.
     pub(super) async fn fail(&self) {
         if let Some(taken) = &mut *self.taken.lock().await {
@@ -249,6 +259,8 @@ impl Session {
                 let mut taken = Arc::clone(&open.taken).lock_owned().await;
                 if taken.is_none() {
                     if open.begun.load(Ordering::Relaxed) {
+                        // The client of a transaction that has timed out is told once, and may then begin another.
+                        self.transactions.lock().retain(|id, other| *id != BY_SQL || !Arc::ptr_eq(other, &open));
                         return Err(no_transaction());
                     }
                     let mut begun = self.take().await?;
@@ -314,6 +326,10 @@ impl Session {
     /// Gives back what a client holds that seems to be gone. Whoever runs or reads something is not.
     pub(super) fn sweep(&self, now: Duration) {
         self.close_idle(now, IDLE_MAX);
+        let unused_for = now.saturating_sub(self.used());
+        for open in self.transactions.lock().values().filter(|open| Arc::strong_count(open) == 1) {
+            open.time_out(unused_for);
+        }
         if now.saturating_sub(self.used()) > ABANDONED_AFTER {
             let is_used = |open: &Arc<Transaction>| Arc::strong_count(open) > 1 || !open.begun.load(Ordering::Relaxed);
             self.transactions.lock().retain(|_, open| is_used(open));
