@@ -42,19 +42,17 @@ pub(super) fn send(port: Port, path: &str, message: &str, body: &[u8]) -> Answer
     port.post(path, &headers, snap::raw::Encoder::new().compress_vec(body).unwrap())
 }
 
+/// The answer to one matcher.
+fn remote_read(port: Port, kind: i64, name: &str, value: &str) -> Vec<u8> {
+    let matcher = field(3, [integer(1, kind), field(2, name), field(3, value)].concat());
+    let query = field(1, [integer(1, 1), integer(2, i64::MAX), matcher].concat());
+    snap::raw::Decoder::new().decompress_vec(&send(port, "/api/v1/read", "", &query).is(200, "").body).unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn samples_of_both_versions_come_back_bit_for_bit() {
     let ((_cluster, session, port), write) = (started().await, "/api/v1/write");
-    let read = |kind, name: &str, value: &str| {
-        let query = [
-            integer(1, 1),
-            integer(2, i64::MAX),
-            field(3, [integer(1, kind), field(2, name), field(3, value)].concat()),
-        ];
-        snap::raw::Decoder::new()
-            .decompress_vec(&send(port, "/api/v1/read", "", &field(1, query.concat())).is(200, "").body)
-            .unwrap()
-    };
+    let read = |kind, name: &str, value: &str| remote_read(port, kind, name, value);
     assert_eq!(read(0, "__name__", "up"), field(1, ""));
     let (odd, plain) = (series("a'\"\\ü", &[0.1, -0.0, f64::INFINITY, f64::NAN, STALE]), series("b", &[7.0]));
     for _ in 0..2 {
@@ -80,4 +78,28 @@ async fn samples_of_both_versions_come_back_bit_for_bit() {
     assert_eq!(read(2, "job", r"a|.*\w"), field(1, &plain));
     assert_eq!(read(3, "job", "a.+"), field(1, &plain));
     assert_eq!(read(0, "absent", ""), field(1, [odd, plain].concat()));
+}
+
+/// Telegraf sends all metrics that it scrapes under this name.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_measurement_named_prometheus_and_samples_do_not_disturb_each_other() {
+    let ((_cluster, session, port), samples) = (started().await, series("a", &[7.0]));
+    let write_lines = || port.post("/write", &[], "prometheus,url=a go_goroutines=5").is(204, "");
+    let write_samples = || send(port, "/api/v1/write", "", &samples).is(204, "");
+    let all_samples = || remote_read(port, 0, "absent", "");
+    write_lines();
+    assert_eq!(all_samples(), field(1, ""));
+    write_samples();
+    assert_eq!(all_samples(), field(1, &samples));
+    let both = "SELECT go_goroutines, (SELECT value FROM prometheus_samples) FROM prometheus";
+    assert_eq!(session.value(both).await, "5|7");
+    session.run("DROP TABLE prometheus").await;
+    assert_eq!(all_samples(), field(1, &samples));
+
+    session.run("DROP TABLE prometheus_samples").await;
+    write_samples();
+    write_lines();
+    write_samples();
+    assert_eq!(all_samples(), field(1, &samples));
+    assert_eq!(session.value("SELECT sum(go_goroutines), sum(value) FROM prometheus").await, "5|7");
 }

@@ -10,7 +10,7 @@ use engine::PgType;
 use engine::client::incoming;
 use proto::{Error, Result, SqlState};
 
-const SCHEMA: &str = "public";
+pub const SCHEMA: &str = "public";
 pub const TIME: &str = "time";
 /// All tags or labels as one text: the space column.
 pub const SERIES: &str = "_series";

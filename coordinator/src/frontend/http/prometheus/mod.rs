@@ -1,6 +1,7 @@
-//! Prometheus' remote `write` and remote `read`, over one table with a row for each sample.
+//! Prometheus' remote `write` and remote `read`, over one `table` with a row for each sample.
 
 mod read;
+mod table;
 mod write;
 
 pub use read::read;
@@ -10,7 +11,6 @@ use super::answer::invalid;
 use proto::Result;
 use proto::wire::prometheus::Message;
 
-const TABLE: &str = "prometheus";
 /// The label that is the column `metric`.
 const NAME: &str = "__name__";
 /// The NaN that marks the end of a series. It is stored as NULL, which aggregates leave out.

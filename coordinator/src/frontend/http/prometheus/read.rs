@@ -1,7 +1,7 @@
 //! Remote read, answered with samples. The nodes see to times and equal labels; patterns are not PostgreSQL's, and are held against
 //! each series here.
 
-use super::{NAME, STALE_BITS, TABLE, TIMES_MS, decoded};
+use super::{NAME, STALE_BITS, TIMES_MS, decoded, table};
 use crate::frontend::http::answer::{invalid, too_large};
 use crate::frontend::http::client::Client;
 use crate::frontend::http::points::{literal, qualified};
@@ -32,10 +32,11 @@ pub async fn read(client: &mut Client, body: &[u8]) -> Result<Response> {
     if queries.iter().map(|query| query.matchers.len().max(1)).sum::<usize>() > MATCHERS_MAX {
         return Err(too_large(MATCHERS_MAX, "matchers"));
     }
+    let table = table::find(client).await?;
     let (mut results, mut bytes) = (Vec::new(), 0);
     for query in &queries {
         let matchers = query.matchers.iter().map(|matcher| Ok((matcher, pattern(matcher)?))).collect::<Result<_>>()?;
-        let (mut found, (sql, times)) = (Found { matchers, series: HashMap::new(), bytes }, statement(query));
+        let (mut found, (sql, times)) = (Found { matchers, series: HashMap::new(), bytes }, statement(table, query));
         let done = client.query(&sql, times, &mut |rows, _, context| found.add(rows, context).map(|()| true)).await;
         // Nothing has been written yet.
         client
@@ -57,9 +58,12 @@ pub async fn read(client: &mut Client, body: &[u8]) -> Result<Response> {
     Ok((headers, packed.map_err(|error| Error::internal(error.to_string()))?).into_response())
 }
 
-fn statement(query: &Query) -> (String, Vec<ScalarValue>) {
-    let mut sql =
-        format!("SELECT metric, labels, time, value FROM {} WHERE time >= $1 AND time <= $2", qualified(TABLE));
+fn statement(table: &str, query: &Query) -> (String, Vec<ScalarValue>) {
+    // Rows without a metric came by line protocol, for a measurement of the table's name.
+    let mut sql = format!(
+        "SELECT metric, labels, time, value FROM {} WHERE time >= $1 AND time <= $2 AND metric IS NOT NULL",
+        qualified(table)
+    );
     for matcher in
         query.matchers.iter().filter(|matcher| matcher.comparison() == Comparison::Equal && !matcher.value.is_empty())
     {

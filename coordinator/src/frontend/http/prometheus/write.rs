@@ -1,6 +1,6 @@
 //! Remote write, 1.0 and 2.0. Samples are stored; exemplars and metadata are not.
 
-use super::{NAME, STALE_BITS, TABLE, TIMES_MS, decoded};
+use super::{NAME, STALE_BITS, TIMES_MS, decoded, table};
 use crate::frontend::http::answer::{UNKNOWN_MEDIA, failure, invalid, too_large};
 use crate::frontend::http::client::Client;
 use crate::frontend::http::points::{self, Points, SERIES, TIME};
@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use engine::PgType;
 use proto::wire::prometheus::{Sample, WriteRequest, WriteRequestV2};
-use proto::{Error, Result};
+use proto::{Error, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -43,8 +43,13 @@ pub async fn write(client: &mut Client, request: &Request, body: &[u8]) -> Resul
         .find_map(|part| part.trim().strip_prefix("proto="));
     let samples = tokio::task::block_in_place(|| Samples::of(message, body))?;
     if samples.count > 0 {
-        points::defined(client, TABLE, &COLUMNS).await?;
-        points::store(client, &[samples.points()], request.header("idempotency-key")).await?;
+        let name = table::find_for_writing(client).await?;
+        if table::holds_lines(&points::defined(client, name, &COLUMNS).await?) {
+            // It was made since the look above, and the next try will pass it over.
+            let text = format!("table \"{name}\" holds points of line protocol");
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
+        }
+        points::store(client, &[samples.points(name)], request.header("idempotency-key")).await?;
     }
     let reasons = samples.rejected.iter().map(|(why, count)| format!("{count} {why}")).collect::<Vec<_>>().join(", ");
     let status = match reasons.is_empty() {
@@ -121,7 +126,7 @@ impl Samples {
         Ok(())
     }
 
-    fn points(&self) -> Points {
+    fn points(&self, table: &str) -> Points {
         let rows = self
             .series
             .iter()
@@ -145,7 +150,7 @@ impl Samples {
             )),
         ];
         Points {
-            table: TABLE.to_owned(),
+            table: table.to_owned(),
             columns: COLUMNS.map(|(name, ty)| OutputColumn::computed(name, ty)).into_iter().zip(arrays).collect(),
         }
     }
