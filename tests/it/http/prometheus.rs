@@ -76,6 +76,7 @@ async fn samples_of_both_versions_come_back_bit_for_bit() {
     assert_eq!(read(0, "job", "a'\"\\ü"), field(1, &odd));
     assert_eq!(read(1, "job", "b"), field(1, &odd));
     assert_eq!(read(2, "job", r"a|.*\w"), field(1, &plain));
+    assert_eq!(read(2, "job", r"{id}|[b&&c]"), field(1, &plain));
     assert_eq!(read(3, "job", "a.+"), field(1, &plain));
     assert_eq!(read(0, "absent", ""), field(1, [odd, plain].concat()));
 }

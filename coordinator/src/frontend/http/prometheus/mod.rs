@@ -1,5 +1,6 @@
 //! Prometheus' remote `write` and remote `read`, over one `table` with a row for each sample.
 
+mod pattern;
 mod read;
 mod table;
 mod write;

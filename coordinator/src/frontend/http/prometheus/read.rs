@@ -1,6 +1,7 @@
 //! Remote read, answered with samples. The nodes see to times and equal labels; patterns are not PostgreSQL's, and are held against
 //! each series here.
 
+use super::pattern::Pattern;
 use super::{NAME, STALE_BITS, TIMES_MS, decoded, table};
 use crate::frontend::http::answer::{invalid, too_large};
 use crate::frontend::http::client::Client;
@@ -16,11 +17,11 @@ use proto::wire::prometheus::{
     Comparison, Label, Matcher, Message, Query, QueryResult, ReadRequest, ReadResponse, Sample, Series,
 };
 use proto::{Error, Result, SqlState};
-use regex::{Regex, RegexBuilder};
 use std::collections::{BTreeMap, HashMap};
 
 const MATCHERS_MAX: usize = 100;
-const PATTERN_BYTES_MAX: usize = 2 << 20;
+/// Of the compiled patterns of one query; each has an equal share.
+const PATTERNS_BYTES_MAX: usize = MATCHERS_MAX * (2 << 20);
 /// Of an answer while it is made: about five million samples.
 const ANSWER_BYTES_MAX: usize = 128 << 20;
 
@@ -35,7 +36,7 @@ pub async fn read(client: &mut Client, body: &[u8]) -> Result<Response> {
     let table = table::find(client).await?;
     let (mut results, mut bytes) = (Vec::new(), 0);
     for query in &queries {
-        let matchers = query.matchers.iter().map(|matcher| Ok((matcher, pattern(matcher)?))).collect::<Result<_>>()?;
+        let matchers = tokio::task::block_in_place(|| matchers(query))?;
         let (mut found, (sql, times)) = (Found { matchers, series: HashMap::new(), bytes }, statement(table, query));
         let done = client.query(&sql, times, &mut |rows, _, context| found.add(rows, context).map(|()| true)).await;
         // Nothing has been written yet.
@@ -79,35 +80,21 @@ fn statement(table: &str, query: &Query) -> (String, Vec<ScalarValue>) {
     (sql, vec![time(query.start_ms), time(query.end_ms)])
 }
 
-fn pattern(matcher: &Matcher) -> Result<Regex> {
-    let pattern = match Comparison::try_from(matcher.comparison).map_err(|_| invalid("unknown kind of matcher"))? {
-        Comparison::Equal | Comparison::Unequal => regex::escape(&matcher.value),
-        Comparison::Matching | Comparison::NotMatching => with_ascii_classes(&matcher.value),
-    };
-    let built = RegexBuilder::new(&format!("^(?s:{pattern})$")).size_limit(PATTERN_BYTES_MAX).build();
-    built.map_err(|error| invalid(format!("invalid pattern for label \"{}\": {error}", matcher.name)))
+fn matchers(query: &Query) -> Result<Vec<(&Matcher, Pattern)>> {
+    let bytes_max = PATTERNS_BYTES_MAX / query.matchers.len().max(1);
+    query.matchers.iter().map(|matcher| Ok((matcher, pattern(matcher, bytes_max)?))).collect()
 }
 
-/// As Go has `\d`, `\s`, `\w` and `\b`.
-fn with_ascii_classes(pattern: &str) -> String {
-    let (mut own, mut chars) = (String::new(), pattern.chars());
-    while let Some(char) = chars.next() {
-        let escaped = if char == '\\' { chars.next() } else { None };
-        let negation = if escaped.is_some_and(|class| class.is_ascii_uppercase()) { "^" } else { "" };
-        match escaped {
-            Some('d' | 'D') => own.extend(["[", negation, "0-9]"]),
-            Some('s' | 'S') => own.extend(["[", negation, r"\t\n\f\r ]"]),
-            Some('w' | 'W') => own.extend(["[", negation, "0-9A-Za-z_]"]),
-            Some(edge @ ('b' | 'B')) => own += &format!(r"(?-u:\{edge})"),
-            Some(plain @ ('<' | '>')) => own.push(plain),
-            other => own.extend([char].into_iter().chain(other)),
-        }
+fn pattern(matcher: &Matcher, bytes_max: usize) -> Result<Pattern> {
+    match Comparison::try_from(matcher.comparison).map_err(|_| invalid("unknown kind of matcher"))? {
+        Comparison::Equal | Comparison::Unequal => Ok(Pattern::equal_to(&matcher.value)),
+        Comparison::Matching | Comparison::NotMatching => Pattern::parse(&matcher.value, bytes_max)
+            .map_err(|why| invalid(format!("invalid pattern for label \"{}\": {why}", matcher.name))),
     }
-    own
 }
 
 struct Found<'a> {
-    matchers: Vec<(&'a Matcher, Regex)>,
+    matchers: Vec<(&'a Matcher, Pattern)>,
     /// By metric and labels; `None` for those that do not match.
     series: HashMap<(String, String), Option<Series>>,
     bytes: usize,
@@ -154,7 +141,7 @@ impl Found<'_> {
             serde_json::from_str(labels).map_err(|_| invalid("stored labels are not an object of strings"))?;
         labels.insert(NAME.to_owned(), metric.to_owned());
         let matches = self.matchers.iter().all(|(matcher, pattern)| {
-            pattern.is_match(labels.get(&matcher.name).map_or("", String::as_str))
+            pattern.matches(labels.get(&matcher.name).map_or("", String::as_str))
                 == matches!(matcher.comparison(), Comparison::Equal | Comparison::Matching)
         });
         Ok(matches.then(|| Series {
