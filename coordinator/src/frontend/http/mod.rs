@@ -122,7 +122,7 @@ impl Http {
         let answered = tokio::spawn(async move {
             let (head, body) = request.into_parts();
             let request = Request(head);
-            let mut client = self.admit(&request, origin, gone).await?;
+            let mut client = self.admit(endpoint, &request, origin, gone).await?;
             let body = request.body(body).await?;
             let _room = waited_for(&self.room, body.len()).await?;
             match endpoint {
@@ -137,12 +137,38 @@ impl Http {
         answered.await.map_err(|_| Error::internal("a request stopped on an internal error"))?
     }
 
-    async fn admit(&self, request: &Request, origin: Origin, gone: CancellationToken) -> Result<Client> {
-        let (HttpOptions { front, cancels, .. }, (user, password)) = (&self.options, request.credentials()?);
+    /// Logs the sender in, and opens the session that its request runs in.
+    async fn admit(
+        &self,
+        endpoint: Endpoint,
+        request: &Request,
+        origin: Origin,
+        gone: CancellationToken,
+    ) -> Result<Client> {
+        let (user, password) = request.credentials()?;
         let database = request.database().unwrap_or_else(|| user.clone());
-        if !self.logins.check(&**front, &user, password, &database, &origin).await?.gave_password() {
+        if !self.logins.check(&*self.options.front, &user, password, &database, &origin).await?.gave_password() {
             request.check_own_page(&origin)?;
         }
+        let author = console::author(request).filter(|author| matches!(endpoint, Endpoint::Sql) && *author != user);
+        let mut client = self.open(request, user, &database, &origin, &gone).await?;
+        let Some(author) = author else { return Ok(client) };
+        console::check_may_plan_as(&mut client, &author).await?;
+        drop(client);
+        // A session of the author's own: after SET ROLE, its functions could go back to the viewer's role.
+        self.open(request, author, &database, &origin, &gone).await
+    }
+
+    async fn open(
+        &self,
+        request: &Request,
+        user: String,
+        database: &str,
+        origin: &Origin,
+        gone: &CancellationToken,
+    ) -> Result<Client> {
+        let HttpOptions { front, cancels, .. } = &self.options;
+        let (database, origin, gone) = (database.to_owned(), origin.clone(), gone.clone());
         let (seat, terminated) = (waited_for(&self.seats, 1).await?, CancellationToken::new());
         let registration = cancels.register(4, terminated.clone());
         let options = [(

@@ -14,12 +14,12 @@ export const isNumber = (column) => /^(smallint|integer|bigint|real|double preci
 
 export const quiet = (text) => element("span", { class: "quiet" }, text);
 
-// `shown` has a function for each column whose values are not shown as they are.
+// `shown` has a function for each column whose values are not shown as they are; it gets the value and its row.
 export function table({ columns, rows }, whenEmpty, shown = new Map()) {
   if (rows.length === 0) return quiet(whenEmpty);
   const cell = (name, at, content) => element(name, isNumber(columns[at]) ? { class: "number" } : {}, content);
-  const content = (value, at) => shown.get(columns[at].name)?.(value) ?? value ?? quiet("NULL");
-  const body = rows.slice(0, ROWS_SHOWN_MAX).map((row) => element("tr", {}, ...row.map((value, at) => cell("td", at, content(value, at)))));
+  const content = (value, at, row) => shown.get(columns[at].name)?.(value, row) ?? value ?? quiet("NULL");
+  const body = rows.slice(0, ROWS_SHOWN_MAX).map((row) => element("tr", {}, ...row.map((value, at) => cell("td", at, content(value, at, row)))));
   return element(
     "table",
     {},

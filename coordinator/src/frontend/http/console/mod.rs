@@ -2,6 +2,7 @@
 
 use super::answer::in_json;
 use super::client::Client;
+use super::points::literal;
 use super::request::Request;
 use crate::service::{OutputColumn, TransactionStatus};
 use arrow::array::RecordBatch;
@@ -33,6 +34,26 @@ pub fn files() -> Router {
             [("content-security-policy", POLICY), ("x-content-type-options", "nosniff"), ("cache-control", "no-cache")];
         routes.route(path, get((headers, [("content-type", format!("{kind}; charset=utf-8"))], text)))
     })
+}
+
+/// The role whose slow query is to be explained. Planning runs the query's stable functions, and these must not get the rights
+/// of whoever looks at the plan.
+pub fn author(request: &Request) -> Option<String> {
+    request.parameter("explain").and(request.parameter("role"))
+}
+
+/// # Errors
+/// `42501` unless the viewer could take the author's role with SET ROLE.
+pub async fn check_may_plan_as(viewer: &mut Client, author: &str) -> Result<()> {
+    let sql = format!(
+        "SELECT pg_catalog.pg_has_role(oid, 'MEMBER')::text FROM pg_catalog.pg_roles WHERE rolname = {}",
+        literal(author)
+    );
+    if viewer.texts(&sql).await? == ["true"] {
+        return Ok(());
+    }
+    let text = format!("permission denied to plan a statement as role \"{author}\"");
+    Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text).hint("Only its members and superusers may."))
 }
 
 /// The result of the last statement; with the parameter `explain`, the plan of the only one.

@@ -20,7 +20,7 @@ const SLOW = `SELECT query AS "Plan", duration_ms AS "ms", query AS "Statement",
 
 const byId = (id) => document.getElementById(id);
 const flagged = (text, isBad) => element("span", isBad ? { class: "bad" } : {}, text);
-const orDash = (show) => (value) => (value === null ? quiet("–") : show(value));
+const orDash = (show) => (value, row) => (value === null ? quiet("–") : show(value, row));
 const toSeconds = (time) => time.replace(/\.\d+/, "");
 
 const CELLS = new Map(
@@ -36,17 +36,19 @@ const CELLS = new Map(
     "Next start": toSeconds,
     Started: toSeconds,
     Statement: (text) => element("code", {}, text),
-    Plan: planButton,
+    Plan: (sql, [, , , role]) => planButton(sql, role),
   }).map(([name, show]) => [name, orDash(show)]),
 );
 
 let login = null;
 let running = null;
+// The role whose slow query was put into the editor. Plans are made as that role until the viewer runs something.
+let author = "";
 let refresh = 0;
 
-async function ask(sql, { explain = "", signal, as = login } = {}) {
+async function ask(sql, { explain = "", role = "", signal, as = login } = {}) {
   const headers = { authorization: `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${as.user}:${as.password}`)))}` };
-  const response = await fetch(`console/sql?${new URLSearchParams({ db: as.database, explain })}`, { method: "POST", headers, body: sql, signal });
+  const response = await fetch(`console/sql?${new URLSearchParams({ db: as.database, explain, role })}`, { method: "POST", headers, body: sql, signal });
   const answer = await response.json();
   if (!response.ok) throw new Error([`${answer.message} (${answer.sqlstate})`, answer.detail, answer.hint].filter(Boolean).join("\n"));
   return answer;
@@ -76,12 +78,12 @@ async function showCluster() {
   byId("jobs").replaceChildren(table(jobs, "No policies or jobs.", CELLS));
 }
 
-function planButton(sql) {
+function planButton(sql, role) {
   const button = element("button", {}, "Plan");
   button.onclick = () => {
     history.pushState(null, "", "#sql");
     navigate();
-    byId("editor").value = sql;
+    [byId("editor").value, author] = [sql, role];
     run("yes");
   };
   return /^\s*(select|with|\(|--|\/\*)/i.test(sql) ? button : "";
@@ -89,14 +91,15 @@ function planButton(sql) {
 
 async function run(explain = "") {
   if (running) return;
-  const started = performance.now();
+  if (!explain) author = "";
+  const [started, role] = [performance.now(), author];
   running = new AbortController();
   report(null);
   for (const id of ["picture", "result"]) byId(id).replaceChildren();
   [byId("cancel").hidden, byId("status").textContent] = [false, "Running…"];
   try {
-    const result = await ask(byId("editor").value, { explain, signal: running.signal });
-    const outcome = result.truncated ? `Stopped after ${result.rows.length} rows` : result.tag;
+    const result = await ask(byId("editor").value, { explain, role, signal: running.signal });
+    const outcome = result.truncated ? `Stopped after ${result.rows.length} rows` : result.tag + (role && ` as ${role}`);
     byId("status").textContent = [outcome, `${Math.round(performance.now() - started)} ms`, ...result.notices].join(" · ");
     byId("picture").append(...(explain ? plan(result) : chart(result, byId("editor").offsetWidth || 800)));
     if (!explain && result.columns.length) byId("result").append(table(result, "No rows."));
