@@ -178,7 +178,7 @@ pub trait FlightServer: Send + Sync + 'static {
 
     async fn schemas(&self, caller: &Caller) -> Result<Vec<String>>;
 
-    /// `with_columns` costs a look at each table.
+    /// All of the session's database, whether or not the caller may read them.
     async fn tables(&self, caller: &Caller, with_columns: bool) -> Result<Vec<TableEntry>>;
 
     async fn primary_key(&self, caller: &Caller, schema: Option<&str>, table: &str) -> Result<Vec<KeyEntry>>;

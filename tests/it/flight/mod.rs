@@ -2,6 +2,7 @@
 //! Flight has does what it says.
 
 pub mod client;
+mod metadata;
 mod nodes;
 mod sessions;
 

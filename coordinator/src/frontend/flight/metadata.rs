@@ -1,13 +1,22 @@
 //! What there is, asked of the catalogs as any client could.
 
 use super::session::Session;
-use super::statement::{prepared, schema_of, texts};
-use crate::frontend::quoted;
-use arrow::datatypes::Schema;
+use super::statement::texts;
+use arrow::datatypes::{Field, Schema};
+use engine::PgType;
+use engine::client::client_field;
+use engine::types::Enumeration;
 use proto::flight::{KeyEntry, TableEntry};
 use proto::{Error, Result};
+use std::collections::HashMap;
+use std::str::FromStr;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
+
+/// The tables and views of users, for a query over `pg_class c` and `pg_namespace n`.
+const OF_USERS: &str = "c.relkind IN ('r', 'v') AND n.nspname NOT IN ('pg_catalog', 'information_schema', \
+    'timescaledb_information', 'timescaledb_experimental', '_timescaledb_internal', '_timescaledb_catalog', \
+    '_timescaledb_config', '_timescaledb_cache')";
 
 fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
@@ -15,6 +24,14 @@ fn literal(text: &str) -> String {
 
 fn first(rows: Vec<Vec<String>>) -> Vec<String> {
     rows.into_iter().filter_map(|row| row.into_iter().next()).collect()
+}
+
+fn cells<const COUNT: usize>(row: Vec<String>) -> Result<[String; COUNT]> {
+    row.try_into().map_err(|_| Error::internal(format!("a catalog query does not have {COUNT} columns")))
+}
+
+fn number<T: FromStr>(text: &str) -> Result<T> {
+    text.parse().map_err(|_| Error::internal(format!("\"{text}\" in a catalog is not a number")))
 }
 
 pub(super) async fn databases(session: Arc<Session>, gone: CancellationToken) -> Result<Vec<String>> {
@@ -33,38 +50,47 @@ pub(super) async fn tables(
     with_columns: bool,
     gone: CancellationToken,
 ) -> Result<Vec<TableEntry>> {
-    let sql = "SELECT n.nspname::text, c.relname::text, c.relkind::text \
-               FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
-               WHERE c.relkind IN ('r', 'v') AND n.nspname NOT IN ('pg_catalog', 'information_schema', \
-               'timescaledb_information', 'timescaledb_experimental', '_timescaledb_internal', '_timescaledb_catalog', \
-               '_timescaledb_config', '_timescaledb_cache') ORDER BY 1, 2";
-    let mut tables = Vec::new();
-    for row in texts(&session, sql, &gone).await? {
-        let [schema, name, kind] = <[String; 3]>::try_from(row).map_err(|_| Error::internal("three columns"))?;
-        let columns = match with_columns {
-            true => columns(&session, &schema, &name, &gone).await?,
-            false => Schema::empty(),
-        };
-        tables.push(TableEntry { schema, name, kind: if kind == "v" { "VIEW" } else { "TABLE" }, columns });
-    }
-    Ok(tables)
+    let sql = format!(
+        "SELECT c.oid::text, n.nspname::text, c.relname::text, c.relkind::text \
+         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE {OF_USERS} ORDER BY 2, 3"
+    );
+    let tables = texts(&session, &sql, &gone).await?;
+    let mut fields = if with_columns { columns(&session, &gone).await? } else { HashMap::new() };
+    let entry = |row: Vec<String>| {
+        let [oid, schema, name, kind] = cells(row)?;
+        let kind = if kind == "v" { "VIEW" } else { "TABLE" };
+        Ok(TableEntry { schema, name, kind, columns: Schema::new(fields.remove(&oid).unwrap_or_default()) })
+    };
+    tables.into_iter().map(entry).collect()
 }
 
-async fn columns(session: &Session, schema: &str, name: &str, gone: &CancellationToken) -> Result<Schema> {
-    let sql = format!("SELECT * FROM {}.{}", quoted(schema), quoted(name));
-    let mut place = session.place(None).await?;
-    let mut watch = place.worker().watch(gone);
-    match watch.guard(prepared(place.worker().conversation(), &sql)).await {
-        Ok(prepared) => {
-            session.done(place, false, "").await?;
-            let columns = prepared.and_then(|prepared| prepared.columns);
-            Ok(schema_of(columns.as_deref().unwrap_or_default(), session.forms()).as_ref().clone())
-        }
-        Err(error) => {
-            session.failed(place).await;
-            Err(error)
-        }
+/// The columns of those tables, by the table's oid. The catalog shows them to roles that may not read the table.
+async fn columns(session: &Session, gone: &CancellationToken) -> Result<HashMap<String, Vec<Field>>> {
+    let sql = format!(
+        "SELECT c.oid::text, a.attname::text, a.atttypid::text, pg_catalog.format_type(a.atttypid, a.atttypmod), \
+         t.typname::text FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace \
+         JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid JOIN pg_catalog.pg_type t ON t.oid = a.atttypid \
+         WHERE {OF_USERS} AND a.attnum > 0 AND NOT a.attisdropped ORDER BY c.oid, a.attnum"
+    );
+    let mut fields = HashMap::<String, Vec<Field>>::new();
+    for row in texts(session, &sql, gone).await? {
+        let [table, name, type_oid, declared, type_name] = cells(row)?;
+        let ty = column_type(number(&type_oid)?, &declared, &type_name)?;
+        fields.entry(table).or_default().push(client_field(&name, &ty, session.forms()));
     }
+    Ok(fields)
+}
+
+/// A column's type, from its oid, its declaration in SQL and its name in `pg_type`. What is not built in is an enum or an array
+/// of one, of which clients see only the name.
+fn column_type(oid: u32, declared: &str, type_name: &str) -> Result<PgType> {
+    if PgType::from_oid(oid).is_some() {
+        return PgType::parse(declared).ok_or_else(|| Error::internal(format!("unknown type {declared} in a catalog")));
+    }
+    let dimensions = (declared.len() - declared.trim_end_matches("[]").len()) / 2;
+    let name = type_name.strip_prefix('_').filter(|_| dimensions > 0).unwrap_or(type_name).to_owned();
+    let element = PgType::Enum(Box::new(Enumeration { oid, array_oid: 0, name, labels: Vec::new() }));
+    Ok((0..dimensions).fold(element, |element, _| PgType::Array(Box::new(element))))
 }
 
 pub(super) async fn primary_key(
@@ -83,10 +109,8 @@ pub(super) async fn primary_key(
         literal(&table)
     );
     let entry = |row: Vec<String>| {
-        let [schema, table, column, place, key] =
-            <[String; 5]>::try_from(row).map_err(|_| Error::internal("five columns"))?;
-        let place = place.parse().map_err(|_| Error::internal("a column's number"))?;
-        Ok(KeyEntry { schema, table, column, place, key })
+        let [schema, table, column, place, key] = cells(row)?;
+        Ok(KeyEntry { schema, table, column, place: number(&place)?, key })
     };
     texts(&session, &sql, &gone).await?.into_iter().map(entry).collect()
 }

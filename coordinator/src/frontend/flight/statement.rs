@@ -65,7 +65,7 @@ fn rows_of(columns: &[OutputColumn], forms: Forms) -> ClientRows {
     ClientRows::new(columns.iter().map(|column| (column.name.clone(), column.ty.clone())), forms)
 }
 
-pub(super) fn schema_of(columns: &[OutputColumn], forms: Forms) -> SchemaRef {
+fn schema_of(columns: &[OutputColumn], forms: Forms) -> SchemaRef {
     rows_of(columns, forms).schema()
 }
 
