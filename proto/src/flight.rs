@@ -98,13 +98,13 @@ pub enum IngestMode {
 pub struct TableEntry {
     pub schema: String,
     pub name: String,
-    /// `TABLE` or `VIEW`.
+    /// `TABLE`, `VIEW` or `MATERIALIZED VIEW`.
     pub kind: &'static str,
     /// Where they were asked for.
     pub columns: Schema,
 }
 
-/// A column of a primary key.
+/// A column of a key.
 #[derive(Debug)]
 pub struct KeyEntry {
     pub schema: String,
@@ -113,6 +113,26 @@ pub struct KeyEntry {
     /// From 1.
     pub place: i32,
     pub key: String,
+}
+
+/// A column of a foreign key.
+#[derive(Debug)]
+pub struct ForeignKeyEntry {
+    pub referencing: KeyEntry,
+    /// The column that it refers to, with the name of the unique key there and the same place.
+    pub referenced: KeyEntry,
+    pub on_update: KeyAction,
+    pub on_delete: KeyAction,
+}
+
+/// What happens to the rows that refer to a changed one, with Flight SQL's numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyAction {
+    Cascade = 0,
+    Restrict = 1,
+    SetNull = 2,
+    NoAction = 3,
+    SetDefault = 4,
 }
 
 /// How a transaction or a savepoint ends.
@@ -144,6 +164,9 @@ pub trait FlightServer: Send + Sync + 'static {
     async fn set_option(&self, caller: &Caller, name: &str, value: String) -> Result<()>;
 
     async fn prepare(&self, caller: &Caller, sql: String, transaction: Option<Bytes>) -> Result<PreparedQuery>;
+
+    /// The columns of a prepared statement.
+    async fn describe(&self, caller: &Caller, handle: &Bytes) -> Result<SchemaRef>;
 
     async fn close_prepared(&self, caller: &Caller, handle: &Bytes) -> Result<()>;
 
@@ -182,6 +205,9 @@ pub trait FlightServer: Send + Sync + 'static {
     async fn tables(&self, caller: &Caller, with_columns: bool) -> Result<Vec<TableEntry>>;
 
     async fn primary_key(&self, caller: &Caller, schema: Option<&str>, table: &str) -> Result<Vec<KeyEntry>>;
+
+    /// All of the session's database.
+    async fn foreign_keys(&self, caller: &Caller) -> Result<Vec<ForeignKeyEntry>>;
 }
 
 /// A data node as clients see it who were given tickets for it. It knows no roles: whoever has a ticket has its rows.

@@ -6,7 +6,7 @@ use arrow::datatypes::{Field, Schema};
 use engine::PgType;
 use engine::client::client_field;
 use engine::types::Enumeration;
-use proto::flight::{KeyEntry, TableEntry};
+use proto::flight::{ForeignKeyEntry, KeyAction, KeyEntry, TableEntry};
 use proto::{Error, Result};
 use std::collections::HashMap;
 use std::str::FromStr;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 /// The tables and views of users, for a query over `pg_class c` and `pg_namespace n`.
-const OF_USERS: &str = "c.relkind IN ('r', 'v') AND n.nspname NOT IN ('pg_catalog', 'information_schema', \
+const OF_USERS: &str = "c.relkind IN ('r', 'v', 'm') AND n.nspname NOT IN ('pg_catalog', 'information_schema', \
     'timescaledb_information', 'timescaledb_experimental', '_timescaledb_internal', '_timescaledb_catalog', \
     '_timescaledb_config', '_timescaledb_cache')";
 
@@ -58,7 +58,11 @@ pub(super) async fn tables(
     let mut fields = if with_columns { columns(&session, &gone).await? } else { HashMap::new() };
     let entry = |row: Vec<String>| {
         let [oid, schema, name, kind] = cells(row)?;
-        let kind = if kind == "v" { "VIEW" } else { "TABLE" };
+        let kind = match kind.as_str() {
+            "v" => "VIEW",
+            "m" => "MATERIALIZED VIEW",
+            _ => "TABLE",
+        };
         Ok(TableEntry { schema, name, kind, columns: Schema::new(fields.remove(&oid).unwrap_or_default()) })
     };
     tables.into_iter().map(entry).collect()
@@ -113,4 +117,35 @@ pub(super) async fn primary_key(
         Ok(KeyEntry { schema, table, column, place: number(&place)?, key })
     };
     texts(&session, &sql, &gone).await?.into_iter().map(entry).collect()
+}
+
+pub(super) async fn foreign_keys(session: Arc<Session>, gone: CancellationToken) -> Result<Vec<ForeignKeyEntry>> {
+    let sql = "SELECT fn.nspname::text, f.relname::text, fa.attname::text, k.conname::text, \
+               pn.nspname::text, p.relname::text, pa.attname::text, i.relname::text, \
+               place::text, k.confupdtype::text, k.confdeltype::text \
+               FROM pg_catalog.pg_constraint k CROSS JOIN pg_catalog.generate_subscripts(k.conkey, 1) AS s(place) \
+               JOIN pg_catalog.pg_class p ON p.oid = k.confrelid JOIN pg_catalog.pg_namespace pn ON pn.oid = p.relnamespace \
+               JOIN pg_catalog.pg_attribute pa ON pa.attrelid = p.oid AND pa.attnum = k.confkey[place] \
+               JOIN pg_catalog.pg_class f ON f.oid = k.conrelid JOIN pg_catalog.pg_namespace fn ON fn.oid = f.relnamespace \
+               JOIN pg_catalog.pg_attribute fa ON fa.attrelid = f.oid AND fa.attnum = k.conkey[place] \
+               LEFT JOIN pg_catalog.pg_class i ON i.oid = k.conindid WHERE k.contype = 'f'";
+    let action = |code: &str| match code {
+        "c" => KeyAction::Cascade,
+        "r" => KeyAction::Restrict,
+        "n" => KeyAction::SetNull,
+        "d" => KeyAction::SetDefault,
+        _ => KeyAction::NoAction,
+    };
+    let entry = |row: Vec<String>| {
+        let [schema, table, column, key, to_schema, to_table, to_column, to_key, place, on_update, on_delete] =
+            cells(row)?;
+        let place: i32 = number(&place)?;
+        Ok(ForeignKeyEntry {
+            referencing: KeyEntry { schema, table, column, place, key },
+            referenced: KeyEntry { schema: to_schema, table: to_table, column: to_column, place, key: to_key },
+            on_update: action(&on_update),
+            on_delete: action(&on_delete),
+        })
+    };
+    texts(&session, sql, &gone).await?.into_iter().map(entry).collect()
 }

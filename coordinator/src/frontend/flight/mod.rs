@@ -25,12 +25,13 @@ mod statement;
 use crate::frontend::quoted;
 use crate::service::login::{DEFAULT_USER, Logins};
 use crate::service::{Cancels, Frontdoor};
+use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::flight::{
-    Answer, BatchStream, Caller, Credentials, FlightEnd, FlightServer, Ingest, KeyEntry, PreparedQuery, Query,
-    TableEntry,
+    Answer, BatchStream, Caller, Credentials, FlightEnd, FlightServer, ForeignKeyEntry, Ingest, KeyEntry,
+    PreparedQuery, Query, TableEntry,
 };
 use proto::{Clock, Error, Result, Rng, SqlState};
 use results::Results;
@@ -241,6 +242,11 @@ impl FlightServer for Flight {
         self.carried(move |gone| Box::pin(statement::prepare(session, handle, sql, transaction, gone))).await
     }
 
+    async fn describe(&self, caller: &Caller, handle: &Bytes) -> Result<SchemaRef> {
+        let statement = self.session(caller).await?.statement(handle)?;
+        Ok(Arc::clone(&statement.columns))
+    }
+
     async fn close_prepared(&self, caller: &Caller, handle: &Bytes) -> Result<()> {
         self.session(caller).await?.forget_statement(handle);
         Ok(())
@@ -261,7 +267,7 @@ impl FlightServer for Flight {
         self.carried(move |gone| Box::pin(statement::update(session, query, parameters, gone))).await
     }
 
-    async fn read(&self, caller: &Caller, ticket: &Bytes) -> Result<(arrow::datatypes::SchemaRef, BatchStream)> {
+    async fn read(&self, caller: &Caller, ticket: &Bytes) -> Result<(SchemaRef, BatchStream)> {
         let session = self.session(caller).await?;
         self.results.read(session.user(), ticket)
     }
@@ -325,6 +331,11 @@ impl FlightServer for Flight {
     async fn tables(&self, caller: &Caller, with_columns: bool) -> Result<Vec<TableEntry>> {
         let session = self.session(caller).await?;
         self.carried(move |gone| Box::pin(metadata::tables(session, with_columns, gone))).await
+    }
+
+    async fn foreign_keys(&self, caller: &Caller) -> Result<Vec<ForeignKeyEntry>> {
+        let session = self.session(caller).await?;
+        self.carried(move |gone| Box::pin(metadata::foreign_keys(session, gone))).await
     }
 
     async fn primary_key(&self, caller: &Caller, schema: Option<&str>, table: &str) -> Result<Vec<KeyEntry>> {

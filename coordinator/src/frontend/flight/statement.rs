@@ -29,6 +29,7 @@ const RUNS_MAX: usize = 10_000;
 pub(super) struct PreparedStatement {
     sql: String,
     transaction: Option<Bytes>,
+    pub columns: SchemaRef,
     bound: Mutex<Vec<RecordBatch>>,
 }
 
@@ -93,7 +94,10 @@ pub(super) async fn prepare(
         parameters: Arc::new(Schema::new(parameters.collect::<Vec<_>>())),
         columns: schema_of(prepared.columns.as_deref().unwrap_or_default(), session.forms()),
     };
-    session.keep_statement(handle, PreparedStatement { sql, transaction, bound: Mutex::default() })?;
+    session.keep_statement(
+        handle,
+        PreparedStatement { sql, transaction, columns: Arc::clone(&answer.columns), bound: Mutex::default() },
+    )?;
     Ok(answer)
 }
 

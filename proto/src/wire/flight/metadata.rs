@@ -1,9 +1,10 @@
 //! Flight SQL's questions about what there is: catalogs, schemas, tables, keys, types, and the server itself.
 
+use super::keys::{self, Named};
 use super::status::{invalid, to_status};
-use crate::flight::{Caller, FlightServer, KeyEntry};
-use arrow::array::{ArrayRef, Int32Array, RecordBatch, StringArray};
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use crate::flight::{Caller, FlightServer};
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
 use arrow_flight::sql::metadata::{
     SqlInfoData, SqlInfoDataBuilder, XdbcTypeInfo, XdbcTypeInfoData, XdbcTypeInfoDataBuilder,
 };
@@ -11,7 +12,7 @@ use arrow_flight::sql::{
     Command, Nullable, Searchable, SqlInfo, SqlNullOrdering, SqlSupportedCaseSensitivity, SqlSupportedTransaction,
     XdbcDataType, XdbcDatetimeSubcode,
 };
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 use tonic::Status;
 
 /// What clients ask of the server itself.
@@ -34,10 +35,8 @@ static SERVER: LazyLock<SqlInfoData> = LazyLock::new(|| {
     info.append(SqlInfo::SqlDdlTable, true);
     info.append(SqlInfo::SqlIdentifierCase, SqlSupportedCaseSensitivity::SqlCaseSensitivityLowercase as i32);
     info.append(SqlInfo::SqlIdentifierQuoteChar, "\"");
-    info.append(
-        SqlInfo::SqlQuotedIdentifierCase,
-        SqlSupportedCaseSensitivity::SqlCaseSensitivityCaseInsensitive as i32,
-    );
+    // Quoted names are case-sensitive. Flight SQL has no value for that, and each of the others would be wrong.
+    info.append(SqlInfo::SqlQuotedIdentifierCase, SqlSupportedCaseSensitivity::SqlCaseSensitivityUnknown as i32);
     info.append(SqlInfo::SqlAllTablesAreSelectable, false);
     info.append(SqlInfo::SqlNullOrdering, SqlNullOrdering::SqlNullsSortedHigh as i32);
     info.append(SqlInfo::SqlSearchStringEscape, "\\");
@@ -104,38 +103,6 @@ fn unknown(command: &Command) -> Status {
     Status::unimplemented(command.type_url().rsplit('.').next().unwrap_or_default().to_owned())
 }
 
-fn keys_schema() -> SchemaRef {
-    Arc::new(Schema::new(vec![
-        Field::new("catalog_name", DataType::Utf8, true),
-        Field::new("db_schema_name", DataType::Utf8, true),
-        Field::new("table_name", DataType::Utf8, false),
-        Field::new("column_name", DataType::Utf8, false),
-        Field::new("key_name", DataType::Utf8, true),
-        Field::new("key_sequence", DataType::Int32, false),
-    ]))
-}
-
-/// There are no foreign keys, and clients ask for them all the same.
-fn foreign_keys() -> RecordBatch {
-    let text = |name: &str, nullable| Field::new(name, DataType::Utf8, nullable);
-    let fields = vec![
-        text("pk_catalog_name", true),
-        text("pk_db_schema_name", true),
-        text("pk_table_name", false),
-        text("pk_column_name", false),
-        text("fk_catalog_name", true),
-        text("fk_db_schema_name", true),
-        text("fk_table_name", false),
-        text("fk_column_name", false),
-        Field::new("key_sequence", DataType::Int32, false),
-        text("fk_key_name", true),
-        text("pk_key_name", true),
-        Field::new("update_rule", DataType::UInt8, false),
-        Field::new("delete_rule", DataType::UInt8, false),
-    ];
-    RecordBatch::new_empty(Arc::new(Schema::new(fields)))
-}
-
 /// The columns of the answer.
 pub(super) fn schema(command: &Command) -> Result<SchemaRef, Status> {
     Ok(match command.clone() {
@@ -145,10 +112,10 @@ pub(super) fn schema(command: &Command) -> Result<SchemaRef, Status> {
         Command::CommandGetTableTypes(command) => command.into_builder().schema(),
         Command::CommandGetSqlInfo(command) => command.into_builder(&SERVER).schema(),
         Command::CommandGetXdbcTypeInfo(command) => command.into_builder(&TYPE_INFO).schema(),
-        Command::CommandGetPrimaryKeys(_) => keys_schema(),
+        Command::CommandGetPrimaryKeys(_) => keys::primary_schema(),
         Command::CommandGetExportedKeys(_)
         | Command::CommandGetImportedKeys(_)
-        | Command::CommandGetCrossReference(_) => foreign_keys().schema(),
+        | Command::CommandGetCrossReference(_) => keys::foreign_schema(),
         other => return Err(unknown(&other)),
     })
 }
@@ -186,33 +153,29 @@ pub(super) async fn answer(
         }
         Command::CommandGetTableTypes(command) => {
             let mut kinds = command.into_builder();
-            ["TABLE", "VIEW"].iter().for_each(|kind| kinds.append(kind));
+            ["MATERIALIZED VIEW", "TABLE", "VIEW"].iter().for_each(|kind| kinds.append(kind));
             kinds.build()
         }
         Command::CommandGetSqlInfo(command) => command.into_builder(&SERVER).build(),
         Command::CommandGetXdbcTypeInfo(command) => command.into_builder(&TYPE_INFO).build(),
         Command::CommandGetPrimaryKeys(command) => {
-            let (_, database) = server.databases(caller).await.map_err(to_status)?;
-            let keys = server.primary_key(caller, command.db_schema.as_deref(), &command.table).await;
-            return primary_keys(&database, &keys.map_err(to_status)?);
+            let table = Named { catalog: command.catalog, schema: command.db_schema, table: command.table };
+            return keys::primary(server, caller, table).await;
         }
-        Command::CommandGetExportedKeys(_)
-        | Command::CommandGetImportedKeys(_)
-        | Command::CommandGetCrossReference(_) => return Ok(foreign_keys()),
+        Command::CommandGetImportedKeys(command) => {
+            let table = Named { catalog: command.catalog, schema: command.db_schema, table: command.table };
+            return keys::foreign(server, caller, Some(table), None).await;
+        }
+        Command::CommandGetExportedKeys(command) => {
+            let table = Named { catalog: command.catalog, schema: command.db_schema, table: command.table };
+            return keys::foreign(server, caller, None, Some(table)).await;
+        }
+        Command::CommandGetCrossReference(command) => {
+            let from = Named { catalog: command.fk_catalog, schema: command.fk_db_schema, table: command.fk_table };
+            let to = Named { catalog: command.pk_catalog, schema: command.pk_db_schema, table: command.pk_table };
+            return keys::foreign(server, caller, Some(from), Some(to)).await;
+        }
         other => return Err(unknown(&other)),
     };
     batch.map_err(|error| Status::internal(error.to_string()))
-}
-
-fn primary_keys(database: &str, keys: &[KeyEntry]) -> Result<RecordBatch, Status> {
-    let text = |of: fn(&KeyEntry) -> &str| Arc::new(StringArray::from_iter_values(keys.iter().map(of)));
-    let columns: Vec<ArrayRef> = vec![
-        Arc::new(StringArray::from_iter_values(keys.iter().map(|_| database))),
-        text(|key| &key.schema),
-        text(|key| &key.table),
-        text(|key| &key.column),
-        text(|key| &key.key),
-        Arc::new(Int32Array::from_iter_values(keys.iter().map(|key| key.place))),
-    ];
-    RecordBatch::try_new(keys_schema(), columns).map_err(|error| Status::internal(error.to_string()))
 }

@@ -4,6 +4,7 @@
 //! Flight only.
 
 mod connection;
+mod keys;
 mod metadata;
 mod options;
 mod split;
@@ -417,6 +418,9 @@ impl FlightService for Adapter {
                 let prepared = prepared.map_err(to_status)?;
                 self.server.close_prepared(&caller, &prepared.handle).await.map_err(to_status)?;
                 prepared.columns
+            }
+            Command::CommandPreparedStatementQuery(command) => {
+                self.server.describe(&caller, &command.prepared_statement_handle).await.map_err(to_status)?
             }
             other => metadata::schema(&other)?,
         };
