@@ -7,7 +7,7 @@ use super::notifications::{Channels, Subscription};
 use super::settings::check_role;
 use super::shape::Shapes;
 use super::temporary::{self, Temporary};
-use super::variables::{is_on, needs_superuser};
+use super::variables::{check_settable, is_on};
 use super::{Session, Variables, write};
 use crate::cluster::catalog::{CatalogChange, CatalogState, Database, Right, Role, RoleAlteration};
 use crate::cluster::txn::Cluster;
@@ -373,10 +373,7 @@ impl Front {
             if matches!(name.as_str(), "user" | "database" | "replication") || name.starts_with("_pq_.") {
                 continue;
             }
-            if needs_superuser(&name) && !role.superuser {
-                let message = format!("permission denied to set parameter \"{name}\"");
-                return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
-            }
+            check_settable(&name, role.superuser)?;
             start(&mut variables, &name, value)?;
             if name == ISOLATION {
                 refused = None;

@@ -7,7 +7,7 @@ use super::dispatch::done;
 use super::parse::fold;
 use super::query::text_rows;
 use super::temporary;
-use super::variables::{all_definitions, is_on, needs_superuser};
+use super::variables::{all_definitions, check_settable, is_on, needs_superuser};
 use crate::cluster::catalog::CatalogState;
 use crate::service::{Notice, Outcome, OutputColumn, Tag};
 use crate::sql::pgcatalog::quote_ident;
@@ -104,9 +104,8 @@ pub(crate) async fn assign(session: &mut Session, name: &str, value: Option<Stri
         let message = "SET LOCAL can only be used in transaction blocks";
         session.notice(Notice::warning(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
     }
-    if needs_superuser(name) && !session.is_superuser().await {
-        let message = format!("permission denied to set parameter \"{name}\"");
-        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
+    if needs_superuser(name) {
+        check_settable(name, session.is_superuser().await)?;
     }
     let name = name.to_ascii_lowercase();
     match (name.as_str(), &value) {

@@ -48,10 +48,24 @@ pub async fn comment(
             CommentTarget::Column { table: table.id, column }
         }
         CommentObject::Schema => {
-            CommentTarget::Schema { database: session.database.clone(), name: object_name(name).1 }
+            let (catalog, name) = (session.catalog().await, object_name(name).1);
+            let database = session.database.clone();
+            let exists = catalog.database(&database)?.schemas.contains_key(&name);
+            if exists && !catalog.owns_schema(session.current_user(), &database, &name) {
+                return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be owner of schema {name}")));
+            }
+            CommentTarget::Schema { database, name }
         }
-        CommentObject::Database => CommentTarget::Database(object_name(name).1),
-        CommentObject::Role | CommentObject::User => CommentTarget::Role(object_name(name).1),
+        CommentObject::Database => {
+            let (catalog, name) = (session.catalog().await, object_name(name).1);
+            session.check_owner_of("database", &name, &catalog.database(&name)?.owner).await?;
+            CommentTarget::Database(name)
+        }
+        CommentObject::Role | CommentObject::User => {
+            let name = object_name(name).1;
+            super::role::check_comment(session, &name).await?;
+            CommentTarget::Role(name)
+        }
         // Dumps repeat what an extension says of itself.
         CommentObject::Extension => {
             let catalog = session.catalog().await;

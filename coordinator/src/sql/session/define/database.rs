@@ -89,6 +89,7 @@ pub async fn create_schema(session: &mut Session, name: &SchemaName, if_not_exis
         let text = format!("permission denied for database {database}");
         return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
     }
+    session.check_member_of(&owner).await?;
     let rights = Some(Rights::new());
     let schema = Schema { oid: session.new_oid(), owner, relations: BTreeMap::new(), comment: None, rights };
     session.change(CatalogChange::CreateSchema { database, name, schema }).await?;
@@ -105,6 +106,10 @@ pub async fn alter_schema(session: &mut Session, alter: &AlterSchema) -> Result<
     };
     session.check_owner_of("schema", &name, &schema.owner).await?;
     for operation in &alter.operations {
+        if let AlterSchemaOperation::OwnerTo { owner } = operation {
+            let owner = owner_name(session, owner);
+            session.check_member_of(&owner).await?;
+        }
         session
             .change(match operation {
                 AlterSchemaOperation::Rename { name: to } => {

@@ -155,17 +155,30 @@ async fn on_server(
     Ok(())
 }
 
+/// Whether `user` may add members to `role` and remove them.
+///
+/// # Errors
+/// `42704` for an unknown role, `42501` without that right.
+pub(super) fn check_administers(catalog: &CatalogState, user: &str, role: &str) -> Result<()> {
+    let (user, target) = (catalog.role(user)?, catalog.role(role)?);
+    let held = catalog.memberships(&user.name);
+    let is_admin = held.iter().any(|held| catalog.role(held).is_ok_and(|held| held.admin_of.contains(role)));
+    let message = if user.superuser {
+        return Ok(());
+    } else if target.superuser {
+        "must be superuser to alter superusers".to_owned()
+    } else if user.create_role || is_admin {
+        return Ok(());
+    } else {
+        format!("must have admin option on role \"{role}\"")
+    };
+    Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message))
+}
+
 async fn memberships(session: &mut Session, granting: &Granting, roles: &[String], members: &[Grantee]) -> Result<()> {
     let catalog = session.catalog().await;
-    let user = catalog.role(session.current_user())?;
     for role in roles {
-        let target = catalog.role(role)?;
-        let held = catalog.memberships(&user.name);
-        let is_admin = held.iter().any(|held| catalog.role(held).is_ok_and(|held| held.admin_of.contains(role)));
-        if !user.superuser && (target.superuser || !(user.create_role || is_admin)) {
-            let message = format!("must have admin option on role \"{role}\"");
-            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
-        }
+        check_administers(&catalog, session.current_user(), role)?;
         for member in members {
             let Grantee::Role(member) = member else { return catalog.role("public").map(drop) };
             let (role, member) = (role.clone(), member.clone());

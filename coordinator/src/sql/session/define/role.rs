@@ -1,14 +1,17 @@
 //! Roles. The only place that sees a password: it becomes a SCRAM verifier here, before anything is logged or sent.
 
 use super::columns::{checked_name, unserved};
+use super::grant::check_administers;
 use super::{object_name, skip_or};
 use crate::cluster::catalog::{CatalogChange, Role, RoleAlteration, SettingScope};
 use crate::service::scram::Verifier;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
+use crate::sql::session::variables::{check_settable, needs_superuser};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{
-    AlterRoleOperation, CreateRole, Expr, Ident, Password, ResetConfig, RoleOption, SetConfigValue, Value as Literal,
+    AlterRoleOperation, CreateRole, Expr, Ident, ObjectName, Password, ResetConfig, RoleOption, SetConfigValue,
+    Value as Literal,
 };
 use engine::PgType;
 use engine::types::parse_scalar;
@@ -33,7 +36,7 @@ pub async fn create(session: &mut Session, create: &CreateRole) -> Result<&'stat
         if name.starts_with("pg_") || name == "public" || name == "none" {
             return Err(Error::new(SqlState::new("42939"), format!("role name \"{name}\" is reserved")));
         }
-        check_creator(session, "create role", &options).await?;
+        check_create(session, &options).await?;
         let alteration = options.resolve(session)?;
         let mut role = Role::new(session.new_oid(), &name);
         role.verifier = alteration.verifier.clone().flatten();
@@ -48,6 +51,8 @@ pub async fn create(session: &mut Session, create: &CreateRole) -> Result<&'stat
         role.valid_until_us = alteration.valid_until_us.flatten();
         session.change(CatalogChange::CreateRole(role)).await?;
         for above in create.in_role.iter().chain(&create.in_group) {
+            let catalog = session.catalog().await;
+            check_administers(&catalog, session.current_user(), &fold(above))?;
             session.change(CatalogChange::GrantRole { role: fold(above), member: name.clone() }).await?;
         }
         for below in create.role.iter().chain(&create.user).chain(&create.admin) {
@@ -138,18 +143,54 @@ fn valid_until(session: &Session, expr: &Expr) -> Result<Option<i64>> {
     }
 }
 
-async fn check_creator(session: &mut Session, what: &str, options: &Options<'_>) -> Result<()> {
+/// Superusers pass. Any other role needs CREATEROLE, and is refused if `reserved` names an action of superusers.
+async fn check_manager(session: &mut Session, reserved: Option<&str>, refusal: &str) -> Result<()> {
     let catalog = session.catalog().await;
     let user = catalog.role(session.current_user())?;
-    if options.bypass_rls == Some(true) && !user.superuser {
-        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "must be superuser to change bypassrls attribute"));
+    let message = match reserved {
+        _ if user.superuser => return Ok(()),
+        Some(action) => format!("must be superuser to {action}"),
+        None if user.create_role => return Ok(()),
+        None => refusal.to_owned(),
+    };
+    Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message))
+}
+
+async fn check_create(session: &mut Session, options: &Options<'_>) -> Result<()> {
+    let reserved = match options {
+        Options { superuser: Some(true), .. } => Some("create superusers"),
+        Options { replication: Some(true), .. } => Some("create replication users"),
+        Options { bypass_rls: Some(true), .. } => Some("create bypassrls users"),
+        _ => None,
+    };
+    check_manager(session, reserved, "permission denied to create role").await
+}
+
+/// Taking a superuser's attribute away is reserved to superusers, as granting it is.
+async fn check_alter(session: &mut Session, role: &Role, options: &Options<'_>) -> Result<()> {
+    let reserved = if role.superuser || options.superuser.is_some() {
+        Some("alter superuser roles or change superuser attribute")
+    } else if role.replication || options.replication.is_some() {
+        Some("alter replication roles or change replication attribute")
+    } else {
+        options.bypass_rls.map(|_| "change bypassrls attribute")
+    };
+    check_manager(session, reserved, "permission denied to alter role").await
+}
+
+/// A role changes its own settings; those of other roles need the right to alter them.
+async fn check_alter_settings(session: &mut Session, role: &Role) -> Result<()> {
+    if role.name == session.current_user() {
+        return Ok(());
     }
-    let needs_superuser = options.superuser == Some(true);
-    match (user.superuser, needs_superuser, user.create_role) {
-        (true, ..) | (false, false, true) => Ok(()),
-        (false, true, _) => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "must be superuser to create superusers")),
-        _ => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied to {what}"))),
-    }
+    check_manager(session, role.superuser.then_some("alter superusers"), "permission denied to alter role").await
+}
+
+/// # Errors
+/// `42704` for an unknown role, `42501` unless the current role may comment on it.
+pub(super) async fn check_comment(session: &mut Session, name: &str) -> Result<()> {
+    let reserved = session.catalog().await.role(name)?.superuser.then_some("comment on superusers");
+    check_manager(session, reserved, "must have CREATEROLE privilege").await
 }
 
 pub async fn alter(session: &mut Session, name: &Ident, operation: &AlterRoleOperation) -> Result<&'static str> {
@@ -180,35 +221,47 @@ pub async fn alter(session: &mut Session, name: &Ident, operation: &AlterRoleOpe
                 }
             );
             if !(only_password && name == session.current_user()) {
-                let demands = Options { superuser: options.superuser.or(role.superuser.then_some(true)), ..options };
-                check_creator(session, "alter role", &demands).await?;
+                check_alter(session, role, &options).await?;
             }
             let alteration = options.resolve(session)?;
             session.change(CatalogChange::AlterRole { name, alteration }).await?;
         }
         AlterRoleOperation::Set { config_name, config_value, in_database } => {
+            check_alter_settings(session, role).await?;
+            let setting = setting_name(config_name);
+            check_settable(&setting, catalog.is_superuser(session.current_user()))?;
             let value = match config_value {
                 SetConfigValue::Value(expr) => Some(literal(expr).unwrap_or_else(|| expr.to_string())),
                 SetConfigValue::Default => None,
-                SetConfigValue::FromCurrent => Some(session.variables.show(&config_name.to_string())?),
+                SetConfigValue::FromCurrent => Some(session.variables.show(&setting)?),
             };
             if let Some(value) = &value {
-                session.variables.clone().set(&config_name.to_string(), value)?;
+                session.variables.clone().set(&setting, value)?;
             }
-            check_creator_or_self(session, &name).await?;
             let scope = scope(&name, in_database.as_ref().map(|database| object_name(database).1));
-            session
-                .change(CatalogChange::SetSetting { scope, name: config_name.to_string().to_lowercase(), value })
-                .await?;
+            session.change(CatalogChange::SetSetting { scope, name: setting, value }).await?;
         }
         AlterRoleOperation::Reset { config_name, in_database } => {
-            check_creator_or_self(session, &name).await?;
+            check_alter_settings(session, role).await?;
+            let is_superuser = catalog.is_superuser(session.current_user());
+            let database = in_database.as_ref().map(|database| object_name(database).1);
             let names = match config_name {
-                ResetConfig::ALL => role.settings.keys().cloned().collect(),
-                ResetConfig::ConfigName(one) => vec![one.to_string().to_lowercase()],
+                // What only a superuser can set stays, unless a superuser resets it.
+                ResetConfig::ALL => {
+                    let stored =
+                        database.as_ref().map_or(Some(&role.settings), |name| role.database_settings.get(name));
+                    let mut names = stored.map_or_else(Vec::new, |settings| settings.keys().cloned().collect());
+                    names.retain(|setting: &String| is_superuser || !needs_superuser(setting));
+                    names
+                }
+                ResetConfig::ConfigName(one) => {
+                    let setting = setting_name(one);
+                    check_settable(&setting, is_superuser)?;
+                    vec![setting]
+                }
             };
             for setting in names {
-                let scope = scope(&name, in_database.as_ref().map(|database| object_name(database).1));
+                let scope = scope(&name, database.clone());
                 session.change(CatalogChange::SetSetting { scope, name: setting, value: None }).await?;
             }
         }
@@ -225,11 +278,8 @@ fn scope(role: &str, database: Option<String>) -> SettingScope {
     }
 }
 
-async fn check_creator_or_self(session: &mut Session, name: &str) -> Result<()> {
-    match name == session.current_user() {
-        true => Ok(()),
-        false => check_creator(session, "alter role", &Options::default()).await,
-    }
+fn setting_name(name: &ObjectName) -> String {
+    name.to_string().replace('"', "").to_lowercase()
 }
 
 fn collected(options: &[RoleOption]) -> Options<'_> {
@@ -258,8 +308,7 @@ pub async fn drop(session: &mut Session, name: &str, if_exists: bool) -> Result<
         Ok(role) => role,
         Err(missing) => return skip_or(session, if_exists, missing),
     };
-    let demands = Options { superuser: role.superuser.then_some(true), ..Options::default() };
-    check_creator(session, "drop role", &demands).await?;
+    check_manager(session, role.superuser.then_some("drop superusers"), "permission denied to drop role").await?;
     if name == session.current_user() || name == session.session_user() || name == session.login_user {
         return Err(Error::new(SqlState::new("55006"), "current user cannot be dropped"));
     }

@@ -4,6 +4,7 @@
 use super::RUNNING_MAX;
 use crate::cluster::catalog::FunctionDef;
 use crate::sql::session::Session;
+use crate::sql::session::variables::check_settable;
 use proto::{Error, Result, SqlState};
 
 /// What the caller had.
@@ -19,6 +20,11 @@ impl Session {
     pub(in crate::sql::session) fn enter_function(&mut self, def: &FunctionDef) -> Result<Caller> {
         if self.functions.depth >= RUNNING_MAX {
             return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
+        }
+        if !def.settings.is_empty() {
+            let runs_as = if def.is_definer { def.owner.as_str() } else { self.current_user() };
+            let is_superuser = self.front.cluster.catalog().is_superuser(runs_as);
+            def.settings.iter().try_for_each(|(name, _)| check_settable(name, is_superuser))?;
         }
         let role = def.is_definer.then(|| ("role".to_owned(), def.owner.clone()));
         let mut settings = Vec::new();

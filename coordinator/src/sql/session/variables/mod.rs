@@ -20,7 +20,7 @@ pub use definitions::{
 use check::{checked, fixed, is_custom, of_any_kind, unknown, with_unit};
 use definitions::{Definition, Kind, definition};
 use facts::Facts;
-use proto::Result;
+use proto::{Error, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
@@ -300,6 +300,15 @@ pub fn spelled(name: &str) -> &str {
 /// Whether only superusers may set it.
 pub fn needs_superuser(name: &str) -> bool {
     definition(name).and_then(|definition| recorded::find(definition.name)).is_some_and(|it| it.context == "superuser")
+}
+
+/// # Errors
+/// `42501` when only superusers may set it and the role is none.
+pub fn check_settable(name: &str, is_superuser: bool) -> Result<()> {
+    if is_superuser || !needs_superuser(name) {
+        return Ok(());
+    }
+    Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied to set parameter \"{name}\"")))
 }
 
 #[cfg(test)]
