@@ -1,4 +1,4 @@
-//! What jobs do in a session: one of their own, as their owner, or that of whoever calls `run_job`.
+//! What jobs do in a session: one of their own, or that of whoever calls `run_job`. In both they run as their owner.
 
 use super::front::{Front, Shared};
 use super::parse::{Parsed, parse};
@@ -74,8 +74,18 @@ impl Session {
         })
     }
 
-    /// Waits for another session that runs it.
+    /// Runs the job as its owner.
     async fn run_job(&mut self, job: &Job, commits: Commits) -> Result<()> {
+        let catalog = self.catalog().await;
+        let Some((_, owner)) = catalog.job_owner(job) else { return Ok(()) };
+        let invoker = self.enter_owner(owner).await?;
+        let done = self.run_action(job, commits).await;
+        self.leave_owner(invoker);
+        done
+    }
+
+    /// Waits for another session that runs the job.
+    async fn run_action(&mut self, job: &Job, commits: Commits) -> Result<()> {
         let wanted = Wanted {
             owner: self.lock_owner(),
             object: Object::Job(job.id),
@@ -138,12 +148,20 @@ impl Session {
         now.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "the integer_now function returned no time"))
     }
 
-    /// Has a job's check function look at its configuration.
+    /// Has a job's check function look at its configuration, as the job's owner.
     ///
     /// # Errors
     /// What that raises.
-    pub(crate) async fn check_config(&mut self, check: &(String, String), config: Option<&str>) -> Result<()> {
-        self.call_routine(check, &[jsonb_literal(config)]).await.map(drop)
+    pub(crate) async fn check_config(
+        &mut self,
+        owner: &str,
+        check: &(String, String),
+        config: Option<&str>,
+    ) -> Result<()> {
+        let invoker = self.enter_owner(owner).await?;
+        let checked = self.call_routine(check, &[jsonb_literal(config)]).await;
+        self.leave_owner(invoker);
+        checked.map(drop)
     }
 
     /// A user's function or procedure, with arguments in SQL.

@@ -158,7 +158,8 @@ fn checked(host: &mut Host<'_>, args: &Bound<'_>, mut action: Action) -> Result<
         call.check = Some(procedure(host, name, &[PgType::Jsonb])?);
     }
     if let Some(check) = call.check.as_ref().filter(|_| named.or(args.text("config")).is_some()) {
-        tokio::runtime::Handle::current().block_on(host.session.check_config(check, call.config.as_deref()))?;
+        let checking = host.session.check_config(&call.owner, check, call.config.as_deref());
+        tokio::runtime::Handle::current().block_on(checking)?;
     }
     Ok(action)
 }
@@ -171,7 +172,7 @@ pub fn delete(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     Ok(vec![void()])
 }
 
-/// Inside the caller's transaction, and without a trace in the job's statistics; as in TimescaleDB.
+/// Inside the caller's transaction, and without a trace in the job's statistics; as in TimescaleDB. It runs as its owner.
 pub fn run(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let Found { job, .. } = owned(host, job_id(args)?, "run")?;
     host.upkeep.push(crate::sql::session::Upkeep::Job(job));

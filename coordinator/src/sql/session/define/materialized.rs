@@ -91,10 +91,13 @@ pub async fn refresh(
     Ok("REFRESH MATERIALIZED VIEW")
 }
 
-/// The number of rows it has now.
+/// Runs its query as its owner, whoever asks. Returns the number of rows it has now.
 async fn fill(session: &mut Session, view: &TableDef) -> Result<u64> {
     let query = view.query.as_ref().ok_or_else(|| Error::internal("a materialized view has a query"))?;
     let query = parsed_query(&own_text(&query.bound, view.id))?;
     let changes = vec![CatalogChange::MarkPopulated { table: view.id, is_populated: true }];
-    session.refill_table(view, &Statement::Query(Box::new(query)), changes).await
+    let invoker = session.enter_owner(&view.owner).await?;
+    let filled = session.refill_table(view, &Statement::Query(Box::new(query)), changes).await;
+    session.leave_owner(invoker);
+    filled
 }

@@ -1,10 +1,11 @@
 //! While a function runs statements: `SECURITY DEFINER` makes its owner the current role, `SET` gives settings other values.
-//! Both are changes of the session's settings, so that a statement that is cancelled takes them back with its transaction.
+//! Jobs and the queries of materialized views run as their owners in the same way.
+//! All are changes of the session's settings, so that a statement that is cancelled takes them back with its transaction.
 
 use super::RUNNING_MAX;
 use crate::cluster::catalog::FunctionDef;
 use crate::sql::session::Session;
-use crate::sql::session::variables::check_settable;
+use crate::sql::session::variables::{Variables, check_settable};
 use proto::{Error, Result, SqlState};
 
 /// What the caller had.
@@ -14,7 +15,38 @@ pub struct Caller {
     was_definer: bool,
 }
 
+/// The state of a session before it began to run another role's code.
+pub struct Invoker {
+    variables: Variables,
+    was_definer: bool,
+}
+
 impl Session {
+    /// Makes `owner` the current role until [`Session::leave_owner`]. Code that runs meanwhile cannot switch roles.
+    /// Returns `None` when `owner` is the current role already.
+    ///
+    /// # Errors
+    /// None for the name of a role.
+    pub(in crate::sql::session) async fn enter_owner(&mut self, owner: &str) -> Result<Option<Invoker>> {
+        if owner == self.current_user() {
+            return Ok(None);
+        }
+        let catalog = self.catalog().await;
+        let invoker = Invoker { variables: self.variables.clone(), was_definer: self.functions.is_definer };
+        self.variables.set("role", owner)?;
+        self.note_superuser(&catalog);
+        self.functions.is_definer = true;
+        Ok(Some(invoker))
+    }
+
+    /// Also undoes every setting that the owner's code changed: its `search_path` must not outlive it.
+    pub(in crate::sql::session) fn leave_owner(&mut self, invoker: Option<Invoker>) {
+        if let Some(Invoker { variables, was_definer }) = invoker {
+            self.variables = variables;
+            self.functions.is_definer = was_definer;
+        }
+    }
+
     /// # Errors
     /// `54001` for one function too many within each other; of a setting.
     pub(in crate::sql::session) fn enter_function(&mut self, def: &FunctionDef) -> Result<Caller> {
