@@ -45,6 +45,7 @@ mod foreign_keys;
 mod full_disk;
 mod generated;
 mod group;
+mod guards;
 mod history;
 mod http;
 mod import;

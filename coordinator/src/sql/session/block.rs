@@ -1,6 +1,7 @@
 //! The transaction block as a client sees it: whether one is open or failed, its savepoints, what `SET` is to go back to,
 //! and the statements that move between these states. No I/O: the session acts on what this says.
 
+use super::privileges::HiddenKeys;
 use super::variables::Variables;
 use crate::cluster::txn;
 use proto::{Error, Result, SqlState};
@@ -82,6 +83,8 @@ pub struct Block {
     pub queried: bool,
     /// The statement time of the transaction: its `now()`.
     pub now_us: i64,
+    /// Of the tables that the transaction writes to.
+    pub hidden_keys: HiddenKeys,
     /// The settings before the transaction, for ROLLBACK.
     before: Option<Variables>,
     /// Settings under SET LOCAL and what the session had set before; `None` is "nothing".

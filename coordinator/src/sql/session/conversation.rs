@@ -397,8 +397,9 @@ impl Session {
         }
     }
 
-    /// Nodes name a unique key, and not its table.
+    /// Nodes name a unique key and its values. They know neither its table nor who may see the values.
     fn placed(&self, error: Error) -> Error {
+        let error = self.block.hidden_keys.conceal(error);
         let Some(name) = error.violates().filter(|_| error.place.is_none()).map(str::to_owned) else { return error };
         let catalog = self.front.cluster.catalog();
         let mut having = catalog.tables().filter(|table| table.database == self.database && table.key(&name).is_some());

@@ -5,6 +5,7 @@ use super::copy_file::CopyFile;
 use super::dispatch::rows_of_any;
 use super::filter::RowFilter;
 use super::parse::fold;
+use super::privileges::HiddenKeys;
 use super::write::{
     self, Event, RowExpressions, RowRules, Shape, Writing, applied, fitted, is_constant, parsed_expr, quoted,
     target_columns,
@@ -221,6 +222,7 @@ struct Target {
     rules: Option<Arc<RowRules>>,
     context: TimeContext,
     transaction: SharedTransaction,
+    hidden_keys: HiddenKeys,
     rows_count: u64,
 }
 
@@ -257,8 +259,8 @@ impl Target {
         if let Some(rules) = &rules {
             rules.begin_copy(session).await?;
         }
-        let transaction = session.transaction();
-        Ok(Target { table, columns, defaults, filter, rules, context, transaction, rows_count: 0 })
+        let (transaction, hidden_keys) = (session.transaction(), session.block.hidden_keys.clone());
+        Ok(Target { table, columns, defaults, filter, rules, context, transaction, hidden_keys, rows_count: 0 })
     }
 
     async fn store(&mut self, batch: &RecordBatch) -> Result<()> {
@@ -278,7 +280,8 @@ impl Target {
         batch = applied(self.rules.as_ref(), batch).await?;
         // The session goes on without this.
         self.rules.as_ref().map_or(Ok(()), |rules| rules.written(None, Some(&batch), true))?;
-        self.rows_count += self.transaction.lock().await.write(&self.table, batch).await?;
+        let written = self.transaction.lock().await.write(&self.table, batch).await;
+        self.rows_count += written.map_err(|error| self.hidden_keys.conceal(error))?;
         Ok(())
     }
 
@@ -300,7 +303,8 @@ impl Target {
 
     async fn finish(self) -> Result<u64> {
         if !self.table.keys.is_empty() {
-            self.transaction.lock().await.settle().await?;
+            let settled = self.transaction.lock().await.settle().await;
+            settled.map_err(|error| self.hidden_keys.conceal(error))?;
         }
         Ok(self.rows_count)
     }

@@ -2,8 +2,9 @@
 
 use crate::cluster::catalog::{CatalogState, Database, Grantee, Grants, Privilege, Right, Rights, Securable};
 use crate::sql::pgcatalog::acl;
-use proto::{ColumnId, NodeName, TableId};
-use std::collections::BTreeMap;
+use engine::TableDef;
+use proto::{ColumnId, Error, NodeName, SqlState, TableId};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Of the catalogs; everybody reads the others.
 pub(super) const SUPERUSERS_ONLY: [&str; 13] = [
@@ -21,6 +22,33 @@ pub(super) const SUPERUSERS_ONLY: [&str; 13] = [
     "pg_statistic_ext_data",
     "pg_user_mapping",
 ];
+
+/// Whether an error may show the role values of these columns. It could not select them if a column is not granted or
+/// policies hide rows.
+pub(super) fn may_see_values(catalog: &CatalogState, role: &str, table: &TableDef, columns: &[ColumnId]) -> bool {
+    !catalog.is_under_policies(role, table) && catalog.may_with_columns(role, table.id, Privilege::Select, columns)
+}
+
+/// The names of unique keys whose values a violation must not show. Data nodes report violations by the key's name and
+/// know nothing of roles, so the keys are noted before rows are written.
+#[derive(Debug, Clone, Default)]
+pub struct HiddenKeys(BTreeSet<String>);
+
+impl HiddenKeys {
+    /// The role is about to write to the table.
+    pub(super) fn note(&mut self, catalog: &CatalogState, role: &str, table: &TableDef) {
+        let hidden = table.keys.iter().filter(|key| !may_see_values(catalog, role, table, &key.columns));
+        self.0.extend(hidden.map(|key| key.name.clone()));
+    }
+
+    /// Removes the values from a violation of one of these keys.
+    pub(super) fn conceal(&self, mut error: Error) -> Error {
+        if error.code == SqlState::UNIQUE_VIOLATION && error.violates().is_some_and(|key| self.0.contains(key)) {
+            error.detail = None;
+        }
+        error
+    }
+}
 
 /// Whether a role holds a privilege, or may give it to others. `object` is a kind and a name, which is an oid for relations and
 /// functions of users. A `column` is the relation's oid and its place, with a dot between them.

@@ -276,7 +276,7 @@ pub async fn execute(session: &mut Session, parsed: Parsed, mut params: Paramete
     session.procedures_depth += 1;
     let outcome = Box::pin(dispatch::execute(session, &parsed, Some(&plan), &prepared, values)).await;
     session.procedures_depth = depth;
-    match outcome? {
+    match outcome.map_err(|error| session.block.hidden_keys.conceal(error))? {
         Outcome::Rows { columns, mut stream, tag } => {
             let mut batches = Vec::new();
             while let Some(batch) = stream.next().await {

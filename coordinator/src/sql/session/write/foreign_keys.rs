@@ -15,6 +15,7 @@ use crate::cluster::ingest::Addresses;
 use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
 use crate::sql::session::block::Isolation;
+use crate::sql::session::privileges::may_see_values;
 use crate::sql::session::query;
 use crate::sql::session::relations::Own;
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
@@ -305,12 +306,12 @@ async fn check_referred(session: &mut Session, keys: &Keys, rows: &RecordBatch) 
     let text = format!("insert or update on table \"{name}\" violates foreign key constraint \"{}\"", key.name);
     let key_name = key.name.clone();
     let key = shown_key(session, &referring, &key.columns, &missing).await?;
-    let detail = format!("Key {key} is not present in table \"{}\".", referenced.name);
+    let detail = format!("{key} is not present in table \"{}\".", referenced.name);
     let error = Error::new(SqlState::FOREIGN_KEY_VIOLATION, text).detail(detail).constraint(&key_name);
     Err(error.of_table(&referring.schema, name, None))
 }
 
-/// `(a, b)=(1, 2)`, of the first of these keys.
+/// `Key (a, b)=(1, 2)`, of the first of these keys; only `Key` for a role that may not see the values.
 async fn shown_key(
     session: &mut Session,
     table: &TableDef,
@@ -318,6 +319,10 @@ async fn shown_key(
     keys: &RecordBatch,
 ) -> Result<String> {
     use arrow::array::AsArray;
+    let catalog = session.catalog().await;
+    if !may_see_values(&catalog, session.current_user(), table, columns) {
+        return Ok("Key".to_owned());
+    }
     let texts = (0..keys.num_columns()).map(|n| format!("n.c{n}::text")).collect::<Vec<_>>().join(", ");
     let sql = format!("SELECT {texts} FROM {} AS n LIMIT 1", quoted(INCOMING));
     let own = vec![((None, INCOMING.to_owned()), Relation::Rows(keys.slice(0, 1)))];
@@ -326,7 +331,7 @@ async fn shown_key(
     let values = first.into_iter().flat_map(|batch| batch.columns());
     let values = values.map(|column| column.as_string::<i32>().value(0).to_owned()).collect::<Vec<_>>();
     let names = columns.iter().filter_map(|id| table.column_by_id(*id)).map(|column| column.name.clone());
-    Ok(format!("({})=({})", names.collect::<Vec<_>>().join(", "), values.join(", ")))
+    Ok(format!("Key ({})=({})", names.collect::<Vec<_>>().join(", "), values.join(", ")))
 }
 
 /// What becomes of rows that refer to keys which are gone.
@@ -362,7 +367,7 @@ async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch) -> Result
     let shown = shown_key(session, &referenced, &key.referenced, &left).await?;
     let constraint = format!("violates foreign key constraint \"{}\" on table \"{other}\"", key.name);
     let text = format!("update or delete on table \"{name}\" {constraint}");
-    let detail = format!("Key {shown} is still referenced from table \"{other}\".");
+    let detail = format!("{shown} is still referenced from table \"{other}\".");
     let error = Error::new(SqlState::FOREIGN_KEY_VIOLATION, text).detail(detail).constraint(&key.name);
     Err(error.of_table(&referring.schema, other, None))
 }

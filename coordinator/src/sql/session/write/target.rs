@@ -237,11 +237,16 @@ impl Target {
     }
 
     /// Each time the statement runs: rights may have changed, and its plan may have been another role's.
+    /// Also notes the keys whose values the current role may not see in an error.
     ///
     /// # Errors
     /// `42501`.
     pub async fn check_rights(&self, session: &mut Session) -> Result<()> {
         let catalog = session.catalog().await;
+        if !self.table.keys.is_empty() {
+            let role = session.current_user().to_owned();
+            session.block.hidden_keys.note(&catalog, &role, &self.table);
+        }
         let check = |(privilege, columns): &(_, Vec<_>)| {
             check_right(session, &catalog, &self.table, self.actor, *privilege, columns)
         };
