@@ -7,17 +7,20 @@ use anyhow::bail;
 use coordinator::service::access::{self, Access, Line, Rules, Surroundings};
 use coordinator::service::{Configuration, ConfigurationFiles, Configured};
 use proto::tls::Tls;
-use std::io::IsTerminal;
+use std::io::{ErrorKind, IsTerminal};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing::warn;
 
 /// Names of hosts are looked up again so often.
 const HOSTS_INTERVAL: Duration = Duration::from_secs(60);
+
+const ACCESS_FILE: &str = "pg_hba.conf";
 
 /// Where the files are, and what holds without them.
 pub struct Files {
@@ -31,19 +34,37 @@ impl Files {
     /// # Errors
     /// With all that is wrong in the files.
     pub fn open(self) -> anyhow::Result<Arc<Configuration>> {
-        if self.trust && self.access_file(&[]).exists() {
-            bail!("--trust lets everybody in, and {} says who may: give one of them", self.access_file(&[]).display());
+        let usual = self.data_dir.join(ACCESS_FILE);
+        if self.trust && usual.exists() {
+            bail!("--trust lets everybody in, and {} says who may: give one of them", usual.display());
         }
-        match Configuration::open(self) {
+        let reader = Reader { files: self, had_settings: AtomicBool::new(false), had_rules: AtomicBool::new(false) };
+        match Configuration::open(reader) {
             Ok(configuration) => Ok(Arc::new(configuration)),
             Err(errors) => bail!("{}", errors.join("\n")),
         }
     }
+}
 
-    fn access_file(&self, settings: &[Setting]) -> PathBuf {
-        let given = settings.iter().rev().find(|setting| setting.name == "hba_file" && !setting.value.is_empty());
-        self.data_dir.join(given.map_or("pg_hba.conf", |setting| setting.value.as_str()))
-    }
+/// Remembers which files it has read. One that has gone since is an error, because the defaults may let more clients in.
+struct Reader {
+    files: Files,
+    had_settings: AtomicBool,
+    had_rules: AtomicBool,
+}
+
+/// Where the access rules are.
+fn access_file(data_dir: &Path, settings: &[Setting]) -> PathBuf {
+    data_dir.join(postgres_conf::value(settings, "hba_file").unwrap_or(ACCESS_FILE))
+}
+
+/// A link to nothing and a file that cannot be looked at are not absent: reading them reports why.
+fn is_absent(path: &Path) -> bool {
+    path.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound)
+}
+
+fn missing(path: &Path) -> Vec<String> {
+    vec![format!("could not open configuration file \"{}\": No such file or directory", path.display())]
 }
 
 /// All lines of a file of access rules; `None` when there is none.
@@ -51,7 +72,7 @@ fn lines(path: &Path) -> Result<Option<Vec<Line>>, String> {
     let text = |path: &Path| {
         std::fs::read_to_string(path).map_err(|error| format!("could not open file \"{}\": {error}", path.display()))
     };
-    if !path.exists() {
+    if is_absent(path) {
         return Ok(None);
     }
     let beside = |name: &str| text(&path.parent().unwrap_or(Path::new(".")).join(name));
@@ -90,24 +111,36 @@ fn surroundings(rules: &Rules) -> Surroundings {
     Surroundings { own: own.collect(), hosts }
 }
 
-impl ConfigurationFiles for Files {
+impl ConfigurationFiles for Reader {
     fn read(&self) -> Result<Configured, Vec<String>> {
-        let settings = postgres_conf::read(&self.data_dir)?;
-        let rules = match rules(&self.access_file(&settings))? {
-            Some(rules) => rules,
-            None if self.trust => Access::trusting(),
-            None => Access::usual(self.tls.is_some()),
+        let Files { data_dir, trust, tls } = &self.files;
+        let settings_file = data_dir.join(postgres_conf::FILE);
+        let has_settings = !is_absent(&settings_file);
+        if !has_settings && self.had_settings.load(Ordering::Relaxed) {
+            return Err(missing(&settings_file));
+        }
+        let settings = postgres_conf::read(data_dir)?;
+        let path = access_file(data_dir, &settings);
+        let is_expected =
+            postgres_conf::value(&settings, "hba_file").is_some() || self.had_rules.load(Ordering::Relaxed);
+        let (rules, has_rules) = match rules(&path)? {
+            Some(rules) => (rules, true),
+            None if is_expected => return Err(missing(&path)),
+            None if *trust => (Access::trusting(), false),
+            None => (Access::usual(tls.is_some()), false),
         };
-        if let Some(tls) = &self.tls {
+        if let Some(tls) = tls {
             tls.ask_clients(rules.ask_for_certificates()).map_err(|error| vec![error.message])?;
         }
+        self.had_settings.store(has_settings, Ordering::Relaxed);
+        self.had_rules.store(has_rules, Ordering::Relaxed);
         let settings = settings.into_iter().map(|setting| (setting.name, setting.value)).collect();
         Ok(Configured { surroundings: surroundings(&rules), rules, settings })
     }
 
     fn access_lines(&self) -> Vec<Line> {
-        let settings = postgres_conf::read(&self.data_dir).unwrap_or_default();
-        lines(&self.access_file(&settings)).ok().flatten().unwrap_or_default()
+        let settings = postgres_conf::read(&self.files.data_dir).unwrap_or_default();
+        lines(&access_file(&self.files.data_dir, &settings)).ok().flatten().unwrap_or_default()
     }
 }
 
@@ -154,8 +187,13 @@ pub type Callers = Option<Arc<dyn Fn(IpAddr) -> bool + Send + Sync>>;
 /// # Errors
 /// With all that is wrong in the file.
 pub fn callers(data_dir: &Path, stop: &Stop) -> anyhow::Result<Callers> {
-    let path = data_dir.join("pg_hba.conf");
-    let read = rules(&path).map_err(|errors| anyhow::anyhow!("{}", errors.join("\n")))?;
+    let all = |errors: Vec<String>| anyhow::anyhow!("{}", errors.join("\n"));
+    let settings = postgres_conf::read(data_dir).map_err(all)?;
+    let path = access_file(data_dir, &settings);
+    let read = rules(&path).map_err(all)?;
+    if read.is_none() && postgres_conf::value(&settings, "hba_file").is_some() {
+        return Err(all(missing(&path)));
+    }
     let mut hangup = signal(SignalKind::hangup())?;
     let Some(first) = read else {
         let stop = stop.clone();

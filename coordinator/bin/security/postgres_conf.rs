@@ -4,6 +4,7 @@
 use coordinator::sql::session::check_setting;
 use std::path::{Path, PathBuf};
 
+pub const FILE: &str = "postgresql.conf";
 const DEPTH_MAX: usize = 10;
 
 /// A line that sets something.
@@ -18,12 +19,18 @@ pub struct Setting {
 /// # Errors
 /// All there are, each with its file and line.
 pub fn read(data_dir: &Path) -> Result<Vec<Setting>, Vec<String>> {
-    let path = data_dir.join("postgresql.conf");
+    let path = data_dir.join(FILE);
     let (mut settings, mut errors) = (Vec::new(), Vec::new());
-    if path.exists() {
+    if path.symlink_metadata().is_ok() {
         read_file(&path, 0, &mut settings, &mut errors);
     }
     if errors.is_empty() { Ok(settings) } else { Err(errors) }
+}
+
+/// The value that counts, which is the last one; `None` also when that is empty.
+pub fn value<'a>(settings: &'a [Setting], name: &str) -> Option<&'a str> {
+    let last = settings.iter().rev().find(|setting| setting.name == name)?;
+    (!last.value.is_empty()).then_some(last.value.as_str())
 }
 
 fn read_file(path: &Path, depth: usize, settings: &mut Vec<Setting>, errors: &mut Vec<String>) {
@@ -57,7 +64,14 @@ fn read_file(path: &Path, depth: usize, settings: &mut Vec<Setting>, errors: &mu
             "include_if_exists" if !other().exists() => {}
             "include_if_exists" => read_file(&other(), depth + 1, settings, errors),
             "include_dir" => {
-                let mut files = std::fs::read_dir(other()).into_iter().flatten().flatten().collect::<Vec<_>>();
+                let mut files = match std::fs::read_dir(other()) {
+                    Ok(files) => files.flatten().collect::<Vec<_>>(),
+                    Err(error) => {
+                        errors
+                            .push(format!("could not open configuration directory \"{}\": {error}", other().display()));
+                        continue;
+                    }
+                };
                 files.sort_by_key(std::fs::DirEntry::file_name);
                 for file in files.into_iter().map(|file| file.path()) {
                     let hidden = file.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));

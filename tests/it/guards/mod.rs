@@ -1,6 +1,7 @@
 //! What a role is kept from: values that it may not read, limits on its connections, and settings that protect or limit.
 
 mod details;
+mod files;
 
 use crate::cluster::{Cluster, Session, connect};
 
