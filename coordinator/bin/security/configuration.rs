@@ -6,7 +6,8 @@ use crate::serve::Stop;
 use anyhow::bail;
 use coordinator::service::access::{self, Access, Line, Rules, Surroundings};
 use coordinator::service::{Configuration, ConfigurationFiles, Configured};
-use proto::tls::Tls;
+use coordinator::sql::session::Variables;
+use proto::tls::{ClientPolicy, Tls};
 use std::io::{ErrorKind, IsTerminal};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::PermissionsExt;
@@ -43,6 +44,31 @@ impl Files {
             Ok(configuration) => Ok(Arc::new(configuration)),
             Err(errors) => bail!("{}", errors.join("\n")),
         }
+    }
+
+    /// Holds clients to what the settings and the rules demand of TLS.
+    fn set_up_tls(&self, settings: &[Setting], rules: &Rules) -> Result<(), String> {
+        let value = |name: &str| postgres_conf::value(settings, name);
+        let Some(tls) = &self.tls else {
+            return match value("ssl").is_some_and(|ssl| Variables::boolean(ssl) != Some(false)) {
+                true => Err("postgresql.conf has ssl = on, but the server has no certificate: \
+                             start it with --tls, or with --ssl-cert-file and --ssl-key-file"
+                    .to_owned()),
+                false => Ok(()),
+            };
+        };
+        let file = |name: &str| {
+            let Some(path) = value(name).map(|given| self.data_dir.join(given)) else { return Ok(None) };
+            let read = std::fs::read(&path);
+            read.map(Some).map_err(|error| format!("could not read {name} \"{}\": {error}", path.display()))
+        };
+        let policy = ClientPolicy {
+            asks_for_certificate: rules.ask_for_certificates(),
+            authorities: file("ssl_ca_file")?,
+            revocations: file("ssl_crl_file")?,
+            needs_tls13: value("ssl_min_protocol_version").is_some_and(|least| least.eq_ignore_ascii_case("TLSv1.3")),
+        };
+        tls.set_client_policy(policy).map_err(|error| error.message)
     }
 }
 
@@ -129,9 +155,7 @@ impl ConfigurationFiles for Reader {
             None if *trust => (Access::trusting(), false),
             None => (Access::usual(tls.is_some()), false),
         };
-        if let Some(tls) = tls {
-            tls.ask_clients(rules.ask_for_certificates()).map_err(|error| vec![error.message])?;
-        }
+        self.files.set_up_tls(&settings, &rules).map_err(|error| vec![error])?;
         self.had_settings.store(has_settings, Ordering::Relaxed);
         self.had_rules.store(has_rules, Ordering::Relaxed);
         let settings = settings.into_iter().map(|setting| (setting.name, setting.value)).collect();

@@ -2,15 +2,14 @@
 //! asked for, and of a CA it was given.
 
 use super::identity::binding_of;
-use super::{client_side, unusable};
+use super::{client_side, roots_of};
 use crate::Result;
 use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
-use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::ServerName;
 
 pub type ClientStream<S> = tokio_rustls::client::TlsStream<S>;
 
@@ -21,15 +20,7 @@ impl ClientTls {
     /// # Errors
     /// `F0000` for a text without a certificate.
     pub fn trusting(authorities: &[u8]) -> Result<ClientTls> {
-        let mut roots = RootCertStore::empty();
-        for certificate in CertificateDer::pem_slice_iter(authorities) {
-            roots
-                .add(certificate.map_err(|error| unusable(format!("damaged certificate: {error}")))?)
-                .map_err(unusable)?;
-        }
-        if roots.is_empty() {
-            return Err(unusable("there is no certificate in it"));
-        }
+        let roots = roots_of(authorities)?;
         Ok(ClientTls(Arc::new(client_side().with_root_certificates(roots).with_no_client_auth())))
     }
 

@@ -3,7 +3,8 @@
 //!
 //! `identity` a machine's key and certificates, as files hold them · `verify` who may speak as a member · `socket` a connection
 //! with or without TLS · `encryption` what members demand of each other · `client` the other side of the SQL port ·
-//! `arrivals` how many may be on their way in.
+//! `policy` what is demanded of clients, `revocation` which of their certificates no longer count · `arrivals` how many may
+//! be on their way in.
 //!
 //! It gets bytes: whoever owns the files reads them, and gives them again when they change. All listeners and callers of a
 //! process share one [`Tls`], so that none keeps an old certificate.
@@ -12,6 +13,8 @@ mod arrivals;
 mod client;
 mod encryption;
 mod identity;
+mod policy;
+mod revocation;
 mod socket;
 mod verify;
 
@@ -20,6 +23,7 @@ pub use client::{ClientStream, ClientTls, channel_binding};
 pub use encryption::Encryption;
 pub(crate) use encryption::{Caller, reason};
 pub use identity::Identity;
+pub use policy::ClientPolicy;
 pub use socket::{Origin, Protection, Socket};
 pub use verify::Member;
 
@@ -28,11 +32,14 @@ use identity::{Binding, binding_of};
 use parking_lot::RwLock;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::net::TcpStream;
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
-use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, ConfigSide, ServerConfig, WantsVerifier, WantsVersions};
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::server::ResolvesServerCert;
+use tokio_rustls::rustls::{
+    ClientConfig, ConfigBuilder, ConfigSide, RootCertStore, ServerConfig, WantsVerifier, WantsVersions,
+};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 /// What clients of the SQL port may speak inside TLS: the Postgres protocol, or gRPC.
@@ -42,14 +49,16 @@ const HTTP2: &[u8] = b"h2";
 /// What a machine says and demands. May be given other files at any time; connections under way keep what they have.
 pub struct Tls {
     current: RwLock<Arc<Current>>,
-    /// Clients are asked for a certificate, and may come without.
-    asks_clients: AtomicBool,
 }
 
+#[derive(Clone)]
 struct Current {
+    /// The certificate that clients see.
+    shown: Arc<dyn ResolvesServerCert>,
+    cluster_ca: Option<Arc<RootCertStore>>,
+    policy: ClientPolicy,
+    /// Made of the three above.
     clients: Arc<ServerConfig>,
-    /// `None`: nobody could say whose certificates are good.
-    asked_clients: Option<Arc<ServerConfig>>,
     /// What connections of clients can be bound to.
     binding: Option<Binding>,
     members: Option<(Arc<ServerConfig>, Arc<ClientConfig>)>,
@@ -61,8 +70,7 @@ impl Tls {
     /// # Errors
     /// `F0000` for keys and certificates that do not fit each other.
     pub fn new(member: Option<&Identity>, client: Option<&Identity>) -> Result<Tls> {
-        let current = RwLock::new(Arc::new(Current::new(member, client)?));
-        Ok(Tls { current, asks_clients: AtomicBool::new(false) })
+        Ok(Tls { current: RwLock::new(Arc::new(Current::new(member, client, ClientPolicy::default())?)) })
     }
 
     /// New connections use these from now on.
@@ -70,8 +78,8 @@ impl Tls {
     /// # Errors
     /// As of [`Tls::new`]; then all stays as it is.
     pub fn renew(&self, member: Option<&Identity>, client: Option<&Identity>) -> Result<()> {
-        let renewed = Arc::new(Current::new(member, client)?);
-        *self.current.write() = renewed;
+        let mut current = self.current.write();
+        *current = Arc::new(Current::new(member, client, current.policy.clone())?);
         Ok(())
     }
 
@@ -80,15 +88,14 @@ impl Tls {
         self.current().members.is_some()
     }
 
-    /// From now on clients are asked for a certificate, or not.
+    /// Holds new connections of clients to this policy.
     ///
     /// # Errors
-    /// When there is no CA to hold certificates against.
-    pub fn ask_clients(&self, ask: bool) -> Result<()> {
-        if ask && self.current().asked_clients.is_none() {
-            return Err(unusable("client certificates need a CA, which the file of --tls has"));
-        }
-        self.asks_clients.store(ask, Ordering::Relaxed);
+    /// `F0000` when its texts cannot be used, or it asks for certificates and there is no CA; then all stays as it is.
+    pub fn set_client_policy(&self, policy: ClientPolicy) -> Result<()> {
+        let mut current = self.current.write();
+        let clients = policy.server_config(&current.shown, current.cluster_ca.as_ref())?;
+        *current = Arc::new(Current { policy, clients, ..Current::clone(&current) });
         Ok(())
     }
 
@@ -114,8 +121,7 @@ impl Tls {
 
     async fn accept(&self, socket: TcpStream, only_protocol: Option<&[u8]>) -> io::Result<Socket> {
         let current = self.current();
-        let asked = current.asked_clients.as_ref().filter(|_| self.asks_clients.load(Ordering::Relaxed));
-        let mut config = Arc::clone(asked.unwrap_or(&current.clients));
+        let mut config = Arc::clone(&current.clients);
         if let Some(protocol) = only_protocol {
             Arc::make_mut(&mut config).alpn_protocols = vec![protocol.to_vec()];
         }
@@ -148,19 +154,11 @@ fn unusable(what: impl std::fmt::Display) -> Error {
 }
 
 impl Current {
-    fn new(member: Option<&Identity>, client: Option<&Identity>) -> Result<Current> {
-        let shown = client.or(member).ok_or_else(|| unusable("TLS needs a certificate"))?;
-        let authorities = member.or(client).map(Identity::authorities).transpose()?.flatten();
-        let alpn = |mut config: ServerConfig| {
-            config.alpn_protocols = vec![POSTGRES.to_vec(), HTTP2.to_vec()];
-            Arc::new(config)
-        };
-        let clients = alpn(shown.serve(server().with_no_client_auth())?);
-        let asked_clients = authorities.map(|roots| {
-            let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider()).allow_unauthenticated();
-            let verifier = verifier.build().map_err(unusable)?;
-            Ok(alpn(shown.serve(server().with_client_cert_verifier(verifier))?))
-        });
+    fn new(member: Option<&Identity>, client: Option<&Identity>, policy: ClientPolicy) -> Result<Current> {
+        let identity = client.or(member).ok_or_else(|| unusable("TLS needs a certificate"))?;
+        let shown = Arc::clone(&identity.serve(server().with_no_client_auth())?.cert_resolver);
+        let binding = binding_of(identity.certificate());
+        let cluster_ca = member.map(Identity::authorities).transpose()?.flatten();
         let members = member.map(|identity| {
             let roots = identity.authorities()?.ok_or_else(|| {
                 unusable("the file has a certificate and no CA, by which members could tell each other from strangers")
@@ -173,12 +171,21 @@ impl Current {
             called.alpn_protocols = vec![HTTP2.to_vec()];
             Ok::<_, Error>((Arc::new(served), Arc::new(called)))
         });
-        Ok(Current {
-            clients,
-            asked_clients: asked_clients.transpose()?,
-            binding: binding_of(shown.certificate()),
-            members: members.transpose()?,
-        })
+        let members = members.transpose()?;
+        let clients = policy.server_config(&shown, cluster_ca.as_ref())?;
+        Ok(Current { shown, cluster_ca, policy, clients, binding, members })
+    }
+}
+
+/// The CAs in a PEM text, which must have one.
+fn roots_of(text: &[u8]) -> Result<RootCertStore> {
+    let mut roots = RootCertStore::empty();
+    for certificate in CertificateDer::pem_slice_iter(text) {
+        roots.add(certificate.map_err(|error| unusable(format!("damaged certificate: {error}")))?).map_err(unusable)?;
+    }
+    match roots.is_empty() {
+        true => Err(unusable("there is no certificate in it")),
+        false => Ok(roots),
     }
 }
 

@@ -112,9 +112,9 @@ fn choice(name: &str, value: &str, choices: &[&str]) -> Result<String> {
         }
         _ => {}
     }
-    match choices.contains(&lower) {
-        true => Ok(lower.to_owned()),
-        false => Err(invalid(name, value).hint(format!("Available values: {}.", choices.join(", ")))),
+    match choices.iter().find(|choice| choice.eq_ignore_ascii_case(lower)) {
+        Some(choice) => Ok((*choice).to_owned()),
+        None => Err(invalid(name, value).hint(format!("Available values: {}.", choices.join(", ")))),
     }
 }
 

@@ -107,6 +107,11 @@ impl Variables {
         self.raw(name) == "on"
     }
 
+    /// What a text means as the value of a Boolean setting; `None` when it is none.
+    pub fn boolean(value: &str) -> Option<bool> {
+        is_on(value)
+    }
+
     /// # Errors
     /// Unknown name, a value outside the setting's domain, or a setting that only the server's start can set.
     pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
