@@ -1,11 +1,9 @@
 //! The command lines of clients: where the server is and who comes in, and what `sql` and `import` can be told.
 
-use crate::client_tls::Encrypted;
+use crate::client_tls::{self, SslMode};
 use anyhow::Context;
-use proto::tls::ClientTls;
-use std::path::{Path, PathBuf};
-use tokio_postgres::config::SslMode;
-use tokio_postgres::{Client, NoTls};
+use std::path::PathBuf;
+use tokio_postgres::Client;
 
 /// How a client comes in.
 #[derive(clap::Args)]
@@ -14,10 +12,14 @@ pub struct Login {
     #[arg(long, default_value = "127.0.0.1:5433", env = "SERIATIM_SQL_ADDR", value_name = "HOST:PORT")]
     pub sql_addr: String,
 
-    /// Encrypts the connection, and takes only a server with a certificate of the CA in this file, for the host that was
-    /// asked for
+    /// Takes only a server with a certificate of the CA in this file. Without --sslmode, the connection must be encrypted and
+    /// the certificate be for the host that was asked for
     #[arg(long, env = "PGSSLROOTCERT", value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
+
+    /// Whether to encrypt and what to check, as in libpq [default: prefer, with --ca-file verify-full]
+    #[arg(long, env = "PGSSLMODE", value_name = "MODE")]
+    pub sslmode: Option<SslMode>,
 
     /// Who you are; the password is the environment variable PGPASSWORD
     #[arg(long, short = 'U', default_value = "postgres", env = "PGUSER", value_name = "ROLE")]
@@ -46,28 +48,9 @@ impl Login {
     /// # Errors
     /// When there is no server, or it does not let one in.
     pub async fn connect(&self, config: &tokio_postgres::Config) -> anyhow::Result<Client> {
-        connect(config, self.ca_file.as_deref(), &self.sql_addr).await
+        let usual = if self.ca_file.is_some() { SslMode::VerifyFull } else { SslMode::Prefer };
+        client_tls::connect(config, self.sslmode.unwrap_or(usual), self.ca_file.as_deref(), &self.sql_addr).await
     }
-}
-
-/// Encrypted if there is a CA; `place` is for messages.
-///
-/// # Errors
-/// When there is no server, or it does not let one in.
-pub async fn connect(config: &tokio_postgres::Config, ca_file: Option<&Path>, place: &str) -> anyhow::Result<Client> {
-    let failed = || format!("cannot connect to {place}");
-    let Some(file) = ca_file else {
-        let (client, connection) = config.connect(NoTls).await.with_context(failed)?;
-        tokio::spawn(connection);
-        return Ok(client);
-    };
-    let text = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
-    let tls = ClientTls::trusting(&text).with_context(|| format!("cannot use {}", file.display()))?;
-    let mut config = config.clone();
-    config.ssl_mode(SslMode::Require);
-    let (client, connection) = config.connect(Encrypted(tls)).await.with_context(failed)?;
-    tokio::spawn(connection);
-    Ok(client)
 }
 
 #[derive(clap::Args)]

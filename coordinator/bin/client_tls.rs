@@ -1,12 +1,81 @@
-//! How `sql` and `import` encrypt: [`ClientTls`] in the words of the client library.
+//! How `sql`, `import`, `backup` and `restore` encrypt: libpq's `sslmode`, and [`ClientTls`] in the words of the client library.
 
+use anyhow::{Context as _, bail};
 use proto::tls::{ClientStream, ClientTls, channel_binding};
 use std::future::Future;
 use std::io;
+use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_postgres::config::SslMode as Negotiation;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::tls::{ChannelBinding, MakeTlsConnect, TlsConnect, TlsStream};
+use tokio_postgres::{Client, Config};
+
+/// Where libpq looks for CAs when none are named, below the home directory.
+const USUAL_CA_FILE: &str = ".postgresql/root.crt";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum SslMode {
+    Disable,
+    Allow,
+    Prefer,
+    Require,
+    VerifyCa,
+    VerifyFull,
+}
+
+/// `place` is for messages.
+///
+/// # Errors
+/// When there is no server, it is not what the mode demands, or it does not let one in.
+pub async fn connect(config: &Config, mode: SslMode, ca_file: Option<&Path>, place: &str) -> anyhow::Result<Client> {
+    let tls = Encrypted(tls_for(mode, ca_file)?);
+    let (first, second) = match mode {
+        SslMode::Disable => (Negotiation::Disable, None),
+        SslMode::Allow => (Negotiation::Disable, Some(Negotiation::Require)),
+        SslMode::Prefer => (Negotiation::Prefer, Some(Negotiation::Disable)),
+        SslMode::Require | SslMode::VerifyCa | SslMode::VerifyFull => (Negotiation::Require, None),
+    };
+    let connected = match (attempt(config, first, &tls).await, second) {
+        (Err(error), Some(second)) if may_depend_on_tls(&error) => {
+            attempt(config, second, &tls).await.map_err(|later| if may_depend_on_tls(&later) { error } else { later })
+        }
+        (connected, _) => connected,
+    };
+    connected.with_context(|| format!("cannot connect to {place}"))
+}
+
+/// The handshake failed, or no access rule admits such a connection.
+fn may_depend_on_tls(error: &tokio_postgres::Error) -> bool {
+    error.code().is_none_or(|code| *code == SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
+}
+
+async fn attempt(config: &Config, negotiation: Negotiation, tls: &Encrypted) -> Result<Client, tokio_postgres::Error> {
+    let mut config = config.clone();
+    config.ssl_mode(negotiation);
+    let (client, connection) = config.connect(tls.clone()).await?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
+fn tls_for(mode: SslMode, ca_file: Option<&Path>) -> anyhow::Result<ClientTls> {
+    let usual = std::env::var_os("HOME").map(|home| PathBuf::from(home).join(USUAL_CA_FILE));
+    let file = match (mode, ca_file.or(usual.as_deref().filter(|usual| usual.exists()))) {
+        (SslMode::VerifyCa | SslMode::VerifyFull, None) => {
+            bail!("this sslmode checks the server's certificate: name its CA with --ca-file or PGSSLROOTCERT")
+        }
+        (SslMode::Disable, _) | (_, None) => return Ok(ClientTls::for_any_host(None)?),
+        (_, Some(file)) => file,
+    };
+    let text = std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+    let tls = match mode {
+        SslMode::VerifyFull => ClientTls::trusting(&text),
+        _ => ClientTls::for_any_host(Some(text.as_slice())),
+    };
+    tls.with_context(|| format!("cannot use {}", file.display()))
+}
 
 #[derive(Clone)]
 pub struct Encrypted(pub ClientTls);

@@ -3,6 +3,7 @@
 mod certificates;
 mod details;
 mod files;
+mod sslmode;
 
 use crate::cluster::{Cluster, Session, connect};
 

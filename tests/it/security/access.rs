@@ -5,7 +5,7 @@ use super::{PASSWORD, Secured, ran, run};
 fn login(secured: &Secured, port: u16, flags: &[&str]) -> Result<String, String> {
     let (address, ca) = (format!("localhost:{port}"), secured.path("certs/ca.crt"));
     let secure = ["--ca-file", ca.as_str()];
-    let encrypted = if flags.contains(&"plain") { &[][..] } else { &secure };
+    let encrypted = if flags.contains(&"plain") { &["--sslmode", "disable"][..] } else { &secure };
     let flags = flags.iter().copied().filter(|flag| *flag != "plain").collect::<Vec<_>>();
     let output = run(&[
         &["sql", "--sql-addr", &address, "-c", "SELECT current_user, ssl, version FROM pg_stat_ssl"],

@@ -1,9 +1,10 @@
 //! The database that is brought over, at one snapshot. Nothing is written to it.
 
 use super::super::load::told;
+use crate::client_tls::{self, SslMode};
 use anyhow::{Context, anyhow, bail};
 use std::path::Path;
-use tokio_postgres::config::{Host, SslMode};
+use tokio_postgres::config::{Host, SslMode as Asked};
 use tokio_postgres::{Client, Config, Row};
 
 /// Texts as the server reads them back, and an error in the place of rows that a policy would hide.
@@ -40,16 +41,19 @@ impl Source {
         if let (None, Ok(password)) = (config.get_password(), std::env::var("SERIATIM_SOURCE_PASSWORD")) {
             config.password(password);
         }
-        if config.get_ssl_mode() == SslMode::Require && ca_file.is_none() {
-            bail!("sslmode=require needs --source-ca-file, with the CA of the source's certificate");
-        }
+        let mode = match config.get_ssl_mode() {
+            _ if ca_file.is_some() => SslMode::VerifyFull,
+            Asked::Disable => SslMode::Disable,
+            Asked::Prefer => SslMode::Prefer,
+            _ => SslMode::Require,
+        };
         let host = match config.get_hosts().first().ok_or_else(form)? {
             Host::Tcp(name) => name.clone(),
             Host::Unix(folder) => folder.display().to_string(),
         };
         let place = format!("{host}:{}", config.get_ports().first().unwrap_or(&5432));
         config.application_name("seriatim import");
-        let client = crate::client::connect(&config, ca_file, &place).await?;
+        let client = client_tls::connect(&config, mode, ca_file, &place).await?;
         client.batch_execute(SETTINGS).await.map_err(|error| told(&error))?;
         let facts = client.query_one(FACTS, &[]).await.map_err(|error| told(&error))?;
         let (database, postgres, timescaledb): (&str, &str, Option<&str>) = (facts.get(0), facts.get(1), facts.get(2));
