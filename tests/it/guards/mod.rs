@@ -1,5 +1,6 @@
 //! What a role is kept from: values that it may not read, limits on its connections, and settings that protect or limit.
 
+mod audit;
 mod certificates;
 mod details;
 mod files;

@@ -1,7 +1,7 @@
 //! Which statements `log_statement` is about, and those that change what others may do: the audit's file has these always.
 
 use super::Session;
-use super::parse::{BackupCommand, Command};
+use super::parse::{BackupCommand, Command, Parsed, without_passwords};
 use crate::service::audit;
 use datafusion::sql::sqlparser::ast::{ObjectType, Statement};
 
@@ -18,6 +18,7 @@ fn kind(command: &Command) -> Kind {
     let statement = match command {
         Command::Sql(statement) => statement,
         Command::Grant(_)
+        | Command::Members(_)
         | Command::DefaultPrivileges(_)
         | Command::Backup(BackupCommand::AsOf { .. } | BackupCommand::Catalog | BackupCommand::BeginRestore)
         | Command::Owned { .. } => return Kind::Rights,
@@ -65,6 +66,14 @@ fn kind(command: &Command) -> Kind {
 }
 
 impl Session {
+    /// Tells the audit of a statement in a DO block, function, trigger or job, if it is about roles or rights. As in
+    /// PostgreSQL, `log_statement` covers no other nested statement.
+    pub(super) fn audit_nested(&self, parsed: &Parsed) {
+        if kind(&parsed.command) == Kind::Rights {
+            self.audit(&parsed.command, &without_passwords(&parsed.text));
+        }
+    }
+
     /// Tells the audit of a statement that is about to run. `text` has no passwords.
     pub(super) fn audit(&self, command: &Command, text: &str) {
         let wanted = self.variables.raw("log_statement");

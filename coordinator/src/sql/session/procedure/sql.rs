@@ -259,6 +259,7 @@ pub async fn execute(session: &mut Session, parsed: Parsed, mut params: Paramete
     if is_refused {
         return Err(Error::unsupported("this statement in a DO block"));
     }
+    session.audit_nested(&parsed);
     session.refresh().await?;
     let parsed = Arc::new(parsed);
     let parsed = session.with_own_types(&parsed).await?.unwrap_or(parsed);
