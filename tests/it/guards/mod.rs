@@ -4,6 +4,7 @@ mod audit;
 mod certificates;
 mod details;
 mod files;
+mod limits;
 mod sslmode;
 
 use crate::cluster::{Cluster, Session, connect};

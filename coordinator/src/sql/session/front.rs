@@ -84,6 +84,13 @@ pub struct Activity {
     pub state: &'static str,
 }
 
+impl Activity {
+    /// Whether it is a client's session, and not a job's.
+    fn is_client(&self) -> bool {
+        self.origin.peer.is_some()
+    }
+}
+
 /// A session's place among the open ones. It ends with the session, whatever ends that.
 pub(super) struct Presence {
     front: Arc<Shared>,
@@ -92,9 +99,17 @@ pub(super) struct Presence {
 }
 
 impl Presence {
-    fn of(front: &Arc<Shared>, pid: i32, activity: Activity) -> Presence {
-        front.activity.lock().insert(pid, activity);
-        Presence { front: front.clone(), _counted: METRICS.sessions.enter(), pid }
+    /// `admits` sees the other sessions, under the lock under which this one joins them.
+    fn of(
+        front: &Arc<Shared>,
+        pid: i32,
+        activity: Activity,
+        admits: impl FnOnce(&BTreeMap<i32, Activity>) -> Result<()>,
+    ) -> Result<Presence> {
+        let mut open = front.activity.lock();
+        admits(&open)?;
+        open.insert(pid, activity);
+        Ok(Presence { front: front.clone(), _counted: METRICS.sessions.enter(), pid })
     }
 
     /// The process number that the client was given.
@@ -106,7 +121,7 @@ impl Presence {
 impl Drop for Presence {
     fn drop(&mut self) {
         let ended = self.front.activity.lock().remove(&self.pid);
-        if let Some(ended) = ended.filter(|session| session.origin.peer.is_some()) {
+        if let Some(ended) = ended.filter(Activity::is_client) {
             audit::left(&ended.user, &ended.database, &ended.origin, self.front.is_on("log_disconnections"));
         }
         self.front.cluster.locks().release_session(Owner::session(self.pid));
@@ -301,11 +316,16 @@ impl Front {
             query_started_us: now_us,
             state: "idle",
         };
+        let is_limited = activity.is_client() && !role.superuser;
+        let presence = Presence::of(&self.shared, startup.pid, activity, |open| match is_limited {
+            true => self.check_room(open, role, &variables),
+            false => Ok(()),
+        })?;
         let subscription = Subscription::new(self.shared.channels.clone(), startup.database.clone(), startup.pid);
         Ok(Session {
             subscription,
             front: self.shared.clone(),
-            presence: Presence::of(&self.shared, startup.pid, activity),
+            presence,
             login_user: startup.user,
             database: startup.database,
             variables,
@@ -330,6 +350,27 @@ impl Front {
             rules: Vec::new(),
             parts: write::WithParts::default(),
         })
+    }
+
+    /// Whether there is room for one more client of a role that is no superuser.
+    ///
+    /// # Errors
+    /// `53300` at the role's `CONNECTION LIMIT`, and when only the connections reserved for superusers are left.
+    fn check_room(&self, open: &BTreeMap<i32, Activity>, role: &Role, variables: &Variables) -> Result<()> {
+        let clients = || open.values().filter(|other| other.is_client());
+        let refused = |message: String| Err(Error::new(SqlState::TOO_MANY_CONNECTIONS, message));
+        if let Ok(limit) = usize::try_from(role.connection_limit)
+            && clients().filter(|other| other.user == role.name).count() >= limit
+        {
+            return refused(format!("too many connections for role \"{}\"", role.name));
+        }
+        let reserved = variables.raw("superuser_reserved_connections").parse::<usize>().unwrap_or(0);
+        if reserved > 0 && clients().count() + reserved >= self.shared.options.connections_max {
+            return refused(
+                "remaining connection slots are reserved for non-replication superuser connections".to_owned(),
+            );
+        }
+        Ok(())
     }
 
     /// What is set before the first statement: by the database, the role, and the client. RESET goes back to it.

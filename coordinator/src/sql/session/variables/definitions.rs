@@ -173,6 +173,12 @@ const DEFINITIONS: &[Definition] = &[
     ),
     var("statement_timeout", "0", MILLISECONDS, "Sets the maximum allowed duration of any statement."),
     var(
+        "superuser_reserved_connections",
+        "0",
+        Kind::Int { min: 0, max: 262_143, unit: Unit::None },
+        "Sets the number of connection slots reserved for superusers.",
+    ),
+    var(
         "synchronous_commit",
         "on",
         Kind::Choice(&["local", "remote_write", "remote_apply", "on", "off"]),
