@@ -1,7 +1,7 @@
 //! Limits on sessions. Expected values: PostgreSQL 15.
 
 use super::login;
-use crate::cluster::{Cluster, Member, Shape, error_of, member_dir, scratch_dir};
+use crate::cluster::{Cluster, Member, RawClient, Shape, error_of, member_dir, scratch_dir};
 
 async fn refusal(cluster: &Cluster, role: &str) -> String {
     let error = error_of(&login(cluster, role).await.err().expect("the login is refused"));
@@ -24,4 +24,28 @@ async fn connections_are_limited_for_all_but_superusers() {
     let _superusers = (cluster.connect().await, cluster.connect().await);
     assert!(refusal(&cluster, "app").await.starts_with("53300: remaining connection slots are reserved"));
     cluster.connect().await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn idle_sessions_are_shown_and_ended() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let (root, other) = (cluster.connect().await, cluster.connect().await);
+    root.run("CREATE TABLE t (id integer PRIMARY KEY)").await;
+    // Each timeout is for its own state only.
+    other.run("BEGIN; SET LOCAL idle_session_timeout = 1").await;
+    let open = "SELECT state FROM pg_stat_activity WHERE xact_start IS NOT NULL AND pid <> pg_backend_pid()";
+    assert_eq!(root.lines(open).await, ["idle in transaction"]);
+    other.run("COMMIT; SET idle_in_transaction_session_timeout = 1").await;
+    assert!(root.lines(open).await.is_empty());
+
+    for (sql, code) in [
+        ("SET idle_in_transaction_session_timeout = 20; BEGIN; INSERT INTO t VALUES (1)", "25P03"),
+        ("SET idle_session_timeout = 20", "57P05"),
+    ] {
+        let (mut client, _) = RawClient::login(cluster.sql_addr(), "postgres", "postgres");
+        client.query(sql);
+        let last = client.read_to_end().pop().unwrap();
+        assert_eq!((last.field('S').as_deref(), last.field('C').as_deref()), (Some("FATAL"), Some(code)), "{sql}");
+    }
+    other.run("INSERT INTO t VALUES (1)").await;
 }

@@ -35,8 +35,8 @@ pub(super) struct Connection {
     cancel: CancellationToken,
     /// What others notify this client of.
     inbox: Arc<Inbox>,
-    /// Whether nothing has been asked since the last ReadyForQuery.
-    rests: bool,
+    /// The status in the last ReadyForQuery, as long as nothing has been asked since.
+    rests: Option<TransactionStatus>,
     running: Arc<Running>,
     message_bytes_max: usize,
     pub(super) unnamed: Option<Prepared>,
@@ -71,7 +71,7 @@ impl Connection {
             shutdown,
             cancel: CancellationToken::new(),
             inbox,
-            rests: false,
+            rests: None,
             running,
             message_bytes_max,
             unnamed: None,
@@ -134,15 +134,24 @@ impl Connection {
         }
     }
 
-    /// A client that asks for nothing is told at once what it is notified of.
+    /// A client that asks for nothing is told at once what it is notified of, and is disconnected at its idle timeout.
     async fn next_frame(&mut self) -> Result<Frame, End> {
-        let rests = std::mem::take(&mut self.rests);
+        let rests = self.rests.take();
+        let is_idle = rests == Some(TransactionStatus::Idle);
+        let timeout = rests.and_then(|_| self.conversation.idle_timeout());
+        let mut expired = std::pin::pin!(async move {
+            match timeout {
+                Some(timeout) => tokio::time::sleep(timeout).await,
+                None => std::future::pending().await,
+            }
+        });
         loop {
             tokio::select! {
                 biased;
                 () = self.shutdown.cancelled() => return Err(End::shutdown()),
                 frame = self.inlet.frame(self.message_bytes_max) => return frame,
-                () = self.inbox.filled(), if rests => {}
+                () = &mut expired => return Err(if is_idle { End::idle() } else { End::idle_in_transaction() }),
+                () = self.inbox.filled(), if is_idle => {}
             }
             self.feed_notifications()?;
             self.flush().await?;
@@ -347,8 +356,8 @@ impl Connection {
             self.outlet.feed(&ParameterStatus::new(name, value))?;
         }
         let status = self.conversation.transaction_status();
-        self.rests = status == TransactionStatus::Idle;
-        if self.rests {
+        self.rests = Some(status);
+        if status == TransactionStatus::Idle {
             self.feed_notifications()?;
         }
         self.outlet.feed(&ready_for_query(status))?;

@@ -22,6 +22,14 @@ impl End {
         End::Fatal(Error::new(SqlState::PROTOCOL_VIOLATION, message))
     }
 
+    pub(super) fn idle() -> End {
+        End::Fatal(Error::new(SqlState::new("57P05"), "terminating connection due to idle-session timeout"))
+    }
+
+    pub(super) fn idle_in_transaction() -> End {
+        End::Fatal(Error::new(SqlState::new("25P03"), "terminating connection due to idle-in-transaction timeout"))
+    }
+
     pub(super) fn shutdown() -> End {
         End::Fatal(Error::new(SqlState::ADMIN_SHUTDOWN, "terminating connection due to administrator command"))
     }

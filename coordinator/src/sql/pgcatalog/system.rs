@@ -117,6 +117,7 @@ pub struct ActivityDetails {
     pub client_addr: Option<String>,
     pub client_port: Option<i32>,
     pub backend_start_us: i64,
+    pub xact_start_us: Option<i64>,
     pub query_start_us: Option<i64>,
     /// `active`, `idle`, `idle in transaction`.
     pub state: String,

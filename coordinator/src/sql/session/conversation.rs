@@ -312,6 +312,10 @@ impl Conversation for Session {
         self.times().unwrap_or(TimeContext::UTC)
     }
 
+    fn idle_timeout(&self) -> Option<Duration> {
+        self.variables.idle_timeout(self.transaction_status() != TransactionStatus::Idle)
+    }
+
     fn statement_timeout(&self) -> Option<Duration> {
         self.variables.statement_timeout()
     }
@@ -421,12 +425,14 @@ impl Session {
         if let Some(activity) = self.front.activity.lock().get_mut(&self.presence.pid()) {
             text.clone_into(&mut activity.query);
             activity.query_started_us = self.front.clock.now_us();
+            activity.transaction_started_us = Some(self.block.now_us);
             activity.state = "active";
         }
     }
 
     fn rest(&self) {
         if let Some(activity) = self.front.activity.lock().get_mut(&self.presence.pid()) {
+            activity.transaction_started_us = (self.block.state == State::Open).then_some(self.block.now_us);
             activity.state = match self.block.state {
                 State::Idle | State::Implicit => "idle",
                 State::Open => "idle in transaction",

@@ -80,6 +80,8 @@ pub struct Activity {
     pub started_us: i64,
     pub query: String,
     pub query_started_us: i64,
+    /// `None` between transactions, and in one that has failed.
+    pub transaction_started_us: Option<i64>,
     /// `active`, `idle`, …, as `pg_stat_activity` says it.
     pub state: &'static str,
 }
@@ -314,6 +316,7 @@ impl Front {
             started_us: now_us,
             query: String::new(),
             query_started_us: now_us,
+            transaction_started_us: None,
             state: "idle",
         };
         let is_limited = activity.is_client() && !role.superuser;

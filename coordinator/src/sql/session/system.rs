@@ -416,6 +416,7 @@ impl SystemCatalog for System {
                 client_addr: session.origin.peer.map(|peer| peer.ip().to_string()),
                 client_port: session.origin.peer.map(|peer| i32::from(peer.port())),
                 backend_start_us: session.started_us,
+                xact_start_us: session.transaction_started_us,
                 query_start_us: Some(session.query_started_us),
                 state: session.state.to_owned(),
                 query: session.query.clone(),

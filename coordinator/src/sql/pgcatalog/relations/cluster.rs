@@ -388,6 +388,7 @@ fn activity(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("client_addr", Value::opt_text(details.client_addr)),
             ("client_port", details.client_port.map_or(Value::Null, int)),
             ("backend_start", Value::Timestamp(details.backend_start_us)),
+            ("xact_start", details.xact_start_us.map_or(Value::Null, Value::Timestamp)),
             ("query_start", details.query_start_us.map_or(Value::Null, Value::Timestamp)),
             ("state_change", details.query_start_us.map_or(Value::Null, Value::Timestamp)),
             ("wait_event_type", if idle { Value::text("Client") } else { Value::Null }),

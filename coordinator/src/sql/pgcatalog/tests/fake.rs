@@ -306,6 +306,7 @@ impl SystemCatalog for Tutorial {
                 client_addr: Some("127.0.0.1".to_owned()),
                 client_port: Some(50000),
                 backend_start_us: self.started_us(),
+                xact_start_us: Some(self.now_us()),
                 query_start_us: Some(self.now_us()),
                 state: "active".to_owned(),
                 query: "SELECT 1".to_owned(),

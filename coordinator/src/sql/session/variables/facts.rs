@@ -11,6 +11,8 @@ pub(super) struct Facts {
     styles: Styles,
     statement_timeout: Option<Duration>,
     lock_timeout: Option<Duration>,
+    idle_in_transaction_timeout: Option<Duration>,
+    idle_timeout: Option<Duration>,
     commits_asynchronously: bool,
     has_key: bool,
 }
@@ -31,6 +33,8 @@ impl Facts {
             styles,
             statement_timeout: limit("statement_timeout"),
             lock_timeout: limit("lock_timeout"),
+            idle_in_transaction_timeout: limit("idle_in_transaction_session_timeout"),
+            idle_timeout: limit("idle_session_timeout"),
             commits_asynchronously: variables.raw("synchronous_commit") == "off",
             has_key: !variables.raw(IDEMPOTENCY_KEY).is_empty(),
         }
@@ -62,6 +66,12 @@ impl Variables {
 
     pub fn lock_timeout(&self) -> Option<Duration> {
         self.facts().lock_timeout
+    }
+
+    /// How long the session may wait for its client's next statement.
+    pub fn idle_timeout(&self, in_transaction: bool) -> Option<Duration> {
+        let facts = self.facts();
+        if in_transaction { facts.idle_in_transaction_timeout } else { facts.idle_timeout }
     }
 
     /// `synchronous_commit` is off.
