@@ -5,6 +5,7 @@ use proto::SqlState;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Severity {
     Debug,
+    Log,
     Info,
     Notice,
     Warning,

@@ -5,6 +5,7 @@ mod certificates;
 mod details;
 mod files;
 mod limits;
+mod settings;
 mod sslmode;
 
 use crate::cluster::{Cluster, Session, connect};

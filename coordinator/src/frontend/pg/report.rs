@@ -34,6 +34,7 @@ pub(super) fn error_response(error: &Error, gravity: Gravity) -> ErrorResponse {
 pub(super) fn notice_response(notice: &Notice) -> NoticeResponse {
     let severity = match notice.severity {
         Severity::Debug => "DEBUG",
+        Severity::Log => "LOG",
         Severity::Info => "INFO",
         Severity::Notice => "NOTICE",
         Severity::Warning => "WARNING",

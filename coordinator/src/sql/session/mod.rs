@@ -150,7 +150,9 @@ impl Session {
     }
 
     pub(crate) fn notice(&mut self, notice: Notice) {
-        self.notices.push(notice);
+        if self.variables.sends(notice.severity) {
+            self.notices.push(notice);
+        }
     }
 
     /// `pg_sleep`: the current statement's rows come later by so much.

@@ -2,7 +2,7 @@
 
 use super::sql::{Scope, Variable, run_sql};
 use super::{Flow, run_steps};
-use crate::service::Notice;
+use crate::service::{Notice, Severity};
 use crate::sql::session::parse::procedure::{Block, Step};
 use crate::sql::session::{Session, savepoint};
 use datafusion::scalar::ScalarValue;
@@ -167,8 +167,10 @@ pub async fn raise(
             return Err(hint.into_iter().fold(error, Error::hint));
         }
         "WARNING" => Notice::warning(SqlState::new("01000"), message),
-        "NOTICE" | "INFO" => Notice::notice(message),
-        _ => return Ok(()),
+        "NOTICE" => Notice::notice(message),
+        "INFO" => Notice { severity: Severity::Info, ..Notice::notice(message) },
+        "LOG" => Notice { severity: Severity::Log, ..Notice::notice(message) },
+        _ => Notice { severity: Severity::Debug, ..Notice::notice(message) },
     };
     session.notice(hint.into_iter().fold(detail.into_iter().fold(notice, Notice::detail), Notice::hint));
     Ok(())

@@ -103,6 +103,7 @@ fn choice(name: &str, value: &str, choices: &[&str]) -> Result<String> {
     let lower = match lower.as_str() {
         "true" | "yes" | "1" if choices.contains(&"on") => "on",
         "false" | "no" | "0" if choices.contains(&"off") => "off",
+        "debug" if choices.contains(&"debug2") => "debug2",
         other => other,
     };
     match name {

@@ -17,6 +17,7 @@ pub use definitions::{
     FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, SERVER_VERSION, SHUFFLE, UNNEST, USE_AGGREGATES, all_definitions,
 };
 
+use crate::service::Severity;
 use check::{checked, fixed, is_custom, of_any_kind, unknown, with_unit};
 use definitions::{Definition, Kind, definition};
 use facts::Facts;
@@ -261,6 +262,19 @@ impl Variables {
             (true, _) => "session",
             (false, true) => "client",
             (false, false) => "default",
+        }
+    }
+
+    /// Whether `client_min_messages` lets a notice through. `INFO` is always sent.
+    pub fn sends(&self, severity: Severity) -> bool {
+        let least = self.raw("client_min_messages");
+        let is_debug = least.starts_with("debug");
+        match severity {
+            Severity::Debug => is_debug,
+            Severity::Log => is_debug || least == "log",
+            Severity::Info => true,
+            Severity::Notice => is_debug || matches!(least, "log" | "info" | "notice"),
+            Severity::Warning => !matches!(least, "error" | "fatal" | "panic"),
         }
     }
 
