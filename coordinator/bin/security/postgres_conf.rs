@@ -82,7 +82,10 @@ fn read_file(path: &Path, depth: usize, settings: &mut Vec<Setting>, errors: &mu
             }
             _ => match check_setting(&setting.name, &setting.value) {
                 Ok(()) => settings.push(setting),
-                Err(error) => errors.push(format!("{} in file \"{name}\" line {number}", error.message)),
+                Err(error) => {
+                    let hint = error.hint.map(|hint| format!(". {hint}")).unwrap_or_default();
+                    errors.push(format!("{} in file \"{name}\" line {number}{hint}", error.message));
+                }
             },
         }
     }

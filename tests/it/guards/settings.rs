@@ -22,3 +22,18 @@ async fn client_min_messages_chooses_the_notices() {
         assert_eq!(notices.iter().map(|notice| notice.severity()).collect::<Vec<_>>().join(" "), expected, "{least}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_protection_that_is_not_implemented_is_refused() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    for (sql, code) in [
+        ("SET temp_file_limit = '1GB'", "0A000"),
+        ("SELECT set_config('exit_on_error', 'on', false)", "0A000"),
+        ("ALTER ROLE postgres SET transform_null_equals = on", "0A000"),
+        ("SET temp_file_limit = -1; SET work_mem = '1GB'; SET enable_seqscan = off", ""),
+        ("SELECT set_config('restrict_nonsystem_relation_kind', 'view, foreign-table', false)", ""),
+    ] {
+        assert_eq!(session.code(sql).await, code, "{sql}");
+    }
+}

@@ -2,7 +2,7 @@
 
 use super::Variables;
 use super::definitions::{Kind, definition};
-use super::{recorded, unit, zone};
+use super::{recorded, unit, unserved, zone};
 use proto::{Error, Result, SqlState};
 
 pub(super) fn unknown(name: &str) -> Error {
@@ -57,6 +57,7 @@ pub(super) fn of_any_kind(name: &str, value: &str, now: &Variables) -> Result<(S
         }
         Kind::Text => text(definition.name, value)?,
     };
+    unserved::check(definition.name, &stored)?;
     Ok((definition.name.to_owned(), stored))
 }
 

@@ -223,7 +223,7 @@ static BY_NAME: LazyLock<HashMap<String, &'static Definition>> = LazyLock::new(|
     ALL.iter().flat_map(names).collect()
 });
 
-/// Accepted and shown, without any effect.
+/// Accepted and shown. Most have no effect; `unserved` refuses the values that somebody might rely on.
 fn of_postgres(setting: &'static Recorded) -> Definition {
     let unit = Unit::parse(setting.unit).expect("recorded units are known");
     let limits = |text: &str| text.parse::<f64>().expect("recorded limits are numbers");

@@ -1,7 +1,8 @@
 //! The session's settings and who has set them to what.
 //!
 //! `definitions` which exist, with their defaults · `recorded` what PostgreSQL says of them · `check` what values they take,
-//! and how they are shown · `unit` numbers · `zone` time zones · `facts` what every statement asks for.
+//! and how they are shown · `unit` numbers · `zone` time zones · `facts` what every statement asks for ·
+//! `unserved` values that are refused because they would have no effect.
 //!
 //! `SET` is transactional: `Variables` is a plain value; the transaction block keeps the copy to go back to.
 
@@ -10,6 +11,7 @@ mod definitions;
 mod facts;
 mod recorded;
 mod unit;
+mod unserved;
 mod zone;
 
 pub use check::is_on;
@@ -137,8 +139,8 @@ impl Variables {
     /// # Errors
     /// Unknown name, or a value outside the setting's domain.
     pub fn set_configured(&mut self, name: &str, value: &str) -> Result<()> {
-        if definition(name).is_some_and(|definition| definition.kind == Kind::Fixed) {
-            return Ok(());
+        if let Some(fact) = definition(name).filter(|definition| definition.kind == Kind::Fixed) {
+            return unserved::check(fact.name, value);
         }
         let (key, value) = of_any_kind(name, value, self)?;
         self.change().base.insert(key, value);
