@@ -138,10 +138,7 @@ pub struct Session {
 impl Session {
     /// The role whose rights count: SET ROLE's, else the session's user.
     pub(crate) fn current_user(&self) -> &str {
-        match self.variables.raw("role") {
-            "none" => self.session_user(),
-            role => role,
-        }
+        self.variables.current_user()
     }
 
     /// Who logged in, unless a superuser has said SET SESSION AUTHORIZATION.

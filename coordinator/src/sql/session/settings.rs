@@ -23,6 +23,17 @@ use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
 pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
+    let is_local = matches!(
+        set,
+        Set::SingleAssignment { scope: Some(ContextModifier::Local), .. }
+            | Set::SetTimeZone { local: true, .. }
+            | Set::SetRole { context_modifier: Some(ContextModifier::Local), .. }
+    );
+    // In a function, and through `set_config`, it has the rest of the statement to act on.
+    if is_local && session.procedures_depth == 0 && matches!(session.block.state, State::Idle | State::Implicit) {
+        let message = "SET LOCAL can only be used in transaction blocks";
+        session.notice(Notice::warning(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
+    }
     match set {
         Set::SingleAssignment { scope, variable, values, .. } => {
             let name = variable.to_string().to_lowercase().replace('"', "");
@@ -100,10 +111,6 @@ fn interval_text(interval: &datafusion::sql::sqlparser::ast::Interval) -> String
 /// # Errors
 /// Of the setting's domain; `42501` and `22023` for a role that may not be taken or does not exist.
 pub(crate) async fn assign(session: &mut Session, name: &str, value: Option<String>, local: bool) -> Result<()> {
-    if local && matches!(session.block.state, State::Idle | State::Implicit) {
-        let message = "SET LOCAL can only be used in transaction blocks";
-        session.notice(Notice::warning(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
-    }
     if needs_superuser(name) {
         check_settable(name, session.is_superuser().await)?;
     }

@@ -22,6 +22,7 @@ use crate::sql::pgcatalog::{
     PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View,
 };
 use engine::{ChunkDef, Replica, StoredQuery, TableDef};
+use parking_lot::Mutex;
 use proto::{ChunkStats, ReplicaId, TableId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -29,10 +30,11 @@ use std::sync::{Arc, OnceLock};
 pub(crate) struct System {
     catalog: Arc<CatalogState>,
     front: Arc<Shared>,
-    session_user: String,
+    /// At the start of the statement. Its privileges decide what the catalogs show.
     current_user: String,
     database: String,
-    variables: Variables,
+    /// `set_config` changes them while the statement runs.
+    variables: Mutex<Variables>,
     pid: i32,
     temporary_schema: Option<String>,
     now_us: i64,
@@ -46,10 +48,9 @@ impl System {
         System {
             catalog,
             front: session.front.clone(),
-            session_user: session.session_user().to_owned(),
             current_user: session.current_user().to_owned(),
             database: session.database.clone(),
-            variables: session.variables_now(),
+            variables: Mutex::new(session.variables_now()),
             pid: session.presence.pid(),
             temporary_schema: session.temporary_schema().map(str::to_owned),
             now_us: session.block.now_us,
@@ -57,6 +58,11 @@ impl System {
             cursors: session.cursors.iter().cloned().collect(),
             stats: OnceLock::new(),
         }
+    }
+
+    /// The rest of the statement sees the session's settings as they are now.
+    pub(crate) fn reread_settings(&self, session: &Session) {
+        *self.variables.lock() = session.variables_now();
     }
 
     /// What the nodes say of this database's chunks; those of a node that is down are missing. Asked once a statement.
@@ -289,11 +295,11 @@ impl SystemCatalog for System {
     }
 
     fn session_user(&self) -> String {
-        self.session_user.clone()
+        self.variables.lock().raw("session_authorization").to_owned()
     }
 
     fn current_user(&self) -> String {
-        self.current_user.clone()
+        self.variables.lock().current_user().to_owned()
     }
 
     fn current_database(&self) -> String {
@@ -301,7 +307,8 @@ impl SystemCatalog for System {
     }
 
     fn search_path(&self) -> Vec<String> {
-        with_own(self.variables.search_path(&self.current_user), self.temporary_schema.as_deref())
+        let variables = self.variables.lock();
+        with_own(variables.search_path(variables.current_user()), self.temporary_schema.as_deref())
     }
 
     fn temporary_schema(&self) -> Option<String> {
@@ -309,7 +316,8 @@ impl SystemCatalog for System {
     }
 
     fn settings(&self) -> Vec<Setting> {
-        let all = self.variables.all().into_iter().map(|shown| Setting {
+        let all = self.variables.lock().all();
+        let all = all.into_iter().map(|shown| Setting {
             name: shown.name,
             value: shown.value,
             unit: shown.unit,
@@ -328,7 +336,7 @@ impl SystemCatalog for System {
     }
 
     fn setting(&self, name: &str) -> Option<String> {
-        self.variables.show(name).ok()
+        self.variables.lock().show(name).ok()
     }
 
     fn backend_pid(&self) -> i32 {

@@ -14,7 +14,9 @@ pub fn set_config(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let value = args.text("new_value").map(str::to_owned);
     let runtime = tokio::runtime::Handle::current();
     runtime.block_on(host.session.assign(&name, value, args.bool("is_local", false)))?;
-    Ok(vec![vec![Value::text(host.session.shown(&name)?)]])
+    host.system.reread_settings(host.session);
+    // A custom setting that was reset has no value to show.
+    Ok(vec![vec![Value::text(host.session.shown(&name).unwrap_or_default())]])
 }
 
 /// The statement's rows come so much later: waiting here could not be interrupted.

@@ -6,10 +6,11 @@ use super::constant_calls;
 use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::service::Outcome;
 use crate::sql::session::Session;
+use crate::sql::session::define::object_name;
 use crate::sql::session::dispatch::done;
-use crate::sql::session::parse::{Parsed, parse};
+use crate::sql::session::parse::{Command, Parsed, parse};
 use crate::sql::session::procedure;
-use crate::sql::session::write::quoted;
+use crate::sql::session::write::{parsed_query, quoted};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArguments, Ident, ObjectName, SelectItem, SetExpr, Statement,
@@ -69,11 +70,16 @@ impl Session {
         if !select.from.is_empty() || select.selection.is_some() || query.with.is_some() {
             return Ok(());
         }
-        for item in &mut select.projection {
+        for at in 0..select.projection.len() {
+            let (earlier, rest) = select.projection.split_at_mut(at);
+            let item = &mut rest[0];
             let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item else { continue };
             let name = called(self, catalog, innermost(expr)).map(|def| def.name.clone());
             // Else one would run that is not asked for its value.
             while let Some(call) = first_call(self, catalog, expr).filter(|_| !is_conditional(expr)) {
+                if earlier.iter().any(calls_set_config) {
+                    self.run_items(earlier, params).await?;
+                }
                 self.run_into(&call, params).await?;
                 let place = Expr::value(Value::Placeholder(format!("${}", params.len())));
                 let _ = visit_mut(expr, &mut Exchange { from: &call.expr, to: &place });
@@ -81,6 +87,27 @@ impl Session {
             if let (SelectItem::UnnamedExpr(expr), Some(name)) = (&*item, name) {
                 *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: Ident::with_quote('"', name) };
             }
+        }
+        Ok(())
+    }
+
+    /// Evaluates items of a select list now, so that a function to their right sees the settings that they change. Their
+    /// values become parameters.
+    async fn run_items(&mut self, items: &mut [SelectItem], params: &mut Parameters) -> Result<()> {
+        let mut query = parsed_query("SELECT 1")?;
+        if let SetExpr::Select(select) = query.body.as_mut() {
+            select.projection = items.to_vec();
+        }
+        let (text, command) = (query.to_string(), Command::Sql(Statement::Query(Box::new(query))));
+        let parsed = Parsed { command, text, offset: 0, only: Vec::new(), sighting: None };
+        let answer = Box::pin(procedure::execute(self, parsed, params.clone())).await?;
+        if answer.rows() != 1 {
+            return Err(Error::unsupported("set_config beside a set-returning function and a user-defined one"));
+        }
+        for ((item, column), value) in items.iter_mut().zip(&answer.columns).zip(answer.row(0)?) {
+            params.push((column.ty.clone(), value));
+            let expr = Expr::value(Value::Placeholder(format!("${}", params.len())));
+            *item = SelectItem::ExprWithAlias { expr, alias: Ident::with_quote('"', column.name.clone()) };
         }
         Ok(())
     }
@@ -247,6 +274,15 @@ fn first_call(session: &Session, catalog: &CatalogState, expr: &Expr) -> Option<
         });
         calls == 1
     })
+}
+
+fn calls_set_config(item: &SelectItem) -> bool {
+    let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item else { return false };
+    let found = visit_expressions(expr, |part| match part {
+        Expr::Function(call) if object_name(&call.name).1 == "set_config" => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    });
+    found.is_break()
 }
 
 /// Whether a part of it may not be evaluated.

@@ -267,6 +267,14 @@ impl Variables {
         }
     }
 
+    /// The role whose rights count: that of SET ROLE, else the session's user.
+    pub fn current_user(&self) -> &str {
+        match self.raw("role") {
+            "none" => self.raw("session_authorization"),
+            role => role,
+        }
+    }
+
     /// Whether `client_min_messages` lets a notice through. `INFO` is always sent.
     pub fn sends(&self, severity: Severity) -> bool {
         let least = self.raw("client_min_messages");
