@@ -27,16 +27,21 @@
 //!
 //! `SERIATIM_COMPAT=COMMIT cargo test --test it -- compat::record` makes it, with the binary that is built. It asks what the
 //! directory before it was asked, and the queries behind `-- > ` in `filled.sql`.
+//!
+//! `ab3e325`, the second release, was recorded from outside, with its own `filled.sql`. It also has `servers.tar.gz` (three
+//! processes of `seriatim server`), and its queries include some that must fail, whose answer is `ERROR` and the message.
 
 use crate::backup;
-use crate::cluster::{Cluster, Member, Session, Shape, scratch_dir};
+use crate::cluster::{Cluster, Member, Process, Session, Shape, binary, connect, error_of, free_addrs, scratch_dir};
 use crate::replicas::until_whole;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use std::fmt::Write;
 use std::fs::{File, create_dir_all, read_to_string};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use tempfile::TempDir;
 
 const RELEASES: [&str; 13] = [
@@ -45,6 +50,23 @@ const RELEASES: [&str; 13] = [
 ];
 
 const FIRST_WITH_BACKUP: usize = 8;
+
+/// Not among `RELEASES`, because `record` cannot continue from its queries.
+const SECOND_RELEASE: &str = "ab3e325";
+/// Its archives name the folders of coordinators differently from `Cluster`.
+const RENAMED: [(&str, &str); 5] = [
+    ("data", "coordinator1"),
+    ("c", "coordinator1"),
+    ("c1", "coordinator1"),
+    ("c2", "coordinator2"),
+    ("c3", "coordinator3"),
+];
+/// Where the catalog in `servers.tar.gz` expects the data nodes.
+const SERVER_NODE_PORTS: [u16; 3] = [17963, 17964, 17965];
+
+/// Recovery takes seconds; a debug build on a busy machine is given a minute.
+const ASK_INTERVAL: Duration = Duration::from_millis(50);
+const ASKS_MAX: usize = 1200;
 
 /// Of the superuser in these directories.
 const PASSWORD: &str = "compat";
@@ -65,6 +87,9 @@ fn folder(release: &str) -> PathBuf {
 fn unpack(release: &str, name: &str) -> TempDir {
     let (dir, archive) = (scratch_dir(), File::open(folder(release).join(name).with_extension("tar.gz")).unwrap());
     tar::Archive::new(GzDecoder::new(archive)).unpack(dir.path()).unwrap();
+    for (from, to) in RENAMED.into_iter().filter(|(from, _)| dir.path().join(from).is_dir()) {
+        std::fs::rename(dir.path().join(from), dir.path().join(to)).unwrap();
+    }
     dir
 }
 
@@ -85,7 +110,11 @@ async fn answers<'a>(session: &Session, queries: impl Iterator<Item = &'a str>) 
     let mut text = String::new();
     for query in queries {
         writeln!(text, "> {query}").unwrap();
-        for row in session.rows(query).await {
+        let rows = session.try_rows(query).await.unwrap_or_else(|error| {
+            writeln!(text, "ERROR {}", error_of(&error).message()).unwrap();
+            Vec::new()
+        });
+        for row in rows {
             let values = row.into_iter().map(|value| value.unwrap_or_else(|| "∅".to_owned()));
             writeln!(text, "{}", values.collect::<Vec<_>>().join("|")).unwrap();
         }
@@ -125,17 +154,27 @@ const WRITTEN: [(&str, &[&str]); 5] = [
     ("SELECT count(*) FROM later", &["4"]),
 ];
 
+async fn take_writes(session: &Session, release: &str) {
+    let taken = session.error("INSERT INTO last_seen VALUES ('2024-03-01 00:01+00', 'dev1', 1)").await;
+    assert_eq!(taken.code().code(), "23505", "{release}");
+    for write in WRITES {
+        session.run(write).await;
+    }
+}
+
+async fn check_written(session: &Session, release: &str) {
+    for (query, expected) in WRITTEN {
+        assert_eq!(session.lines(query).await, expected, "{release}: {query}");
+    }
+}
+
 async fn opens_whole(shape: Shape) {
     let (name, ports) = place(shape);
-    for release in RELEASES {
+    for release in RELEASES.into_iter().chain([SECOND_RELEASE]) {
         let mut cluster = Cluster::adopt(shape, unpack(release, name), ports, &[], PASSWORD).await;
         let session = cluster.settled().await;
         check_answers(&session, release).await;
-        let taken = session.error("INSERT INTO last_seen VALUES ('2024-03-01 00:01+00', 'dev1', 1)").await;
-        assert_eq!(taken.code().code(), "23505", "{release}");
-        for write in WRITES {
-            session.run(write).await;
-        }
+        take_writes(&session, release).await;
         drop(session);
         for member in cluster.members() {
             cluster.terminate(member);
@@ -144,9 +183,7 @@ async fn opens_whole(shape: Shape) {
             cluster.restart(member);
         }
         let session = cluster.settled().await;
-        for (query, expected) in WRITTEN {
-            assert_eq!(session.lines(query).await, expected, "{release}: {query}");
-        }
+        check_written(&session, release).await;
         if release == RELEASES[0] && matches!(shape, Shape::Processes) {
             takes_replicas(&mut cluster, &session).await;
         }
@@ -160,9 +197,7 @@ async fn takes_replicas(cluster: &mut Cluster, session: &Session) {
     for node in [Member::Node(0), Member::Node(1)] {
         until_whole(session).await;
         cluster.kill(node);
-        for (query, expected) in WRITTEN {
-            assert_eq!(session.lines(query).await, expected, "{query}");
-        }
+        check_written(session, RELEASES[0]).await;
         cluster.restart(node);
     }
 }
@@ -180,6 +215,74 @@ async fn a_cluster_opens_what_released_ones_left() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_group_opens_what_released_ones_left() {
     opens_whole(Shape::Group).await;
+}
+
+/// Starts the servers of `servers.tar.gz`. Waits for a node's port while another run of this test holds it.
+async fn start_servers(dir: &Path, peers: &str) -> Vec<Process> {
+    let (mut ticks, mut servers) = (tokio::time::interval(ASK_INTERVAL), Vec::new());
+    for (member, port) in (1..).zip(SERVER_NODE_PORTS) {
+        let data_dir = dir.join(format!("s{member}"));
+        let mut asks = 0;
+        let server = loop {
+            ticks.tick().await;
+            asks += 1;
+            let mut command = binary();
+            command.args(["server", "--peers", peers, "--member", &format!("{member}"), "--data-dir"]).arg(&data_dir);
+            command.args(["--sql-addr", &free_addrs(1)[0].to_string(), "--node-addr", &format!("127.0.0.1:{port}")]);
+            match Process::try_start(command, "sql listening on ", &data_dir.with_extension("log")) {
+                Err(why) if why.contains("Address already in use") && asks < ASKS_MAX => continue,
+                server => break server.unwrap(),
+            }
+        };
+        servers.push(server);
+    }
+    servers
+}
+
+/// A session at this server, once a leader has brought up all three data nodes.
+async fn served(server: &Process) -> Session {
+    let ready = "SET TIME ZONE 'UTC'; SELECT count(*) FROM readings; SELECT count(*) FROM power; \
+                 SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')";
+    let mut config = tokio_postgres::Config::new();
+    config.host("127.0.0.1").port(server.address().port()).user("postgres").password(PASSWORD);
+    let mut ticks = tokio::time::interval(ASK_INTERVAL);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    for _ in 0..ASKS_MAX {
+        ticks.tick().await;
+        if let Ok(session) = connect(&config).await
+            && session.try_rows(ready).await.is_ok_and(|rows| rows.last() == Some(&vec![Some("t".to_owned())]))
+        {
+            return session;
+        }
+    }
+    panic!("the servers do not get ready\n{}", server.log_tail());
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn three_servers_open_what_released_ones_left() {
+    let dir = unpack(SECOND_RELEASE, "servers");
+    let peers = free_addrs(3).iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(",");
+    let servers = start_servers(dir.path(), &peers).await;
+    let session = served(&servers[0]).await;
+    check_answers(&session, SECOND_RELEASE).await;
+    take_writes(&session, SECOND_RELEASE).await;
+    drop(session);
+    servers.into_iter().for_each(Process::kill);
+    let servers = start_servers(dir.path(), &peers).await;
+    check_written(&served(&servers[0]).await, SECOND_RELEASE).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_backup_of_the_second_release_is_restored_and_takes_writes() {
+    let (dir, mut cluster) = (unpack(SECOND_RELEASE, "backup"), Cluster::start(Shape::Embedded).await);
+    backup::run(&cluster, &[], &["restore", dir.path().join("backup").to_str().unwrap()]).unwrap();
+    let session = cluster.connect().await;
+    check_answers(&session, SECOND_RELEASE).await;
+    take_writes(&session, SECOND_RELEASE).await;
+    drop(session);
+    cluster.kill(Member::Coordinator(0));
+    cluster.restart(Member::Coordinator(0));
+    check_written(&cluster.settled().await, SECOND_RELEASE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
