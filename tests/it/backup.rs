@@ -2,8 +2,13 @@
 
 use crate::bank::{Bank, Clients};
 use crate::cluster::{Cluster, Member, Process, Session, Shape, binary, connect, scratch_dir};
+use arrow::array::{ArrayRef, Int32Array, RecordBatch};
+use bytes::Bytes;
+use flate2::read::GzDecoder;
+use futures::SinkExt;
 use rand::SeedableRng;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::process::Command;
 use std::sync::Arc;
 
@@ -145,6 +150,60 @@ async fn a_damaged_backup_leaves_nothing_that_looks_whole() {
     assert!(run(&source, &[], &["backup", place]).unwrap().contains("1 of 6 chunks written"));
     run(&target, &[], &["restore", place]).unwrap();
     assert_eq!(target.connect().await.lines(SUM).await, ["20000|200010000"]);
+}
+
+/// A statement of `seriatim restore`, with the bytes that follow it.
+async fn send(session: &Session, statement: &str, bytes: Bytes) {
+    let mut sink = pin!(session.client.copy_in(statement).await.unwrap());
+    sink.send(bytes).await.unwrap();
+    sink.finish().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn only_the_restore_that_began_last_writes_to_the_cluster() {
+    let (dir, source, target) =
+        (scratch_dir(), Cluster::start(Shape::Embedded).await, Cluster::start(Shape::Embedded).await);
+    let (place, session) = (dir.path().to_str().unwrap(), source.connect().await);
+    session.run("CREATE TABLE t AS SELECT 1 AS n; CREATE SEQUENCE s").await;
+    let rows = format!("RESTORE ROWS OF {}", session.value("SELECT oid FROM pg_class WHERE relname = 't'").await);
+    run(&source, &[], &["backup", place]).unwrap();
+    let manifest = std::fs::read_dir(dir.path().join("backups")).unwrap().next().unwrap().unwrap().path();
+    let manifest: serde_json::Value =
+        serde_json::from_reader(GzDecoder::new(std::fs::File::open(manifest).unwrap())).unwrap();
+    let catalog = Bytes::from(manifest["catalog"].as_str().unwrap().to_owned());
+
+    let (early, first, second) = (target.connect().await, target.connect().await, target.connect().await);
+    early.run("BEGIN; CREATE ROLE early").await;
+    send(&first, "RESTORE CATALOG", catalog.clone()).await;
+    assert_eq!(early.code("COMMIT").await, "55000");
+    for statement in [
+        "INSERT INTO t VALUES (2)",
+        "DELETE FROM t",
+        "TRUNCATE t",
+        "CREATE TABLE other (n integer)",
+        "CREATE DATABASE other",
+        "CREATE ROLE other",
+        "SELECT setval('s', 7)",
+    ] {
+        assert_eq!(second.code(statement).await, "55000", "{statement}");
+    }
+
+    // The first restore stalls before a commit.
+    let values: ArrayRef = Arc::new(Int32Array::from(vec![1]));
+    let batch = RecordBatch::try_from_iter_with_nullable([("n", values, true)]).unwrap();
+    let body = proto::ipc::encode_body(&batch).unwrap();
+    first.run("BEGIN").await;
+    send(&first, &rows, body.clone()).await;
+    send(&second, "RESTORE CATALOG", catalog).await;
+    assert_ne!(first.code("COMMIT").await, "");
+    first.run("ROLLBACK").await;
+    assert_eq!(first.code(&rows).await, "55000");
+    assert_eq!(first.code("RESTORE END").await, "55000");
+    second.run("BEGIN").await;
+    send(&second, &rows, body).await;
+    second.run("COMMIT").await;
+    second.run("RESTORE END").await;
+    assert_eq!(first.lines("SELECT n FROM t").await, ["1"]);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]

@@ -112,6 +112,7 @@ impl CatalogState {
             C::SetReplicationFactor { table, factor } => self.set_replication_factor(*table, *factor),
             C::RenewNode { name, incarnation } => self.renew_node(name, *incarnation),
             C::BeginRestore(backup) => self.begin_restore(backup),
+            C::ContinueRestore(restorer) => self.check_restorer(*restorer),
             C::EndRestore => self.check_restoring().map(|()| self.restoring = false),
             C::PutAggregate { aggregate, partials, chunks } => self.put_aggregate(aggregate, partials, chunks),
             C::SetCoverage { view, coverage } => self.set_coverage(*view, coverage),

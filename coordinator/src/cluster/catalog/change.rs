@@ -8,6 +8,7 @@ use super::grants::{Grant, Securable};
 use super::jobs::{Job, JobRuns};
 use super::objects::{Database, Extension, Grantee, NodeDef, Privilege, Role, Schema, ViewDef};
 use super::replicas::ReplicaChange;
+use super::restore::Restorer;
 use super::rights::{DefaultGrant, Right};
 use super::sequences::{SequenceDef, SequencePosition};
 use super::state::CatalogState;
@@ -318,6 +319,8 @@ pub enum CatalogChange {
     },
     /// All definitions become those of a backup, as `CatalogState::fitted` made them.
     BeginRestore(Box<CatalogState>),
+    /// Changes nothing, but is refused unless this session's restore is under way. It is part of each later commit of a restore.
+    ContinueRestore(Restorer),
     EndRestore,
     /// Makes a view a continuous aggregate, with version 0 of its coverage; or defines one anew, with the next version.
     PutAggregate {

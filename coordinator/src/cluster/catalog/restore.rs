@@ -4,20 +4,49 @@ use super::chunks::ChunkIndex;
 use super::state::CatalogState;
 use engine::Replica;
 use proto::{Error, ReplicaId, Result, SqlState};
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// The session that runs a restore. No session outlives its leadership.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restorer {
+    pub epoch: u64,
+    pub pid: i32,
+}
+
 impl CatalogState {
-    /// Tables cannot be read meanwhile, and no job runs.
+    /// Tables cannot be read or written meanwhile, and no job runs.
     pub fn is_restoring(&self) -> bool {
         self.restoring
     }
 
     /// # Errors
     /// 55000 unless it is.
-    pub fn check_restoring(&self) -> Result<()> {
+    pub(super) fn check_restoring(&self) -> Result<()> {
         let none = || Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "no restore is under way");
         self.restoring.then_some(()).ok_or_else(none)
+    }
+
+    /// # Errors
+    /// 55000 unless a restore is under way, and this session began it.
+    pub fn check_restorer(&self, restorer: Restorer) -> Result<()> {
+        self.check_restoring()?;
+        if self.restorer == Some(restorer) {
+            return Ok(());
+        }
+        Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "another restore has taken over")
+            .detail("Only the restore that began last may write to the cluster."))
+    }
+
+    /// # Errors
+    /// 55000 while a restore is under way.
+    pub fn check_not_restoring(&self) -> Result<()> {
+        if !self.restoring {
+            return Ok(());
+        }
+        Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "a backup is being restored")
+            .hint("Wait until `seriatim restore` has succeeded. If it was interrupted, run it again."))
     }
 
     /// The backup's catalog with this cluster's nodes, and with empty replicas there. Chunks keep their numbers, hence their
@@ -25,12 +54,18 @@ impl CatalogState {
     ///
     /// # Errors
     /// TS170 without data nodes.
-    pub fn fitted(&self, mut backup: CatalogState, replica_id: impl Fn() -> ReplicaId) -> Result<CatalogState> {
+    pub fn fitted(
+        &self,
+        mut backup: CatalogState,
+        restorer: Restorer,
+        replica_id: impl Fn() -> ReplicaId,
+    ) -> Result<CatalogState> {
         let nodes = self.nodes().filter(|node| !node.draining).map(|node| node.name.clone()).collect::<Vec<_>>();
         if nodes.is_empty() {
             let error = Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes");
             return Err(error.hint("Add data nodes before the restore."));
         }
+        backup.restorer = Some(restorer);
         let fitting = |factor: u16| factor.max(self.default_replication_factor()).min(nodes.len() as u16);
         backup.replication_factor = Some(fitting(backup.default_replication_factor()));
         // Who might use every node there may use every node here.

@@ -8,6 +8,7 @@ use super::functions::FunctionDef;
 use super::grants::Grants;
 use super::jobs::{FIRST_USER_JOB, Job, JobRuns};
 use super::objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Role, Settings, ViewDef};
+use super::restore::Restorer;
 use super::rights::predefined_role;
 use super::sequences::SequenceDef;
 use engine::{StoredQuery, TableDef};
@@ -34,6 +35,9 @@ pub struct CatalogState {
     /// It is that of a backup whose rows are not all there yet.
     #[serde(default)]
     pub(super) restoring: bool,
+    /// The session that began the last restore.
+    #[serde(default)]
+    pub(super) restorer: Option<Restorer>,
     /// When a chunk last lost commits, by `ReplicaChange::Rewind`.
     #[serde(default)]
     pub(super) rewound: CommitSeq,
@@ -160,6 +164,7 @@ impl CatalogState {
             next_replica: 0,
             replication_factor: None,
             restoring: false,
+            restorer: None,
             rewound: CommitSeq::ZERO,
             settings: Arc::default(),
             databases: Arc::new(databases.into_iter().map(|database| (database.name.clone(), database)).collect()),

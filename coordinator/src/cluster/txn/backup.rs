@@ -2,7 +2,7 @@
 //! restore: another cluster's catalog, whose rows then come as any others do. Where it all is kept, the client knows.
 
 use super::{Cluster, Transaction};
-use crate::cluster::catalog::{CatalogChange, CatalogState, errors};
+use crate::cluster::catalog::{CatalogChange, CatalogState, Restorer, errors};
 use crate::cluster::raft::FORMAT;
 use proto::{ChunkId, CommitSeq, DataNode, Error, FrameStream, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
@@ -62,10 +62,15 @@ impl Transaction {
 }
 
 impl Cluster {
+    /// The session with this process number, as the catalog names it.
+    pub fn restorer(&self, pid: i32) -> Restorer {
+        Restorer { epoch: self.epoch, pid }
+    }
+
     /// # Errors
     /// 55000 unless this cluster is new, or was left in the middle of a restore.
-    pub async fn begin_restore(self: &Arc<Self>, backup: CatalogBackup) -> Result<()> {
-        let fitted = self.catalog().fitted(Arc::unwrap_or_clone(backup.catalog), || self.new_replica_id())?;
+    pub async fn begin_restore(self: &Arc<Self>, backup: CatalogBackup, restorer: Restorer) -> Result<()> {
+        let fitted = self.catalog().fitted(Arc::unwrap_or_clone(backup.catalog), restorer, || self.new_replica_id())?;
         let mut transaction = self.begin();
         transaction.change(CatalogChange::BeginRestore(Box::new(fitted)))?;
         self.skip_ids_of(transaction.catalog());

@@ -5,7 +5,7 @@ use super::block::Isolation;
 use super::dispatch::done;
 use super::parse::BackupCommand;
 use super::{Session, SharedTransaction, control, temporary};
-use crate::cluster::catalog::{CatalogChange, errors};
+use crate::cluster::catalog::{CatalogChange, Restorer, errors};
 use crate::cluster::txn::{CatalogBackup, Cluster};
 use crate::service::{CopyBlock, CopyFormat, CopySink, Outcome};
 use bytes::{Bytes, BytesMut};
@@ -27,10 +27,10 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
             "must be superuser to read the past, to back up or to restore",
         ));
     }
-    let transaction = session.transaction();
+    let (transaction, restorer) = (session.transaction(), cluster.restorer(session.presence.pid()));
     let sink = |target| Ok(Outcome::CopyIn(Box::new(Sink { target, bytes: BytesMut::new() })));
     if matches!(command, BackupCommand::BeginRestore | BackupCommand::Rows(_) | BackupCommand::EndRestore) {
-        session.check_writable("RESTORE")?;
+        session.check_not_read_only("RESTORE")?;
     }
     match command {
         BackupCommand::AsOf { begins, time } => go_back(session, *begins, time).await,
@@ -41,17 +41,17 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
         BackupCommand::Chunk { chunk, table, after } => {
             transaction.lock().await.chunk_backup(*table, *chunk, *after).await.map(copy_out)
         }
-        BackupCommand::BeginRestore => sink(Target::Catalog(cluster)),
+        BackupCommand::BeginRestore => sink(Target::Catalog(cluster, restorer)),
         BackupCommand::Rows(table) => {
+            session.change(CatalogChange::ContinueRestore(restorer)).await?;
             let catalog = session.catalog().await;
-            catalog.check_restoring()?;
             let table = catalog.table_by_id(*table).ok_or_else(|| errors::changed_meanwhile("the table"))?;
             sink(Target::Rows(transaction, Arc::clone(table)))
         }
         BackupCommand::EndRestore => {
-            cluster.catalog().check_restoring()?;
+            cluster.catalog().check_restorer(restorer)?;
             temporary::sweep(&cluster).await?;
-            cluster.change(vec![CatalogChange::EndRestore]).await?;
+            cluster.change(vec![CatalogChange::ContinueRestore(restorer), CatalogChange::EndRestore]).await?;
             done("RESTORE")
         }
     }
@@ -103,7 +103,7 @@ struct Sink {
 
 enum Target {
     /// The bytes are a `CatalogBackup`.
-    Catalog(Arc<Cluster>),
+    Catalog(Arc<Cluster>, Restorer),
     /// They are an Arrow IPC body with all columns of the table, as they are stored. No trigger fires.
     Rows(SharedTransaction, Arc<TableDef>),
 }
@@ -131,8 +131,8 @@ impl CopySink for Sink {
     fn finish(self: Box<Self>) -> BoxFuture<'static, Result<u64>> {
         Box::pin(async move {
             match self.target {
-                Target::Catalog(cluster) => {
-                    cluster.begin_restore(CatalogBackup::decode(&self.bytes)?).await.map(|()| 0)
+                Target::Catalog(cluster, restorer) => {
+                    cluster.begin_restore(CatalogBackup::decode(&self.bytes)?, restorer).await.map(|()| 0)
                 }
                 Target::Rows(transaction, table) => {
                     transaction.lock().await.write(&table, proto::ipc::decode_body(self.bytes.freeze())?).await

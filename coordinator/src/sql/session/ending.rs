@@ -49,6 +49,10 @@ impl Session {
 
     /// What must be done, or can still fail, before the rows are committed.
     async fn settle(&mut self) -> Result<()> {
+        if self.wrote.load(Ordering::Relaxed) {
+            // A restore may have begun since the transaction wrote.
+            self.front.cluster.catalog().check_not_restoring()?;
+        }
         temporary::settle(self).await?;
         Box::pin(write::settle(self, true)).await?;
         self.subscription.check_room()?;

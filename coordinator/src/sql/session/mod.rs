@@ -372,16 +372,20 @@ impl Session {
     }
 
     /// # Errors
-    /// `25006` in a read-only transaction.
+    /// `25006` in a read-only transaction; `55000` during a restore, because running it again would undo the write.
     pub(crate) fn check_writable(&self, what: &str) -> Result<()> {
+        self.check_not_read_only(what)?;
+        self.front.cluster.catalog().check_not_restoring()?;
+        self.wrote.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn check_not_read_only(&self, what: &str) -> Result<()> {
         match self.block.characteristics.read_only {
             true => {
                 Err(Error::new(SqlState::new("25006"), format!("cannot execute {what} in a read-only transaction")))
             }
-            false => {
-                self.wrote.store(true, Ordering::Relaxed);
-                Ok(())
-            }
+            false => Ok(()),
         }
     }
 }

@@ -88,10 +88,8 @@ impl<S: SystemCatalog> StatementRelations<S> {
     /// `42501` for the first named relation that the role, or the owner of the view around it, may not read.
     pub fn check_readable(&self, role: &str) -> Result<()> {
         let named = self.named.lock();
-        if self.catalog.is_restoring() && !named.is_empty() {
-            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "a backup is being restored").hint(
-                "Tables can be read when `seriatim restore` has ended well. One that was cut short is run again.",
-            ));
+        if !named.is_empty() {
+            self.catalog.check_not_restoring()?;
         }
         let is_empty = |table: &TableDef| table.query.as_ref().is_some_and(|query| !query.is_populated);
         let mut tables = named.iter().filter_map(|(id, _)| self.catalog.table_by_id(*id));

@@ -63,8 +63,9 @@ impl Session {
 
 impl SessionSequences {
     /// # Errors
-    /// `42P01`, `42809` for another relation, `42501`.
+    /// `42P01`, `42809` for another relation, `42501`, `55000` during a restore.
     fn found(&self, text: &str, rights: &[Privilege]) -> Result<Arc<SequenceDef>> {
+        self.catalog.check_not_restoring()?;
         let missing = |name: &str| Error::new(SqlState::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"));
         let found = match text.parse() {
             Ok(oid) => self.catalog.relation_by_id(TableId(oid)),

@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 
 pub async fn create(session: &mut Session, name: &ObjectName, if_not_exists: bool) -> Result<&'static str> {
     session.check_no_block("CREATE DATABASE")?;
+    session.check_writable("CREATE DATABASE")?;
     let name = checked_name(object_name(name).1)?;
     let catalog = session.catalog().await;
     let creator = catalog.role(session.current_user())?;
@@ -36,6 +37,7 @@ pub async fn create(session: &mut Session, name: &ObjectName, if_not_exists: boo
 
 pub async fn drop(session: &mut Session, name: &str, if_exists: bool) -> Result<()> {
     session.check_no_block("DROP DATABASE")?;
+    session.check_writable("DROP DATABASE")?;
     let catalog = session.catalog().await;
     let database = match catalog.database(name) {
         Ok(database) => database,
