@@ -1,11 +1,22 @@
-//! `seriatim backup` and `seriatim restore`: clients that log in as a superuser. `repository` is where backups are kept.
+//! `seriatim backup` and `seriatim restore`: clients that log in as a superuser. `repository` is where backups are kept,
+//! `manifest` names and orders them, and `layer` writes and reads the files that hold their rows.
 //!
 //! A backup (`write`) is one transaction. It takes each chunk as a replica that is behind would: segments as the files they are,
 //! and only the commits since the backup before. A `restore` puts each chunk together in a scratch store and sends its rows as
 //! ordinary writes. That costs the time of a load; in return the new cluster may have any nodes, and its own commit sequences.
+//! `verify` does the first half of that for every backup, without a cluster. `prune` removes old backups.
+//!
+//! Invariants
+//! - A backup builds only on one that the cluster knows as part of its own history, and only on layers that it has checked.
+//! - No clock decides which backup is the newest.
 
+mod layer;
+mod manifest;
+mod prune;
 mod repository;
 mod restore;
+mod scratch;
+mod verify;
 mod write;
 
 pub use restore::run as restore;
@@ -28,9 +39,19 @@ pub struct Backup {
     #[arg(long)]
     full: bool,
 
-    /// Afterwards removes all but the newest so many backups of this cluster [default: none are removed]
+    /// Checks only the sizes of the earlier files that this backup builds on, instead of reading them. Damage that leaves the
+    /// size unchanged is then found only by --verify or by a backup without this flag
+    #[arg(long)]
+    trust_base: bool,
+
+    /// Afterwards removes all but the newest so many backups of this cluster, and the files that interrupted ones left
+    /// [default: none are removed]
     #[arg(long, value_name = "COUNT")]
     keep: Option<NonZeroUsize>,
+
+    /// Makes no backup, but checks that each one there can be restored. Needs no cluster
+    #[arg(long, conflicts_with_all = ["full", "keep", "trust_base"])]
+    verify: bool,
 
     #[command(flatten)]
     login: Login,
@@ -49,6 +70,10 @@ pub struct Restore {
     /// Names the backups that are there, and restores nothing
     #[arg(long)]
     list: bool,
+
+    /// Leaves out the rows of chunks whose files are damaged or missing, and names each such chunk
+    #[arg(long)]
+    skip_damaged: bool,
 
     #[command(flatten)]
     login: Login,

@@ -2,64 +2,61 @@
 //! last: one that was cut short is not there.
 //!
 //! ```text
-//! backups/<time in microseconds>.json.gz      a `Manifest`
-//! chunks/<cluster>/<chunk>-<after>-<until>    a layer: frames of an export, each behind its length, u32 little-endian
+//! backups/<time in microseconds>-<generation>-<snapshot>-<cluster>-<id>.json.gz    a `Manifest`
+//! chunks/<cluster>/<chunk>-<after>-<until>-<id>                                    a layer, written by the backup with this id
+//! running/<cluster>/<id>                                                           empty; see `prune`
 //! ```
+//!
+//! Backups of format 15 and before have `backups/<time in microseconds>.json.gz`, and no id in the names of their layers.
 
+use super::layer::{Damaged, Digest, LayerReader, LayerWriter};
+use super::manifest::{Entry, Manifest};
 use anyhow::{Context, ensure};
-use bytes::Bytes;
-use coordinator::cluster::txn::CatalogBackup;
 use flate2::Compression;
 use flate2::read::{GzDecoder, GzEncoder};
-use futures::{Stream, TryStreamExt};
-use object_store::aws::AmazonS3Builder;
-use object_store::buffered::{BufReader, BufWriter};
+use futures::TryStreamExt;
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ObjectStore, ObjectStoreExt};
-use proto::{ChunkId, MESSAGE_BYTES_MAX};
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt, RetryConfig};
+use proto::ClusterId;
+use std::collections::BTreeMap;
+use std::fs::{DirBuilder, Permissions};
 use std::io::Read;
-use std::os::unix::fs::DirBuilderExt;
-use std::pin::pin;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
+use std::time::Duration;
 
-const READ_BYTES: usize = 8 << 20;
+/// Of one request to S3, unless `AWS_TIMEOUT` is set. The client has no timeout for silence during an upload, so this one
+/// must leave a slow uplink enough time: the parts that are uploaded together need 0.5 Mbit/s.
+const REQUEST_TIMEOUT: &str = "20m";
+/// No request is tried again after this long. A server that refuses connections uses up the retries within seconds.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(3600);
 
-#[derive(Serialize, Deserialize)]
-pub struct Manifest {
-    /// A `CatalogBackup`, as the server gave it. Its format version is the backup's.
-    pub catalog: String,
-    /// What each chunk is made of: all its commits up to some backup, then those from backup to backup.
-    pub layers: BTreeMap<ChunkId, Vec<String>>,
+pub struct Repository {
+    store: Arc<dyn ObjectStore>,
+    /// `None` for a bucket.
+    folder: Option<PathBuf>,
 }
-
-impl Manifest {
-    pub fn decoded(&self) -> anyhow::Result<CatalogBackup> {
-        Ok(CatalogBackup::decode(self.catalog.as_bytes())?)
-    }
-}
-
-/// What people call the backup of this time.
-pub fn name(time_us: i64) -> String {
-    humantime::format_rfc3339_micros(UNIX_EPOCH + Duration::from_micros(time_us.unsigned_abs())).to_string()
-}
-
-pub struct Repository(Arc<dyn ObjectStore>);
 
 impl Repository {
-    /// Makes a folder that is not there, for its owner alone: a backup has every row and the verifiers of all passwords.
-    pub fn create(place: &str) -> anyhow::Result<Repository> {
-        if !place.contains("://") {
-            std::fs::DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(place)
-                .with_context(|| format!("cannot make {place}"))?;
+    /// Makes the folders that a backup of this cluster needs, for their owner alone: a backup has every row and the verifiers
+    /// of all passwords.
+    pub fn create(place: &str, cluster: ClusterId) -> anyhow::Result<Repository> {
+        if place.contains("://") {
+            return Repository::open(place);
+        }
+        let root = PathBuf::from(place);
+        for name in ["backups", "chunks", &format!("chunks/{cluster}"), "running", &format!("running/{cluster}")] {
+            let folder = root.join(name);
+            let made = DirBuilder::new().recursive(true).mode(0o700).create(&folder);
+            made.with_context(|| format!("cannot make {}", folder.display()))?;
+            // Earlier releases left it open. Some file systems have no modes.
+            if let Err(error) = std::fs::set_permissions(&folder, Permissions::from_mode(0o700)) {
+                tracing::warn!(%error, folder = %folder.display(), "cannot close a folder of the backup to other users");
+            }
         }
         Repository::open(place)
     }
@@ -67,94 +64,95 @@ impl Repository {
     pub fn open(place: &str) -> anyhow::Result<Repository> {
         let Some((scheme, rest)) = place.split_once("://") else {
             ensure!(std::path::Path::new(place).is_dir(), "there is no folder {place}");
-            return Ok(Repository(Arc::new(LocalFileSystem::new_with_prefix(place)?.with_fsync(true))));
+            let store = Arc::new(LocalFileSystem::new_with_prefix(place)?.with_fsync(true));
+            return Ok(Repository { store, folder: Some(PathBuf::from(place)) });
         };
         ensure!(scheme == "s3", "{place} is neither a folder nor s3://BUCKET/PREFIX");
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         // It fails only when there is one already.
         let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
-        Ok(Repository(Arc::new(PrefixStore::new(
-            AmazonS3Builder::from_env().with_bucket_name(bucket).build()?,
-            prefix,
-        ))))
+        let timeout = std::env::var("AWS_TIMEOUT").unwrap_or_else(|_| REQUEST_TIMEOUT.to_owned());
+        let s3 = AmazonS3Builder::from_env()
+            .with_bucket_name(bucket)
+            .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), timeout)
+            .with_retry(RetryConfig { retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() })
+            .build()?;
+        Ok(Repository { store: Arc::new(PrefixStore::new(s3, prefix)), folder: None })
     }
 
-    pub async fn files(&self, folder: &str) -> anyhow::Result<BTreeSet<String>> {
-        Ok(self.0.list(Some(&folder.into())).map_ok(|file| file.location.to_string()).try_collect().await?)
+    /// The paths of the files below this folder, with their sizes.
+    pub async fn files(&self, folder: &str) -> anyhow::Result<BTreeMap<String, u64>> {
+        let files = self.store.list(Some(&Path::from(folder)));
+        Ok(files.map_ok(|file| (file.location.to_string(), file.size)).try_collect().await?)
     }
 
-    /// Of all backups.
-    pub async fn times(&self) -> anyhow::Result<BTreeSet<i64>> {
-        let time = |file: &String| file.strip_prefix("backups/")?.strip_suffix(".json.gz")?.parse().ok();
-        Ok(self.files("backups").await?.iter().filter_map(time).collect())
+    /// All backups, the oldest first.
+    pub async fn entries(&self) -> anyhow::Result<Vec<Entry>> {
+        let files = self.files("backups").await?;
+        let mut entries = files.keys().filter_map(|path| Entry::of_path(path)).collect::<Vec<_>>();
+        entries.sort();
+        Ok(entries)
     }
 
-    pub async fn manifest(&self, time_us: i64) -> anyhow::Result<Manifest> {
-        let (path, mut json) = (manifest_path(time_us), Vec::new());
-        let packed = self.0.get(&path).await?.bytes().await?;
-        GzDecoder::new(&packed[..]).read_to_end(&mut json).with_context(|| format!("{path} is damaged"))?;
-        serde_json::from_slice(&json).with_context(|| format!("{path} is no manifest of a backup"))
+    /// # Errors
+    /// `Damaged` when the file is gone, or is no manifest.
+    pub async fn manifest(&self, entry: &Entry) -> anyhow::Result<Manifest> {
+        let (path, mut json) = (entry.path(), Vec::new());
+        let compressed = match self.store.get(&Path::from(path.as_str())).await {
+            Err(object_store::Error::NotFound { .. }) => return Err(Damaged::missing(&path).into()),
+            found => found?.bytes().await?,
+        };
+        GzDecoder::new(&compressed[..]).read_to_end(&mut json).map_err(|error| Damaged::file(&path, error))?;
+        Ok(serde_json::from_slice(&json).map_err(|error| Damaged::file(&path, error))?)
     }
 
-    pub async fn put_manifest(&self, time_us: i64, manifest: &Manifest) -> anyhow::Result<()> {
-        let mut packed = Vec::new();
-        GzEncoder::new(&serde_json::to_vec(manifest)?[..], Compression::fast()).read_to_end(&mut packed)?;
-        self.0.put(&manifest_path(time_us), packed.into()).await?;
+    pub async fn put_manifest(&self, entry: &Entry, manifest: &Manifest) -> anyhow::Result<()> {
+        let mut compressed = Vec::new();
+        GzEncoder::new(&serde_json::to_vec(manifest)?[..], Compression::fast()).read_to_end(&mut compressed)?;
+        self.put(&entry.path(), compressed).await
+    }
+
+    pub async fn put(&self, path: &str, bytes: Vec<u8>) -> anyhow::Result<()> {
+        self.store.put(&Path::from(path), bytes.into()).await?;
+        self.make_private(path);
         Ok(())
     }
 
-    pub async fn remove_manifest(&self, time_us: i64) -> anyhow::Result<()> {
-        Ok(self.0.delete(&manifest_path(time_us)).await?)
+    /// Keeps a copy of the file private too; the file itself is protected by its folder.
+    pub fn make_private(&self, path: &str) {
+        if let Some(folder) = &self.folder {
+            // `create` has warned of a file system without modes.
+            let _ = std::fs::set_permissions(folder.join(path), Permissions::from_mode(0o600));
+        }
     }
 
-    pub async fn remove_layer(&self, layer: &str) -> anyhow::Result<()> {
-        Ok(self.0.delete(&layer.into()).await?)
+    /// The file need not be there.
+    pub async fn remove(&self, path: &str) -> anyhow::Result<()> {
+        match self.store.delete(&Path::from(path)).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
-    /// All or nothing. Gives its bytes.
-    pub async fn put_layer(
-        &self,
-        layer: &str,
-        frames: impl Stream<Item = anyhow::Result<Bytes>>,
-    ) -> anyhow::Result<u64> {
-        let (mut file, mut frames, mut bytes) = (BufWriter::new(Arc::clone(&self.0), layer.into()), pin!(frames), 0);
-        let written = async {
-            while let Some(frame) = frames.try_next().await? {
-                bytes += frame.len() as u64;
-                file.put(Bytes::copy_from_slice(&(frame.len() as u32).to_le_bytes())).await?;
-                file.put(frame).await?;
+    /// The files that were being written below this folder when a backup was killed, or are being written now. They are named
+    /// `<path>#<number>`, and `files` hides them. The open uploads of a bucket cannot be listed.
+    pub fn unfinished_files(&self, folder: &str) -> anyhow::Result<Vec<PathBuf>> {
+        let Some(root) = &self.folder else { return Ok(Vec::new()) };
+        let mut unfinished = Vec::new();
+        for file in std::fs::read_dir(root.join(folder))? {
+            let file = file?;
+            if file.file_name().to_string_lossy().contains('#') {
+                unfinished.push(file.path());
             }
-            anyhow::Ok(())
-        };
-        if let Err(error) = written.await {
-            // The first failure is the one to tell.
-            let _ = file.abort().await;
-            return Err(error);
         }
-        file.shutdown().await?;
-        Ok(bytes)
+        Ok(unfinished)
     }
 
-    pub async fn layer(&self, layer: &str) -> anyhow::Result<Layer> {
-        Ok(Layer(BufReader::with_capacity(Arc::clone(&self.0), &self.0.head(&layer.into()).await?, READ_BYTES)))
+    pub fn write_layer(&self, path: &str) -> LayerWriter {
+        LayerWriter::new(Arc::clone(&self.store), path)
     }
-}
 
-fn manifest_path(time_us: i64) -> Path {
-    format!("backups/{time_us}.json.gz").into()
-}
-
-pub struct Layer(BufReader);
-
-impl Layer {
-    pub async fn next_frame(&mut self) -> anyhow::Result<Option<Bytes>> {
-        if self.0.fill_buf().await?.is_empty() {
-            return Ok(None);
-        }
-        let length = self.0.read_u32_le().await? as usize;
-        ensure!(length <= MESSAGE_BYTES_MAX, "the length of a frame is damaged");
-        let mut frame = vec![0; length];
-        self.0.read_exact(&mut frame).await?;
-        Ok(Some(frame.into()))
+    pub async fn read_layer(&self, path: &str, expected: Option<Digest>) -> anyhow::Result<LayerReader> {
+        LayerReader::open(Arc::clone(&self.store), path, expected).await
     }
 }

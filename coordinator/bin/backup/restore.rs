@@ -1,70 +1,79 @@
-//! Filling a new cluster from a backup: the catalog, then chunk by chunk. Nobody reads its tables until all is there.
+//! Filling a new cluster from a backup: the catalog, then chunk by chunk. Nobody reads or writes its tables until all is there.
 
 use super::Restore;
-use super::repository::{Repository, name};
-use crate::serve::World;
+use super::layer::Damaged;
+use super::repository::Repository;
+use super::scratch::Scratch;
 use anyhow::{Context, bail};
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::TimestampMicrosecondType;
 use bytes::Bytes;
 use engine::types::{TimeContext, parse_scalar};
-use engine::{PgType, TableDef};
+use engine::{ChunkDef, PgType, TableDef};
 use futures::SinkExt;
 use proto::{CommitSeq, ReplicaId};
 use std::io::{IsTerminal, Write};
 use std::pin::pin;
-use storage::{ChunkScan, ScanColumn, ScanRequest, Store, StoreOptions};
-use tokio::task::block_in_place;
+use storage::{ChunkScan, ScanColumn, ScanRequest, Store};
 use tokio_postgres::Client;
 
 /// Of one transaction: far less than the smallest node keeps in memory.
 const BATCH_BYTES: u64 = 8 << 20;
 const BATCH_ROWS_MAX: u64 = 128 << 10;
+const SKIP_HINT: &str = "--skip-damaged restores the other chunks";
 
 pub async fn run(args: Restore) -> anyhow::Result<()> {
     let repository = Repository::open(&args.repository)?;
-    let times = repository.times().await?;
+    let entries = repository.entries().await?;
     if args.list {
-        return Ok(times.into_iter().try_for_each(|time_us| writeln!(std::io::stdout(), "{}", name(time_us)))?);
+        return Ok(entries.iter().try_for_each(|entry| writeln!(std::io::stdout(), "{entry}"))?);
     }
     let at_us = args.at.as_deref().map_or(Ok(i64::MAX), instant)?;
-    let Some(time_us) = times.range(..=at_us).next_back().copied() else {
-        let oldest = times.first().map(|oldest| format!(" that old: the first is {}", name(*oldest)));
+    // After a clock was wrong, the time that `--list` shows is the only way to name a backup from then.
+    let named = entries.iter().rfind(|entry| entry.time_us == at_us);
+    let Some(entry) = named.or_else(|| entries.iter().rfind(|entry| entry.time_us <= at_us)) else {
+        let oldest = entries.first().map(|oldest| format!(" that old: the first is {oldest}"));
         bail!("{} has no backup{}", args.repository, oldest.unwrap_or_default());
     };
-    let manifest = repository.manifest(time_us).await?;
+    let manifest = repository.manifest(entry).await?;
     let (catalog, there) = (manifest.decoded()?.catalog, repository.files("chunks").await?);
-    if let Some(missing) = manifest.layers.values().flatten().find(|layer| !there.contains(*layer)) {
-        bail!("backup {} is not whole: {missing} is missing", name(time_us));
+    let missing = manifest.layers.values().flatten().find(|layer| !there.contains_key(*layer));
+    if let Some(missing) = missing.filter(|_| !args.skip_damaged) {
+        bail!("backup {entry} is not whole: {missing} is missing; {SKIP_HINT}");
     }
-    let scratch = tempfile::Builder::new()
-        .prefix("seriatim-restore-")
-        .tempdir()
-        .context("cannot make a scratch folder in TMPDIR")?;
-    let (world, options) =
-        (World::real(), StoreOptions { background: false, reserve_bytes: 0, ..StoreOptions::default() });
-    let store = Store::open(world.vfs, world.clock, world.rng, scratch.path(), options)?;
+    let scratch = Scratch::new()?;
 
     let client = args.login.connect(&args.login.config("seriatim restore")?).await?;
-    client.batch_execute("SET statement_timeout = 0; SET synchronous_commit = on").await?;
-    send(&client, "RESTORE CATALOG", manifest.catalog.into()).await?;
-    let (mut rows, chunks) = (0, manifest.layers.len());
+    client
+        .batch_execute("SET statement_timeout = 0; SET synchronous_commit = on; SET idle_session_timeout = 0")
+        .await?;
+    client.batch_execute("SET idle_in_transaction_session_timeout = 0").await?;
+    send(&client, "RESTORE CATALOG", manifest.catalog.clone().into()).await?;
+    let (mut rows, mut skipped, chunks) = (0, 0, manifest.layers.len());
     for (done, chunk) in catalog.all_chunks().enumerate() {
         if std::io::stderr().is_terminal() {
             write!(std::io::stderr(), "{done} of {chunks} chunks, {rows} rows\r")?;
         }
         let (id, table) =
             (ReplicaId::first_of(chunk.id), catalog.table_by_id(chunk.table).context("a chunk has no table")?);
-        for layer in manifest.layers.get(&chunk.id).context("the manifest lacks a chunk")? {
-            import(&repository, layer, &store, id).await.with_context(|| format!("cannot read {layer}"))?;
+        let layers = manifest.layers.get(&chunk.id).context("the manifest lacks a chunk")?;
+        match Damaged::apart(scratch.assemble(&repository, &manifest, layers, id).await)? {
+            Ok(()) => {
+                rows += send_rows(&client, table, scan(&scratch.store, id, table)?)
+                    .await
+                    .with_context(|| format!("cannot restore table {}", table.name))?;
+            }
+            Err(damage) if args.skip_damaged => {
+                skipped += 1;
+                writeln!(std::io::stdout(), "left out {}: {damage}", described(chunk, table))?;
+            }
+            Err(damage) => bail!("cannot restore {}: {damage}; {SKIP_HINT}", described(chunk, table)),
         }
-        rows += send_rows(&client, table, scan(&store, id, table)?)
-            .await
-            .with_context(|| format!("cannot restore table {}", table.name))?;
-        store.drop_chunks(&[id])?;
+        scratch.store.drop_chunks(&[id])?;
     }
     client.batch_execute("RESTORE END").await?;
-    Ok(writeln!(std::io::stdout(), "restored {}: {chunks} chunks, {rows} rows", name(time_us))?)
+    let left_out = if skipped > 0 { format!("; {skipped} damaged chunks were left out") } else { String::new() };
+    Ok(writeln!(std::io::stdout(), "restored {entry}: {} chunks, {rows} rows{left_out}", chunks - skipped)?)
 }
 
 fn instant(text: &str) -> anyhow::Result<i64> {
@@ -72,13 +81,10 @@ fn instant(text: &str) -> anyhow::Result<i64> {
     Ok(time.as_primitive::<TimestampMicrosecondType>().value(0))
 }
 
-async fn import(repository: &Repository, layer: &str, store: &Store, id: ReplicaId) -> anyhow::Result<()> {
-    let mut layer = repository.layer(layer).await?;
-    let mut import = store.import(id, &layer.next_frame().await?.unwrap_or_default())?;
-    while let Some(frame) = layer.next_frame().await? {
-        block_in_place(|| import.push(&frame))?;
-    }
-    Ok(block_in_place(|| import.finish())?)
+/// The chunk's name is the one under which `timescaledb_information.chunks` shows its range of time.
+fn described(chunk: &ChunkDef, table: &TableDef) -> String {
+    let name = table.hypertable.as_ref().map_or_else(|| chunk.id.to_string(), |hypertable| chunk.name(hypertable));
+    format!("chunk {name} of table {}.{} in database {}", table.schema, table.name, table.database)
 }
 
 /// All rows, with the columns that the table had in the end.

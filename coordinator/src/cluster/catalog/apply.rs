@@ -111,6 +111,10 @@ impl CatalogState {
             C::ChangeReplica { chunk, replica, change } => self.change_replica(*chunk, *replica, change),
             C::SetReplicationFactor { table, factor } => self.set_replication_factor(*table, *factor),
             C::RenewNode { name, incarnation } => self.renew_node(name, *incarnation),
+            C::NoteBackup(id) => {
+                self.note_backup(*id);
+                Ok(())
+            }
             C::BeginRestore(backup) => self.begin_restore(backup),
             C::ContinueRestore(restorer) => self.check_restorer(*restorer),
             C::EndRestore => self.check_restoring().map(|()| self.restoring = false),

@@ -8,7 +8,7 @@ use super::grants::{Grant, Securable};
 use super::jobs::{Job, JobRuns};
 use super::objects::{Database, Extension, Grantee, NodeDef, Privilege, Role, Schema, ViewDef};
 use super::replicas::ReplicaChange;
-use super::restore::Restorer;
+use super::restore::{BackupId, Restorer};
 use super::rights::{DefaultGrant, Right};
 use super::sequences::{SequenceDef, SequencePosition};
 use super::state::CatalogState;
@@ -317,6 +317,8 @@ pub enum CatalogChange {
         name: NodeName,
         incarnation: u64,
     },
+    /// The snapshot of this backup is older than this commit.
+    NoteBackup(BackupId),
     /// All definitions become those of a backup, as `CatalogState::fitted` made them.
     BeginRestore(Box<CatalogState>),
     /// Changes nothing, but is refused unless this session's restore is under way. It is part of each later commit of a restore.

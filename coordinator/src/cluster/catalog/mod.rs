@@ -46,7 +46,7 @@ pub use jobs::{Action, Age, Call, FIRST_USER_JOB, Job, JobRun, JobRuns, Span};
 pub use objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Privilege, Role, Schema, ViewDef};
 pub use publish::Catalog;
 pub use replicas::{Placement, ReplicaChange};
-pub use restore::Restorer;
+pub use restore::{BackupId, Restorer};
 pub use rights::{DATABASE_OWNER, DefaultGrant, Right, Rights, everybody, predefined};
 pub use sequences::{SequenceDef, SequencePosition, sequence_of};
 pub use state::{CatalogState, FIRST_USER_OID, Relation};

@@ -1,4 +1,5 @@
-//! The catalog of a backup in another cluster: its databases, roles, definitions and chunks on this cluster's nodes.
+//! The backups that a cluster remembers, and the catalog of a backup in another cluster: its databases, roles, definitions and
+//! chunks on this cluster's nodes.
 
 use super::chunks::ChunkIndex;
 use super::state::CatalogState;
@@ -8,6 +9,15 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// A backup cannot build on one that the cluster has forgotten: it writes everything again.
+const BACKUPS_MAX: usize = 1024;
+
+/// A random number that names one backup. It is committed to the catalog after the backup's snapshot was taken, so a cluster
+/// that knows it has every commit of that backup. The cluster's id and a commit sequence prove no such thing: data directories
+/// that are put back from a copy give out the same sequences again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct BackupId(pub u64);
+
 /// The session that runs a restore. No session outlives its leadership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restorer {
@@ -16,6 +26,19 @@ pub struct Restorer {
 }
 
 impl CatalogState {
+    /// The latest backups of this cluster's own history.
+    pub fn backups(&self) -> &[BackupId] {
+        &self.backups
+    }
+
+    pub(super) fn note_backup(&mut self, id: BackupId) {
+        let backups = Arc::make_mut(&mut self.backups);
+        if backups.len() == BACKUPS_MAX {
+            backups.remove(0);
+        }
+        backups.push(id);
+    }
+
     /// Tables cannot be read or written meanwhile, and no job runs.
     pub fn is_restoring(&self) -> bool {
         self.restoring
@@ -65,7 +88,7 @@ impl CatalogState {
             let error = Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes");
             return Err(error.hint("Add data nodes before the restore."));
         }
-        backup.restorer = Some(restorer);
+        (backup.restorer, backup.backups) = (Some(restorer), Arc::default());
         let fitting = |factor: u16| factor.max(self.default_replication_factor()).min(nodes.len() as u16);
         backup.replication_factor = Some(fitting(backup.default_replication_factor()));
         // Who might use every node there may use every node here.

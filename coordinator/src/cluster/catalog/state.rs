@@ -8,7 +8,7 @@ use super::functions::FunctionDef;
 use super::grants::Grants;
 use super::jobs::{FIRST_USER_JOB, Job, JobRuns};
 use super::objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Role, Settings, ViewDef};
-use super::restore::Restorer;
+use super::restore::{BackupId, Restorer};
 use super::rights::predefined_role;
 use super::sequences::SequenceDef;
 use engine::{StoredQuery, TableDef};
@@ -38,6 +38,9 @@ pub struct CatalogState {
     /// The session that began the last restore.
     #[serde(default)]
     pub(super) restorer: Option<Restorer>,
+    /// The latest backups that were made of this cluster, the oldest first.
+    #[serde(default)]
+    pub(super) backups: Arc<Vec<BackupId>>,
     /// When a chunk last lost commits, by `ReplicaChange::Rewind`.
     #[serde(default)]
     pub(super) rewound: CommitSeq,
@@ -165,6 +168,7 @@ impl CatalogState {
             replication_factor: None,
             restoring: false,
             restorer: None,
+            backups: Arc::default(),
             rewound: CommitSeq::ZERO,
             settings: Arc::default(),
             databases: Arc::new(databases.into_iter().map(|database| (database.name.clone(), database)).collect()),

@@ -2,7 +2,7 @@
 //! restore: another cluster's catalog, whose rows then come as any others do. Where it all is kept, the client knows.
 
 use super::{Cluster, Transaction};
-use crate::cluster::catalog::{CatalogChange, CatalogState, Restorer, errors};
+use crate::cluster::catalog::{BackupId, CatalogChange, CatalogState, Restorer, errors};
 use crate::cluster::raft::FORMAT;
 use proto::{ChunkId, CommitSeq, DataNode, Error, FrameStream, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
@@ -15,6 +15,9 @@ pub struct CatalogBackup {
     pub time_us: i64,
     pub snapshot: CommitSeq,
     pub catalog: Arc<CatalogState>,
+    /// The backups that the cluster knew when this one was made. With `AS OF`, some may be younger than `snapshot`.
+    #[serde(default)]
+    pub known: Vec<BackupId>,
 }
 
 impl CatalogBackup {
@@ -43,7 +46,8 @@ impl Transaction {
         let text = "a backup needs a transaction AS OF SYSTEM TIME, of a cluster that is not being restored";
         let time_us = self.as_of_us.filter(|_| !self.base.is_restoring());
         let time_us = time_us.ok_or_else(|| Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text))?;
-        Ok(CatalogBackup { format: FORMAT, time_us, snapshot: self.snapshot().seq(), catalog: Arc::clone(&self.base) })
+        let (catalog, known) = (Arc::clone(&self.base), self.cluster.catalog().backups().to_vec());
+        Ok(CatalogBackup { format: FORMAT, time_us, snapshot: self.snapshot().seq(), catalog, known })
     }
 
     /// The chunk's commits from an earlier backup's snapshot to this one's, or all of them: see `DataNode::export`.

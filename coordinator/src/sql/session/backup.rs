@@ -41,6 +41,10 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
         BackupCommand::Chunk { chunk, table, after } => {
             transaction.lock().await.chunk_backup(*table, *chunk, *after).await.map(copy_out)
         }
+        BackupCommand::EndBackup(id) => {
+            cluster.change(vec![CatalogChange::NoteBackup(*id)]).await?;
+            done("BACKUP")
+        }
         BackupCommand::BeginRestore => sink(Target::Catalog(cluster, restorer)),
         BackupCommand::Rows(table) => {
             session.change(CatalogChange::ContinueRestore(restorer)).await?;

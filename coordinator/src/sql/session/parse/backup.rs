@@ -1,6 +1,7 @@
 //! Transactions in the past, in CockroachDB's words, and what `seriatim backup` and `seriatim restore` say.
 
 use super::words::Words;
+use crate::cluster::catalog::BackupId;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use proto::{ChunkId, CommitSeq, TableId};
 
@@ -12,6 +13,8 @@ pub enum BackupCommand {
     Catalog,
     /// `BACKUP CHUNK 7 OF 16384 AFTER 0`.
     Chunk { chunk: ChunkId, table: TableId, after: CommitSeq },
+    /// `BACKUP END 123`, after the transaction of the backup with this id.
+    EndBackup(BackupId),
     /// `RESTORE CATALOG`.
     BeginRestore,
     /// `RESTORE ROWS OF 16384`.
@@ -23,13 +26,16 @@ pub enum BackupCommand {
 pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<BackupCommand> {
     let mut words = Words { tokens, next: 0 };
     let command = if words.take("BACKUP") {
-        match words.take("CATALOG") {
-            true => BackupCommand::Catalog,
-            false => BackupCommand::Chunk {
+        if words.take("CATALOG") {
+            BackupCommand::Catalog
+        } else if let Some(id) = number::<u64>(&mut words, "END") {
+            BackupCommand::EndBackup(BackupId(id))
+        } else {
+            BackupCommand::Chunk {
                 chunk: ChunkId(number(&mut words, "CHUNK")?),
                 table: TableId(number(&mut words, "OF")?),
                 after: CommitSeq(number(&mut words, "AFTER")?),
-            },
+            }
         }
     } else if words.take_all(&["RESTORE", "CATALOG"]) {
         BackupCommand::BeginRestore
