@@ -7,6 +7,7 @@ use bytes::Bytes;
 use flate2::read::GzDecoder;
 use futures::SinkExt;
 use rand::SeedableRng;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::process::Command;
@@ -24,6 +25,23 @@ pub fn run(cluster: &Cluster, variables: &[(&str, &str)], arguments: &[&str]) ->
 fn layers(repository: &str) -> Vec<PathBuf> {
     let paths = |dir: PathBuf| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     paths(Path::new(repository).join("chunks")).flat_map(paths).collect()
+}
+
+fn manifests(repository: &str) -> Vec<PathBuf> {
+    std::fs::read_dir(Path::new(repository).join("backups")).unwrap().map(|entry| entry.unwrap().path()).collect()
+}
+
+fn flip_a_bit(file: &Path) {
+    let mut bytes = std::fs::read(file).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    std::fs::write(file, bytes).unwrap();
+}
+
+/// What `--verify` printed, if it found damage. It is given no cluster.
+fn damage(repository: &str) -> Option<String> {
+    let output = tokio::task::block_in_place(|| binary().args(["backup", repository, "--verify"]).output().unwrap());
+    (!output.status.success()).then(|| String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 
 /// 20,000 rows in six chunks.
@@ -144,12 +162,103 @@ async fn a_damaged_backup_leaves_nothing_that_looks_whole() {
         let said = run(&target, &[], &["restore", place]).unwrap_err();
         assert!(said.contains(layer.file_name().unwrap().to_str().unwrap()), "{said}");
         assert_eq!(target.connect().await.code(SUM).await, "55000");
+        assert!(damage(place).unwrap().contains(layer.file_name().unwrap().to_str().unwrap()));
     }
     std::fs::remove_file(&layer).unwrap();
     assert!(run(&target, &[], &["restore", place]).unwrap_err().contains("is missing"));
     assert!(run(&source, &[], &["backup", place]).unwrap().contains("1 of 6 chunks written"));
     run(&target, &[], &["restore", place]).unwrap();
     assert_eq!(target.connect().await.lines(SUM).await, ["20000|200010000"]);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_backup_does_not_build_on_a_damaged_file() {
+    let (dir, source, target) =
+        (scratch_dir(), Cluster::start(Shape::Embedded).await, Cluster::start(Shape::Embedded).await);
+    let (place, session) = (dir.path().to_str().unwrap(), source.connect().await);
+    session.run("CREATE TABLE a AS SELECT generate_series(1, 1000) AS n; CREATE TABLE b AS SELECT * FROM a").await;
+    run(&source, &[], &["backup", place]).unwrap();
+    assert_eq!(damage(place), None);
+
+    flip_a_bit(&layers(place)[0]);
+    assert!(run(&source, &[], &["backup", place]).unwrap().contains("1 of 2 chunks written"));
+    assert!(damage(place).unwrap().contains("1 of 2 backups are damaged"));
+    assert!(run(&source, &[], &["backup", place, "--keep", "1"]).unwrap().contains("0 of 2 chunks written"));
+    assert_eq!(damage(place), None);
+
+    std::fs::write(&layers(place)[0], b"").unwrap();
+    let said = run(&source, &[], &["backup", place, "--trust-base", "--keep", "1"]).unwrap();
+    assert!(said.contains("1 of 2 chunks written"), "{said}");
+
+    flip_a_bit(&manifests(place)[0]);
+    assert!(damage(place).unwrap().contains(".json.gz is damaged"));
+    assert!(run(&source, &[], &["backup", place, "--keep", "1"]).unwrap().contains("2 of 2 chunks written"));
+    assert_eq!(damage(place), None);
+
+    flip_a_bit(&layers(place)[0]);
+    assert!(run(&target, &[], &["restore", place]).unwrap_err().contains("--skip-damaged"));
+    let said = run(&target, &[], &["restore", place, "--skip-damaged"]).unwrap();
+    assert_eq!(said.matches("left out chunk").count(), 1, "{said}");
+    let counts = target.connect().await.lines("SELECT count(*) FROM a; SELECT count(*) FROM b").await;
+    assert_eq!(counts, if said.contains("table public.a") { ["0", "1000"] } else { ["1000", "0"] });
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_newest_backup_has_one_history_whatever_directories_and_clocks_did() {
+    let (dir, aside, mut source) = (scratch_dir(), scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let (place, process) = (dir.path().to_str().unwrap(), Member::Coordinator(0));
+    let (data, copy) = (source.data_dir(process), aside.path().join("data"));
+    source.connect().await.run("CREATE TABLE t AS SELECT 'before the copy' AS what").await;
+    source.terminate(process);
+    assert!(Command::new("cp").arg("-a").arg(&data).arg(&copy).status().unwrap().success());
+    source.restart(process);
+    source.settled().await.run("INSERT INTO t VALUES ('given up')").await;
+    run(&source, &[], &["backup", place]).unwrap();
+    source.terminate(process);
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(&copy, &data).unwrap();
+    source.restart(process);
+    let session = source.settled().await;
+    for _ in 0..5 {
+        session.run("INSERT INTO t VALUES ('after going back')").await;
+    }
+    run(&source, &[], &["backup", place, "--keep", "1"]).unwrap();
+
+    // As if the clock had been in 2096.
+    let manifest = manifests(place).remove(0);
+    let (_, rest) = manifest.file_name().unwrap().to_str().unwrap().split_once('-').unwrap();
+    std::fs::rename(&manifest, manifest.with_file_name(format!("4000000000000000-{rest}"))).unwrap();
+    session.run("INSERT INTO t VALUES ('last')").await;
+    run(&source, &[], &["backup", place]).unwrap();
+    let target = Cluster::start(Shape::Embedded).await;
+    run(&target, &[], &["restore", place]).unwrap();
+    let counts = target.connect().await.lines("SELECT what, count(*) FROM t GROUP BY 1 ORDER BY 1").await;
+    assert_eq!(counts, ["after going back|5", "before the copy|1", "last|1"]);
+    assert!(run(&source, &[], &["backup", place, "--keep", "2"]).unwrap().contains("removed 2096"));
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn files_are_private_and_leftovers_are_removed() {
+    let (dir, source) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let place = dir.path().to_str().unwrap();
+    std::fs::set_permissions(place, std::fs::Permissions::from_mode(0o755)).unwrap();
+    source.connect().await.run("CREATE TABLE t AS SELECT 1 AS n").await;
+    run(&source, &[], &["backup", place]).unwrap();
+    let (layer, manifest) = (layers(place).remove(0), manifests(place).remove(0));
+    for file in [&layer, &manifest] {
+        let modes = [file.as_path(), file.parent().unwrap()].map(|path| path.metadata().unwrap().permissions().mode());
+        assert_eq!(modes.map(|mode| mode & 0o777), [0o600, 0o700], "{}", file.display());
+    }
+
+    // What a backup that was killed leaves: a finished layer and an unfinished one.
+    for name in ["1-0-7-7", "2-0-7-7#1"] {
+        std::fs::write(layer.with_file_name(name), b"rows").unwrap();
+    }
+    let foreign = dir.path().join("chunks/another-cluster/1-0-7");
+    std::fs::create_dir(foreign.parent().unwrap()).unwrap();
+    std::fs::write(&foreign, b"rows").unwrap();
+    run(&source, &[], &["backup", place, "--keep", "1"]).unwrap();
+    assert!(layers(place).len() == 2 && layer.exists() && foreign.exists());
 }
 
 /// A statement of `seriatim restore`, with the bytes that follow it.
@@ -167,7 +276,7 @@ async fn only_the_restore_that_began_last_writes_to_the_cluster() {
     session.run("CREATE TABLE t AS SELECT 1 AS n; CREATE SEQUENCE s").await;
     let rows = format!("RESTORE ROWS OF {}", session.value("SELECT oid FROM pg_class WHERE relname = 't'").await);
     run(&source, &[], &["backup", place]).unwrap();
-    let manifest = std::fs::read_dir(dir.path().join("backups")).unwrap().next().unwrap().unwrap().path();
+    let manifest = manifests(place).remove(0);
     let manifest: serde_json::Value =
         serde_json::from_reader(GzDecoder::new(std::fs::File::open(manifest).unwrap())).unwrap();
     let catalog = Bytes::from(manifest["catalog"].as_str().unwrap().to_owned());
@@ -273,7 +382,7 @@ async fn a_bucket_serves_as_a_folder_does() {
     let session = source.connect().await;
     fill(&session).await;
     // More than is sent in one part.
-    let noise = (0..12 << 20).map(|_| rand::random()).collect::<Vec<u8>>();
+    let noise = (0..17 << 20).map(|_| rand::random()).collect::<Vec<u8>>();
     session.run("CREATE TABLE large (noise bytea)").await;
     session.client.execute("INSERT INTO large VALUES ($1)", &[&noise]).await.unwrap();
     assert!(run(&source, &variables, &["backup", "s3://nowhere/db"]).unwrap_err().contains("NoSuchBucket"));

@@ -275,7 +275,10 @@ async fn three_servers_open_what_released_ones_left() {
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn a_backup_of_the_second_release_is_restored_and_takes_writes() {
     let (dir, mut cluster) = (unpack(SECOND_RELEASE, "backup"), Cluster::start(Shape::Embedded).await);
-    backup::run(&cluster, &[], &["restore", dir.path().join("backup").to_str().unwrap()]).unwrap();
+    let place = dir.path().join("backup");
+    let place = place.to_str().unwrap();
+    backup::run(&cluster, &[], &["backup", place, "--verify"]).unwrap();
+    backup::run(&cluster, &[], &["restore", place]).unwrap();
     let session = cluster.connect().await;
     check_answers(&session, SECOND_RELEASE).await;
     take_writes(&session, SECOND_RELEASE).await;
@@ -283,6 +286,9 @@ async fn a_backup_of_the_second_release_is_restored_and_takes_writes() {
     cluster.kill(Member::Coordinator(0));
     cluster.restart(Member::Coordinator(0));
     check_written(&cluster.settled().await, SECOND_RELEASE).await;
+    // The backups of another cluster stay whole beside those of this one.
+    backup::run(&cluster, &[], &["backup", place, "--keep", "1"]).unwrap();
+    assert_eq!(backup::run(&cluster, &[], &["backup", place, "--verify"]).unwrap().matches(": ok").count(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
