@@ -117,6 +117,39 @@ async fn a_dump_brings_everything_back() {
     assert_eq!(last.symmetric_difference(&first).collect::<Vec<_>>(), Vec::<&String>::new());
 }
 
+/// Needs no program of PostgreSQL: these are the statements of `createdb` and of `pg_dump --create`.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_options_of_a_database_are_honoured_or_refused() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE ROLE app CREATEDB; CREATE ROLE other").await;
+    for (statement, code) in [
+        ("CREATE DATABASE a OWNER app TABLESPACE pg_default ENCODING 'UTF8' STRATEGY wal_log TEMPLATE template0", ""),
+        ("CREATE DATABASE b WITH TEMPLATE = template0 ENCODING = 'UTF8' LOCALE_PROVIDER = libc LOCALE = 'C.UTF-8'", ""),
+        ("ALTER DATABASE b OWNER TO other", ""),
+        ("CREATE DATABASE c WITH OWNER = DEFAULT LC_COLLATE 'C' CONNECTION LIMIT = -1 IS_TEMPLATE = False", ""),
+        ("CREATE DATABASE d OWNER nobody", "42704"),
+        ("CREATE DATABASE d TABLESPACE nowhere", "42704"),
+        ("CREATE DATABASE d TEMPLATE nothing", "3D000"),
+        ("CREATE DATABASE d OWNER app OWNER other", "42601"),
+        ("CREATE DATABASE d COLOUR blue", "42601"),
+        ("CREATE DATABASE d TEMPLATE a", "0A000"),
+        ("CREATE DATABASE d ENCODING 'LATIN1'", "0A000"),
+        ("CREATE DATABASE d LC_COLLATE 'en_US.UTF-8'", "0A000"),
+        ("CREATE DATABASE d CONNECTION LIMIT 2", "0A000"),
+        ("CREATE DATABASE d ALLOW_CONNECTIONS false", "0A000"),
+        ("SET ROLE app", ""),
+        ("CREATE DATABASE d OWNER other", "42501"),
+        ("ALTER DATABASE a OWNER TO other", "42501"),
+        ("ALTER DATABASE b OWNER TO app", "42501"),
+        ("RESET ROLE", ""),
+    ] {
+        assert_eq!(session.code(statement).await, code, "{statement}");
+    }
+    let owners = "SELECT datname, pg_get_userbyid(datdba) FROM pg_database WHERE length(datname) = 1 ORDER BY 1";
+    assert_eq!(session.lines(owners).await, ["a|app", "b|other", "c|postgres"]);
+}
+
 /// From a PostgreSQL to this database and back: all answers stay.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn dumps_go_to_postgres_and_come_from_it() {

@@ -4,6 +4,8 @@ use super::relations::{TIMESCALEDB_COMMENT, TIMESCALEDB_VERSION};
 
 /// Name, version and comment.
 pub(crate) const AVAILABLE: &[(&str, &str, &str)] = &[
+    ("btree_gin", "1.3", "operator classes of plain types for GIN indexes"),
+    ("btree_gist", "1.7", "operator classes of plain types for GiST indexes"),
     ("pgcrypto", "1.3", "cryptographic functions"),
     ("plpgsql", "1.0", "PL/pgSQL procedural language"),
     ("timescaledb", TIMESCALEDB_VERSION, TIMESCALEDB_COMMENT),

@@ -204,6 +204,12 @@ pub(super) async fn execute(
         (Command::Comment { object, text }, _) => {
             done(Box::pin(define::comment_on(session, object, text.clone())).await?)
         }
+        (Command::CreateDatabase { name, if_not_exists, options }, _) => {
+            done(Box::pin(define::create_database(session, name.clone(), *if_not_exists, options)).await?)
+        }
+        (Command::DatabaseOwner { name, owner }, _) => {
+            done(Box::pin(define::set_database_owner(session, name, owner)).await?)
+        }
         (Command::Domain(create), _) => done(Box::pin(define::create_domain(session, create)).await?),
         (Command::Procedure(create), _) => done(Box::pin(define::procedure(session, create)).await?),
         (Command::Do { block }, _) => Box::pin(procedure::run(session, block)).await,

@@ -3,23 +3,28 @@
 use super::alter::owner_name;
 use super::columns::{checked_name, unserved};
 use super::drop::{self, Kind};
-use super::sequence;
-use super::{object_name, skip_or};
-use crate::cluster::catalog::{CatalogChange, Database, Extension, Relation, Right, Rights, Schema};
+use super::{database_options, object_name, sequence, skip_or};
+use crate::cluster::catalog::{CatalogChange, CatalogState, Database, Extension, Relation, Right, Rights, Schema};
 use crate::service::Notice;
 use crate::sql::pgcatalog::extensions::{AVAILABLE, served_part};
+use crate::sql::pgcatalog::is_system_schema;
 use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
+use crate::sql::session::parse::{DatabaseOption, fold};
 use datafusion::sql::sqlparser::ast::{
-    AlterSchema, AlterSchemaOperation, CreateExtension, DropExtension, ObjectName, SchemaName,
+    AlterSchema, AlterSchemaOperation, CreateExtension, DropExtension, Owner, SchemaName,
 };
 use proto::{Error, Result, SqlState};
 use std::collections::BTreeMap;
 
-pub async fn create(session: &mut Session, name: &ObjectName, if_not_exists: bool) -> Result<&'static str> {
+pub async fn create(
+    session: &mut Session,
+    name: String,
+    if_not_exists: bool,
+    options: &[DatabaseOption],
+) -> Result<&'static str> {
     session.check_no_block("CREATE DATABASE")?;
     session.check_writable("CREATE DATABASE")?;
-    let name = checked_name(object_name(name).1)?;
+    let (name, wanted) = (checked_name(name)?, database_options::read(options)?);
     let catalog = session.catalog().await;
     let creator = catalog.role(session.current_user())?;
     if !creator.superuser && !creator.create_db {
@@ -29,10 +34,58 @@ pub async fn create(session: &mut Session, name: &ObjectName, if_not_exists: boo
         session.notice(Notice::notice(format!("database \"{name}\" already exists, skipping")));
         return Ok("CREATE DATABASE");
     }
-    let oid = session.new_oid();
-    let database = Database::new(oid, &name, session.current_user());
+    let owner = wanted.owner.unwrap_or_else(|| session.current_user().to_owned());
+    session.check_member_of(&owner).await?;
+    let extensions = from_template(session, &catalog, wanted.template.as_deref())?;
+    let database = Database { extensions, ..Database::new(session.new_oid(), &name, &owner) };
     session.change(CatalogChange::CreateDatabase(database)).await?;
+    for notice in wanted.notices {
+        session.notice(notice);
+    }
     Ok("CREATE DATABASE")
+}
+
+/// The extensions of the template, which are all that can be copied.
+///
+/// # Errors
+/// `3D000`; `0A000` when a template is named that has more, or is an ordinary database.
+fn from_template(
+    session: &mut Session,
+    catalog: &CatalogState,
+    named: Option<&str>,
+) -> Result<BTreeMap<String, Extension>> {
+    let name = named.unwrap_or("template1");
+    let template = catalog.database(name).map_err(|_| {
+        Error::new(SqlState::INVALID_CATALOG_NAME, format!("template database \"{name}\" does not exist"))
+    })?;
+    let is_empty = template.schemas.iter().all(|(name, schema)| name == "public" && schema.relations.is_empty())
+        && catalog.functions(name).count() + catalog.enums(name).count() + catalog.domains(name).count() == 0;
+    if template.is_template && is_empty {
+        return Ok(template.extensions.clone());
+    }
+    if named.is_some() {
+        return Err(Error::unsupported(format!("CREATE DATABASE with TEMPLATE {name}"))
+            .hint("Create an empty database, and copy the other into it with pg_dump."));
+    }
+    session.notice(Notice::warning(SqlState::FEATURE_NOT_SUPPORTED, "the objects in \"template1\" are not copied"));
+    Ok(BTreeMap::new())
+}
+
+pub async fn set_owner(session: &mut Session, name: &str, owner: &Owner) -> Result<&'static str> {
+    session.check_writable("ALTER DATABASE")?;
+    let catalog = session.catalog().await;
+    let (database, owner) = (catalog.database(name)?, owner_name(session, owner));
+    session.check_owner_of("database", name, &database.owner).await?;
+    if owner == database.owner {
+        return Ok("ALTER DATABASE");
+    }
+    session.check_member_of(&owner).await?;
+    let role = catalog.role(session.current_user())?;
+    if !role.superuser && !role.create_db {
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied to change owner of database"));
+    }
+    session.change(CatalogChange::SetDatabaseOwner { name: name.to_owned(), owner }).await?;
+    Ok("ALTER DATABASE")
 }
 
 pub async fn drop(session: &mut Session, name: &str, if_exists: bool) -> Result<()> {
@@ -189,6 +242,15 @@ pub async fn create_extension(session: &mut Session, create: &CreateExtension) -
         return Ok("CREATE EXTENSION");
     }
     let schema = create.schema.as_ref().map_or_else(|| "public".to_owned(), fold);
+    if !is_system_schema(&schema)
+        && create.schema.is_some()
+        && !catalog.database(&database)?.schemas.contains_key(&schema)
+    {
+        return Err(Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")));
+    }
+    if create.version.as_ref().is_some_and(|asked| asked.value != *version) {
+        session.notice(Notice::notice(format!("extension \"{name}\" is installed in its only version, \"{version}\"")));
+    }
     if let Some(function) = served_part(&name) {
         session.notice(Notice::notice(format!("of extension \"{name}\" only {function}() is served")));
     }

@@ -5,7 +5,7 @@
 //! `foreign_keys` · `sequence` and what takes numbers from one, `identity` · `index`, `computed_key` · `names` where none is given · `table`
 //! CREATE, TRUNCATE · `alter`, `table_action`, `alter_column`, `column_type` · `relation` other names and owners · `drop` tables and views ·
 //! `view` views, `bound` their queries, `materialized`, `continuous` · `enumeration`, `domain` types · `function` · `trigger` · `database` databases, schemas, extensions ·
-//! `role` roles and their passwords · `grant`, `rights` privileges · `policy` row-level security.
+//! `database_options` · `role` roles and their passwords · `grant`, `rights` privileges · `policy` row-level security.
 
 mod alter;
 mod alter_column;
@@ -17,6 +17,7 @@ mod comment;
 mod computed_key;
 mod continuous;
 mod database;
+mod database_options;
 mod domain;
 mod drop;
 mod enumeration;
@@ -42,6 +43,7 @@ mod view;
 pub(super) use columns::column_type;
 pub(super) use comment::comment_on;
 pub(super) use continuous::{adopt as adopt_aggregate, alter as alter_aggregate};
+pub(super) use database::{create as create_database, set_owner as set_database_owner};
 pub(super) use domain::{bare_type, create as create_domain, declare};
 pub(super) use identity::alter as alter_identity;
 pub(super) use materialized::refresh;
@@ -210,7 +212,7 @@ pub(super) async fn run(session: &mut Session, statement: &Statement) -> Result<
         }
         Statement::AlterSchema(alter) => database::alter_schema(session, alter).await?,
         Statement::CreateDatabase { db_name, if_not_exists, .. } => {
-            database::create(session, db_name, *if_not_exists).await?
+            database::create(session, object_name(db_name).1, *if_not_exists, &[]).await?
         }
         Statement::CreateExtension(create) => database::create_extension(session, create).await?,
         Statement::DropExtension(drop) => database::drop_extension(session, drop).await?,

@@ -1,6 +1,6 @@
 //! SQL text to statements. The PostgreSQL grammar is sqlparser's; the few statements it refuses (a `GRANT` on a foreign
 //! server, one role to another, …) are read from the same tokens by `own`, and the few spellings by `spelling`. `into` makes
-//! `CREATE TABLE AS` of `SELECT … INTO`. `sequence` and `like` read definitions whose options come in any order,
+//! `CREATE TABLE AS` of `SELECT … INTO`. `sequence`, `database` and `like` read definitions whose options come in any order,
 //! `backup` what reads the past, `relation` what changes names and owners. `frames`, `merge`, `trigger`, `domain`, `comment` and `element` (`SET a[1] = x`) turn
 //! what sqlparser does not read into what it does, as do `clauses` and `grouping`. `table_action` reads the rest of ALTER TABLE.
 //! `plpgsql` and `plpgsql_errors` read the blocks of `procedure`. `position` points errors at their place, `unsupported` names what is not served.
@@ -10,6 +10,7 @@
 mod backup;
 mod clauses;
 mod comment;
+mod database;
 mod domain;
 mod element;
 mod frames;
@@ -40,6 +41,7 @@ mod words;
 pub use backup::BackupCommand;
 pub use clauses::{CONFLICT_EXPRESSION, CONFLICT_PREDICATE, deferrable};
 pub use comment::Commented;
+pub use database::DatabaseOption;
 pub use element::PUT;
 pub use frames::shown_frames;
 pub use grant::{Granted, Granting, Objects};
@@ -54,7 +56,7 @@ pub use table_action::TableAction;
 use super::notifications::ChannelCommand;
 use super::shape::Sighting;
 use crate::cluster::ingest::copy::{Clauses, CopySetting};
-use datafusion::sql::sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, Statement};
+use datafusion::sql::sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, Owner, Statement};
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
@@ -144,6 +146,16 @@ pub enum Command {
     Comment {
         object: Commented,
         text: Option<String>,
+    },
+    CreateDatabase {
+        name: String,
+        if_not_exists: bool,
+        options: Vec<DatabaseOption>,
+    },
+    /// `ALTER DATABASE d OWNER TO r`.
+    DatabaseOwner {
+        name: String,
+        owner: Owner,
     },
     /// CREATE DOMAIN, read as a table with one column.
     Domain(Box<CreateTable>),

@@ -2,7 +2,7 @@
 
 use super::relation::{self, RelationKind};
 use super::words::Words;
-use super::{Command, Direction, IdentityChange, like, materialized, rights, sequence};
+use super::{Command, Direction, IdentityChange, database, like, materialized, rights, sequence};
 use crate::sql::session::notifications::{self, ChannelCommand};
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName, Reset, ResetStatement, Statement};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -55,6 +55,15 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
     // Dumps of TimescaleDB have it; hypertables need none.
     if words.take_all(&["CREATE", "TRIGGER", "TS_INSERT_BLOCKER"]) {
         return Some(Command::Maintenance { tag: "CREATE TRIGGER", relations: Vec::new() });
+    }
+    if words.take_all(&["CREATE", "DATABASE"]) {
+        return database::create(words);
+    }
+    if words.take_all(&["ALTER", "DATABASE"]) {
+        return database::alter(words);
+    }
+    if words.take_all(&["CREATE", "EXTENSION"]) {
+        return database::extension(words);
     }
     if words.take("CREATE") {
         return like::table(words);
