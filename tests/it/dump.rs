@@ -117,6 +117,54 @@ async fn a_dump_brings_everything_back() {
     assert_eq!(last.symmetric_difference(&first).collect::<Vec<_>>(), Vec::<&String>::new());
 }
 
+/// What a program of PostgreSQL printed. It must succeed.
+async fn program(cluster: &Cluster, name: &str, arguments: &[&str]) -> String {
+    let mut command = Command::new(name);
+    command.args(["-h", "127.0.0.1", "-p", &cluster.sql_addr().port().to_string(), "-U", "postgres"]).args(arguments);
+    command.env("PGTZ", "UTC").env("LC_ALL", "C.UTF-8").env_remove("PGPASSWORD");
+    let output = run(command, String::new()).await;
+    assert!(output.status.success(), "{name} {arguments:?}: {}", text(&output.stderr));
+    text(&output.stdout)
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn parts_of_a_database_without_the_extension_are_dumped() {
+    if !clients_wanted() {
+        return;
+    }
+    let cluster = Cluster::start(Shape::Embedded).await;
+    cluster.connect().await.run("CREATE ROLE app").await;
+    program(&cluster, "createdb", &["-O", "app", "-E", "UTF8", "-T", "template0", "plain"]).await;
+    let session = connect(&cluster.config("plain")).await.unwrap();
+    for statement in [
+        "CREATE TABLE t (time timestamptz NOT NULL, device integer); CREATE SCHEMA s; CREATE TABLE s.u (LIKE t)",
+        "SELECT create_distributed_hypertable('t', 'time', 'device')",
+        "SELECT create_hypertable('s.u', 'time', associated_schema_name => 'elsewhere')",
+        "INSERT INTO t VALUES ('2024-01-01', 1); INSERT INTO s.u VALUES ('2024-01-01', 2)",
+    ] {
+        session.run(statement).await;
+    }
+    for (options, tables, with_rows) in [
+        (&[][..], "public.t s.u", "public.t s.u"),
+        (&["-t", "t"][..], "public.t", "public.t"),
+        (&["-T", "t"][..], "s.u", "s.u"),
+        (&["--exclude-table-data", "s.*"][..], "public.t s.u", "public.t"),
+        (&["-n", "s"][..], "s.u", "s.u"),
+    ] {
+        let dump = program(&cluster, "pg_dump", &[options, &["plain"][..]].concat()).await;
+        let named = |start: &str| {
+            let names = dump.lines().filter_map(|line| line.strip_prefix(start)?.split(' ').next());
+            names.collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!([named("CREATE TABLE "), named("COPY ")], [tables, with_rows], "{options:?}");
+        assert!(!dump.contains("_chunk") && !dump.contains("SCHEMA _timescaledb"), "{dump}");
+    }
+    restored(&cluster, "after", &program(&cluster, "pg_dump", &["plain"]).await).await;
+    let counts = "SELECT count(*) FROM t; SELECT count(*) FROM timescaledb_information.hypertables";
+    assert_eq!(connect(&cluster.config("after")).await.unwrap().lines(counts).await, ["1", "2"]);
+    assert!(program(&cluster, "pg_dumpall", &[]).await.contains("ALTER DATABASE plain OWNER TO app"));
+}
+
 /// Needs no program of PostgreSQL: these are the statements of `createdb` and of `pg_dump --create`.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn the_options_of_a_database_are_honoured_or_refused() {

@@ -1,7 +1,7 @@
 //! What `pg_dump` asks for beside the definitions: which objects come with an extension, and the labels in which a dump keeps
 //! what makes a table a hypertable.
 
-use super::model::{What, classes};
+use super::model::{What, chunk_schemas, classes};
 use super::objects::{default_oid, int, relation_oid, rule_oid};
 use super::timescale::hypertables_of;
 use super::{functions, oids, sequences};
@@ -80,11 +80,14 @@ fn of_views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows
 }
 
-/// Everything that `CREATE EXTENSION timescaledb` brings, and what is made by its functions. The data nodes are the cluster's:
-/// no dump of a database makes them, whether it has the extension or not.
+/// Everything that `CREATE EXTENSION timescaledb` brings, and what is made by its functions. No dump of a database may make data
+/// nodes or chunks, so without that extension they are shown as members of `plpgsql`.
 fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let servers = catalog.data_nodes().into_iter().map(|server| ("pg_foreign_server", int(server.oid)));
     let servers = servers.chain([("pg_foreign_data_wrapper", int(oids::TIMESCALEDB_FDW))]);
+    let chunks = classes(catalog).into_iter().filter(|class| matches!(class.what, What::Chunk(..)));
+    let homes = chunk_schemas(catalog).into_values().map(|oid| ("pg_namespace", int(oid)));
+    let made = servers.chain(chunks.map(|chunk| ("pg_class", int(chunk.oid)))).chain(homes);
     let member = |extension: u32, (class, oid): (&str, Value)| {
         fill.row([
             ("classid", relation_oid(class)),
@@ -95,7 +98,7 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         ])
     };
     if !catalog.timescaledb() {
-        return servers.map(|server| member(oids::PLPGSQL_EXTENSION, server)).collect();
+        return made.map(|object| member(oids::PLPGSQL_EXTENSION, object)).collect();
     }
     let schemas = [
         oids::TIMESCALEDB_INFORMATION,
@@ -106,10 +109,9 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         oids::SERIATIM_INFORMATION,
     ];
     let own = schema::relations().iter().filter(|def| schema::comes_with_timescaledb(&def.schema)).map(|def| def.oid);
-    let chunks = classes(catalog).into_iter().filter(|class| matches!(class.what, What::Chunk(..)));
     let members = schemas.into_iter().map(|oid| ("pg_namespace", oid));
-    let members = members.chain(own.chain(chunks.map(|chunk| chunk.oid)).map(|oid| ("pg_class", oid)));
-    let members = members.map(|(of, oid)| (of, int(oid))).chain(servers);
+    let members = members.chain(own.map(|oid| ("pg_class", oid)));
+    let members = members.map(|(of, oid)| (of, int(oid))).chain(made);
     let members = members.chain(functions::outside_pg_catalog(catalog).into_iter().map(|oid| ("pg_proc", oid)));
     members.map(|object| member(oids::TIMESCALEDB_EXTENSION, object)).collect()
 }

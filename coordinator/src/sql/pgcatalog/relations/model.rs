@@ -5,7 +5,7 @@ use crate::sql::pgcatalog::system::{Schema, SystemCatalog};
 use crate::sql::pgcatalog::{quote_ident, schema};
 use engine::{ChunkDef, ColumnDef, IndexDef, IndexItem, KeyKind, PgType, TableDef};
 use proto::ColumnId;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 pub(super) struct Class {
@@ -187,9 +187,30 @@ pub(super) fn schemas(catalog: &dyn SystemCatalog) -> Vec<Schema> {
         schemas.push(own(oids::TIMESCALEDB_INTERNAL, "_timescaledb_internal"));
         schemas.push(own(oids::TIMESCALEDB_FUNCTIONS, "_timescaledb_functions"));
     }
+    schemas.extend(chunk_schemas(catalog).into_iter().map(|(name, oid)| own(oid, &name)));
     let known: Vec<String> = schemas.iter().map(|schema| schema.name.clone()).collect();
     schemas.extend(catalog.schemas().into_iter().filter(|schema| !known.contains(&schema.name)));
     schemas
+}
+
+/// The schemas that chunks are in although nobody created them, with their OIDs. Hypertables work without the extension,
+/// and `associated_schema_name` may name any schema; `pg_dump` fails on a relation whose schema it does not find.
+pub(super) fn chunk_schemas(catalog: &dyn SystemCatalog) -> BTreeMap<String, u32> {
+    let mut homes = BTreeMap::new();
+    for table in catalog.tables() {
+        match table.hypertable.as_ref().map(|hypertable| hypertable.chunk_schema.as_str()) {
+            None => {}
+            Some("_timescaledb_internal") if catalog.timescaledb() => {}
+            Some(name) if schema::is_system_schema(name) => {}
+            Some(name) => {
+                homes.entry(name.to_owned()).or_insert(oids::chunk_schema(table.id));
+            }
+        }
+    }
+    for created in catalog.schemas() {
+        homes.remove(&created.name);
+    }
+    homes
 }
 
 /// OIDs by name; 0 where a name is unknown.

@@ -41,6 +41,11 @@ pub(crate) fn chunk(id: ChunkId) -> u32 {
     0x4000_0000 | id.0
 }
 
+/// A schema that exists only as the home of this table's chunks.
+pub(crate) fn chunk_schema(table: TableId) -> u32 {
+    0x2000_0000 | table.0
+}
+
 /// Index `number` of a table, below 4.
 pub(crate) fn index(table: TableId, number: u32) -> u32 {
     0x8000_0000 | table.0 << 2 | number

@@ -1,6 +1,6 @@
 //! Clauses that PostgreSQL has and sqlparser lacks, written as ones that mean the same: a text continued on the next line,
 //! `CONNECTION LIMIT -1`, `ALTER ROLE … SET name = a, b`, `VARIADIC`, `CREATE RECURSIVE VIEW`, `f() AS (a int)`, the target of
-//! `ON CONFLICT`, and what changes nothing here: `COST`, `ROWS`, `WITHOUT OIDS`, `COLLATE "C"` behind a type.
+//! `ON CONFLICT`, `OPERATOR(pg_catalog.=) ANY`, and what changes nothing here: `COST`, `ROWS`, `WITHOUT OIDS`, `COLLATE "C"` behind a type.
 
 use super::grouping;
 use super::words::Words;
@@ -47,6 +47,7 @@ pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>>
                     columns_alone(&mut words)
                 }
                 Keyword::COLLATE if !of_view => bytewise(&mut words),
+                Keyword::OPERATOR => quantified_operator(&mut words),
                 Keyword::CONFLICT => conflict_target(&mut words),
                 Keyword::LOCAL if start == 1 => words
                     .take_all(&["LOCAL", "SESSION", "AUTHORIZATION"])
@@ -153,6 +154,19 @@ fn columns_alone(words: &mut Words<'_>) -> Option<Vec<Token>> {
 fn bytewise(words: &mut Words<'_>) -> Option<Vec<Token>> {
     let name = words.take("COLLATE").then(|| words.relation())??.1;
     matches!(name.as_str(), "C" | "POSIX").then(Vec::new)
+}
+
+/// sqlparser takes only a plain operator before ANY and ALL. Elsewhere `OPERATOR()` stays, because it has its own precedence.
+fn quantified_operator(words: &mut Words<'_>) -> Option<Vec<Token>> {
+    (words.take("OPERATOR") && words.take_token(&Token::LParen)).then_some(())?;
+    if let Some(schema) = words.name() {
+        (schema == "pg_catalog" && words.take_token(&Token::Period)).then_some(())?;
+    }
+    let operator = words.peek()?.clone();
+    words.next += 1;
+    words.take_token(&Token::RParen).then_some(())?;
+    let mut ahead = Words { ..*words };
+    ["ANY", "SOME", "ALL"].iter().any(|quantifier| ahead.take(quantifier)).then(|| vec![operator])
 }
 
 /// Expressions and the predicate become further names in the list, marked as what they are.
