@@ -1,7 +1,7 @@
 //! The buckets of a `time_bucket` call with constant arguments, and their spans.
 //!
 //! A span is a range of time whose rows are all in one bucket. Most buckets are one span. They are cut where their zone changes its
-//! offset, because an hour of the wall clock may come twice; and those longer than a week every seven days, so that a new row
+//! offset, because an hour of the wall clock may come twice, and where `time_bucket` moves a start back; and those longer than a week every seven days, so that a new row
 //! does not make a month or a year dirty. Near the ends of time, where buckets cannot be computed, ranges grow to be unbounded.
 
 use super::times::{DAY_US, time_of};
@@ -23,7 +23,7 @@ pub struct Bucket {
     width: Width,
     /// On the wall clock.
     origin: i64,
-    /// By which all buckets start later.
+    /// The elapsed time by which all buckets start later.
     offset: i64,
     clock: WallClock,
 }
@@ -62,7 +62,7 @@ impl Bucket {
                 ScalarValue::Utf8(Some(zone)) => {
                     bucket.clock = Zone::parse(zone).ok().map(|_| WallClock::Zone(zone.clone()))?
                 }
-                // Without a zone, the days of an offset are those of the session.
+                // Without a zone, the days of an offset are those of the session; with one, they have 24 hours.
                 ScalarValue::IntervalMonthDayNano(Some(by)) if by.months == 0 && (by.days == 0 || has_zone) => {
                     bucket.offset = i64::from(by.days).checked_mul(DAY_US)?.checked_add(by.nanoseconds / 1000)?;
                 }
@@ -96,6 +96,11 @@ impl Bucket {
             bucket.clock = WallClock::Session(session_zone.to_owned());
         }
         Some((bucket, time))
+    }
+
+    /// The buckets of `time_bucket(width, time, zone)`.
+    pub(crate) fn in_zone(width: Width, zone: &str) -> Bucket {
+        Bucket { clock: WallClock::Zone(zone.to_owned()), ..Bucket::plain(width) }
     }
 
     fn plain(width: Width) -> Bucket {
@@ -140,28 +145,102 @@ impl Bucket {
         (is_finite(local) && is_finite(start)).then_some(range)
     }
 
+    /// How far the wall clock is ahead of UTC for a row at this time. The offset is subtracted before the clock is read.
+    fn east_us(&self, zone: Zone, time: i64) -> i64 {
+        let shifted = time.saturating_sub(self.offset);
+        if is_finite(time) { zone.to_local(shifted) - shifted } else { 0 }
+    }
+
+    /// The absolute time of a bound that `local_bucket` gives.
+    fn absolute(&self, zone: Zone, local: i64) -> Option<i64> {
+        zone.to_utc(local.checked_sub(self.offset)?).checked_add(self.offset)
+    }
+
+    /// What the call returns.
+    fn start_at(&self, zone: Zone, time: i64) -> Option<i64> {
+        self.width.start_in(zone, time.checked_sub(self.offset)?, Some(self.origin)).ok()?.checked_add(self.offset)
+    }
+
+    /// The times within the range, but for its start, from which `east_us` is another.
+    fn clock_changes(&self, zone: Zone, range: TimeRange) -> impl Iterator<Item = i64> + use<> {
+        let offset = self.offset;
+        let shifted = TimeRange::new(range.start().saturating_sub(offset), range.end().saturating_sub(offset));
+        shifted.into_iter().flat_map(move |range| offset_changes(zone, range)).map(move |at| at.saturating_add(offset))
+    }
+
+    /// Whether a bucket starts at a wall-clock time that one of the `clock_changes` repeats or skips.
+    fn starts_in_jump(&self, zone: Zone, change: i64) -> bool {
+        let [before, after] = [change - 1, change].map(|time| change.saturating_add(self.east_us(zone, time)));
+        self.local_bucket(before.max(after) - 1).is_none_or(|(start, _)| start >= before.min(after))
+    }
+
     fn bucket_at(&self, time: i64) -> Option<TimeRange> {
         let zone = self.zone();
-        let (start, end) = self.local_bucket(zone.to_local(time))?;
-        TimeRange::new(zone.to_utc(start).min(time), zone.to_utc(end).max(time + 1))
+        let east_us = self.east_us(zone, time);
+        let (_, end) = self.local_bucket(time.checked_add(east_us)?)?;
+        let (start, latest_end) = (self.start_at(zone, time)?, self.absolute(zone, end)?);
+        // A repeated wall-clock time may end the bucket when it comes first.
+        let first_end = end.checked_sub(east_us).filter(|end| self.start_at(zone, *end) != Some(start));
+        TimeRange::new(start, first_end.map_or(latest_end, |end| end.min(latest_end)).max(time + 1))
     }
 
     /// A function from a time to its span.
     pub(super) fn spans(&self) -> impl Fn(i64) -> Option<TimeRange> {
         let zone = self.zone();
-        move |time| {
-            let east_us = zone.to_local(time) - time;
-            let (start, end) = self.local_bucket(time + east_us)?;
-            let (mut start, mut end) = (start.checked_sub(east_us)?, end.checked_sub(east_us)?);
-            if self.is_long() {
-                let week = TimeSlicing::new(WEEK_US)?.slice(time);
-                (start, end) = (start.max(week.start()), end.min(week.end()));
-            }
-            for change in offset_changes(zone, TimeRange::new(start, end)?) {
-                if change <= time { start = change } else { end = end.min(change) }
-            }
-            TimeRange::new(start, end)
+        move |time| self.span_at(zone, time)
+    }
+
+    /// `zone` is its own, which the caller has looked up once.
+    pub(crate) fn span_at(&self, zone: Zone, time: i64) -> Option<TimeRange> {
+        let east_us = self.east_us(zone, time);
+        let (local_start, local_end) = self.local_bucket(time.checked_add(east_us)?)?;
+        let (mut start, mut end) = (local_start.checked_sub(east_us)?, local_end.checked_sub(east_us)?);
+        let unmoved = self.absolute(zone, local_start)?;
+        if unmoved <= time {
+            start = start.max(unmoved);
+        } else {
+            let moved = self.start_at(zone, time)?;
+            let next = match self.width {
+                Width::Us(period) => moved.checked_add(period)?,
+                Width::Months(_) => unmoved,
+            };
+            (start, end) = (start.max(moved), end.min(next));
         }
+        if self.is_long() {
+            let week = TimeSlicing::new(WEEK_US)?.slice(time);
+            (start, end) = (start.max(week.start()), end.min(week.end()));
+        }
+        for change in self.clock_changes(zone, TimeRange::new(start, end)?) {
+            if change <= time { start = change } else { end = end.min(change) }
+        }
+        TimeRange::new(start, end)
+    }
+
+    /// Where the call may answer otherwise than it did under the rule of TimescaleDB 2.13, which applied the offset on the wall
+    /// clock and moved no start back. Covers at least the buckets at these times. The bounds are those of spans under both rules.
+    pub(crate) fn changed_by_rule(&self, times: &TimeRanges) -> TimeRanges {
+        let zone = self.zone();
+        if zone.is_utc() {
+            return TimeRanges::default();
+        }
+        let around = |start: i64, end: i64, by: i64| TimeRange::new(start.saturating_sub(by), end.saturating_add(by));
+        let margin = self.offset.saturating_abs().saturating_add(DAY_US);
+        let reach = margin.saturating_add(self.length()).saturating_add(WEEK_US);
+        let mut changed = Vec::new();
+        for range in times.iter().filter_map(|range| around(range.start(), range.end(), reach)) {
+            if range.length() > LOOKED_AT_US_MAX {
+                changed.push(range);
+                continue;
+            }
+            let changes = self.clock_changes(zone, range);
+            let changes = changes.filter(|change| self.offset != 0 || self.starts_in_jump(zone, *change));
+            changed.extend(changes.filter_map(|change| around(change, change, margin)));
+        }
+        self.spans_around(&changed.into_iter().collect())
+    }
+
+    pub(crate) fn is_zoned(&self) -> bool {
+        !self.zone().is_utc()
     }
 
     /// The spans that have any of these times.
@@ -198,7 +277,7 @@ impl Bucket {
     fn widened(&self, times: &TimeRanges) -> TimeRanges {
         let zone = self.zone();
         let moved = |time: i64, by: i64| {
-            let near = [-DAY_US, DAY_US].map(|by| zone.offset_at(time.saturating_add(by)));
+            let near = [-DAY_US, DAY_US].map(|by| self.east_us(zone, time.saturating_add(by)));
             if near[0] == near[1] { time } else { time.saturating_add(by) }
         };
         times
@@ -209,19 +288,32 @@ impl Bucket {
 
     /// Whether every span of `finer` at these times lies in one of its buckets.
     pub(crate) fn is_made_of(&self, finer: &Bucket, times: &TimeRanges) -> bool {
-        let zone = self.zone();
-        if zone == finer.zone() {
+        let (zone, spans) = (self.zone(), finer.spans());
+        if self == finer || (zone.is_utc() && !finer.is_zoned()) {
             return self.is_aligned_with(finer, 0);
         }
-        let spans = finer.spans();
-        let fits = |time: i64| {
-            spans(time).is_some_and(|span| span.start() == time)
-                && self.is_aligned_with(finer, zone.to_local(time) - time)
-        };
         let times = finer.spans_around(times);
-        finer.zone().is_utc()
-            && times.length() <= LOOKED_AT_US_MAX
-            && times.iter().all(|range| fits(range.start()) && offset_changes(zone, range).all(fits))
+        if times.length() > LOOKED_AT_US_MAX {
+            return false;
+        }
+        let starts_span = |time: i64| spans(time).is_some_and(|span| span.start() == time);
+        if zone == finer.zone() {
+            // Either both are cut alike where the clock changes, or the finer buckets follow each other as if it did not.
+            let fits = |change: i64| {
+                let jump = self.east_us(zone, change) - self.east_us(zone, change - 1);
+                (self.offset == finer.offset && !self.starts_in_jump(zone, change))
+                    || (matches!(finer.width, Width::Us(fine) if jump % fine == 0) && starts_span(change))
+            };
+            let reach =
+                self.offset.saturating_abs().saturating_add(finer.offset.saturating_abs()).saturating_add(DAY_US);
+            let near = |range: TimeRange| {
+                TimeRange::new(range.start().saturating_sub(reach), range.end().saturating_add(reach))
+            };
+            return self.is_aligned_with(finer, 0)
+                && times.iter().filter_map(near).all(|range| self.clock_changes(zone, range).all(fits));
+        }
+        let fits = |time: i64| starts_span(time) && self.is_aligned_with(finer, self.east_us(zone, time));
+        !finer.is_zoned() && times.iter().all(|range| fits(range.start()) && self.clock_changes(zone, range).all(fits))
     }
 
     /// While its wall clock is `ahead` of that of `finer`.
@@ -262,4 +354,80 @@ fn offset_changes(zone: Zone, range: TimeRange) -> impl Iterator<Item = i64> {
         }
         Some(after)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MINUTE_US: i64 = 60_000_000;
+
+    /// Buckets of many widths and offsets, each with the times of the two days around a change of its clock.
+    fn cases() -> Vec<(Bucket, Vec<i64>)> {
+        let changes = [
+            ("Europe/Vienna", "2025-10-26T01:00:00Z"),
+            ("Europe/Vienna", "2025-03-30T01:00:00Z"),
+            ("Australia/Lord_Howe", "2025-04-05T15:00:00Z"),
+            ("America/Havana", "2025-11-02T05:00:00Z"),
+        ];
+        let mut cases = Vec::new();
+        for (zone, change) in changes {
+            let change = chrono::DateTime::parse_from_rfc3339(change).unwrap().timestamp_micros();
+            let times = (-288..288).map(|step| change + step * 5 * MINUTE_US).collect::<Vec<_>>();
+            for (width, offset) in
+                [(15, 0), (40, 0), (45, 0), (60, 0), (80, 0), (120, 0), (1440, 0), (60, 15), (1440, 360)]
+            {
+                let bucket = Bucket::in_zone(Width::Us(width * MINUTE_US), zone);
+                cases.push((Bucket { offset: offset * MINUTE_US, ..bucket }, times.clone()));
+            }
+        }
+        cases
+    }
+
+    #[test]
+    fn spans_tile_the_time_and_lie_in_one_bucket_where_clocks_change() {
+        for (bucket, times) in cases() {
+            let (zone, spans) = (bucket.zone(), bucket.spans());
+            for time in times {
+                let (span, start) = (spans(time).unwrap(), bucket.start_at(zone, time).unwrap());
+                assert!(start <= time && span.contains(time), "{bucket:?} at {time}");
+                for edge in [span.start(), span.end() - 1] {
+                    assert_eq!(
+                        (spans(edge), bucket.start_at(zone, edge)),
+                        (Some(span), Some(start)),
+                        "{bucket:?} at {time}"
+                    );
+                }
+                assert!(bucket.starts_of(&TimeRanges::between(time, time + 1)).contains(start), "{bucket:?} at {time}");
+                assert!(bucket.times_of(&TimeRanges::between(start, start + 1)).contains(time), "{bucket:?} at {time}");
+            }
+        }
+    }
+
+    #[test]
+    fn buckets_are_made_only_of_spans_that_they_do_not_cut() {
+        let cases = cases();
+        for (coarse, times) in &cases {
+            let (zone, all) = (coarse.zone(), TimeRanges::between(times[0], times[times.len() - 1]));
+            for (finer, _) in cases.iter().filter(|(finer, own)| own == times && coarse.is_made_of(finer, &all)) {
+                let spans = finer.spans();
+                for time in times {
+                    let first = spans(*time).unwrap().start();
+                    assert_eq!(coarse.start_at(zone, first), coarse.start_at(zone, *time), "{coarse:?} of {finer:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn every_time_that_the_former_rule_bucketed_otherwise_is_found() {
+        for (bucket, times) in cases() {
+            let zone = bucket.zone();
+            let changed = bucket.changed_by_rule(&TimeRanges::between(times[0], times[0] + 1));
+            for time in times {
+                let former = bucket.local_bucket(zone.to_local(time)).map(|(start, _)| zone.to_utc(start));
+                assert!(former == bucket.start_at(zone, time) || changed.contains(time), "{bucket:?} at {time}");
+            }
+        }
+    }
 }

@@ -63,6 +63,10 @@ pub struct Coverage {
     /// The refresh point: outside of `stale`, the partials are those of this snapshot.
     pub refreshed: CommitSeq,
     pub stale: TimeRanges,
+    /// Where live partials may have been computed under TimescaleDB 2.13's rule for buckets in a zone: everywhere in a catalog
+    /// that lacks the field. `Layout::outdated` says where that matters, and the first refresh narrows the field down to that.
+    #[serde(default = "TimeRanges::all")]
+    pub former_rule: TimeRanges,
     /// Where there is history.
     pub archived: TimeRanges,
     /// Where a group may have several partials: history and a live one, or history of several drops.
@@ -84,5 +88,18 @@ impl ContinuousDef {
 impl Coverage {
     pub fn kept(&self) -> TimeRanges {
         TimeRanges::between(self.kept_from.unwrap_or(i64::MIN), i64::MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_coverage_of_an_earlier_release_has_partials_of_the_former_rule() {
+        let mut stored = serde_json::to_value(Coverage::default()).unwrap();
+        assert!(serde_json::from_value::<Coverage>(stored.clone()).unwrap().former_rule.is_empty());
+        stored.as_object_mut().unwrap().remove("former_rule");
+        assert_eq!(serde_json::from_value::<Coverage>(stored).unwrap().former_rule, TimeRanges::all());
     }
 }

@@ -23,7 +23,7 @@ pub const INTERPOLATE: &str = "interpolate";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Function::new(BUCKET, |types| bucket(types, true), start).follows(1).udf(),
+        Function::new(BUCKET, |types| bucket(types, true), start).follows_unless_zoned(1).udf(),
         Function::new(BUCKET_WITHIN, |types| bucket(types, false), start).follows(1).udf(),
         Function::new(LOCF, carried, first_argument).field(field_of_first).udf(),
         Function::new(INTERPOLATE, interpolated, first_argument).field(field_of_first).udf(),

@@ -91,6 +91,8 @@ pub enum Order {
     None,
     /// Rises with argument `n` while the others stay constant.
     Follows(usize),
+    /// The same, unless a text argument names a zone: the result may fall where clocks are set back.
+    FollowsUnlessZoned(usize),
 }
 
 type FieldOf = fn(&ReturnFieldArgs) -> Result<Option<FieldRef>>;
@@ -161,6 +163,11 @@ impl Function {
 
     pub fn follows(mut self, argument: usize) -> Function {
         self.order = Order::Follows(argument);
+        self
+    }
+
+    pub fn follows_unless_zoned(mut self, argument: usize) -> Function {
+        self.order = Order::FollowsUnlessZoned(argument);
         self
     }
 
@@ -285,8 +292,12 @@ impl ScalarUDFImpl for Function {
     }
 
     fn output_ordering(&self, inputs: &[ExprProperties]) -> Result<SortProperties> {
-        let Order::Follows(argument) = self.order else {
-            return Ok(SortProperties::Unordered);
+        let is_zone =
+            |input: &ExprProperties| super::types::class(&input.range.data_type()) == super::types::Class::Text;
+        let argument = match self.order {
+            Order::Follows(argument) => argument,
+            Order::FollowsUnlessZoned(argument) if !inputs.iter().any(is_zone) => argument,
+            _ => return Ok(SortProperties::Unordered),
         };
         let others_constant = inputs
             .iter()

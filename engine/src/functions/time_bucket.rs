@@ -2,6 +2,8 @@
 //!
 //! Buckets of days and less start from Monday 2000-01-03, of months and years from 2000-01-01, unless an origin is
 //! given. Without a zone a `timestamptz` is bucketed in UTC, whatever the session's zone; with one, on its wall clock.
+//! Where that clock changes, the rules are those of TimescaleDB 2.28: no bucket starts after its rows, and an offset is elapsed
+//! time. Unlike there, a day of an offset is 24 hours in every session, so that such buckets can be stored.
 
 use super::date_arithmetic::{DAY_US, midnight, shift};
 use super::scalar::{Call, Function, Overload, raise};
@@ -26,7 +28,7 @@ const ORIGIN_MONTH: i64 = 2000 * 12;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Function::new("time_bucket", overload, evaluate).follows(1).udf(),
+        Function::new("time_bucket", overload, evaluate).follows_unless_zoned(1).udf(),
         // The forms with a named argument, which an untyped literal could not be told apart by.
         Function::new("time_bucket_origin", |types| third(types, None), evaluate).follows(1).udf(),
         Function::new("time_bucket_offset", |types| third(types, Some(INTERVAL)), evaluate).follows(1).udf(),
@@ -131,6 +133,21 @@ impl Width {
                 let month = bucket(period, month_of(us)?, origin)?;
                 month_start(month)
             }
+        }
+    }
+
+    /// The start of the bucket that holds the absolute time `us`. Buckets and `origin_us` are on the wall clock of `zone`.
+    pub(crate) fn start_in(self, zone: Zone, us: i64, origin_us: Option<i64>) -> Result<i64, Error> {
+        self.not_after(zone.to_utc(self.start(zone.to_local(us), origin_us)?), us)
+    }
+
+    /// A wall-clock time that is repeated or skipped converts to the later of its two candidates, which may be after `us`. Such a
+    /// start moves back by whole widths.
+    pub(crate) fn not_after(self, start: i64, us: i64) -> Result<i64, Error> {
+        match self {
+            _ if start <= us => Ok(start),
+            Width::Us(period) => bucket(period, us, start),
+            Width::Months(months) => super::date_arithmetic::add_months(start, -months).ok_or_else(range_error),
         }
     }
 
@@ -328,13 +345,11 @@ fn without_zone(width: Width, us: i64, session: Zone, options: &Options, row: us
 
 /// On the wall clock of `zone`; a NULL origin or offset counts as not given.
 fn in_zone(width: Width, us: i64, zone: Zone, options: &Options, row: usize) -> Result<i64, Error> {
-    let local = zone.to_local(us);
     let origin = value_us(&options.origin, row).map(|us| zone.to_local(us));
-    let start = match value_interval(&options.offset, row) {
-        Some(offset) => with_offset(local, offset, Zone::UTC, |us| width.start(us, origin))?,
-        None => width.start(local, origin)?,
-    };
-    Ok(zone.to_utc(start))
+    match value_interval(&options.offset, row) {
+        Some(offset) => with_offset(us, offset, Zone::UTC, |us| width.start_in(zone, us, origin)),
+        None => width.start_in(zone, us, origin),
+    }
 }
 
 #[derive(Default)]

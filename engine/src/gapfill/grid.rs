@@ -2,9 +2,11 @@
 //!
 //! A time is a number in the units of its type (microseconds, days, or an integer time's own). Buckets are counted on a
 //! clock: the wall clock of the zone they were asked for in, else the time itself; so days of a zone with daylight
-//! saving have 23, 24 or 25 hours.
+//! saving have 23, 24 or 25 hours. Shorter buckets of a zone are found by walking through absolute time, as an hour of its wall
+//! clock may come twice.
 
 use super::invalid;
+use crate::continuous::Bucket;
 use crate::functions::date_arithmetic::DAY_US;
 use crate::functions::time_bucket::{Width, bucket};
 use crate::semantics::Zone;
@@ -31,7 +33,9 @@ pub enum Grid {
 pub struct Starts {
     grid: Grid,
     zone: Zone,
-    /// On the grid's clock.
+    /// Of buckets that are shorter than a day and have a zone.
+    spanned: Option<(Width, Bucket)>,
+    /// On the grid's clock; with `spanned`, an absolute time in the next span.
     next: Option<i64>,
     last: Option<i64>,
     first: Option<i64>,
@@ -67,12 +71,19 @@ impl Grid {
         if length <= 0 {
             return Err(invalid("bucket_width must be greater than 0"));
         }
+        let spanned = match self {
+            Grid::Times { width: width @ Width::Us(us), zone: Some(name) } if *us < DAY_US => {
+                Some((*width, Bucket::in_zone(*width, name)))
+            }
+            _ => None,
+        };
         let clock = match self {
             Grid::Integers { period } => bucket(*period, time, 0)?,
             Grid::Days { width } => width.start(days_us(time)?, None)?,
+            Grid::Times { width, .. } if spanned.is_some() => width.start_in(zone, time, None).map(|_| time)?,
             Grid::Times { width, .. } => width.start(zone.to_local(time), None)?,
         };
-        let mut starts = Starts { grid: self.clone(), zone, next: Some(clock), last: None, first: None };
+        let mut starts = Starts { grid: self.clone(), zone, spanned, next: Some(clock), last: None, first: None };
         starts.first = starts.clone().next();
         Ok(starts)
     }
@@ -88,13 +99,17 @@ impl Iterator for Starts {
     fn next(&mut self) -> Option<i64> {
         loop {
             let clock = self.next?;
-            let (time, next) = match &self.grid {
-                Grid::Integers { period } => (clock, clock.checked_add(*period)),
-                Grid::Days { width } => (clock.div_euclid(DAY_US), width.end(clock)),
-                Grid::Times { width, .. } => (self.zone.to_utc(clock), width.end(clock)),
+            let (time, next) = match (&self.grid, &self.spanned) {
+                (_, Some((width, buckets))) => (
+                    width.start_in(self.zone, clock, None).ok()?,
+                    buckets.span_at(self.zone, clock).map(|span| span.end()),
+                ),
+                (Grid::Integers { period }, _) => (clock, clock.checked_add(*period)),
+                (Grid::Days { width }, _) => (clock.div_euclid(DAY_US), width.end(clock)),
+                (Grid::Times { width, .. }, _) => (self.zone.to_utc(clock), width.end(clock)),
             };
             self.next = next;
-            // Two wall clocks may stand for one time when clocks are set forward.
+            // Where clocks change, two wall-clock times may stand for one time, and two spans for one bucket.
             if self.last.is_none_or(|last| last < time) {
                 self.last = Some(time);
                 return Some(time);
@@ -137,5 +152,14 @@ mod tests {
         let hours = Grid::Times { width: Width::Us(HOUR_US), zone: Some("Europe/Berlin".into()) };
         let from = us("2024-03-31T00:00:00Z");
         assert_eq!(first(&hours, from, 3), [from, from + HOUR_US, from + 2 * HOUR_US]);
+    }
+
+    /// The starts are those that TimescaleDB 2.28 fills in.
+    #[test]
+    fn a_repeated_hour_has_buckets_of_its_own() {
+        let grid = |hours: i64| Grid::Times { width: Width::Us(hours * HOUR_US), zone: Some("Europe/London".into()) };
+        let from = us("2025-10-25T23:00:00Z");
+        assert_eq!(first(&grid(1), from, 5), [0, 1, 2, 3, 4].map(|hours| from + hours * HOUR_US));
+        assert_eq!(first(&grid(2), from, 4), [0, 3, 5, 7].map(|hours| from + hours * HOUR_US));
     }
 }

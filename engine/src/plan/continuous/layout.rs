@@ -5,7 +5,7 @@
 //! bucket | late | keys, in the order of GROUP BY and then of the joins | count(*) | states, in the order of the calls
 //! ```
 
-use super::grouping::{Grouping, Rows, is_of_source, source_column};
+use super::grouping::{Grouping, Rows, any_part, is_of_source, source_column};
 use super::immutable::is_immutable;
 use super::{Aggregates, Rewriter, name_of, unsealed};
 use crate::continuous::{Bucket, ContinuousDef, States, rows_count};
@@ -21,7 +21,7 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchema, DataFusionError, Result};
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use parking_lot::Mutex;
-use proto::{Error, SqlState, TableId};
+use proto::{Error, SqlState, TableId, TimeRanges};
 use std::sync::Arc;
 
 #[derive(Debug, PartialEq)]
@@ -97,6 +97,26 @@ impl Layout {
             .then(|| (0..Layout::FIRST_KEY).map(Some).chain(keys).chain(states).collect())
     }
 
+    /// The spans whose live partials an earlier release may have computed from other buckets than `time_bucket` gives now. They
+    /// count as dirty, also in a view that is `materialized_only`. `stored` has the times of the chunks of partials.
+    pub fn outdated(&self, aggregate: &ContinuousDef, stored: &TimeRanges) -> TimeRanges {
+        let former_rule = &aggregate.coverage.former_rule;
+        if *former_rule != TimeRanges::all() {
+            return former_rule.clone();
+        }
+        // Such a call may be about any column, so that no span is known to be unaffected.
+        let has_zoned_call =
+            |expr: &Expr| any_part(expr, |part| Bucket::of(part).is_some_and(|(bucket, _)| bucket.is_zoned()));
+        if self.keys.iter().chain(&self.filters).chain(&self.states).any(has_zoned_call) {
+            return self.bucket.starts_of(stored);
+        }
+        let rows = self.bucket.buckets_around(stored);
+        let below = aggregate.lower_buckets.iter().fold(TimeRanges::default(), |changed, lower| {
+            lower.starts_of(&changed.union(&lower.changed_by_rule(&rows)))
+        });
+        self.bucket.spans_around(&below).union(&self.bucket.changed_by_rule(stored))
+    }
+
     fn of(grouping: &Grouping, time: Expr) -> Result<Layout> {
         let (schema, mut keys) = (&grouping.schema, grouping.source_keys());
         let time_type = time.get_type(schema)?;
@@ -144,6 +164,18 @@ impl Layout {
 }
 
 impl Rewriter<'_> {
+    /// `Layout::outdated`, at the statement's snapshot.
+    pub(super) fn outdated(&self, aggregate: &ContinuousDef, layout: &Layout) -> TimeRanges {
+        if aggregate.coverage.former_rule.is_empty() {
+            return TimeRanges::default();
+        }
+        let stored = match self.aggregates.unchecked(&self.aggregates.names(aggregate.partials).0) {
+            Some(Relation::Table { chunks, .. }) => chunks.iter().map(|chunk| chunk.time).collect(),
+            _ => TimeRanges::default(),
+        };
+        layout.outdated(aggregate, &stored)
+    }
+
     pub(super) fn layout(&self, aggregate: &ContinuousDef, source: &LogicalPlan) -> Result<Arc<Layout>> {
         let known = aggregate.layout.0.lock().clone();
         if let Some(known) = known.filter(|known| known.source == *source.schema().fields()) {

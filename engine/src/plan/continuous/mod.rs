@@ -165,10 +165,11 @@ impl<'a> Rewriter<'a> {
         }
         self.has_matched.set(true);
         let kept = aggregate.coverage.kept();
-        let raw = match aggregate.materialized_only && freshness == Freshness::AsDeclared {
+        let dirty = match aggregate.materialized_only && freshness == Freshness::AsDeclared {
             true => TimeRanges::default(),
-            false => self.aggregates.dirty(aggregate).intersection(&kept),
+            false => self.aggregates.dirty(aggregate),
         };
+        let raw = dirty.union(&self.outdated(aggregate, &layout)).intersection(&kept);
         let (live, history) = (kept.without(&raw), kept.intersection(&aggregate.coverage.archived));
         self.answered(Answer { aggregate, layout, grouping, found, live, history, raw })
     }
@@ -233,7 +234,7 @@ impl<'a> Rewriter<'a> {
         let clean = aggregate
             .spans_of(times)
             .intersection(&aggregate.coverage.kept())
-            .without(&self.aggregates.dirty(aggregate));
+            .without(&self.aggregates.dirty(aggregate).union(&self.outdated(aggregate, &layout)));
         let live = aggregate.bucket.spans_within(&found.window).intersection(&clean);
         if live.is_empty() {
             return Err("no whole bucket in the range of time is refreshed");

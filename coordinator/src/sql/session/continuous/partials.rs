@@ -10,7 +10,7 @@ use arrow::compute::sum;
 use arrow::datatypes::Int64Type;
 use engine::TableDef;
 use engine::continuous::{ContinuousDef, Coverage, RANGES_MAX};
-use engine::plan::Maintenance;
+use engine::plan::{Layout, Maintenance};
 use futures::TryStreamExt;
 use proto::{Error, Result, TableId, TimeRanges};
 use std::sync::Arc;
@@ -44,11 +44,24 @@ impl Partials {
     pub async fn open(session: &mut Session, view: TableId) -> Result<Partials> {
         let ((snapshot, _), catalog, transaction) =
             (session.snapshot().await?, session.catalog().await, session.transaction());
-        let (aggregate, mut transaction) = (Arc::clone(catalog.aggregate(view)?), transaction.lock().await);
+        let aggregate = Arc::clone(catalog.aggregate(view)?);
+        let former_rule = Partials::outdated(session, &catalog, &aggregate).await?;
+        let mut transaction = transaction.lock().await;
         transaction.secure_changes(&aggregate).await?;
-        let stale = transaction.change_view().dirty(&catalog, &aggregate).intersection(&aggregate.coverage.kept());
-        let coverage = Coverage { refreshed: snapshot.seq(), stale, ..aggregate.coverage.clone() };
+        let dirty = transaction.change_view().dirty(&catalog, &aggregate).union(&former_rule);
+        let stale = dirty.intersection(&aggregate.coverage.kept());
+        let coverage = Coverage { refreshed: snapshot.seq(), stale, former_rule, ..aggregate.coverage.clone() };
         Ok(Partials { table: Arc::clone(catalog.partials_of(&aggregate)), aggregate, coverage })
+    }
+
+    /// `Layout::outdated`. The definition is planned only until a refresh has recorded the answer.
+    async fn outdated(session: &mut Session, catalog: &CatalogState, aggregate: &ContinuousDef) -> Result<TimeRanges> {
+        if aggregate.coverage.former_rule != TimeRanges::all() {
+            return Ok(aggregate.coverage.former_rule.clone());
+        }
+        let (_, context) = Box::pin(query::surroundings(session)).await?;
+        let layout = Layout::of_view(aggregate.view, aggregate.source, &aggregate.reading, &context)?;
+        Ok(layout.outdated(aggregate, &catalog.chunks(aggregate.partials).iter().map(|chunk| chunk.time).collect()))
     }
 
     pub async fn query(&self, session: &mut Session, query: Maintenance) -> Result<RowStream> {
@@ -64,6 +77,7 @@ impl Partials {
             transaction.lock().await.remove(&self.table, &Addresses::of(&batch)?).await?;
         }
         self.coverage.stale = self.coverage.stale.without(spans);
+        self.coverage.former_rule = self.coverage.former_rule.without(spans);
         Ok(())
     }
 
