@@ -10,8 +10,8 @@
 //! Invariants
 //! - All ranges of a `Coverage` are whole spans.
 //! - A group has one *live* partial in a span that is not dirty, which equals the aggregate of its rows there.
-//! - Partials of rows that retention has dropped are *history*: those in `archived` spans whose column `late` is false. No refresh
-//!   changes them. Live partials in these spans have `late` set.
+//! - Partials of rows that retention has dropped are *history*: those in `archived` spans whose column `late` is false. Only a forced
+//!   refresh changes them: it removes them. Live partials in these spans have `late` set.
 
 mod bucket;
 mod scalar_functions;

@@ -78,9 +78,29 @@ impl CatalogState {
         if self.aggregate(view)?.coverage.version != coverage.version {
             return Err(errors::changed_meanwhile("the continuous aggregate"));
         }
+        let erased = self.aggregate(view)?.coverage.archived.without(&coverage.archived).intersection(&coverage.kept());
         self.edit_coverages(|aggregate| aggregate.view == view, |_| coverage.clone());
+        self.follow_erased_history(view, erased);
         self.rewritten = self.seq;
         Ok(())
+    }
+
+    /// The aggregates that are built on the view have counted its history in these spans. No change of a chunk tells them.
+    fn follow_erased_history(&mut self, view: TableId, spans: TimeRanges) {
+        if spans.is_empty() {
+            return;
+        }
+        let mut changed = BTreeMap::from([(view, spans)]);
+        for upper in self.aggregates.values() {
+            if let Some((lower, spans)) = self.aggregates.get(&upper.source).zip(changed.get(&upper.source)) {
+                let spans = upper.bucket.spans_around(&lower.bucket.starts_of(spans));
+                changed.insert(upper.view, spans);
+            }
+        }
+        self.edit_coverages(
+            |upper| changed.contains_key(&upper.source),
+            |upper| Coverage { stale: upper.coverage.stale.union(&changed[&upper.view]), ..upper.coverage.clone() },
+        );
     }
 
     /// Each gets the next version.

@@ -24,8 +24,8 @@ pub enum Maintenance {
         /// Where `late` is set.
         late: TimeRanges,
     },
-    /// The addresses of the live partials in these spans.
-    Locate(TimeRanges),
+    /// The addresses of the live partials in some spans, and of the history in some.
+    Locate { live: TimeRanges, history: TimeRanges },
     /// All columns of all history.
     History,
 }
@@ -45,9 +45,9 @@ impl Maintenance {
                 let conditions = [vec![in_ranges(layout.time.clone(), times)], layout.filters.clone()].concat();
                 computed(filtered(rewriter.source(&source, chunks.as_ref())?, conditions)?, &layout, late)
             }
-            Maintenance::Locate(spans) => {
+            Maintenance::Locate { live, history } => {
                 let partials =
-                    rewriter.partials(aggregate, &layout, (spans, &none), HypertableProvider::with_addresses)?;
+                    rewriter.partials(aggregate, &layout, (live, history), HypertableProvider::with_addresses)?;
                 projected(partials, ADDRESS.iter().map(|(name, _)| ident(*name)).collect())
             }
             Maintenance::History => {

@@ -9,10 +9,10 @@ use arrow::array::{ArrayRef, AsArray, RecordBatch};
 use arrow::compute::sum;
 use arrow::datatypes::Int64Type;
 use engine::TableDef;
-use engine::continuous::{ContinuousDef, Coverage, RANGES_MAX};
+use engine::continuous::{ContinuousDef, Coverage, RANGES_MAX, times_of};
 use engine::plan::{Layout, Maintenance};
 use futures::TryStreamExt;
-use proto::{Error, Result, TableId, TimeRanges};
+use proto::{Error, Result, TableId, TimeRange, TimeRanges};
 use std::sync::Arc;
 use storage::failpoint::has_bug;
 
@@ -69,13 +69,31 @@ impl Partials {
         Box::pin(session.front.engine.maintain(&self.aggregate, &query, &context)).await
     }
 
-    /// Removes the live partials of these spans. The caller adds new ones.
-    pub async fn clear(&mut self, session: &mut Session, spans: &TimeRanges) -> Result<()> {
-        let mut rows = self.query(session, Maintenance::Locate(spans.clone())).await?;
+    /// The buckets at these times in which the source has rows that the aggregate counts.
+    pub async fn buckets_with_rows(&self, session: &mut Session, times: &TimeRanges) -> Result<TimeRanges> {
+        let bucket = &self.aggregate.bucket;
+        let compute =
+            Maintenance::Compute { times: bucket.buckets_around(times), chunks: None, late: TimeRanges::default() };
+        let (mut rows, mut found) = (self.query(session, compute).await?, TimeRanges::default());
+        while let Some(batch) = rows.try_next().await? {
+            let starts = times_of(batch.column(Layout::START).as_ref())?;
+            let starts: TimeRanges =
+                starts.values().iter().filter_map(|start| TimeRange::new(*start, start.saturating_add(1))).collect();
+            found = found.union(&bucket.buckets_around(&starts));
+        }
+        Ok(found)
+    }
+
+    /// Removes the live partials of `spans`, and the history of those among them that `history` has. The caller adds new partials.
+    pub async fn clear(&mut self, session: &mut Session, spans: &TimeRanges, history: &TimeRanges) -> Result<()> {
+        let mut rows =
+            self.query(session, Maintenance::Locate { live: spans.clone(), history: history.clone() }).await?;
         let transaction = session.transaction();
         while let Some(batch) = rows.try_next().await? {
             transaction.lock().await.remove(&self.table, &Addresses::of(&batch)?).await?;
         }
+        self.coverage.archived = self.coverage.archived.without(history);
+        self.coverage.split = self.coverage.split.without(history);
         self.coverage.stale = self.coverage.stale.without(spans);
         self.coverage.former_rule = self.coverage.former_rule.without(spans);
         Ok(())

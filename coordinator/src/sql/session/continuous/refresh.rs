@@ -5,8 +5,9 @@ use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::block::State;
 use crate::sql::session::write::Start;
+use engine::continuous::RANGES_MAX;
 use engine::plan::Maintenance;
-use proto::{Result, TableId, TimeRanges};
+use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use std::sync::Arc;
 
 /// With so many new partials a refresh commits and goes on, if it may: nodes keep a transaction's rows in memory.
@@ -18,8 +19,27 @@ pub(crate) struct Refresh {
     pub view: TableId,
     /// Of whole buckets.
     pub window: TimeRanges,
-    /// Also what is not dirty.
+    /// Also what is not dirty is computed again, from the source's rows alone: they replace history.
     pub force: bool,
+}
+
+/// Which history in its window a refresh removes.
+#[derive(Clone, Copy, PartialEq)]
+enum Replaced {
+    Nothing,
+    /// That of buckets which have rows again. A window without a start would otherwise erase all that retention has left.
+    BucketsWithRows,
+    Everything,
+}
+
+impl Refresh {
+    fn replaced(&self) -> Replaced {
+        match (self.force, self.window.contains(i64::MIN)) {
+            (false, _) => Replaced::Nothing,
+            (true, true) => Replaced::BucketsWithRows,
+            (true, false) => Replaced::Everything,
+        }
+    }
 }
 
 /// Whether long work may commit what it has done so far.
@@ -50,11 +70,12 @@ impl Session {
     /// Of the definition's query, of locks and of nodes. What was committed on the way stays.
     pub(crate) async fn refresh_aggregate(&mut self, mut refresh: Refresh, commits: Commits) -> Result<()> {
         let (mut slices, mut uncommitted, mut is_first) = (1, 0, true);
+        let replaced = refresh.replaced();
         while !refresh.window.is_empty() {
             let catalog = Partials::lock(self, &[refresh.view]).await?;
             let mut start = Start::of(self, catalog.partials_of(catalog.aggregate(refresh.view)?), false).await?;
             let added = loop {
-                match self.refresh_step(&mut refresh, slices).await {
+                match self.refresh_step(&mut refresh, replaced, slices).await {
                     Ok(added) => break added,
                     Err(error) => start.again(self, error, false).await?,
                 }
@@ -80,11 +101,11 @@ impl Session {
     }
 
     /// Takes the newest of what is due, and leaves the rest as the window. Returns how many partials it made; `None`: nothing was due.
-    async fn refresh_step(&mut self, refresh: &mut Refresh, slices: u64) -> Result<Option<u64>> {
+    async fn refresh_step(&mut self, refresh: &mut Refresh, replaced: Replaced, slices: u64) -> Result<Option<u64>> {
         let (mut partials, catalog) = (Partials::open(self, refresh.view).await?, self.catalog().await);
         let aggregate = Arc::clone(&partials.aggregate);
         let forced = if refresh.force {
-            catalog.extent(&aggregate).intersection(&partials.coverage.kept())
+            catalog.extent(&aggregate).union(&partials.coverage.archived).intersection(&partials.coverage.kept())
         } else {
             TimeRanges::default()
         };
@@ -97,9 +118,24 @@ impl Session {
         // Where no rows are, a range may be of any length.
         let with_rows = due.intersection(&catalog.extent(&aggregate));
         let left = with_rows.without(&aggregate.bucket.buckets_around(&with_rows.latest(slice.saturating_mul(slices))));
-        let (spans, late) = (due.without(&left), partials.coverage.archived.clone());
+        let (spans, archived) = (due.without(&left), partials.coverage.archived.clone());
+        let history = spans.intersection(&archived);
+        let history = match replaced {
+            Replaced::BucketsWithRows if !history.is_empty() => {
+                history.intersection(&partials.buckets_with_rows(self, &history).await?)
+            }
+            Replaced::Everything => history,
+            _ => TimeRanges::default(),
+        };
+        let late = archived.without(&history);
+        let ranges_count = late.iter().len();
+        if ranges_count > archived.iter().len().max(RANGES_MAX) {
+            let text = format!("a forced refresh cannot split the history into more than {RANGES_MAX} ranges of time");
+            return Err(Error::new(SqlState::new("54000"), text)
+                .hint("Refresh one window with a start, which replaces all history in it."));
+        }
         partials.coverage.split = partials.coverage.split.union(&with_rows.intersection(&late));
-        partials.clear(self, &spans).await?;
+        partials.clear(self, &spans, &history).await?;
         partials.add(self, Maintenance::Compute { times: spans, chunks: None, late }).await?;
         let added = partials.coverage.partials_count - aggregate.coverage.partials_count;
         partials.close(self).await?;

@@ -99,7 +99,7 @@ impl Session {
         if anew.is_empty() {
             return Ok(());
         }
-        partials.clear(self, &anew).await?;
+        partials.clear(self, &anew, &TimeRanges::default()).await?;
         for (rows, late) in [(going, TimeRanges::default()), (staying, TimeRanges::all())] {
             partials
                 .add(
