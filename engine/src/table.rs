@@ -72,6 +72,9 @@ pub struct Hypertable {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub further: Vec<Dimension>,
     pub distributed: bool,
+    /// It was made without a word about data nodes, as on a single server. Sizes are then reported for the whole, and not by node.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hides_nodes: bool,
     pub replication_factor: u16,
     pub data_nodes: Vec<NodeName>,
     pub chunk_schema: String,
@@ -111,6 +114,11 @@ impl Compression {
 }
 
 impl Hypertable {
+    /// Whether functions that report sizes give a row for each node.
+    pub fn reports_by_node(&self) -> bool {
+        self.distributed && !self.hides_nodes
+    }
+
     /// All dimensions, in the order of their numbers.
     pub fn declared(&self) -> impl Iterator<Item = Dimension> {
         let time = Dimension { column: self.time_column, partitioning: Partitioning::Range(self.slicing.width()) };

@@ -80,6 +80,7 @@ fn table() -> TableDef {
         next_column: ColumnId(4),
         hypertable: Some(Hypertable {
             integer_now: None,
+            hides_nodes: false,
             further: Vec::new(),
             id: 1,
             time_column: ColumnId(1),

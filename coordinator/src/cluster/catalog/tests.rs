@@ -37,6 +37,7 @@ pub(crate) fn conditions(oid: u32, nodes: &[&str]) -> TableDef {
         next_column: ColumnId(4),
         hypertable: Some(Hypertable {
             integer_now: None,
+            hides_nodes: false,
             further: Vec::new(),
             id: 1,
             time_column: ColumnId(1),

@@ -11,7 +11,7 @@ use super::signature::{Bound, Function, may, need, rows, scalar};
 use crate::cluster::catalog::CatalogChange;
 use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
-use engine::{ChunkDef, Compression, Hypertable, PgType, Replica, TableDef};
+use engine::{ChunkDef, Compression, Hypertable, PgType, TableDef};
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -160,17 +160,26 @@ fn chunks_of(host: &mut Host<'_>, args: &Bound<'_>) -> Result<(Hypertable, Chunk
     Ok((hypertable, chunks))
 }
 
-fn node_name(hypertable: &Hypertable, node: &NodeName) -> Value {
-    if hypertable.distributed { Value::text(node.as_str()) } else { Value::Null }
+/// A chunk's sizes on each node, or on all together where sizes are not reported by node.
+fn parts<'a>(host: &Host<'_>, hypertable: &Hypertable, chunk: &'a ChunkDef) -> Vec<(Option<&'a NodeName>, Sizes)> {
+    let sizes = |id| if chunk.compressed { Sizes::of(host, id) } else { Sizes::default() };
+    let replicas = chunk.in_sync().map(|replica| (Some(&replica.node), sizes(replica.id)));
+    match hypertable.reports_by_node() {
+        true => replicas.collect(),
+        false => vec![(None, replicas.fold(Sizes::default(), |sum, (_, sizes)| sum.plus(sizes)))],
+    }
+}
+
+fn node_name(node: Option<&NodeName>) -> Value {
+    Value::opt_text(node.map(|node| node.as_str()))
 }
 
 pub fn hypertable_stats(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let (hypertable, chunks) = chunks_of(host, args)?;
     // Chunks, compressed ones, the sizes of these.
-    let mut nodes: BTreeMap<&NodeName, (i64, i64, Sizes)> = BTreeMap::new();
+    let mut nodes: BTreeMap<Option<&NodeName>, (i64, i64, Sizes)> = BTreeMap::new();
     for chunk in &chunks {
-        for Replica { node, id, .. } in chunk.in_sync() {
-            let sizes = if chunk.compressed { Sizes::of(host, *id) } else { Sizes::default() };
+        for (node, sizes) in parts(host, &hypertable, chunk) {
             let of_node = nodes.entry(node).or_default();
             *of_node = (of_node.0 + 1, of_node.1 + i64::from(chunk.compressed), of_node.2.plus(sizes));
         }
@@ -178,7 +187,7 @@ pub fn hypertable_stats(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row
     let rows = nodes.into_iter().map(|(node, (total, compressed, sizes))| {
         let counts = [Value::Int(total), Value::Int(compressed)];
         let sizes = columns((compressed > 0).then_some(sizes));
-        counts.into_iter().chain(sizes).chain([node_name(&hypertable, node)]).collect()
+        counts.into_iter().chain(sizes).chain([node_name(node)]).collect()
     });
     Ok(rows.collect())
 }
@@ -188,11 +197,11 @@ pub fn chunk_stats(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for chunk in &chunks {
         let status = if chunk.compressed { "Compressed" } else { "Uncompressed" };
-        for Replica { node, id, .. } in chunk.in_sync() {
-            let sizes = chunk.compressed.then(|| Sizes::of(host, *id));
+        for (node, sizes) in parts(host, &hypertable, chunk) {
+            let sizes = chunk.compressed.then_some(sizes);
             let names =
                 [Value::text(&hypertable.chunk_schema), Value::text(chunk.name(&hypertable)), Value::text(status)];
-            rows.push(names.into_iter().chain(columns(sizes)).chain([node_name(&hypertable, node)]).collect());
+            rows.push(names.into_iter().chain(columns(sizes)).chain([node_name(node)]).collect());
         }
     }
     Ok(rows)

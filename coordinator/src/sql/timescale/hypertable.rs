@@ -72,6 +72,8 @@ pub fn create(host: &mut Host<'_>, args: &Bound<'_>, function: Function) -> Resu
         slicing,
         space,
         distributed,
+        hides_nodes: !asks_for_nodes
+            && ["data_nodes", "replication_factor"].iter().all(|name| args.value(name).is_null()),
         replication_factor,
         data_nodes: nodes,
         chunk_schema: args.text("associated_schema_name").unwrap_or(INTERNAL_SCHEMA).to_owned(),

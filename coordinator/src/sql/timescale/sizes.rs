@@ -17,6 +17,11 @@ fn replica_bytes<'a>(host: &Host<'_>, chunk: &'a ChunkDef) -> Vec<(&'a NodeName,
     chunk.replicas.iter().map(|replica| (&replica.node, stats.get(&replica.id).map_or(0, bytes_of))).collect()
 }
 
+/// Of all replicas together.
+fn total_bytes(host: &Host<'_>, chunks: &[Arc<ChunkDef>]) -> u64 {
+    chunks.iter().flat_map(|chunk| replica_bytes(host, chunk)).map(|(_, bytes)| bytes).sum()
+}
+
 fn chunks_of(host: &mut Host<'_>, name: Option<&str>) -> Result<Vec<Arc<ChunkDef>>> {
     let table = host.table(name)?;
     Ok(host.catalog().chunks(table.id).iter().cloned().collect())
@@ -33,7 +38,7 @@ fn four(bytes: u64) -> [Value; 4] {
 
 pub fn hypertable(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let chunks = chunks_of(host, args.text("hypertable"))?;
-    Ok(vec![vec![number(chunks.iter().flat_map(|chunk| replica_bytes(host, chunk)).map(|(_, bytes)| bytes).sum())]])
+    Ok(vec![vec![number(total_bytes(host, &chunks))]])
 }
 
 pub fn index() -> Result<Vec<Row>> {
@@ -54,9 +59,14 @@ fn per_node(host: &mut Host<'_>, name: Option<&str>) -> Result<BTreeMap<NodeName
     Ok(nodes)
 }
 
-/// One row per node, and one with no node for the coordinator, which holds no rows.
+/// One row. Where sizes are reported by node: one for each, and one with no node for the coordinator, which holds no rows.
 pub fn detailed(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let nodes = per_node(host, args.text("hypertable"))?;
+    let name = args.text("hypertable");
+    if !host.hypertable(name)?.1.reports_by_node() {
+        let chunks = chunks_of(host, name)?;
+        return Ok(vec![four(total_bytes(host, &chunks)).into_iter().chain([Value::Null]).collect()]);
+    }
+    let nodes = per_node(host, name)?;
     let rows = nodes.into_iter().map(|(node, (bytes, _))| (bytes, Value::text(node.as_str())));
     let rows = rows.chain([(0, Value::Null)]);
     Ok(rows.map(|(bytes, node)| four(bytes).into_iter().chain([node]).collect()).collect())
@@ -88,9 +98,14 @@ pub fn chunks(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let (_, hypertable) = host.hypertable(name)?;
     let mut rows = Vec::new();
     for chunk in chunks_of(host, name)? {
-        for (node, bytes) in replica_bytes(host, &chunk) {
+        let replicas = replica_bytes(host, &chunk).into_iter();
+        let parts: Vec<(Value, u64)> = match hypertable.reports_by_node() {
+            true => replicas.map(|(node, bytes)| (Value::text(node.as_str()), bytes)).collect(),
+            false => vec![(Value::Null, replicas.map(|(_, bytes)| bytes).sum())],
+        };
+        for (node, bytes) in parts {
             let names = [Value::text(&hypertable.chunk_schema), Value::text(chunk.name(&hypertable))];
-            rows.push(names.into_iter().chain(four(bytes)).chain([Value::text(node.as_str())]).collect());
+            rows.push(names.into_iter().chain(four(bytes)).chain([node]).collect());
         }
     }
     Ok(rows)

@@ -268,6 +268,7 @@ pub fn hypertable(id: u32, name: &str, nodes: &[&str], days: i64) -> TableDef {
         next_column: ColumnId(5),
         hypertable: Some(Hypertable {
             integer_now: None,
+            hides_nodes: false,
             further: Vec::new(),
             id,
             time_column: ColumnId(1),

@@ -79,6 +79,7 @@ pub(super) fn table(nodes: &[NodeName]) -> TableDef {
         next_column: ColumnId(6),
         hypertable: Some(Hypertable {
             integer_now: None,
+            hides_nodes: false,
             further: Vec::new(),
             id: 1,
             time_column: ColumnId(1),

@@ -5,7 +5,7 @@ use super::super::value::Value;
 use super::Eval;
 use crate::cluster::catalog::FunctionDef;
 use crate::sql::pgcatalog::acl;
-use crate::sql::pgcatalog::relations::{Index, indexes, oids, serial_sequence};
+use crate::sql::pgcatalog::relations::{Index, indexes, oids, serial_sequence, tables_with_partials};
 use crate::sql::pgcatalog::system::{Bytes, ListedFunction};
 use engine::types::Enumeration;
 use engine::{PgType, ReferenceAction, TableDef};
@@ -384,6 +384,9 @@ fn description(ctx: &mut Context, relation: &str, oid: &Value, class: Option<Str
 }
 
 fn size(ctx: &mut Context, oid: &Value, part: fn(Bytes) -> u64) -> Result<Value> {
+    if let Value::Text(name) = oid {
+        return Ok(chunk_bytes_by_name(ctx, name).map_or(Value::Null, |bytes| Value::Int(part(bytes) as i64)));
+    }
     let Some(oid) = oid.as_int() else { return Ok(Value::Null) };
     for table in ctx.catalog.tables() {
         if table.id.0 as i64 == oid {
@@ -395,6 +398,16 @@ fn size(ctx: &mut Context, oid: &Value, part: fn(Bytes) -> u64) -> Result<Value>
     }
     let known = !ctx.lookup("pg_class", "oid", &Value::Int(oid)).is_empty();
     Ok(if known { Value::Int(0) } else { Value::Null })
+}
+
+/// `show_chunks` and its kin give a chunk as its qualified name: those of continuous aggregates are not in `pg_class`.
+fn chunk_bytes_by_name(ctx: &Context, name: &str) -> Option<Bytes> {
+    tables_with_partials(ctx.catalog).into_iter().find_map(|table| {
+        let hypertable = table.hypertable.as_ref()?;
+        let name = name.strip_prefix(hypertable.chunk_schema.as_str())?.strip_prefix('.')?;
+        let chunks = name.starts_with(&hypertable.chunk_prefix).then(|| ctx.catalog.chunks(table.id))?;
+        chunks.iter().find(|chunk| chunk.name(hypertable) == name).map(|chunk| ctx.catalog.chunk_bytes(chunk))
+    })
 }
 
 /// Halves round away from zero; a unit is used up to ten times the next.

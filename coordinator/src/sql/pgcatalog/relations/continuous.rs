@@ -7,7 +7,7 @@ use engine::TableDef;
 use std::sync::Arc;
 
 /// The users' tables, and those of partials, which only TimescaleDB's views show.
-pub(super) fn tables_with_partials(catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
+pub(crate) fn tables_with_partials(catalog: &dyn SystemCatalog) -> Vec<Arc<TableDef>> {
     catalog
         .tables()
         .into_iter()

@@ -24,6 +24,7 @@ mod timescale;
 mod timescaledb_catalog;
 mod views;
 
+pub(super) use continuous::tables_with_partials;
 pub(crate) use functions::{exists as is_function, is_of_single_rows};
 pub(super) use model::{Index, indexes};
 pub(crate) use oids::constraint as constraint_of_key;

@@ -86,6 +86,7 @@ impl SystemCatalog for Tutorial {
         );
         conditions.hypertable = Some(Hypertable {
             integer_now: None,
+            hides_nodes: false,
             further: Vec::new(),
             id: 1,
             time_column: ColumnId(1),
