@@ -1,14 +1,13 @@
-//! `ALTER TABLE … SET (timescaledb.compress …)`: what the options say of a hypertable, in TimescaleDB's words.
+//! What the options of compression, which TimescaleDB now calls the columnstore, say of a hypertable.
 
-use crate::sql::session::{TableOption, fold};
+use super::options::{OptionKey, PREFIX, TimescaleOptions};
+use crate::sql::session::fold;
 use datafusion::sql::sqlparser::ast::{Expr, Ident, OrderByExpr, OrderBySort};
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::Token;
 use engine::{ColumnDef, Compression, Ordering, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
-
-const PREFIX: &str = "timescaledb.";
 
 /// What a statement said; `None`: nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -19,50 +18,34 @@ pub(crate) struct CompressionOptions {
 }
 
 impl CompressionOptions {
-    /// `None` when no option is TimescaleDB's.
+    /// `None` when no option is about compression. A sparse index is only checked: segments have statistics of all columns.
     ///
     /// # Errors
-    /// `22023` for an unknown option or value, `42601` for a list that cannot be read, `42703` for an unknown column.
-    pub(crate) fn parse(table: &TableDef, options: &[TableOption]) -> Result<Option<CompressionOptions>> {
-        let own =
-            options.iter().filter_map(|option| Some((option.name.strip_prefix(PREFIX)?, option.value.as_deref())));
-        let own = own.collect::<Vec<_>>();
-        if own.is_empty() {
-            return Ok(None);
-        }
-        let mut read = CompressionOptions::default();
-        for (name, value) in own {
-            let invalid = || invalid(&format!("invalid value for {PREFIX}{name} '{}'", value.unwrap_or_default()));
-            match name {
-                "compress" => read.enabled = Some(boolean(value).ok_or_else(invalid)?),
-                "compress_segmentby" => read.segment_by = Some(segment_by(table, value.ok_or_else(invalid)?)?),
-                "compress_orderby" => read.order_by = Some(order_by(table, value.ok_or_else(invalid)?)?),
-                "compress_chunk_time_interval" => {
-                    return Err(Error::unsupported("merging chunks (timescaledb.compress_chunk_time_interval)"));
-                }
-                _ => return Err(self::invalid(&format!("unrecognized parameter \"{PREFIX}{name}\""))),
-            }
-        }
-        Ok(Some(read))
+    /// `22023` for an unknown value, `42601` for a list that cannot be read, `42703` for an unknown column.
+    pub(crate) fn parse(table: &TableDef, options: &TimescaleOptions) -> Result<Option<CompressionOptions>> {
+        let read = CompressionOptions {
+            enabled: options.flag(OptionKey::Columnstore)?,
+            segment_by: options.text(OptionKey::SegmentBy)?.map(|text| segment_by(table, text)).transpose()?,
+            order_by: options.text(OptionKey::OrderBy)?.map(|text| order_by(table, text)).transpose()?,
+        };
+        let index = options.text(OptionKey::SparseIndex)?;
+        index.map_or(Ok(()), |text| check_sparse_index(table, text))?;
+        Ok((index.is_some() || read != CompressionOptions::default()).then_some(read))
     }
 
-    /// The hypertable's compression from now on; `None` when it is switched off. What was not said stays as it was, and
-    /// rows within a segment are in the order of time at last.
+    /// The hypertable's compression from now on; `None` when it is switched off. Any setting switches it on. What was not said
+    /// stays as it was, and rows within a segment are in the order of time at last.
     ///
     /// # Errors
-    /// `TS001` for a plain table, `22023` for settings while compression is off, `42701` for a column named twice,
+    /// `TS001` for a plain table, `42701` for a column named twice,
     /// `42883` for a column without an order.
     pub(crate) fn settle(self, table: &TableDef) -> Result<Option<Compression>> {
         let Some(hypertable) = &table.hypertable else {
             let message = format!("table \"{}\" is not a hypertable", table.name);
             return Err(Error::new(SqlState::HYPERTABLE_NOT_EXIST, message));
         };
-        match (self.enabled, &hypertable.compression) {
-            (Some(false), _) => return Ok(None),
-            (None, None) => {
-                return Err(invalid("the option timescaledb.compress must be set to true to enable compression"));
-            }
-            _ => {}
+        if self.enabled == Some(false) {
+            return Ok(None);
         }
         let before = hypertable.compression.clone().unwrap_or(Compression { segment_by: vec![], order_by: vec![] });
         let segment_by = self.segment_by.unwrap_or(before.segment_by);
@@ -109,18 +92,6 @@ fn twice(columns: &[ColumnId]) -> Option<ColumnId> {
     columns.iter().enumerate().find(|(n, column)| columns[..*n].contains(column)).map(|(_, column)| *column)
 }
 
-fn invalid(message: &str) -> Error {
-    Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
-}
-
-pub(crate) fn boolean(value: Option<&str>) -> Option<bool> {
-    match value.map(str::to_ascii_lowercase).as_deref() {
-        None | Some("true" | "t" | "on" | "yes" | "y" | "1") => Some(true),
-        Some("false" | "f" | "off" | "no" | "n" | "0") => Some(false),
-        Some(_) => None,
-    }
-}
-
 /// A comma-separated list to its last character; empty text is an empty list.
 fn list<T>(
     text: &str,
@@ -161,6 +132,27 @@ fn order_by(table: &TableDef, text: &str) -> Result<Vec<Ordering>> {
     items.iter().map(ordering).collect()
 }
 
+/// `minmax(a), bloom(b, c)`.
+fn check_sparse_index(table: &TableDef, text: &str) -> Result<()> {
+    let indexes = list(text, |parser| {
+        let kind = parser.parse_identifier()?;
+        parser.expect_token(&Token::LParen)?;
+        let columns = parser.parse_comma_separated(|parser| parser.parse_identifier())?;
+        parser.expect_token(&Token::RParen)?;
+        Ok((fold(&kind), columns))
+    });
+    let unreadable = |_| Error::new(SqlState::SYNTAX_ERROR, format!("unable to parse sparse index option \"{text}\""));
+    for (kind, columns) in indexes.map_err(unreadable)? {
+        let kind_alone = kind.strip_prefix("compress_").unwrap_or(&kind);
+        if !matches!(kind_alone, "bloom" | "minmax" | "min_max" | "firstlast" | "first_last") {
+            let message = format!("unrecognized sparse index type \"{kind}\"");
+            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+        }
+        columns.iter().try_for_each(|name| column(table, name, "sparse_index").map(drop))?;
+    }
+    Ok(())
+}
+
 fn column<'a>(table: &'a TableDef, name: &Ident, option: &str) -> Result<&'a ColumnDef> {
     let name = fold(name);
     table.column(&name).ok_or_else(|| {
@@ -172,6 +164,7 @@ fn column<'a>(table: &'a TableDef, name: &Ident, option: &str) -> Result<&'a Col
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sql::session::TableOption;
     use engine::{ColumnSource, PgType};
     use proto::TableId;
 
@@ -213,7 +206,9 @@ mod tests {
             name: (*name).to_owned(),
             value: value.map(str::to_owned),
         };
-        CompressionOptions::parse(&table(), &options.iter().map(option).collect::<Vec<_>>())
+        let options = options.iter().map(option).filter(TimescaleOptions::is_one).collect::<Vec<_>>();
+        let allowed = [OptionKey::Columnstore, OptionKey::SegmentBy, OptionKey::OrderBy, OptionKey::SparseIndex];
+        CompressionOptions::parse(&table(), &TimescaleOptions::parse(&options, &allowed)?)
     }
 
     #[test]
@@ -244,6 +239,9 @@ mod tests {
             ("timescaledb.compress_segmentby", Some("nosuch"), "42703"),
             ("timescaledb.compress_orderby", Some("time + 1"), "42601"),
             ("timescaledb.compress_orderby", Some("nosuch"), "42703"),
+            ("timescaledb.sparse_index", Some("device"), "42601"),
+            ("timescaledb.sparse_index", Some("btree(device)"), "22023"),
+            ("timescaledb.sparse_index", Some("bloom(device, nosuch)"), "42703"),
         ] {
             assert_eq!(parse(&[(name, value)]).unwrap_err().code.as_str(), code, "{name} {value:?}");
         }

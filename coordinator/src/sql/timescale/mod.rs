@@ -5,7 +5,8 @@
 //! `hypertable` making and changing hypertables · `chunks` showing and dropping chunks · `sizes`
 //! what they weigh · `compression` its table options · `compress` compressing chunks · `policies` adding and removing
 //! them · `jobs` changing and running jobs · `server` the few functions of PostgreSQL itself that change or ask the
-//! session · `advisory` its locks · `continuous` refreshing continuous aggregates.
+//! session · `advisory` its locks · `continuous` refreshing continuous aggregates · `options` the names of options ·
+//! `new_table` a hypertable from CREATE TABLE · `columnstore` newer names of functions.
 //!
 //! Invariants
 //! - A function only adds changes to the statement's transaction; whatever it did is undone by ROLLBACK. Adding a data
@@ -14,6 +15,7 @@
 mod advisory;
 mod attachment;
 mod chunks;
+mod columnstore;
 mod compress;
 mod compression;
 mod continuous;
@@ -23,7 +25,9 @@ mod hypertable;
 mod jobs;
 mod label;
 mod listing;
+mod new_table;
 mod nodes;
+mod options;
 mod policies;
 mod replicas;
 mod server;
@@ -31,7 +35,9 @@ mod signature;
 mod sizes;
 mod value;
 
-pub(crate) use compression::{CompressionOptions, boolean};
+pub(crate) use compression::CompressionOptions;
 pub(crate) use host::{Host, Known, with_host};
 pub(crate) use label::{AggregateLabel, HypertableLabel};
 pub(crate) use listing::listed;
+pub(crate) use new_table::NewHypertable;
+pub(crate) use options::{OptionKey, TimescaleOptions};

@@ -13,6 +13,7 @@ use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
 const MINUTE_US: i64 = 60_000_000;
+const DAY_US: i64 = 24 * 60 * MINUTE_US;
 
 pub(super) const FUNCTIONS: &[Function] = &[
     scalar(
@@ -146,6 +147,18 @@ pub fn add(host: &mut Host<'_>, args: &Bound<'_>, kind: Kind) -> Result<Vec<Row>
     schedule(host, args, &table, kind.action(age), schedule_interval)
 }
 
+/// The compression policy that comes with a new table: from tomorrow on, once a day, for rows older than one chunk interval.
+pub(super) fn add_default(host: &mut Host<'_>, table: &TableDef, hypertable: &Hypertable) -> Result<()> {
+    let width = hypertable.slicing.width();
+    let age = match is_integer(table, hypertable) {
+        true => Age::Units(width),
+        false => Age::OfRows(Span { months: 0, days: (width / DAY_US) as i32, micros: width % DAY_US }),
+    };
+    let next_start_us = Some(host.session.times()?.now_us.saturating_add(DAY_US));
+    let job = new_job(host, table, Action::Compression(age), Span { days: 1, ..Span::default() });
+    host.change(CatalogChange::AddJob(Job { next_start_us, ..job }))
+}
+
 /// # Errors
 /// `0A000` for partials, whose chunks are not made in the order of their rows.
 pub(super) fn check_age(host: &mut Host<'_>, table: &TableDef, age: Age) -> Result<()> {
@@ -216,15 +229,28 @@ fn schedule(
     schedule_interval: Span,
 ) -> Result<Vec<Row>> {
     check_interval(schedule_interval)?;
+    let context = host.session.times()?;
+    let initial_start_us = instant(args.argument("initial_start"), &context)?;
+    let job = Job {
+        fixed_schedule: initial_start_us.is_some(),
+        initial_start_us,
+        time_zone: time_zone(args)?,
+        next_start_us: initial_start_us,
+        ..new_job(host, table, action, schedule_interval)
+    };
+    let id = job.id;
+    host.change(CatalogChange::AddJob(job))?;
+    Ok(vec![vec![Value::Int(id.into())]])
+}
+
+/// One that is due at once.
+fn new_job(host: &Host<'_>, table: &TableDef, action: Action, schedule_interval: Span) -> Job {
     let (max_runtime, retry_period) = match action {
         Action::Retention(_) => (Span::of_micros(5 * MINUTE_US), Span::of_micros(5 * MINUTE_US)),
         Action::Compression(_) => (Span::default(), Span::of_micros(60 * MINUTE_US)),
         _ => (Span::default(), schedule_interval),
     };
-    let context = host.session.times()?;
-    let initial_start_us = instant(args.argument("initial_start"), &context)?;
-    let time_zone = time_zone(args)?;
-    let job = Job {
+    Job {
         id: host.session.cluster().new_job_id(),
         table: Some(table.id),
         action,
@@ -233,14 +259,11 @@ fn schedule(
         max_retries: -1,
         retry_period,
         scheduled: true,
-        fixed_schedule: initial_start_us.is_some(),
-        initial_start_us,
-        time_zone,
-        next_start_us: initial_start_us,
-    };
-    let id = job.id;
-    host.change(CatalogChange::AddJob(job))?;
-    Ok(vec![vec![Value::Int(id.into())]])
+        fixed_schedule: false,
+        initial_start_us: None,
+        time_zone: None,
+        next_start_us: None,
+    }
 }
 
 fn policy_table(host: &mut Host<'_>, name: Option<&str>) -> Result<(Arc<TableDef>, Hypertable)> {

@@ -9,12 +9,22 @@ use super::{foreign_keys, keys, object_name, skip_or};
 use crate::cluster::catalog::{CatalogChange, Relation, errors};
 use crate::sql::session::Session;
 use crate::sql::session::parse::{TableOption, fold};
-use crate::sql::timescale::CompressionOptions;
+use crate::sql::timescale::{CompressionOptions, OptionKey, TimescaleOptions};
 use datafusion::sql::sqlparser::ast::{
     AlterTable, AlterTableOperation, DropBehavior, Ident, Owner, RenameTableNameKind, TableConstraint,
 };
 use engine::{CheckDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
+
+/// TimescaleDB's options in `ALTER TABLE … SET (…)`.
+const ALTERABLE: &[OptionKey] = &[
+    OptionKey::ChunkInterval,
+    OptionKey::Columnstore,
+    OptionKey::SegmentBy,
+    OptionKey::OrderBy,
+    OptionKey::SparseIndex,
+    OptionKey::CompressChunkInterval,
+];
 
 pub async fn alter(session: &mut Session, alter: &AlterTable) -> Result<&'static str> {
     session.check_writable("ALTER TABLE")?;
@@ -210,7 +220,7 @@ pub async fn refuse_violating(session: &mut Session, table: &TableDef, check: &C
     checks::refuse_rows(session, table, &format!("NOT ({})", check.condition), error).await
 }
 
-/// `ALTER TABLE … SET (…)`: TimescaleDB's compression options. PostgreSQL's storage parameters are accepted without effect.
+/// `ALTER TABLE … SET (…)`: TimescaleDB's options. PostgreSQL's storage parameters are accepted without effect.
 pub async fn set_options(
     session: &mut Session,
     name: &(Option<String>, String),
@@ -222,12 +232,23 @@ pub async fn set_options(
     if options.iter().all(|option| is_storage_parameter(&option.name)) {
         return Ok("ALTER TABLE");
     }
-    let Some(options) = CompressionOptions::parse(&table, options)? else {
+    if !options.iter().any(TimescaleOptions::is_one) {
         let names = options.iter().map(|option| option.name.as_str()).collect::<Vec<_>>().join(", ");
         return Err(unserved(&format!("ALTER TABLE … SET ({names})")));
+    }
+    let options = TimescaleOptions::parse(options.iter().filter(|option| TimescaleOptions::is_one(option)), ALTERABLE)?;
+    let compression = CompressionOptions::parse(&table, &options)?;
+    let Some((_, time)) = table.time_column() else {
+        let message = format!("table \"{}\" is not a hypertable", table.name);
+        return Err(Error::new(SqlState::HYPERTABLE_NOT_EXIST, message));
     };
-    let compression = options.settle(&table)?;
-    session.change(CatalogChange::SetCompression { table: table.id, compression }).await?;
+    if let Some(slicing) = options.slicing(&time.ty)? {
+        session.change(CatalogChange::SetSlicing { table: table.id, slicing }).await?;
+    }
+    if let Some(compression) = compression {
+        let compression = compression.settle(&table)?;
+        session.change(CatalogChange::SetCompression { table: table.id, compression }).await?;
+    }
     Ok("ALTER TABLE")
 }
 

@@ -8,7 +8,7 @@ use crate::sql::session::query::{self, QueryPlan};
 use crate::sql::session::relations::{Own, bound_name};
 use crate::sql::session::write::parsed_query;
 use crate::sql::session::{Session, TableOption, temporary};
-use crate::sql::timescale::boolean;
+use crate::sql::timescale::{OptionKey, TimescaleOptions};
 use arrow::array::new_null_array;
 use datafusion::sql::sqlparser::ast::{CreateView, Statement};
 use engine::continuous::{ContinuousDef, Coverage};
@@ -22,37 +22,53 @@ use proto::{ColumnId, CommitSeq, Error, Result, SqlState, TableId, TimeRanges, T
 const SLICES_FACTOR: i64 = 10;
 const START_COLUMN: ColumnId = ColumnId(Layout::START as u32 + 1);
 
+const ALLOWED: &[OptionKey] = &[
+    OptionKey::Continuous,
+    OptionKey::MaterializedOnly,
+    OptionKey::GroupIndexes,
+    OptionKey::Finalized,
+    OptionKey::ChunkInterval,
+    OptionKey::Columnstore,
+    OptionKey::SegmentBy,
+    OptionKey::OrderBy,
+    OptionKey::CompressChunkInterval,
+];
+
 /// What `WITH (timescaledb.…)` says.
 #[derive(Default)]
 pub struct Options {
     pub continuous: Option<bool>,
     pub materialized_only: Option<bool>,
     compress: Option<bool>,
+    /// For `chunk_interval`, whose meaning depends on the type of the bucket.
+    given: TimescaleOptions,
 }
 
 impl Options {
     /// # Errors
     /// `22023` for an unknown option or value.
     pub fn parse(options: &[TableOption]) -> Result<Options> {
-        let (mut read, mut ignored) = (Options::default(), None);
-        let invalid = |text| Error::new(SqlState::INVALID_PARAMETER_VALUE, text);
-        for TableOption { name, value } in options {
-            let flag = match name.strip_prefix("timescaledb.") {
-                Some("continuous") => &mut read.continuous,
-                Some("materialized_only") => &mut read.materialized_only,
-                Some("compress") => &mut read.compress,
-                Some("create_group_indexes" | "finalized") => &mut ignored,
-                // Partials are sorted by their keys.
-                Some("compress_segmentby" | "compress_orderby") => continue,
-                _ => return Err(invalid(format!("unrecognized parameter \"{name}\""))),
-            };
-            let value = value.as_deref();
-            *flag = Some(
-                boolean(value)
-                    .ok_or_else(|| invalid(format!("invalid value for {name} '{}'", value.unwrap_or_default())))?,
-            );
+        let given = TimescaleOptions::parse(options, ALLOWED)?;
+        for without_effect in [OptionKey::GroupIndexes, OptionKey::Finalized] {
+            given.flag(without_effect)?;
         }
-        Ok(read)
+        // Partials are sorted by their keys whatever these say, but they switch compression on.
+        let has_order = given.text(OptionKey::SegmentBy)?.or(given.text(OptionKey::OrderBy)?).is_some();
+        Ok(Options {
+            continuous: given.flag(OptionKey::Continuous)?,
+            materialized_only: given.flag(OptionKey::MaterializedOnly)?,
+            compress: given.flag(OptionKey::Columnstore)?.or(has_order.then_some(true)),
+            given,
+        })
+    }
+
+    /// Sets what they say of the table of partials.
+    fn apply(&self, table: &mut TableDef, layout: &Layout) -> Result<()> {
+        set_compression(table, layout, self.compress);
+        if let Some(slicing) = self.given.slicing(&layout.columns[Layout::START].1)? {
+            table.hypertable.iter_mut().for_each(|own| own.slicing = slicing);
+        }
+        Ok(())
     }
 }
 
@@ -215,7 +231,7 @@ async fn make(
         catalog.table_by_id(lower.map_or(source.id(), |lower| lower.hypertable)).expect("a view keeps what it reads");
     let mut table = partials_table(session, &layout, hypertable, former.as_ref().map(|former| &*former.partials.table));
     owner.clone_into(&mut table.owner);
-    set_compression(&mut table, &layout, options.compress);
+    options.apply(&mut table, &layout)?;
     let aggregate = ContinuousDef {
         view,
         source: source.id(),
@@ -338,7 +354,7 @@ pub async fn alter(
     let layout =
         Layout::of_view(aggregate.view, aggregate.source, &aggregate.reading, &query::surroundings(session).await?.1)?;
     let mut table = TableDef::clone(now.partials_of(&aggregate));
-    set_compression(&mut table, &layout, options.compress);
+    options.apply(&mut table, &layout)?;
     let compression = table.hypertable.as_ref().and_then(|own| own.compression.clone());
     session.change(CatalogChange::SetCompression { table: table.id, compression }).await?;
     aggregate.materialized_only = options.materialized_only.unwrap_or(aggregate.materialized_only);

@@ -7,10 +7,11 @@ use crate::cluster::catalog::{CatalogChange, CatalogState, Privilege, Relation, 
 use crate::service::{Notice, Outcome};
 use crate::sql::session::Session;
 use crate::sql::session::dispatch::{done, rows_of_any};
-use crate::sql::session::parse::{Copied, LikeTable};
+use crate::sql::session::parse::{Copied, LikeTable, TableOption};
 use crate::sql::session::query;
 use crate::sql::session::temporary;
 use crate::sql::session::write::{Shape, parsed_expr};
+use crate::sql::timescale::{Host, NewHypertable, with_host};
 use datafusion::sql::sqlparser::ast::{
     CascadeOption, CreateTable, OnCommit, Statement, Truncate, TruncateIdentityOption,
 };
@@ -25,6 +26,11 @@ const COLUMNS_COUNT_MAX: usize = 1600;
 pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outcome> {
     session.check_writable("CREATE TABLE")?;
     refuse_unserved(session, create).await?;
+    let hypertable = NewHypertable::parse(&TableOption::of_new_table(&create.table_options))?;
+    if hypertable.is_some() && create.query.is_some() {
+        return Err(unserved("CREATE TABLE AS with timescaledb.hypertable")
+            .hint("Create the hypertable first, and fill it with INSERT … SELECT."));
+    }
     let (schema, name) = object_name(&create.name);
     let is_temporary = create.temporary || temporary::is_named(schema.as_deref());
     let schema = match is_temporary {
@@ -90,6 +96,9 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
     add(session, &table, sequences).await?;
     for key in known.foreign_keys {
         session.change(CatalogChange::AddForeignKey { table: table.id, key }).await?;
+    }
+    if let Some(hypertable) = &hypertable {
+        Box::pin(with_host(session, |_, host: &mut Host<'_>| hypertable.make(host, &table))).await?;
     }
     if let Some(on_commit @ (OnCommit::Drop | OnCommit::DeleteRows)) = create.on_commit {
         temporary::remember(session, table.id, on_commit);

@@ -23,6 +23,7 @@ pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>>
     let (of_role, of_function) = (defines("ROLE") || defines("USER"), defines("FUNCTION") && begins(&["CREATE"]));
     let is_create = begins(&["CREATE"]);
     let of_view = is_create && (1..6).any(|next| Words { tokens, next }.take("VIEW"));
+    let of_table = is_create && (1..4).any(|next| Words { tokens, next }.take("TABLE"));
     // Else VARIADIC is the mode of an argument.
     let has_calls = !["FUNCTION", "PROCEDURE"].into_iter().any(|kind| defines(kind) || begins(&["DROP", kind]));
     let (mut written, mut copied, mut depth) = (None::<Vec<TokenWithSpan>>, 0, 0);
@@ -42,6 +43,7 @@ pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>>
                 Keyword::VARIADIC if has_calls => variadic(Words { ..words }, &mut words),
                 Keyword::GROUP => grouping::spelled_out(&mut words),
                 Keyword::RECURSIVE if of_view => recursive_view(&mut words),
+                Keyword::WITH if of_table && depth == 0 => super::options::with_clause(&mut words),
                 Keyword::WITH if of_view && depth == 0 => view_options(&mut words),
                 Keyword::AS if !is_create && start > 0 && tokens[start - 1].token == Token::RParen => {
                     columns_alone(&mut words)

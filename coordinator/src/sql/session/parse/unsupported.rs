@@ -42,7 +42,7 @@ fn of_object(mut words: Words<'_>) -> Option<Error> {
     Some(Error::unsupported(format!("{verb} {kind}")))
 }
 
-/// `CREATE TABLE … WITH (tsdb.hypertable)`: the error for a name with a dot, which is an extension's.
+/// `CREATE INDEX … WITH (other.option)`: the error for a name with a dot, which is an extension's.
 fn unknown_namespace(tokens: &[&TokenWithSpan]) -> Option<Error> {
     if !(Words { tokens, next: 0 }).take("CREATE") {
         return None;
