@@ -74,6 +74,14 @@ pub fn describe(statement: &Statement, host: &dyn Functions, param_types: &[PgTy
     Ok(Description { columns, params: binder.into_params() })
 }
 
+/// The `CALL` of one of the session's functions as a query, which can have parameters. `None` for any other statement.
+pub fn call_as_query(statement: &Statement, host: &dyn Functions) -> Option<Statement> {
+    let Statement::Call(function) = statement else { return None };
+    let name = crate::sql::session::fold(function.name.0.last()?.as_ident()?);
+    host.signature(None, &name)?;
+    Some(Statement::Query(Box::new(fold::select_of(ast::Expr::Function(function.clone())))))
+}
+
 /// Runs a statement that `handles` accepts. `CALL` gives no rows. `param_types` are those of the description; values sent
 /// as text are read as them.
 ///

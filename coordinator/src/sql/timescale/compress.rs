@@ -16,10 +16,43 @@ use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub(super) const HYPERTABLE_STATS: &[(&str, PgType)] = &[
+    ("total_chunks", PgType::Int8),
+    ("number_compressed_chunks", PgType::Int8),
+    ("before_compression_table_bytes", PgType::Int8),
+    ("before_compression_index_bytes", PgType::Int8),
+    ("before_compression_toast_bytes", PgType::Int8),
+    ("before_compression_total_bytes", PgType::Int8),
+    ("after_compression_table_bytes", PgType::Int8),
+    ("after_compression_index_bytes", PgType::Int8),
+    ("after_compression_toast_bytes", PgType::Int8),
+    ("after_compression_total_bytes", PgType::Int8),
+    ("node_name", PgType::Name),
+];
+
+pub(super) const CHUNK_STATS: &[(&str, PgType)] = &[
+    ("chunk_schema", PgType::Name),
+    ("chunk_name", PgType::Name),
+    ("compression_status", PgType::Text),
+    ("before_compression_table_bytes", PgType::Int8),
+    ("before_compression_index_bytes", PgType::Int8),
+    ("before_compression_toast_bytes", PgType::Int8),
+    ("before_compression_total_bytes", PgType::Int8),
+    ("after_compression_table_bytes", PgType::Int8),
+    ("after_compression_index_bytes", PgType::Int8),
+    ("after_compression_toast_bytes", PgType::Int8),
+    ("after_compression_total_bytes", PgType::Int8),
+    ("node_name", PgType::Name),
+];
+
 pub(super) const FUNCTIONS: &[Function] = &[
     scalar(
         "compress_chunk",
-        &[need("uncompressed_chunk", "regclass"), may("if_not_compressed", "boolean", "true")],
+        &[
+            need("uncompressed_chunk", "regclass"),
+            may("if_not_compressed", "boolean", "true"),
+            may("recompress", "boolean", "false"),
+        ],
         &[("compress_chunk", PgType::Regclass)],
     ),
     scalar(
@@ -27,41 +60,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &[need("uncompressed_chunk", "regclass"), may("if_compressed", "boolean", "true")],
         &[("decompress_chunk", PgType::Regclass)],
     ),
-    rows(
-        "hypertable_compression_stats",
-        &[need("hypertable", "regclass")],
-        &[
-            ("total_chunks", PgType::Int8),
-            ("number_compressed_chunks", PgType::Int8),
-            ("before_compression_table_bytes", PgType::Int8),
-            ("before_compression_index_bytes", PgType::Int8),
-            ("before_compression_toast_bytes", PgType::Int8),
-            ("before_compression_total_bytes", PgType::Int8),
-            ("after_compression_table_bytes", PgType::Int8),
-            ("after_compression_index_bytes", PgType::Int8),
-            ("after_compression_toast_bytes", PgType::Int8),
-            ("after_compression_total_bytes", PgType::Int8),
-            ("node_name", PgType::Name),
-        ],
-    ),
-    rows(
-        "chunk_compression_stats",
-        &[need("hypertable", "regclass")],
-        &[
-            ("chunk_schema", PgType::Name),
-            ("chunk_name", PgType::Name),
-            ("compression_status", PgType::Text),
-            ("before_compression_table_bytes", PgType::Int8),
-            ("before_compression_index_bytes", PgType::Int8),
-            ("before_compression_toast_bytes", PgType::Int8),
-            ("before_compression_total_bytes", PgType::Int8),
-            ("after_compression_table_bytes", PgType::Int8),
-            ("after_compression_index_bytes", PgType::Int8),
-            ("after_compression_toast_bytes", PgType::Int8),
-            ("after_compression_total_bytes", PgType::Int8),
-            ("node_name", PgType::Name),
-        ],
-    ),
+    rows("hypertable_compression_stats", &[need("hypertable", "regclass")], HYPERTABLE_STATS),
+    rows("chunk_compression_stats", &[need("hypertable", "regclass")], CHUNK_STATS),
 ];
 
 /// A chunk that is compressed already is sealed again: rows may have come since, or the order is another.
@@ -70,7 +70,7 @@ pub fn compress(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     host.check_owner(&table)?;
     check_enabled(&table, &hypertable)?;
     let name = chunk.name(&hypertable);
-    if chunk.compressed {
+    if chunk.compressed && !args.bool("recompress", false) {
         let message = format!("chunk \"{name}\" is already compressed");
         if !args.bool("if_not_compressed", true) {
             return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));

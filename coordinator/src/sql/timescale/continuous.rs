@@ -19,6 +19,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
             need("window_start", "\"any\""),
             need("window_end", "\"any\""),
             may("force", "boolean", "false"),
+            // No effect: it would set the size and order of a refresh's steps.
+            may("options", "jsonb", "NULL::jsonb"),
         ],
         &[("refresh_continuous_aggregate", PgType::Void)],
     ),

@@ -3,7 +3,9 @@
 
 use super::policies::{self, Kind};
 use super::signature::{self, Bound};
-use super::{advisory, attachment, chunks, compress, dimensions, hypertable, jobs, nodes, replicas, server, sizes};
+use super::{
+    advisory, attachment, chunks, columnstore, compress, dimensions, hypertable, jobs, nodes, replicas, server, sizes,
+};
 use crate::cluster::catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef};
 use crate::cluster::txn::ReplicaGoal;
 use crate::service::Notice;
@@ -19,6 +21,7 @@ const OF_SIZES: &[&str] = &[
     "hypertable_size",
     "hypertable_index_size",
     "hypertable_detailed_size",
+    "hypertable_approximate_detailed_size",
     "chunks_detailed_size",
     "hypertable_compression_stats",
     "chunk_compression_stats",
@@ -73,10 +76,10 @@ impl Functions for Host<'_> {
         if signature::is_refused(name) {
             return Err(Error::unsupported(format!("function {name}")));
         }
-        let Some(function) = signature::find(name) else {
+        let Some((called, function)) = signature::find(name).zip(signature::find(columnstore::served_by(name))) else {
             return Err(Error::internal(format!("function {name} has no signature")));
         };
-        let bound = signature::bind(function, args)?;
+        let bound = signature::bind(called, args)?.given_to(function);
         let mut nothing = |relation: &Value| match relation {
             Value::Null => true,
             // The OID of no table.
@@ -85,12 +88,15 @@ impl Functions for Host<'_> {
             }),
             _ => false,
         };
-        if OF_SIZES.contains(&name)
+        if OF_SIZES.contains(&function.name)
             && function.params.first().is_some_and(|relation| nothing(bound.value(relation.name)))
         {
             return Ok(if function.set { Vec::new() } else { vec![vec![Value::Null]] });
         }
-        self.dispatch(name, &bound)
+        let rows = self.dispatch(function.name, &bound)?;
+        // An alias may be a procedure, which returns nothing of what its function does.
+        let is_procedure = called.name != function.name && matches!(called.columns, [(_, PgType::Void)]);
+        Ok(if is_procedure { vec![signature::void()] } else { rows })
     }
 }
 
@@ -128,6 +134,8 @@ impl Host<'_> {
             "decompress_chunk" => compress::decompress(self, args),
             "hypertable_compression_stats" => compress::hypertable_stats(self, args),
             "chunk_compression_stats" => compress::chunk_stats(self, args),
+            "enable_chunk_skipping" => columnstore::enable_skipping(self, args),
+            "disable_chunk_skipping" => columnstore::disable_skipping(self, args),
             "add_retention_policy" => policies::add(self, args, Kind::Retention),
             "remove_retention_policy" => policies::remove_retention(self, args),
             "add_compression_policy" => policies::add(self, args, Kind::Compression),
@@ -143,6 +151,7 @@ impl Host<'_> {
             "hypertable_size" => sizes::hypertable(self, args),
             "hypertable_index_size" => sizes::index(),
             "hypertable_detailed_size" => sizes::detailed(self, args),
+            "hypertable_approximate_detailed_size" => sizes::approximate_detailed(self, args),
             "hypertable_data_node_relation_size" => sizes::by_node(self, args),
             "chunks_detailed_size" => sizes::chunks(self, args),
             "approximate_row_count" => sizes::rows(self, args),
@@ -258,13 +267,14 @@ impl Host<'_> {
         let catalog = self.catalog();
         let name = name.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "chunk cannot be NULL"))?;
         let (schema, chunk) = qualified_name(name)?;
+        let schemas = schema.map_or_else(|| self.session.search_path(), |schema| vec![schema]);
         let database = self.session.database();
         let found = catalog.tables().filter(|table| table.database == database).find_map(|table| {
             let hypertable = table.hypertable.as_ref()?;
             let number = chunk.strip_prefix(&hypertable.chunk_prefix)?.strip_prefix('_')?.strip_suffix("_chunk")?;
             let id = ChunkId(number.parse().ok()?);
             let chunk = catalog.chunks(table.id).get(id)?;
-            let named = schema.as_ref() == Some(&hypertable.chunk_schema);
+            let named = schemas.contains(&hypertable.chunk_schema);
             named.then(|| (table.clone(), hypertable.clone(), chunk.clone()))
         });
         match found {

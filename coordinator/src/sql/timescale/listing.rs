@@ -25,6 +25,16 @@ const UNLISTED: &[&str] = &[
     "verify_replicas",
 ];
 
+const PROCEDURES: &[&str] = &[
+    "distributed_exec",
+    "run_job",
+    "refresh_continuous_aggregate",
+    "add_columnstore_policy",
+    "remove_columnstore_policy",
+    "convert_to_columnstore",
+    "convert_to_rowstore",
+];
+
 /// `(name, result, kind, arguments as name, type and default)` of what the engine computes.
 type Computed = (&'static str, &'static str, char, Arguments);
 
@@ -171,7 +181,7 @@ fn of_signature(function: &Function) -> ListedFunction {
     let columns = function.columns.iter().map(|(name, ty)| format!("{name} {ty}")).collect::<Vec<_>>();
     let table = columns.len() > 1;
     let result = match function.columns {
-        _ if matches!(function.name, "distributed_exec" | "run_job" | "refresh_continuous_aggregate") => String::new(),
+        _ if PROCEDURES.contains(&function.name) => String::new(),
         [(_, ty)] if function.set => format!("SETOF {ty}"),
         [(_, ty)] => ty.to_string(),
         _ => format!("TABLE({})", columns.join(", ")),

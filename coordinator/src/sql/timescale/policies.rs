@@ -62,6 +62,11 @@ pub(super) const FUNCTIONS: &[Function] = &[
             may("if_not_exists", "boolean", "false"),
             may("initial_start", "timestamp with time zone", "NULL::timestamp with time zone"),
             may("timezone", "text", "NULL::text"),
+            // These have no effect: nothing is tiered, and a refresh chooses its own steps, the newest first.
+            may("include_tiered_data", "boolean", "NULL::boolean"),
+            may("buckets_per_batch", "integer", "NULL::integer"),
+            may("max_batches_per_execution", "integer", "NULL::integer"),
+            may("refresh_newest_first", "boolean", "NULL::boolean"),
         ],
         &[("add_continuous_aggregate_policy", PgType::Int4)],
     ),

@@ -1,6 +1,6 @@
 //! Which functions there are: their arguments with defaults, and what they return.
 
-use super::{advisory, attachment, compress, jobs, policies, replicas};
+use super::{advisory, attachment, columnstore, compress, jobs, policies, replicas};
 use crate::sql::pgcatalog::{Argument, Row, Signature, Value};
 use engine::PgType;
 use engine::types::parse_float8;
@@ -211,6 +211,7 @@ const FUNCTIONS: &[Function] = &[
     scalar("hypertable_size", &[need("hypertable", "regclass")], &[("hypertable_size", PgType::Int8)]),
     scalar("hypertable_index_size", &[need("index_name", "regclass")], &[("hypertable_index_size", PgType::Int8)]),
     rows("hypertable_detailed_size", &[need("hypertable", "regclass")], NODE_SIZES),
+    rows("hypertable_approximate_detailed_size", &[need("relation", "regclass")], NODE_SIZES.split_at(4).0),
     rows(
         "hypertable_data_node_relation_size",
         &[need("main_table", "regclass")],
@@ -276,6 +277,7 @@ pub fn functions() -> impl Iterator<Item = &'static Function> {
         .iter()
         .chain(advisory::FUNCTIONS)
         .chain(compress::FUNCTIONS)
+        .chain(columnstore::FUNCTIONS)
         .chain(policies::FUNCTIONS)
         .chain(jobs::FUNCTIONS)
         .chain(super::continuous::FUNCTIONS)
@@ -301,6 +303,7 @@ const READERS: &[&str] = &[
     "hypertable_size",
     "hypertable_index_size",
     "hypertable_detailed_size",
+    "hypertable_approximate_detailed_size",
     "hypertable_data_node_relation_size",
     "hypertable_compression_stats",
     "chunk_compression_stats",
@@ -318,7 +321,11 @@ pub fn signature(name: &str) -> Option<Signature> {
     }
     let function = find(name)?;
     let columns = function.columns.iter().map(|(name, ty)| ((*name).to_owned(), ty.clone())).collect();
-    Some(Signature { columns, set: function.set, changes: !READERS.contains(&name) && !advisory::is_one(name) })
+    Some(Signature {
+        columns,
+        set: function.set,
+        changes: !READERS.contains(&columnstore::served_by(name)) && !advisory::is_one(name),
+    })
 }
 
 /// Arguments by parameter name; a parameter not given is NULL.
@@ -362,6 +369,11 @@ fn no_such(function: &Function, args: &[Argument]) -> Error {
 }
 
 impl<'a> Bound<'a> {
+    /// The arguments of an alias as those of the function that serves it.
+    pub fn given_to(self, function: &'static Function) -> Bound<'a> {
+        Bound { function, ..self }
+    }
+
     pub fn argument(&self, name: &str) -> Option<&'a Argument> {
         let position = self.function.params.iter().position(|param| param.name == name);
         self.values[position.expect("a parameter of this function")]

@@ -72,6 +72,12 @@ pub fn detailed(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     Ok(rows.map(|(bytes, node)| four(bytes).into_iter().chain([node]).collect()).collect())
 }
 
+/// One row without a node, whatever the hypertable. It is as exact as the others.
+pub fn approximate_detailed(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    let chunks = chunks_of(host, args.text("relation"))?;
+    Ok(vec![Vec::from(four(total_bytes(host, &chunks)))])
+}
+
 /// The beta's form: sizes as text, NULL where there is nothing.
 pub fn by_node(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     let name = args.text("main_table");

@@ -1,11 +1,12 @@
-//! TimescaleDB's views, in their 2.13 shape and, where the tutorial asks for it, in that of the 2.0 betas.
+//! TimescaleDB's views, in their 2.13 shape with later columns at the end and, where the tutorial asks for it, in that of the 2.0 betas.
 
 use super::continuous::tables_with_partials;
 use crate::sql::pgcatalog::functions::objects::size_pretty;
+use crate::sql::pgcatalog::functions::quote_ident;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::{Bytes, DataNodeServer, SystemCatalog};
 use crate::sql::pgcatalog::value::{Interval, Row, Value};
-use engine::{ColumnDef, Hypertable, Ordering, Partitioning, PgType, TableDef};
+use engine::{ColumnDef, Compression, Hypertable, Ordering, Partitioning, PgType, TableDef};
 use proto::ColumnId;
 use std::sync::Arc;
 
@@ -23,6 +24,12 @@ pub(super) fn rows(schema: &str, name: &str, fill: &Filler, catalog: &dyn System
         ("timescaledb_information", "chunks") => chunks(fill, catalog),
         ("timescaledb_information", "dimensions") => dimensions(fill, catalog),
         ("timescaledb_information", "compression_settings") => compression_settings(fill, catalog),
+        ("timescaledb_information", "hypertable_compression_settings" | "hypertable_columnstore_settings") => {
+            hypertable_settings(fill, catalog)
+        }
+        ("timescaledb_information", "chunk_compression_settings" | "chunk_columnstore_settings") => {
+            chunk_settings(fill, catalog)
+        }
         ("timescaledb_information", "jobs") => super::jobs::jobs(fill, catalog),
         ("timescaledb_information", "job_stats") => super::jobs::job_stats(fill, catalog),
         ("seriatim_information", "replicas") => replicas(fill, catalog),
@@ -87,7 +94,7 @@ fn names<S: AsRef<str>>(names: impl IntoIterator<Item = S>) -> Value {
 
 fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = hypertables_of(catalog).into_iter().map(|(table, hypertable)| {
-        let distributed = hypertable.distributed;
+        let (distributed, time) = (hypertable.distributed, time_column(&table, &hypertable));
         let nodes = names(hypertable.data_nodes.iter().map(|node| node.as_str()));
         fill.row([
             ("hypertable_schema", Value::text(&table.schema)),
@@ -102,6 +109,8 @@ fn hypertables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 if distributed { Value::Int(hypertable.replication_factor as i64) } else { Value::Null },
             ),
             ("data_nodes", if distributed { nodes } else { Value::Null }),
+            ("primary_dimension", Value::opt_text(time.map(|time| &time.name))),
+            ("primary_dimension_type", time.map_or(Value::Null, |time| Value::Int(time.ty.oid() as i64))),
         ])
     });
     rows.collect()
@@ -257,6 +266,61 @@ fn compression_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
         }
     }
     rows
+}
+
+/// A row for each hypertable, also for those without compression.
+fn hypertable_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let listed = catalog.tables().iter().map(|table| table.id).collect::<Vec<_>>();
+    let rows = hypertables_among(tables_with_partials(catalog)).into_iter().map(|(table, hypertable)| {
+        let [segment_by, order_by] = settings(&table, hypertable.compression.as_ref());
+        let relation = regclass(listed.contains(&table.id), table.id.0, &table.schema, &table.name);
+        fill.row([("hypertable", relation), ("segmentby", segment_by), ("orderby", order_by)])
+    });
+    rows.collect()
+}
+
+/// A row for each compressed chunk, with the settings that its hypertable has now.
+fn chunk_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let listed = catalog.tables().iter().map(|table| table.id).collect::<Vec<_>>();
+    let mut rows = Vec::new();
+    for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
+        let [segment_by, order_by] = settings(&table, hypertable.compression.as_ref());
+        for chunk in catalog.chunks(table.id).into_iter().filter(|chunk| chunk.compressed) {
+            let (oid, name) = (super::oids::chunk(chunk.id), chunk.name(&hypertable));
+            rows.push(fill.row([
+                ("hypertable", regclass(listed.contains(&table.id), table.id.0, &table.schema, &table.name)),
+                ("chunk", regclass(listed.contains(&table.id), oid, &hypertable.chunk_schema, &name)),
+                ("segmentby", segment_by.clone()),
+                ("orderby", order_by.clone()),
+            ]));
+        }
+    }
+    rows
+}
+
+/// The table or one of its chunks. Partials are not in `pg_class`, so they are given by name.
+fn regclass(is_listed: bool, oid: u32, schema: &str, name: &str) -> Value {
+    if is_listed { Value::Int(i64::from(oid)) } else { Value::text(format!("{schema}.{name}")) }
+}
+
+/// The columns `segmentby` and `orderby`.
+fn settings(table: &TableDef, compression: Option<&Compression>) -> [Value; 2] {
+    let Some(compression) = compression else { return [Value::Null, Value::Null] };
+    let name = |id: ColumnId| table.column_by_id(id).map_or("", |column| &column.name);
+    let ordering = |by: &Ordering| {
+        let options = match (by.descending, by.nulls_first) {
+            (false, false) => "",
+            (false, true) => " NULLS FIRST",
+            (true, true) => " DESC",
+            (true, false) => " DESC NULLS LAST",
+        };
+        format!("{}{options}", quote_ident(name(by.column)))
+    };
+    let lists: [Vec<String>; 2] = [
+        compression.segment_by.iter().map(|id| name(*id).to_owned()).collect(),
+        compression.order_by.iter().map(ordering).collect(),
+    ];
+    lists.map(|list| if list.is_empty() { Value::Null } else { Value::text(list.join(",")) })
 }
 
 /// Whole days as days, the rest as hours.

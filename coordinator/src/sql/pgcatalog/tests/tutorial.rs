@@ -17,8 +17,8 @@ fn timescaledb_views_show_the_tutorial() {
         run_lines(&catalog, "SELECT * FROM timescaledb_information.hypertables"),
         [
             "hypertable_schema|hypertable_name|owner|num_dimensions|num_chunks|compression_enabled|is_distributed|\
-             replication_factor|data_nodes|tablespaces",
-            "public|conditions|testuser|2|12|f|t|1|{dn1,dn2}|<NULL>",
+             replication_factor|data_nodes|tablespaces|primary_dimension|primary_dimension_type",
+            "public|conditions|testuser|2|12|f|t|1|{dn1,dn2}|<NULL>|time|timestamp with time zone",
         ]
     );
     let chunks = "SELECT chunk_name, range_start, range_end, data_nodes FROM timescaledb_information.chunks ORDER BY 1";

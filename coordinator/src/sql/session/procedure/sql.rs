@@ -3,6 +3,7 @@
 use super::records::{Record, spell_out};
 use super::rows::FunctionRows;
 use crate::service::{Outcome, OutputColumn, Prepared, Statement as Text};
+use crate::sql::pgcatalog::call_as_query;
 use crate::sql::session::Session;
 use crate::sql::session::define::object_name;
 use crate::sql::session::dispatch::{self, Typed};
@@ -10,6 +11,7 @@ use crate::sql::session::expression::keep_argument_names;
 use crate::sql::session::own_functions::Parameters;
 use crate::sql::session::parse::procedure::Query;
 use crate::sql::session::parse::{Command, Parsed, fold, parse};
+use crate::sql::timescale::Known;
 use arrow::array::{ArrayRef, RecordBatch};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{Expr, Statement, TableFactor, Value, Visitor, VisitorMut};
@@ -128,6 +130,10 @@ pub async fn run_sql(session: &mut Session, scope: &mut Scope, sql: &str) -> Res
             | Statement::Delete(_)
             | Statement::Merge(_)),
         ) => statement.clone(),
+        Command::Sql(call) if !calls_user_routine(session, call).await => match call_as_query(call, &Known) {
+            Some(query) => query,
+            None => return execute(session, parsed, Vec::new()).await,
+        },
         // Definitions have no parameters.
         _ => return execute(session, parsed, Vec::new()).await,
     };
@@ -164,6 +170,13 @@ pub async fn run_sql(session: &mut Session, scope: &mut Scope, sql: &str) -> Res
     }
     let params = found.into_iter().map(|(_, variable)| (variable.ty, variable.value)).collect();
     execute(session, Parsed { command: Command::Sql(statement), ..parsed }, params).await
+}
+
+/// Whether it is the CALL of a name that a user's function or procedure has. That goes before one of TimescaleDB's.
+async fn calls_user_routine(session: &mut Session, statement: &Statement) -> bool {
+    let Statement::Call(call) = statement else { return false };
+    let (catalog, (_, name)) = (session.catalog().await, object_name(&call.name));
+    catalog.functions(&session.database).any(|own| own.name == name)
 }
 
 /// Whether a relation of the statement has the name, or another name that is this one.

@@ -196,6 +196,12 @@ const DEFINITIONS: &[Definition] = &[
     var("timescaledb.enable_parallel_chunk_append", "on", Kind::Bool, PLANNER),
     var("timescaledb.enable_qual_propagation", "on", Kind::Bool, PLANNER),
     var("timescaledb.enable_runtime_exclusion", "on", Kind::Bool, PLANNER),
+    var(
+        "timescaledb.license",
+        "timescale",
+        Kind::Fixed,
+        "Shows the edition of TimescaleDB whose functions are served.",
+    ),
     var("transaction_deferrable", "off", Kind::Bool, "Whether to defer a read-only serializable transaction."),
     var(
         "transaction_isolation",
