@@ -77,8 +77,7 @@ pub fn describe(statement: &Statement, host: &dyn Functions, param_types: &[PgTy
 /// The `CALL` of one of the session's functions as a query, which can have parameters. `None` for any other statement.
 pub fn call_as_query(statement: &Statement, host: &dyn Functions) -> Option<Statement> {
     let Statement::Call(function) = statement else { return None };
-    let name = crate::sql::session::fold(function.name.0.last()?.as_ident()?);
-    host.signature(None, &name)?;
+    host.signature(None, &function.name.0.last()?.as_ident()?.value.to_lowercase())?;
     Some(Statement::Query(Box::new(fold::select_of(ast::Expr::Function(function.clone())))))
 }
 
