@@ -74,6 +74,7 @@ mod to_number;
 mod typed_text;
 pub mod types;
 pub mod undefined;
+mod uuid_v7;
 pub mod variadic;
 mod widened;
 mod width_bucket;

@@ -7,7 +7,7 @@ use super::{
     first_of_group, floats, gapfill, histogram, identity, integers, interval_arithmetic, json, json_build, json_edit,
     json_path, json_rows, lengthening, limited_time, math, money, narrowed, network, numeric, ordered_set, overlaps,
     planned, quantified, raise_error, regexp, row_text, sequences, series, spread, string_agg, subquery, substring,
-    sum, text, time_bucket, time_with_zone, to_char, to_number, typed_text, undefined, variadic,
+    sum, text, time_bucket, time_with_zone, to_char, to_number, typed_text, undefined, uuid_v7, variadic,
 };
 use datafusion::execution::SessionStateDefaults;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -122,6 +122,7 @@ impl Registry {
             to_char::functions(),
             typed_text::functions(),
             undefined::functions(),
+            uuid_v7::functions(),
             variadic::functions(),
         ];
         let scalars_in_order: Vec<Arc<ScalarUDF>> = theirs.chain(ours.into_iter().flatten()).collect();

@@ -1,0 +1,85 @@
+//! TimescaleDB's functions between times and UUIDs of version 7 (RFC 9562). Such a UUID begins with 48 bits of milliseconds since
+//! 1970; the 12 bits after its version hold the fraction of the millisecond.
+
+use super::scalar::{Call, Function, Overload, raise};
+use super::types::{Class, class, timestamptz};
+use crate::PgType;
+use crate::types::{parse_uuid, uuid_text};
+use arrow::array::{ArrayRef, AsArray, Int32Array, StringArray, TimestampMicrosecondArray};
+use arrow::datatypes::{DataType, TimestampMicrosecondType};
+use datafusion::common::Result;
+use datafusion::logical_expr::ScalarUDF;
+use proto::{Error, SqlState};
+use std::sync::Arc;
+
+const BOUNDARY: &str = "to_uuidv7_boundary";
+/// Steps of the fraction in one millisecond.
+const FRACTIONS: u128 = 1 << 12;
+/// Where the fields begin, counted from the lowest bit.
+const MILLISECONDS_SHIFT: u32 = 80;
+const VERSION_SHIFT: u32 = 76;
+const FRACTION_SHIFT: u32 = 64;
+const VARIANT_SHIFT: u32 = 62;
+const RFC_VARIANT: u128 = 0b10;
+
+pub fn functions() -> Vec<Arc<ScalarUDF>> {
+    vec![
+        Function::new(BOUNDARY, of_time, boundaries)
+            .field(|_| Ok(Some(Arc::new(PgType::Uuid.field(BOUNDARY, true)))))
+            .udf(),
+        Function::new("uuid_timestamp", |types| of_uuid(types, timestamptz()), |call| times(call, false)).udf(),
+        Function::new("uuid_timestamp_micros", |types| of_uuid(types, timestamptz()), |call| times(call, true)).udf(),
+        Function::new("uuid_version", |types| of_uuid(types, DataType::Int32), versions).udf(),
+    ]
+}
+
+fn of_time(types: &[DataType]) -> Option<Overload> {
+    let [time] = types else { return None };
+    matches!(class(time), Class::Timestamptz | Class::Timestamp | Class::Date | Class::Text | Class::Unknown)
+        .then(|| Overload::new([timestamptz()], DataType::Utf8))
+}
+
+fn of_uuid(types: &[DataType], result: DataType) -> Option<Overload> {
+    let [uuid] = types else { return None };
+    matches!(class(uuid), Class::Text | Class::Unknown).then(|| Overload::new([DataType::Utf8], result))
+}
+
+/// The lowest UUID of each time: its random bits are zero.
+fn boundaries(call: &Call) -> Result<ArrayRef> {
+    let boundary = |us: i64| -> Result<String> {
+        let Some(us) = u128::try_from(us).ok().filter(|us| *us / 1000 < (1 << 48)) else {
+            return Err(raise(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "timestamp out of range for a UUID")));
+        };
+        let time = ((us / 1000) << MILLISECONDS_SHIFT) | ((us % 1000 * FRACTIONS / 1000) << FRACTION_SHIFT);
+        let uuid: u128 = time | (7 << VERSION_SHIFT) | (RFC_VARIANT << VARIANT_SHIFT);
+        Ok(uuid_text(&uuid.to_be_bytes()))
+    };
+    let times = call.array(0)?;
+    let uuids = times.as_primitive::<TimestampMicrosecondType>().iter().map(|us| us.map(boundary).transpose());
+    Ok(Arc::new(uuids.collect::<Result<StringArray>>()?))
+}
+
+/// NULL for another version.
+fn times(call: &Call, with_fraction: bool) -> Result<ArrayRef> {
+    let time = |uuid: u128| {
+        let fraction_us = ((uuid >> FRACTION_SHIFT) % FRACTIONS + 1) * 1000 / FRACTIONS;
+        ((uuid >> MILLISECONDS_SHIFT) * 1000 + if with_fraction { fraction_us } else { 0 }) as i64
+    };
+    let times = uuids(call)?.into_iter().map(|uuid| uuid.filter(|uuid| version(*uuid) == Some(7)).map(time));
+    Ok(Arc::new(times.collect::<TimestampMicrosecondArray>().with_data_type(call.result.clone())))
+}
+
+fn versions(call: &Call) -> Result<ArrayRef> {
+    Ok(Arc::new(uuids(call)?.into_iter().map(|uuid| uuid.and_then(version)).collect::<Int32Array>()))
+}
+
+/// `None` for a variant that has no versions.
+fn version(uuid: u128) -> Option<i32> {
+    (((uuid >> VARIANT_SHIFT) & 0b11) == RFC_VARIANT).then_some(((uuid >> VERSION_SHIFT) & 0xf) as i32)
+}
+
+fn uuids(call: &Call) -> Result<Vec<Option<u128>>> {
+    let texts = call.array(0)?;
+    let read = |text: &str| parse_uuid(text).map(u128::from_be_bytes).map_err(raise);
+    texts.as_string::<i32>().iter().map(|text| text.map(read).transpose()).collect()
+}
