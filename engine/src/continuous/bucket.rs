@@ -1,8 +1,9 @@
 //! The buckets of a `time_bucket` call with constant arguments, and their spans.
 //!
 //! A span is a range of time whose rows are all in one bucket. Most buckets are one span. They are cut where their zone changes its
-//! offset, because an hour of the wall clock may come twice, and where `time_bucket` moves a start back; and those longer than a week every seven days, so that a new row
-//! does not make a month or a year dirty. Near the ends of time, where buckets cannot be computed, ranges grow to be unbounded.
+//! offset, because an hour of the wall clock may come twice, and where `time_bucket` moves a start back; and those longer than a
+//! week every seven days, so that a new row does not make a month or a year dirty. Near the ends of time, where buckets cannot be
+//! computed, ranges grow to be unbounded.
 
 use super::times::{DAY_US, time_of};
 use crate::functions::time_bucket::{ORIGIN_US, Width};
@@ -239,6 +240,23 @@ impl Bucket {
         self.spans_around(&changed.into_iter().collect())
     }
 
+    /// Whether its buckets may start at other times than under the former rule, so that `time_in_bucket` is needed.
+    pub(super) fn has_moved_starts(&self) -> bool {
+        self.offset != 0 && self.is_zoned()
+    }
+
+    /// A function from the stored start of a partial to a time in its bucket. That is the start itself, except for history that
+    /// was stored under the former rule: after clocks were set forward, its bucket now starts later than it does.
+    pub(super) fn time_in_bucket(&self) -> impl Fn(i64) -> i64 {
+        let zone = self.zone();
+        move |start| {
+            let local = zone.to_local(start);
+            let is_former_start = self.span_at(zone, start).is_some_and(|span| span.start() != start)
+                && self.local_bucket(local).is_some_and(|(own, _)| own == local);
+            self.absolute(zone, local).filter(|_| is_former_start).map_or(start, |moved| moved.max(start))
+        }
+    }
+
     pub(crate) fn is_zoned(&self) -> bool {
         !self.zone().is_utc()
     }
@@ -417,6 +435,18 @@ mod tests {
                 }
             }
         }
+    }
+
+    /// Days that start at six: in Vienna, 06:00 on the 30th of March is only five hours after midnight.
+    #[test]
+    fn history_of_the_former_rule_stays_in_its_day() {
+        let us = |text: &str| chrono::DateTime::parse_from_rfc3339(text).unwrap().timestamp_micros();
+        let bucket = Bucket { offset: 360 * MINUTE_US, ..Bucket::in_zone(Width::Us(DAY_US), "Europe/Vienna") };
+        let day_of = |start: &str| bucket.start_at(bucket.zone(), bucket.time_in_bucket()(us(start)));
+        assert_eq!(day_of("2025-03-30T06:00:00+02:00"), Some(us("2025-03-30T07:00:00+02:00")));
+        assert_eq!(day_of("2025-03-30T03:00:00+02:00"), Some(us("2025-03-29T06:00:00+01:00")));
+        assert_eq!(day_of("2025-10-26T06:00:00+01:00"), Some(us("2025-10-26T05:00:00+01:00")));
+        assert_eq!(day_of("2025-07-01T06:00:00+02:00"), Some(us("2025-07-01T06:00:00+02:00")));
     }
 
     #[test]

@@ -20,7 +20,7 @@ mod states;
 mod times;
 
 pub use bucket::Bucket;
-pub(crate) use scalar_functions::{PartialsScalar, in_ranges, ranges_of, span_start};
+pub(crate) use scalar_functions::{PartialsScalar, in_ranges, ranges_of, span_start, time_in_bucket};
 pub(crate) use state_functions::StateAggregate;
 pub(crate) use states::{Accuracy, States, rows_count};
 pub(crate) use times::compared_times;

@@ -23,6 +23,8 @@ pub(super) static ANY_ARGUMENTS: LazyLock<Signature> = LazyLock::new(|| Signatur
 pub(crate) enum PartialsScalar {
     InRanges(TimeRanges),
     SpanStart(Bucket),
+    /// `Bucket::time_in_bucket`.
+    TimeInBucket(Bucket),
     /// The result of an aggregate, from the states of one partial.
     Finish(Aggregation),
 }
@@ -47,6 +49,14 @@ pub(crate) fn span_start(time: Expr, bucket: &Bucket) -> Expr {
     ScalarUDF::from(PartialsScalar::SpanStart(bucket.clone())).call(vec![time])
 }
 
+/// A time that lies in the bucket of the partial that has this `start`.
+pub(crate) fn time_in_bucket(start: Expr, bucket: &Bucket) -> Expr {
+    match bucket.has_moved_starts() {
+        true => ScalarUDF::from(PartialsScalar::TimeInBucket(bucket.clone())).call(vec![start]),
+        false => start,
+    }
+}
+
 impl PartialsScalar {
     pub(crate) fn of(function: &ScalarUDF) -> Option<&PartialsScalar> {
         (function.inner().as_ref() as &dyn std::any::Any).downcast_ref()
@@ -58,6 +68,7 @@ impl ScalarUDFImpl for PartialsScalar {
         match self {
             PartialsScalar::InRanges(_) => "in_time_ranges",
             PartialsScalar::SpanStart(_) => "span_start",
+            PartialsScalar::TimeInBucket(_) => "time_in_bucket",
             PartialsScalar::Finish(_) => "finish_states",
         }
     }
@@ -69,7 +80,7 @@ impl ScalarUDFImpl for PartialsScalar {
     fn return_type(&self, arguments: &[DataType]) -> Result<DataType> {
         match self {
             PartialsScalar::InRanges(_) => Ok(DataType::Boolean),
-            PartialsScalar::SpanStart(_) => Ok(arguments[0].clone()),
+            PartialsScalar::SpanStart(_) | PartialsScalar::TimeInBucket(_) => Ok(arguments[0].clone()),
             PartialsScalar::Finish(aggregation) => Ok(aggregation.result.arrow()),
         }
     }
@@ -81,6 +92,10 @@ impl ScalarUDFImpl for PartialsScalar {
         Ok(ColumnarValue::Array(match self {
             PartialsScalar::InRanges(ranges) => contained(&times()?, ranges),
             PartialsScalar::SpanStart(bucket) => column_of(&span_starts(&times()?, bucket), arguments[0].data_type())?,
+            PartialsScalar::TimeInBucket(bucket) => {
+                let moved: Int64Array = times()?.unary(bucket.time_in_bucket());
+                column_of(&moved, arguments[0].data_type())?
+            }
             PartialsScalar::Finish(aggregation) => aggregation.finish_each(&arguments)?,
         }))
     }

@@ -2,7 +2,7 @@
 
 use super::grouping::{Grouping, is_of_source, replaced};
 use super::layout::Layout;
-use crate::continuous::{Bucket, States, compared_times};
+use crate::continuous::{Bucket, States, compared_times, time_in_bucket};
 use crate::functions::scalar::cast_to;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, ident};
 use proto::TimeRanges;
@@ -97,8 +97,9 @@ impl Columns<'_> {
             }
             let (own, of) = Bucket::of(part).or_else(|| Bucket::of_truncation(part, &time_type, self.time_zone))?;
             // Any time of a span tells its bucket then, and so does the first.
+            let first = || self.column(Layout::START, time).map(|start| time_in_bucket(start, bucket));
             (of == time && own.suits(&time_type) && own.is_made_of(bucket, self.times))
-                .then(|| replaced(part.clone(), |part| self.column(Layout::START, time).filter(|_| part == time)))
+                .then(|| replaced(part.clone(), |part| if part == time { first() } else { None }))
         });
         let is_whole = translated.column_refs().iter().all(|column| column.relation.is_none());
         is_whole.then_some(translated)
