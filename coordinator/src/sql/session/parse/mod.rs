@@ -292,6 +292,7 @@ fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
         .tokenize_with_location()
         .map_err(|e| syntax(e.message, position(sql, e.location)))?;
     check_numbers(sql, &tokens)?;
+    check_unicode_escapes(sql, &tokens)?;
     let parts = tokens.split(|token| token.token == Token::SemiColon);
     let parts = parts.filter(|part| part.iter().any(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF)));
     parts.map(|part| parse_one(sql, part)).collect()
@@ -305,6 +306,16 @@ fn check_numbers(sql: &str, tokens: &[TokenWithSpan]) -> Result<()> {
         {
             let text = format!("trailing junk after numeric literal at or near \"{digits}{word}\"");
             return Err(syntax(text, position(sql, pair[0].span.start)));
+        }
+    }
+    Ok(())
+}
+
+/// No text may contain NUL, which marks internal names. The tokenizer refuses it in `E'…'`, but not in `U&'…'`.
+fn check_unicode_escapes(sql: &str, tokens: &[TokenWithSpan]) -> Result<()> {
+    for token in tokens {
+        if matches!(&token.token, Token::UnicodeStringLiteral(text) if text.contains('\0')) {
+            return Err(syntax("invalid Unicode escape value", position(sql, token.span.start)));
         }
     }
     Ok(())

@@ -109,6 +109,8 @@ pub async fn run_query(session: &mut Session, scope: &mut Scope, query: &Query) 
         ScalarValue::Utf8(Some(sql)) => sql,
         _ => return Err(Error::new(SqlState::new("22004"), "query string argument of EXECUTE is null")),
     };
+    // A table that an older release wrote may hold text with NUL, which marks names that bypass privileges.
+    engine::types::utf8(sql.as_bytes())?;
     let mut params = Vec::new();
     for value in using {
         let answer = run_sql(session, scope, &format!("SELECT {value}")).await?;
