@@ -1,15 +1,14 @@
 //! A fragment's plan as bytes. DataFusion encodes its own operators; this file adds our leaves, `GapFillExec` and `AsOfMergeExec`, told
-//! apart by how many inputs they have, and `Slot`. Functions travel by name: every process of a cluster runs the same
-//! build.
+//! apart by how many inputs they have, and `Slot`. `functions` says how functions travel.
 //!
 //! A leaf on the wire: `u32` length (little-endian) of a JSON header, the header, then an Arrow IPC body with one
 //! row, whose fields are the leaf's (made nullable) and whose values are the columns' `missing` values for `ChunkScan`, NULL
 //! for `ShuffledRows`.
-//! `GapFillExec` on the wire: its `Filling` as JSON; `AsOfMergeExec`: its `Matching`. The functions of continuous aggregates: their constants as JSON.
+//! `GapFillExec` on the wire: its `Filling` as JSON; `AsOfMergeExec`: its `Matching`.
 
 use crate::as_of::AsOfMergeExec;
-use crate::continuous::{PartialsScalar, StateAggregate};
 use crate::error::{hide, reveal};
+use crate::fragment::functions;
 use crate::fragment::parameter::Slot;
 use crate::fragment::resort::resorted;
 use crate::fragment::scan::{ChunkScan, ScannedColumn};
@@ -21,7 +20,7 @@ use arrow::datatypes::{Field, Schema};
 use bytes::Bytes;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
-use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
+use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::{
     proto_decode::PhysicalExprDecodeCtx, proto_encode::PhysicalExprEncodeCtx,
@@ -127,7 +126,7 @@ struct Column {
     nullable: bool,
 }
 
-fn damaged(what: impl std::fmt::Display) -> datafusion::error::DataFusionError {
+pub(super) fn damaged(what: impl std::fmt::Display) -> datafusion::error::DataFusionError {
     hide(Error::internal(format!("damaged operator in a fragment: {what}")))
 }
 
@@ -225,19 +224,27 @@ impl PhysicalExtensionCodec for ScanCodec {
     }
 
     fn try_encode_udf(&self, function: &ScalarUDF, buffer: &mut Vec<u8>) -> Result<()> {
-        PartialsScalar::of(function).map_or(Ok(()), |own| serde_json::to_writer(buffer, own).map_err(damaged))
+        functions::encode_scalar(function, buffer)
     }
 
     fn try_decode_udf(&self, _: &str, buffer: &[u8]) -> Result<Arc<ScalarUDF>> {
-        Ok(Arc::new(serde_json::from_slice::<PartialsScalar>(buffer).map_err(damaged)?.into()))
+        functions::decode_scalar(buffer)
     }
 
     fn try_encode_udaf(&self, function: &AggregateUDF, buffer: &mut Vec<u8>) -> Result<()> {
-        StateAggregate::of(function).map_or(Ok(()), |own| serde_json::to_writer(buffer, own).map_err(damaged))
+        functions::encode_aggregate(function, buffer)
     }
 
-    fn try_decode_udaf(&self, _: &str, buffer: &[u8]) -> Result<Arc<AggregateUDF>> {
-        Ok(Arc::new(serde_json::from_slice::<StateAggregate>(buffer).map_err(damaged)?.into()))
+    fn try_decode_udaf(&self, name: &str, buffer: &[u8]) -> Result<Arc<AggregateUDF>> {
+        functions::decode_aggregate(name, buffer)
+    }
+
+    fn try_encode_udwf(&self, function: &WindowUDF, buffer: &mut Vec<u8>) -> Result<()> {
+        functions::encode_window(function, buffer)
+    }
+
+    fn try_decode_udwf(&self, name: &str, buffer: &[u8]) -> Result<Arc<WindowUDF>> {
+        functions::decode_window(name, buffer)
     }
 
     fn try_encode_expr(

@@ -78,6 +78,7 @@ mod uuid_v7;
 pub mod variadic;
 mod widened;
 mod width_bucket;
+pub(crate) mod windowed;
 
 pub use ordered_set::BETWEEN;
 pub use output::LARGE_BYTES;

@@ -52,6 +52,7 @@ mod type_names;
 mod unions;
 mod untyped;
 mod volatile_filters;
+mod windows;
 mod zone;
 
 pub use crate::functions::excluded::Exclusion;

@@ -12,6 +12,7 @@ use super::relations::SetReturningFunctions;
 use super::times::MixedTimes;
 use super::type_names::PgTypes;
 use super::untyped::UntypedLiterals;
+use super::windows::WindowCalls;
 use crate::Settings;
 use crate::functions::FUNCTIONS;
 use crate::functions::sequences::{SequenceAccess, Sequences};
@@ -178,6 +179,7 @@ fn base() -> SessionState {
         Arc::new(Labels),
         Arc::new(UntypedLiterals),
         Arc::new(MixedTimes),
+        Arc::new(WindowCalls),
         Arc::new(EqualValues),
         Arc::new(TypeCoercion::new()),
         Arc::new(PgCasts),

@@ -90,7 +90,7 @@ impl Function {
                     Some(offset) => i64::try_from(offset?.value().cast_to(&DataType::Int64).ok()?).ok()?,
                 };
                 let offset = isize::try_from(offset.unsigned_abs()).ok()?;
-                // Only the evaluator knows the default, and whether the order is reversed. With IGNORE NULLS it needs all rows.
+                // Only the evaluator knows the default, and which way it looks. With IGNORE NULLS it needs all rows.
                 let (mut evaluator, row) = (call.create_evaluator().ok()?, 2 * OFFSET_MAX);
                 let is_near = evaluator.get_range(row, 2 * row).ok()?.len() <= OFFSET_MAX + 1;
                 let rows = if evaluator.is_causal() { -offset } else { offset };

@@ -1,0 +1,88 @@
+//! Functions on the wire. Every process of a cluster runs the same build, so a function of the registry travels by its name
+//! alone. One that holds more than a name has a definition beside it, as JSON.
+
+use super::codec::damaged;
+use crate::continuous::{PartialsScalar, StateAggregate};
+use crate::error::hide;
+use crate::functions::FUNCTIONS;
+use crate::functions::windowed::{WindowedAggregate, WindowedFunction};
+use datafusion::common::Result;
+use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
+use proto::Error;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+#[derive(Serialize, Deserialize)]
+enum AggregateDefinition {
+    State(Box<StateAggregate>),
+    Windowed,
+}
+
+#[derive(Serialize, Deserialize)]
+enum WindowDefinition {
+    Windowed { ignore_nulls: bool },
+}
+
+/// # Errors
+/// 0A000 for a function that a data node would not find.
+pub(super) fn encode_scalar(function: &ScalarUDF, buffer: &mut Vec<u8>) -> Result<()> {
+    match PartialsScalar::of(function) {
+        Some(definition) => serde_json::to_writer(buffer, definition).map_err(damaged),
+        None if FUNCTIONS.scalar(function.name()).is_some() => Ok(()),
+        None => Err(cannot_travel(function.name())),
+    }
+}
+
+pub(super) fn decode_scalar(buffer: &[u8]) -> Result<Arc<ScalarUDF>> {
+    Ok(Arc::new(serde_json::from_slice::<PartialsScalar>(buffer).map_err(damaged)?.into()))
+}
+
+/// # Errors
+/// 0A000 for a function that a data node would not find.
+pub(super) fn encode_aggregate(function: &AggregateUDF, buffer: &mut Vec<u8>) -> Result<()> {
+    let definition = match StateAggregate::of(function) {
+        Some(state) => AggregateDefinition::State(Box::new(state.clone())),
+        None if FUNCTIONS.aggregate(function.name()).is_none() => return Err(cannot_travel(function.name())),
+        None if function.inner().is::<WindowedAggregate>() => AggregateDefinition::Windowed,
+        None => return Ok(()),
+    };
+    serde_json::to_writer(buffer, &definition).map_err(damaged)
+}
+
+pub(super) fn decode_aggregate(name: &str, buffer: &[u8]) -> Result<Arc<AggregateUDF>> {
+    Ok(Arc::new(match serde_json::from_slice::<AggregateDefinition>(buffer).map_err(damaged)? {
+        AggregateDefinition::State(state) => AggregateUDF::new_from_impl(*state),
+        AggregateDefinition::Windowed => AggregateUDF::new_from_impl(WindowedAggregate(aggregate(name)?)),
+    }))
+}
+
+/// # Errors
+/// 0A000 for a function that is not wrapped: it may have been reversed, which DataFusion does not encode.
+pub(super) fn encode_window(function: &WindowUDF, buffer: &mut Vec<u8>) -> Result<()> {
+    let definition = match function.inner().downcast_ref::<WindowedFunction>() {
+        Some(windowed) => WindowDefinition::Windowed { ignore_nulls: windowed.ignore_nulls },
+        None => return Err(cannot_travel(function.name())),
+    };
+    serde_json::to_writer(buffer, &definition).map_err(damaged)
+}
+
+pub(super) fn decode_window(name: &str, buffer: &[u8]) -> Result<Arc<WindowUDF>> {
+    Ok(Arc::new(match serde_json::from_slice::<WindowDefinition>(buffer).map_err(damaged)? {
+        WindowDefinition::Windowed { ignore_nulls } => {
+            WindowUDF::new_from_impl(WindowedFunction { function: window(name)?, ignore_nulls })
+        }
+    }))
+}
+
+fn aggregate(name: &str) -> Result<Arc<AggregateUDF>> {
+    FUNCTIONS.aggregate(name).cloned().ok_or_else(|| damaged(format_args!("there is no aggregate {name}")))
+}
+
+fn window(name: &str) -> Result<Arc<WindowUDF>> {
+    let function = FUNCTIONS.windows_by_name().get(name).cloned();
+    function.ok_or_else(|| damaged(format_args!("there is no window function {name}")))
+}
+
+fn cannot_travel(name: &str) -> datafusion::error::DataFusionError {
+    hide(Error::unsupported(format!("sending the function {name} to a data node")))
+}
