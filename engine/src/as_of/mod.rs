@@ -15,6 +15,8 @@ mod planner;
 mod syntax;
 
 pub(crate) use exec::AsOfMergeExec;
+#[cfg(test)]
+pub(crate) use exec::{Columns, Matching};
 pub(crate) use logical::{functions, is_marked, joined, marker};
 pub(crate) use planner::{AsOfPlanner, with_own_nodes};
 pub(crate) use syntax::mark_joins;

@@ -18,6 +18,7 @@ use crate::gapfill::GapFillExec;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::{Field, Schema};
 use bytes::Bytes;
+use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
@@ -26,6 +27,7 @@ use datafusion::physical_expr_common::physical_expr::{
     proto_decode::PhysicalExprDecodeCtx, proto_encode::PhysicalExprEncodeCtx,
 };
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion_proto::physical_plan::{
     AsExecutionPlan, DefaultPhysicalProtoConverter, PhysicalExtensionCodec, PhysicalPlanDecodeContext,
     PhysicalPlanNodeExt, PhysicalProtoConverterExtension,
@@ -38,12 +40,21 @@ use std::sync::Arc;
 /// # Errors
 /// When an operator or expression of the plan cannot travel.
 pub(crate) fn encode(plan: &Arc<dyn ExecutionPlan>) -> proto::Result<Bytes> {
+    if plan.exists(|node| Ok(has_only_empty_grouping_sets(node))).map_err(reveal)? {
+        return Err(Error::unsupported("sending grouping sets without columns to a data node"));
+    }
     let node = PhysicalPlanNode::try_from_physical_plan(Arc::clone(plan), &ScanCodec).map_err(reveal)?;
     let mut bytes = Vec::new();
     node.try_encode(&mut bytes).map_err(reveal)?;
     // Protobuf decoders limit nesting; better to learn it here than on every node.
     PhysicalPlanNode::try_decode(&bytes).map_err(reveal)?;
     Ok(bytes.into())
+}
+
+/// DataFusion encodes a flag for each column of each grouping set. Without columns, the number of sets is lost.
+fn has_only_empty_grouping_sets(node: &Arc<dyn ExecutionPlan>) -> bool {
+    let groups = node.downcast_ref::<AggregateExec>().map(AggregateExec::group_expr);
+    groups.is_some_and(|groups| groups.has_grouping_set() && groups.expr().is_empty())
 }
 
 /// # Errors

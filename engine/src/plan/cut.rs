@@ -117,35 +117,35 @@ fn whole(plan: &Plan) -> Option<Shards> {
     (travels && shards.nodes.len() == 1).then_some(shards)
 }
 
-/// Operators whose encoding keeps their meaning. `ChunkScan` is ours.
+/// Operators whose encoding keeps their meaning, beside our leaves. `tests::round_trip` fails for one that it does not try.
+pub(crate) const TRAVELLING: &[&str] = &[
+    "AggregateExec",
+    "AsOfMergeExec",
+    "BoundedWindowAggExec",
+    "CoalescePartitionsExec",
+    "CooperativeExec",
+    "CrossJoinExec",
+    "EmptyExec",
+    "FilterExec",
+    "GapFillExec",
+    "GlobalLimitExec",
+    "HashJoinExec",
+    "LocalLimitExec",
+    "NestedLoopJoinExec",
+    "PlaceholderRowExec",
+    "ProjectionExec",
+    "RepartitionExec",
+    "SortExec",
+    "SortMergeJoinExec",
+    "SortPreservingMergeExec",
+    "UnionExec",
+    "UnnestExec",
+    "WindowAggExec",
+];
+
 pub(crate) fn can_travel(name: &str) -> bool {
     // A sort with a limit calls itself `SortExec(TopK)`.
-    matches!(
-        name.split('(').next().unwrap_or(name),
-        "AggregateExec"
-            | "AsOfMergeExec"
-            | "BoundedWindowAggExec"
-            | "CoalesceBatchesExec"
-            | "CoalescePartitionsExec"
-            | "CooperativeExec"
-            | "CrossJoinExec"
-            | "EmptyExec"
-            | "FilterExec"
-            | "GapFillExec"
-            | "GlobalLimitExec"
-            | "HashJoinExec"
-            | "LocalLimitExec"
-            | "NestedLoopJoinExec"
-            | "PlaceholderRowExec"
-            | "ProjectionExec"
-            | "RepartitionExec"
-            | "SortExec"
-            | "SortMergeJoinExec"
-            | "SortPreservingMergeExec"
-            | "UnionExec"
-            | "UnnestExec"
-            | "WindowAggExec"
-    )
+    TRAVELLING.contains(&name.split('(').next().unwrap_or(name))
 }
 
 pub(crate) struct Cutter<'a> {
@@ -471,12 +471,7 @@ fn judge_unary(plan: &Plan, input: &Shards) -> Result<(), String> {
     match plan.name() {
         // With one stream, a limit is taken for one over all rows.
         _ if limits_all(plan) => Err("one limit over all data nodes is wanted".to_owned()),
-        "CoalesceBatchesExec"
-        | "CooperativeExec"
-        | "FilterExec"
-        | "LocalLimitExec"
-        | "ProjectionExec"
-        | "UnnestExec" => Ok(()),
+        "CooperativeExec" | "FilterExec" | "LocalLimitExec" | "ProjectionExec" | "UnnestExec" => Ok(()),
         _ => Err("rows of all data nodes are wanted together".to_owned()),
     }
 }
