@@ -65,6 +65,8 @@ fn pulled(plan: LogicalPlan, outer: &DFSchema, wanted: Wanted, numbers: &Numbers
         return Ok(Some(Pulled { plan, conditions: Vec::new() }));
     }
     match plan {
+        // A group that HAVING drops becomes a gap; one that a join drops would be missing.
+        LogicalPlan::Filter(filter) if fills_gaps(&filter.input) && refers(&filter.predicate, outer)? => Ok(None),
         LogicalPlan::Filter(filter) => {
             let below = pulled(Arc::unwrap_or_clone(filter.input), outer, wanted, numbers)?;
             let Some(Pulled { plan, mut conditions }) = below else { return Ok(None) };
@@ -124,6 +126,10 @@ fn pulled(plan: LogicalPlan, outer: &DFSchema, wanted: Wanted, numbers: &Numbers
         },
         _ => Ok(None),
     }
+}
+
+fn fills_gaps(plan: &LogicalPlan) -> bool {
+    matches!(plan, LogicalPlan::Aggregate(aggregate) if partition::gap_filling_bucket(&aggregate.group_expr).is_some())
 }
 
 /// Conditions of an inner join are as good as a WHERE above it. Other joins keep or drop rows of their left side as they
@@ -213,6 +219,7 @@ pub fn obstacle(plan: &LogicalPlan, outer: &DFSchema) -> Result<&'static str> {
             LogicalPlan::Limit(_) => {
                 "the sub-query has a LIMIT or OFFSET over rows that are found by more than equations"
             }
+            LogicalPlan::Aggregate(_) if fills_gaps(node) => "the sub-query fills gaps",
             LogicalPlan::Aggregate(_) => "the sub-query aggregates rows that are found by more than equations",
             LogicalPlan::Distinct(_) => "the sub-query has a DISTINCT over rows that are found by more than equations",
             LogicalPlan::Window(_) => "the sub-query has window functions",

@@ -10,6 +10,7 @@ use super::super::{filtered, projected};
 use super::{Numbers, Pulled, Wanted, pulled};
 use crate::PgType;
 use crate::functions::FUNCTIONS;
+use crate::functions::gapfill::{BUCKET, BUCKET_WITHIN};
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, DFSchema, ExprSchema, Result};
@@ -123,6 +124,13 @@ pub(super) fn distinct(input: LogicalPlan, outer: &DFSchema, numbers: &Numbers) 
     Ok(alike.then_some(Pulled { plan, conditions }))
 }
 
+/// The group key that calls `time_bucket_gapfill`. Gaps are filled after sub-queries have become joins.
+pub(super) fn gap_filling_bucket(groups: &[Expr]) -> Option<&Expr> {
+    let is_call =
+        |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(call) if matches!(call.name(), BUCKET | BUCKET_WITHIN)));
+    groups.iter().find(|group| group.exists(is_call).expect("looking does not fail"))
+}
+
 /// The groups of each key.
 pub(super) fn grouped(aggregate: Aggregate, outer: &DFSchema, numbers: &Numbers) -> Result<Option<Pulled>> {
     let plain = |expr: &Expr| !expr.contains_outer() && !matches!(expr, Expr::GroupingSet(_));
@@ -133,6 +141,13 @@ pub(super) fn grouped(aggregate: Aggregate, outer: &DFSchema, numbers: &Numbers)
     let Some(Pulled { plan, conditions }) = below else { return Ok(None) };
     let Some(keys) = keys(&conditions, outer, plan.schema())? else { return Ok(None) };
     let mut groups = aggregate.group_expr;
+    if let Some(bucket) = gap_filling_bucket(&groups) {
+        // Without other groups, an outer row has its buckets even if no row has its key. An equation about the time bounds them.
+        let times = bucket.column_refs();
+        if groups.len() == 1 || keys.iter().any(|(key, _)| times.contains(key)) {
+            return Ok(None);
+        }
+    }
     for (key, _) in &keys {
         let key = Expr::Column(key.clone());
         if !groups.contains(&key) {
