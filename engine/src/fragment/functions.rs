@@ -5,9 +5,10 @@ use super::codec::damaged;
 use crate::continuous::{PartialsScalar, StateAggregate};
 use crate::error::hide;
 use crate::functions::FUNCTIONS;
+use crate::functions::ranged::{Ranged, RangedOptions};
 use crate::functions::windowed::{WindowedAggregate, WindowedFunction};
 use datafusion::common::Result;
-use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
+use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowFunctionDefinition, WindowUDF};
 use proto::Error;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -21,6 +22,7 @@ enum AggregateDefinition {
 #[derive(Serialize, Deserialize)]
 enum WindowDefinition {
     Windowed { ignore_nulls: bool },
+    Ranged { is_aggregate: bool, options: Box<RangedOptions> },
 }
 
 /// # Errors
@@ -59,9 +61,13 @@ pub(super) fn decode_aggregate(name: &str, buffer: &[u8]) -> Result<Arc<Aggregat
 /// # Errors
 /// 0A000 for a function that is not wrapped: it may have been reversed, which DataFusion does not encode.
 pub(super) fn encode_window(function: &WindowUDF, buffer: &mut Vec<u8>) -> Result<()> {
-    let definition = match function.inner().downcast_ref::<WindowedFunction>() {
-        Some(windowed) => WindowDefinition::Windowed { ignore_nulls: windowed.ignore_nulls },
-        None => return Err(cannot_travel(function.name())),
+    let definition = if let Some(windowed) = function.inner().downcast_ref::<WindowedFunction>() {
+        WindowDefinition::Windowed { ignore_nulls: windowed.ignore_nulls }
+    } else if let Some(ranged) = function.inner().downcast_ref::<Ranged>() {
+        let is_aggregate = matches!(ranged.function, WindowFunctionDefinition::AggregateUDF(_));
+        WindowDefinition::Ranged { is_aggregate, options: Box::new(ranged.options.clone()) }
+    } else {
+        return Err(cannot_travel(function.name()));
     };
     serde_json::to_writer(buffer, &definition).map_err(damaged)
 }
@@ -70,6 +76,13 @@ pub(super) fn decode_window(name: &str, buffer: &[u8]) -> Result<Arc<WindowUDF>>
     Ok(Arc::new(match serde_json::from_slice::<WindowDefinition>(buffer).map_err(damaged)? {
         WindowDefinition::Windowed { ignore_nulls } => {
             WindowUDF::new_from_impl(WindowedFunction { function: window(name)?, ignore_nulls })
+        }
+        WindowDefinition::Ranged { is_aggregate, options } => {
+            let function = match is_aggregate {
+                true => WindowFunctionDefinition::AggregateUDF(aggregate(name)?),
+                false => WindowFunctionDefinition::WindowUDF(window(name)?),
+            };
+            WindowUDF::new_from_impl(Ranged { function, options: *options })
         }
     }))
 }

@@ -54,6 +54,8 @@ mod overlaps;
 pub mod planned;
 pub mod quantified;
 mod raise_error;
+pub(crate) mod range_frame;
+pub(crate) mod ranged;
 mod regexp;
 mod registry;
 pub mod row_text;

@@ -20,8 +20,7 @@ use datafusion::logical_expr::expr::{AggregateFunction, AggregateFunctionParams,
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{
-    Aggregate, Distinct, Expr, ExprSchemable, GroupingSet, LogicalPlan, Projection, WindowFrameBound, WindowFrameUnits,
-    lit, when,
+    Aggregate, Distinct, Expr, ExprSchemable, GroupingSet, LogicalPlan, Projection, lit, when,
 };
 use datafusion::optimizer::AnalyzerRule;
 use proto::Error;
@@ -196,7 +195,7 @@ fn sorted_by_keys(exprs: &mut [Sort], schema: &DFSchema) -> bool {
     changed
 }
 
-/// `PARTITION BY` and `ORDER BY` within a window or an aggregate. A frame by distance needs the values themselves.
+/// `PARTITION BY` and `ORDER BY` within a window or an aggregate.
 fn within_calls(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let schema = merge_schema(&plan.inputs());
     // A computed numeric need not be a column.
@@ -241,21 +240,12 @@ fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         }
         Expr::WindowFunction(mut window) => {
             let WindowFunction { params, .. } = window.as_mut();
-            let by_distance = params.window_frame.units == WindowFrameUnits::Range
-                && [&params.window_frame.start_bound, &params.window_frame.end_bound].into_iter().any(|bound| {
-                    match bound {
-                        WindowFrameBound::Preceding(distance) | WindowFrameBound::Following(distance) => {
-                            !distance.is_null()
-                        }
-                        WindowFrameBound::CurrentRow => false,
-                    }
-                });
             let mut changed = false;
             if needs_keys(&params.partition_by, schema) {
                 params.partition_by = params.partition_by.drain(..).map(|expr| keyed(expr, schema)).collect();
                 changed = true;
             }
-            changed |= !by_distance && sorted_by_keys(&mut params.order_by, schema);
+            changed |= sorted_by_keys(&mut params.order_by, schema);
             Transformed::new_transformed(Expr::WindowFunction(window), changed)
         }
         Expr::AggregateFunction(mut aggregate) => {

@@ -1,36 +1,166 @@
-//! Distances of window frames that are no finite numbers.
+//! RANGE frames with a distance. The planner leaves each distance as a text; here it is read as the type of the sort key asks
+//! for. DataFusion is given a wider frame in its place, which holds the rows that `functions::ranged` needs.
 
-use crate::functions::scalar::raise;
+use super::{SqlOptions, literal};
+use crate::PgType;
+use crate::functions::date_arithmetic::DAY_US;
+use crate::functions::range_frame::{Bound, Distance, RangeFrame};
+use crate::functions::scalar::{raise, session_now, session_zone, type_name};
 use crate::functions::types::{Class, class};
+use crate::types::numeric::Numeric;
+use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::{DFSchema, Result, ScalarValue};
+use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::WindowFunctionParams;
-use datafusion::logical_expr::{ExprSchemable, WindowFrameBound};
+use datafusion::logical_expr::{ExprSchemable, WindowFrame, WindowFrameBound, WindowFrameUnits};
 use proto::{Error, SqlState};
 
+const UTC: &str = "UTC";
+/// No change of a zone's offset has been larger.
+const CLOCK_CHANGE_DAYS_MAX: i32 = 2;
+/// A `real` holds any smaller distance.
+const FLOAT_REACH_MAX: f64 = 1e30;
+
+/// The frame of a window, and the wider one for DataFusion; `None` unless it is a RANGE frame with a distance.
+///
 /// # Errors
-/// 22013 for NaN. 22007 for an infinite time, which no interval is; 0A000 for an infinite number: PostgreSQL counts two infinite
-/// values as near each other, which a difference between them does not say.
-pub(super) fn check(window: &WindowFunctionParams, schema: &DFSchema) -> Result<()> {
-    for bound in [&window.window_frame.start_bound, &window.window_frame.end_bound] {
-        let (WindowFrameBound::Preceding(ScalarValue::Utf8(Some(text)))
-        | WindowFrameBound::Following(ScalarValue::Utf8(Some(text)))) = bound
-        else {
-            continue;
-        };
-        let Some(distance) = text.trim().parse::<f64>().ok().filter(|distance| !distance.is_finite()) else { continue };
-        let key = window.order_by.first().map(|key| key.expr.get_type(schema)).transpose()?;
-        return Err(raise(match key.as_ref().map(class) {
-            Some(Class::Float | Class::Numeric | Class::Integer) | None if distance.is_nan() => {
-                Error::new(SqlState::new("22013"), "invalid preceding or following size in window function")
-            }
-            Some(Class::Float | Class::Numeric | Class::Integer) | None => {
-                Error::unsupported("a window frame with an infinite distance")
-            }
-            Some(_) => {
-                let message = format!("invalid input syntax for type interval: \"{text}\"");
-                Error::new(SqlState::INVALID_DATETIME_FORMAT, message)
-            }
-        }));
+/// 42P20 for a frame that starts after it ends, 22013 for a distance that is negative or NaN, 0A000 for a key without distances,
+/// and those of reading the distance.
+pub(super) fn by_distance(
+    window: &WindowFunctionParams,
+    schema: &DFSchema,
+    config: &ConfigOptions,
+) -> Result<Option<(RangeFrame, WindowFrame)>> {
+    let written = &window.window_frame;
+    let (WindowFrameUnits::Range, false, [key]) = (written.units, written.free_range(), &window.order_by[..]) else {
+        return Ok(None);
+    };
+    let ty = key.expr.get_type(schema)?;
+    let read = |bound: &WindowFrameBound| -> Result<Bound> {
+        Ok(match bound {
+            WindowFrameBound::CurrentRow => Bound::CurrentRow,
+            _ if bound.is_unbounded() => Bound::Unbounded,
+            WindowFrameBound::Preceding(text) => Bound::Preceding(distance(&text.to_string(), &ty, config)?),
+            WindowFrameBound::Following(text) => Bound::Following(distance(&text.to_string(), &ty, config)?),
+        })
+    };
+    let (start, end) = (read(&written.start_bound)?, read(&written.end_bound)?);
+    let row = match (&start, &end) {
+        (Bound::CurrentRow, Bound::Preceding(_)) => Some("current"),
+        (Bound::Following(_), Bound::Preceding(_) | Bound::CurrentRow) => Some("following"),
+        _ => None,
+    };
+    if let Some(row) = row {
+        let message = format!("frame starting from {row} row cannot have preceding rows");
+        return Err(raise(Error::new(SqlState::new("42P20"), message)));
     }
-    Ok(())
+    let frame = RangeFrame { start, end, descending: !key.asc, nulls_first: key.nulls_first };
+    let wider = wider(&frame, &ty);
+    Ok(Some((frame, wider)))
+}
+
+fn distance(text: &str, key: &DataType, config: &ConfigOptions) -> Result<Distance> {
+    match class(key) {
+        Class::Integer | Class::Numeric | Class::Float => number(text, key).map_err(raise),
+        Class::Date | Class::Time | Class::Timestamp | Class::Timestamptz | Class::Interval => {
+            interval(text, key, config)
+        }
+        _ => Err(raise(no_distance(&format!("column type {}", type_name(key))))),
+    }
+}
+
+/// An infinite distance is refused: PostgreSQL counts two infinite values as near each other, which no sum says.
+fn number(text: &str, key: &DataType) -> proto::Result<Distance> {
+    let number = Numeric::parse(text)?;
+    if number == Numeric::NaN || number < Numeric::ZERO {
+        return Err(invalid_size());
+    }
+    if !number.is_finite() {
+        return Err(Error::unsupported("a window frame with an infinite distance"));
+    }
+    let digits = number.to_string();
+    if class(key) == Class::Integer && digits.parse::<i64>().is_err() {
+        return Err(no_distance(&format!("column type {} and offset type numeric", type_name(key))));
+    }
+    Ok(Distance::Number(digits))
+}
+
+fn interval(text: &str, key: &DataType, config: &ConfigOptions) -> Result<Distance> {
+    let session = session_zone(config)?;
+    let read = literal::parse(text, &PgType::Interval, session, session_now(config)).map_err(raise)?;
+    let ScalarValue::IntervalMonthDayNano(Some(IntervalMonthDayNano { months, days, nanoseconds })) = read else {
+        return Err(raise(Error::internal("a text was read as an interval and is none")));
+    };
+    // Between times of day, months and days do not count.
+    let whole_days = if class(key) == Class::Time { 0 } else { i128::from(months) * 30 + i128::from(days) };
+    let length_us = whole_days * i128::from(DAY_US) + i128::from(nanoseconds / 1000);
+    if length_us < 0 {
+        return Err(raise(invalid_size()));
+    }
+    if matches!(class(key), Class::Time | Class::Interval) {
+        return Ok(Distance::Number(length_us.min(i128::from(i64::MAX)).to_string()));
+    }
+    let needs_zone = class(key) == Class::Timestamptz && (months, days) != (0, 0) && !session.is_utc();
+    let options = config.extensions.get::<SqlOptions>().filter(|_| needs_zone);
+    let zone = options.map_or(UTC, |options| options.time_zone.as_str()).to_owned();
+    Ok(Distance::Interval { months, days, nanoseconds, zone })
+}
+
+fn invalid_size() -> Error {
+    Error::new(SqlState::new("22013"), "invalid preceding or following size in window function")
+}
+
+fn no_distance(types: &str) -> Error {
+    let message = format!("RANGE with offset PRECEDING/FOLLOWING is not supported for {types}");
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+}
+
+/// A frame that has all rows of `frame` and the peers of the current row, however DataFusion rounds.
+fn wider(frame: &RangeFrame, key: &DataType) -> WindowFrame {
+    let unbounded = || ScalarValue::UInt64(None);
+    // '1 month -29 days' leads back in March, and ahead in February.
+    let may_turn = [&frame.start, &frame.end].into_iter().any(|bound| match bound {
+        Bound::Preceding(Distance::Interval { months, days, nanoseconds, .. })
+        | Bound::Following(Distance::Interval { months, days, nanoseconds, .. }) => {
+            *months < 0 || *days < 0 || *nanoseconds < 0
+        }
+        _ => false,
+    });
+    let start = match if may_turn { &Bound::Unbounded } else { &frame.start } {
+        Bound::Unbounded => WindowFrameBound::Preceding(unbounded()),
+        Bound::Preceding(distance) => WindowFrameBound::Preceding(reach(distance, key).unwrap_or_else(unbounded)),
+        Bound::CurrentRow | Bound::Following(_) => WindowFrameBound::CurrentRow,
+    };
+    let end = match if may_turn { &Bound::Unbounded } else { &frame.end } {
+        Bound::Unbounded => WindowFrameBound::Following(unbounded()),
+        Bound::Following(distance) => WindowFrameBound::Following(reach(distance, key).unwrap_or_else(unbounded)),
+        Bound::CurrentRow | Bound::Preceding(_) => WindowFrameBound::CurrentRow,
+    };
+    WindowFrame::new_bounds(WindowFrameUnits::Range, start, end)
+}
+
+/// A distance for DataFusion that reaches at least as many rows; `None` where it has none.
+fn reach(distance: &Distance, key: &DataType) -> Option<ScalarValue> {
+    match distance {
+        Distance::Interval { months, days, nanoseconds, zone } => {
+            let slack = if zone == UTC { 0 } else { CLOCK_CHANGE_DAYS_MAX };
+            let days = months.checked_mul(31)?.checked_add(*days)?.checked_add(slack)?;
+            Some(ScalarValue::IntervalMonthDayNano(Some(IntervalMonthDayNano::new(0, days, *nanoseconds))))
+        }
+        // DataFusion reads a text as the type of the key. No exact key lies between a distance and its rounded value.
+        Distance::Number(digits) => {
+            let size = digits.parse::<f64>().ok()?;
+            let text = match key {
+                DataType::Int16 | DataType::Int32 | DataType::Int64 | DataType::UInt64 => digits.clone(),
+                DataType::Float32 | DataType::Float64 if size < FLOAT_REACH_MAX => (size * 1.001).to_string(),
+                DataType::Decimal128(precision, scale @ 0..)
+                    if size * 2.0 < 10f64.powi(i32::from(*precision) - i32::from(*scale)) =>
+                {
+                    digits.clone()
+                }
+                _ => return None,
+            };
+            Some(ScalarValue::Utf8(Some(text)))
+        }
+    }
 }

@@ -166,7 +166,7 @@ fn base_config() -> SessionConfig {
 /// # Errors
 /// When there are none.
 pub fn coerced(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
-    let rules: [&dyn AnalyzerRule; 3] = [&UntypedLiterals, &MixedTimes, &TypeCoercion::new()];
+    let rules: [&dyn AnalyzerRule; 4] = [&UntypedLiterals, &MixedTimes, &WindowCalls, &TypeCoercion::new()];
     rules.into_iter().try_fold(plan, |plan, rule| rule.analyze(plan, config))
 }
 

@@ -105,9 +105,6 @@ pub fn nullif(args: &[Expr], schema: &DFSchema) -> Result<Option<Expr>> {
 pub const UNIFORM: &[&str] = &["coalesce", "greatest", "least", "nullif"];
 
 fn give_types(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
-    if let Expr::WindowFunction(window) = &expr {
-        super::frames::check(&window.params, schema)?;
-    }
     let typed = match expr {
         Expr::Between(Between { expr, negated, low, high }) => {
             let [expr, low, high] = comparable([*expr, *low, *high], schema);

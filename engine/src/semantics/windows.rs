@@ -1,8 +1,12 @@
-//! The analyzer rule that wraps every call over a window; `functions::windowed` says why. Running it twice changes nothing.
+//! The analyzer rule that wraps every call over a window; `functions::windowed` says why. A call over a RANGE frame with a
+//! distance becomes one of `functions::ranged`. Running the rule twice changes nothing.
 
+use super::frames;
+use crate::functions::excluded::Exclusion;
+use crate::functions::ranged::{Ranged, RangedOptions};
 use crate::functions::windowed::{WindowedAggregate, WindowedFunction};
-use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::{DFSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
@@ -18,20 +22,20 @@ impl AnalyzerRule for WindowCalls {
         "window_calls"
     }
 
-    fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> Result<LogicalPlan> {
-        plan.transform_up_with_subqueries(node).data()
+    fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
+        plan.transform_up_with_subqueries(|plan| node(plan, config)).data()
     }
 }
 
-fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
-    if !matches!(plan, LogicalPlan::Window(_)) {
-        return Ok(Transformed::no(plan));
-    }
-    let names = NamePreserver::new(&plan);
+fn node(plan: LogicalPlan, config: &ConfigOptions) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Window(window) = &plan else { return Ok(Transformed::no(plan)) };
+    let (schema, names) = (Arc::clone(window.input.schema()), NamePreserver::new(&plan));
     plan.map_expressions(|expr| {
         let name = names.save(&expr);
         let rewritten = expr.transform_up(|expr| match expr {
-            Expr::WindowFunction(call) if !is_wrapped(&call.fun) => Ok(Transformed::yes(Expr::from(wrapped(*call)))),
+            Expr::WindowFunction(call) if !is_wrapped(&call.fun) => {
+                Ok(Transformed::yes(Expr::from(wrapped(*call, &schema, config)?)))
+            }
             other => Ok(Transformed::no(other)),
         })?;
         Ok(rewritten.update_data(|expr| name.restore(expr)))
@@ -41,20 +45,38 @@ fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 fn is_wrapped(function: &WindowFunctionDefinition) -> bool {
     match function {
         WindowFunctionDefinition::AggregateUDF(function) => function.inner().is::<WindowedAggregate>(),
-        WindowFunctionDefinition::WindowUDF(function) => function.inner().is::<WindowedFunction>(),
+        WindowFunctionDefinition::WindowUDF(function) => {
+            function.inner().is::<WindowedFunction>() || function.inner().is::<Ranged>()
+        }
     }
 }
 
-fn wrapped(call: WindowFunction) -> WindowFunction {
-    let WindowFunction { fun, params } = call;
+fn wrapped(call: WindowFunction, schema: &DFSchema, config: &ConfigOptions) -> Result<WindowFunction> {
+    let WindowFunction { fun, mut params } = call;
     let ignore_nulls = params.null_treatment == Some(NullTreatment::IgnoreNulls);
-    let fun = match fun {
-        WindowFunctionDefinition::AggregateUDF(function) => {
+    let mut by_distance = None;
+    if let Some((frame, wider)) = frames::by_distance(&params, schema, config)? {
+        params.window_frame = wider;
+        by_distance = Some(frame).filter(|_| looks_at_frame(&fun));
+    }
+    let fun: WindowFunctionDefinition = match (fun, by_distance) {
+        (function, Some(frame)) => {
+            let options = RangedOptions { frame, distinct: params.distinct, ignore_nulls };
+            Arc::new(WindowUDF::new_from_impl(Ranged { function, options })).into()
+        }
+        (WindowFunctionDefinition::AggregateUDF(function), None) => {
             Arc::new(AggregateUDF::new_from_impl(WindowedAggregate(function))).into()
         }
-        WindowFunctionDefinition::WindowUDF(function) => {
+        (WindowFunctionDefinition::WindowUDF(function), None) => {
             Arc::new(WindowUDF::new_from_impl(WindowedFunction { function, ignore_nulls })).into()
         }
     };
-    WindowFunction { fun, params }
+    Ok(WindowFunction { fun, params })
+}
+
+/// `lag`, `rank` and their like do not.
+fn looks_at_frame(function: &WindowFunctionDefinition) -> bool {
+    matches!(function, WindowFunctionDefinition::AggregateUDF(_))
+        || matches!(function.name(), "first_value" | "last_value" | "nth_value")
+        || Exclusion::of(function.name()).is_some()
 }
