@@ -12,6 +12,8 @@ pub(super) enum InjectedBug {
     TellBeforeDurable,
     /// The client is answered, and snapshots show the commit, before participants were told.
     ShowBeforeTold,
+    /// Locks are released while an earlier sequence may still hide the commit.
+    UnlockBeforeVisible,
     /// A record whose fate is not known is taken for lost, and the transaction aborted.
     AbortUndecided,
     /// A one-round commit whose answer was lost is taken for one that did not happen.

@@ -59,7 +59,7 @@ pub struct Transaction {
     /// What of the above goes when the transaction is taken back to a savepoint.
     pub(super) journal: Journal,
     pub(super) staging: Staging,
-    /// In the queues at rows that it holds. Given up when it is dropped: by then snapshots show its commit.
+    /// In the queues at rows that it holds. They are released with its locks.
     pub(super) turns: Vec<RowTurn>,
     /// It need not be durable when `commit` returns.
     pub(super) asynchronous: bool,
@@ -309,7 +309,12 @@ impl Transaction {
         super::commit::abort(&mut self).await;
     }
 
-    /// Nothing is left to tell its participants.
+    /// From now on the commit goes on even if its session ends.
+    pub(super) fn begin_commit(&self) {
+        self.cluster.locks.begin_commit(self.id.number, self.owner);
+    }
+
+    /// Nothing is left to tell its participants. It keeps its locks until `unlock`.
     pub(super) fn end(&mut self) {
         self.entry = None;
         for node in self.staging.left_out().keys() {
@@ -319,8 +324,13 @@ impl Transaction {
         let shared = std::mem::take(&mut self.shared).into_iter().collect::<Vec<_>>();
         self.cluster.new_chunks.release(&shared);
         self.cluster.running.lock().open.remove(&self.id.number);
-        self.cluster.locks.end(self.id.number, self.owner);
         self.cluster.progress.lock().remove(&self.id.number);
+    }
+
+    /// Releases its locks. Snapshots must already show whatever it has committed.
+    pub(super) fn unlock(&mut self) {
+        self.turns.clear();
+        self.cluster.locks.end(self.id.number, self.owner);
     }
 }
 
@@ -332,7 +342,8 @@ impl Drop for Transaction {
         let waiter = Waiter::new(Arc::clone(&self.cluster.locks), self.cluster.epoch, self.owner);
         let staging = std::mem::replace(&mut self.staging, Staging::new(self.id, waiter));
         if self.dropped || staging.is_empty() || tokio::runtime::Handle::try_current().is_err() {
-            return self.end();
+            self.end();
+            return self.unlock();
         }
         // The same transaction again, so that it stays among the running until the nodes were told.
         let mut rest = Transaction {

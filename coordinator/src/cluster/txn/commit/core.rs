@@ -4,10 +4,11 @@
 //! ```text
 //! several nodes, or a change of the catalog          one node                              given up
 //! Settled → Prepare… → Voted…                        Settled → TakeSequence → Placed       Abort… → Aborted…
-//!   → Decide → Placed → Sync → Recorded                → Owe → Commit → Committed            → End → Answer
-//!   → Owe → Publish → Commit… → Told…                  (lost: Ask → Outcome, again and
-//!   → Close → End → Await → Visible → Answer            again until TimeUp)
-//!                                                      → Close → End → Await → Visible → Answer
+//!   → Decide → Placed → Sync → Recorded                → Owe → Commit → Committed            → End → Unlock
+//!   → Owe → Publish → Commit… → Told…                  (lost: Ask → Outcome, again and       → Answer
+//!   → Close → End → Await → Visible                     again until TimeUp)
+//!   → Unlock → Answer                                  → Close → End → Await → Visible
+//!                                                      → Unlock → Answer
 //!                                                      (Declined: SendRows → Settled → …)
 //! ```
 //! Invariants
@@ -15,6 +16,8 @@
 //! - `Answer` is the last output. Inputs behind it, and inputs that the state does not wait for, change nothing.
 //! - Nobody is told `Commit` of a decision before `Recorded`, and nobody `Abort` behind `Decide`, unless `Placed` says no.
 //! - No sequence is closed while a participant that is up may still be undecided.
+//! - A transaction that may have committed keeps its locks until snapshots include its sequence, so that the next holder
+//!   of a lock sees what the previous one wrote.
 
 use super::{leadership_lost_meanwhile, unknown};
 use crate::cluster::txn::injected::{InjectedBug, InjectedBugs};
@@ -101,6 +104,8 @@ pub(in crate::cluster::txn) enum Output {
     End,
     /// Answered by `Visible`.
     Await(CommitSeq),
+    /// Release its locks, and wake the transactions that wait for its rows.
+    Unlock,
     Answer(Result<CommitSeq>),
 }
 
@@ -128,7 +133,8 @@ enum State {
         seq: CommitSeq,
         cause: Error,
     },
-    Showing(CommitSeq),
+    /// The client gets this answer once snapshots include the sequence.
+    Showing(Result<CommitSeq>),
     Aborting {
         waiting: BTreeSet<NodeName>,
         cause: Error,
@@ -173,7 +179,7 @@ impl Commit {
                 vec![Output::Close(seq), Output::OutcomeKnown, Output::SendRows]
             }
             (State::Resolving { seq, cause }, input) => self.resolve(seq, cause, input),
-            (State::Showing(seq), Input::Visible) => self.answer(Ok(seq)),
+            (State::Showing(answer), Input::Visible) => vec![Output::Unlock, Output::Answer(answer)],
             (State::Aborting { waiting, cause }, Input::Aborted(node, told)) => {
                 self.aborted(waiting, cause, node, told)
             }
@@ -320,8 +326,16 @@ impl Commit {
     }
 
     fn show(&mut self, seq: CommitSeq) -> Vec<Output> {
-        self.state = State::Showing(seq);
-        vec![Output::Close(seq), Output::End, Output::Await(seq)]
+        [vec![Output::Close(seq)], self.await_visible(seq, Ok(seq))].concat()
+    }
+
+    /// An earlier sequence may still be open, and hides this one from snapshots until it is closed.
+    fn await_visible(&mut self, seq: CommitSeq, answer: Result<CommitSeq>) -> Vec<Output> {
+        self.state = State::Showing(answer);
+        match self.bugs.has(InjectedBug::UnlockBeforeVisible) {
+            true => vec![Output::End, Output::Unlock, Output::Await(seq)],
+            false => vec![Output::End, Output::Await(seq)],
+        }
     }
 
     // ------------------------------------------------------------------------------------------------------------
@@ -358,8 +372,8 @@ impl Commit {
             Input::Aborted(_, Ok(())) => self.did_not_happen(seq, cause),
             Input::Outcome(Err(_)) | Input::Aborted(_, Err(_)) => self.ask(seq, cause, true),
             Input::TimeUp => {
-                let answer = self.answer(Err(unknown(&self.participants[0])));
-                [vec![Output::Close(seq), Output::OutcomeLeft, Output::End], answer].concat()
+                let answer = Err(unknown(&self.participants[0]));
+                [vec![Output::Close(seq), Output::OutcomeLeft], self.await_visible(seq, answer)].concat()
             }
             _ => {
                 self.state = State::Resolving { seq, cause };
@@ -369,12 +383,11 @@ impl Commit {
     }
 
     fn happened(&mut self, seq: CommitSeq) -> Vec<Output> {
-        self.state = State::Showing(seq);
-        vec![Output::Close(seq), Output::OutcomeKnown, Output::End, Output::Await(seq)]
+        [vec![Output::Close(seq), Output::OutcomeKnown], self.await_visible(seq, Ok(seq))].concat()
     }
 
     fn did_not_happen(&mut self, seq: CommitSeq, cause: Error) -> Vec<Output> {
-        [vec![Output::Close(seq), Output::OutcomeKnown, Output::End], self.answer(Err(cause))].concat()
+        [vec![Output::Close(seq), Output::OutcomeKnown, Output::End, Output::Unlock], self.answer(Err(cause))].concat()
     }
 
     // ------------------------------------------------------------------------------------------------------------
@@ -384,7 +397,7 @@ impl Commit {
         let waiting = self.participants.iter().cloned().collect::<BTreeSet<_>>();
         if waiting.is_empty() {
             self.state = State::Over;
-            return vec![Output::End, Output::Answer(Err(cause))];
+            return vec![Output::End, Output::Unlock, Output::Answer(Err(cause))];
         }
         self.state = State::Aborting { waiting, cause };
         self.participants.iter().cloned().map(Output::Abort).collect()
@@ -404,7 +417,7 @@ impl Commit {
             outputs.push(Output::OweAbort(node));
         }
         if waiting.is_empty() {
-            outputs.extend([Output::End, Output::Answer(Err(cause))]);
+            outputs.extend([Output::End, Output::Unlock, Output::Answer(Err(cause))]);
         } else {
             self.state = State::Aborting { waiting, cause };
         }
@@ -423,7 +436,8 @@ impl Commit {
                 let text = "another coordinator leads";
                 self.answer(Err(unknown_outcome(&Error::new(SqlState::CONNECTION_FAILURE, text))))
             }
-            State::Telling { seq, .. } | State::Showing(seq) => self.answer(Ok(seq)),
+            State::Telling { seq, .. } => self.answer(Ok(seq)),
+            State::Showing(answer) => self.answer(answer),
             State::Committing(_) | State::Resolving { .. } => self.answer(Err(leadership_lost_meanwhile())),
             State::Aborting { cause, .. } => self.answer(Err(cause)),
         }

@@ -8,7 +8,8 @@
 //! 4. Under the commit lock: the changes are checked against the newest catalog, a sequence is taken, `Commit` is
 //!    appended (`Cluster::decide`). Durable, it is the commit point.
 //! 5. The catalog is shown, participants are told; who cannot be told is down, and is told before it comes up.
-//! 6. The sequence is closed: snapshots show the transaction from here on.
+//! 6. The sequence is closed. Snapshots show the transaction as soon as no earlier sequence is open.
+//! 7. Only then are its locks released.
 //!
 //! `core` decides which of these comes next; this file carries out what it says, with links, log, sequence and catalog.
 
@@ -38,6 +39,7 @@ const RESOLVE_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) async fn run(mut txn: Transaction) -> Result<CommitSeq> {
     txn.staging.close();
+    txn.begin_commit();
     let settled = settle(&mut txn, Rows::ToCommit).await;
     let mut ending = Ending::new(&mut txn);
     let outputs = ending.commit.step(settled);
@@ -282,8 +284,9 @@ impl<'a> Ending<'a> {
             }
             Output::Await(seq) => self.call(async move {
                 cluster.wait_visible(seq).await;
-                Input::Visible
+                if cluster.snapshot() >= seq { Input::Visible } else { Input::LeadershipLost }
             }),
+            Output::Unlock => self.txn.unlock(),
             Output::SendRows | Output::Answer(_) => unreachable!("the loop does it"),
         }
     }

@@ -122,6 +122,7 @@ fn shown(outputs: Vec<Output>) -> Vec<String> {
         Output::Close(seq) => format!("close {seq}"),
         Output::End => "end".to_owned(),
         Output::Await(seq) => format!("await {seq}"),
+        Output::Unlock => "unlock".to_owned(),
         Output::Answer(Ok(seq)) => format!("answer: committed at {seq}"),
         Output::Answer(Err(error)) => format!("answer: {} {}", error.code, error.message),
     };

@@ -239,6 +239,15 @@ impl Core {
         Some(self.admit(object))
     }
 
+    /// The owner's locks of one term are held for another from now on.
+    pub fn change_term(&mut self, owner: Owner, from: Term, to: Term) {
+        let owned = self.owned.range((owner, Object::Transaction(0))..).take_while(|(other, _)| *other == owner);
+        for (_, object) in owned {
+            let held = self.held.get_mut(object).expect("what is owned is held");
+            held.iter_mut().filter(|held| held.owner == owner && held.term == from).for_each(|held| held.term = to);
+        }
+    }
+
     /// Gives back all that were taken for the term.
     pub fn release_all(&mut self, owner: Owner, term: Term) -> Vec<Ticket> {
         let owned = self.owned.range((owner, Object::Transaction(0))..).take_while(|(other, _)| *other == owner);

@@ -38,6 +38,8 @@ pub struct Locks {
 struct State {
     core: Core,
     asleep: HashMap<Ticket, Arc<Notify>>,
+    /// The transaction that each owner is committing.
+    committing: HashMap<Owner, u64>,
 }
 
 impl State {
@@ -92,9 +94,16 @@ impl Locks {
         self.state.lock().core.begin(txn, owner);
     }
 
+    pub(super) fn begin_commit(&self, txn: u64, owner: Owner) {
+        self.state.lock().committing.insert(owner, txn);
+    }
+
     /// The transaction has ended, and with it the locks taken for it.
     pub(super) fn end(&self, txn: u64, owner: Owner) {
         let mut state = self.state.lock();
+        if state.committing.get(&owner) == Some(&txn) {
+            state.committing.remove(&owner);
+        }
         let mut awake = state.core.end(txn);
         awake.extend(state.core.release_all(owner, Term::Transaction(txn)));
         state.wake(awake);
@@ -176,9 +185,13 @@ impl Locks {
         held
     }
 
-    /// Gives back what a session has taken for itself.
+    /// Gives back what a session has taken for itself. If the session has left a commit running, that transaction keeps the
+    /// locks until it is visible.
     pub fn release_session(&self, owner: Owner) {
         let mut state = self.state.lock();
+        if let Some(txn) = state.committing.get(&owner).copied() {
+            return state.core.change_term(owner, Term::Session, Term::Transaction(txn));
+        }
         let admitted = state.core.release_all(owner, Term::Session);
         state.wake(admitted);
     }
@@ -281,6 +294,18 @@ mod tests {
         assert!(!locks.try_acquire(&of(2, 12)).unwrap());
         locks.end(11, Owner(1));
         assert!(locks.try_acquire(&of(2, 12)).unwrap());
+    }
+
+    #[test]
+    fn a_session_that_ends_during_its_commit_keeps_its_locks_until_the_commit_has_ended() {
+        let locks = Locks::default();
+        assert!(locks.try_acquire(&advisory(1, 7)).unwrap());
+        locks.begin(10, Owner(1));
+        locks.begin_commit(10, Owner(1));
+        locks.release_session(Owner(1));
+        assert!(!locks.try_acquire(&advisory(2, 7)).unwrap());
+        locks.end(10, Owner(1));
+        assert!(locks.try_acquire(&advisory(2, 7)).unwrap());
     }
 
     #[tokio::test]

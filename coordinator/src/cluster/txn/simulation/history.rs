@@ -24,6 +24,8 @@ struct Attempt {
     /// The last one it was given.
     seq: Option<CommitSeq>,
     told: Told,
+    /// The snapshot at the moment when it first released its locks.
+    unlocked_at: Option<CommitSeq>,
 }
 
 struct Read {
@@ -81,13 +83,17 @@ impl History {
     // Clients
 
     pub(super) fn begun(&mut self, txn: TxnId, amounts: Vec<i64>, keys: Vec<Key>, participants: BTreeSet<NodeName>) {
-        let attempt = Attempt { amounts, keys, participants, seq: None, told: Told::Nothing };
+        let attempt = Attempt { amounts, keys, participants, seq: None, told: Told::Nothing, unlocked_at: None };
         let before = self.attempts.insert(entry_of(txn), attempt);
         assert!(before.is_none(), "{txn} was begun twice");
     }
 
     pub(super) fn placed(&mut self, txn: TxnId, seq: CommitSeq) {
         self.attempt(txn).seq = Some(seq);
+    }
+
+    pub(super) fn unlocked(&mut self, txn: TxnId, snapshot: CommitSeq) {
+        self.attempt(txn).unlocked_at.get_or_insert(snapshot);
     }
 
     pub(super) fn told(&mut self, txn: TxnId, told: Told) {
@@ -153,6 +159,10 @@ impl History {
                     assert!(!self.decisions.contains_key(entry), "{entry:?} was decided and refused");
                 }
                 Told::Nothing | Told::Unknown => {}
+            }
+            if happened.contains(entry) || self.decisions.contains_key(entry) {
+                let is_early = attempt.unlocked_at.is_some_and(|snapshot| Some(snapshot) < attempt.seq);
+                assert!(!is_early, "{entry:?} released its locks before snapshots showed it");
             }
             if self.decisions.contains_key(entry) {
                 assert!(is_there, "{entry:?} was decided and did not happen");

@@ -195,8 +195,11 @@ impl World<Transactions> {
                 leader.running.open.remove(&txn.number);
                 let shared = std::mem::take(&mut open.shared).into_iter().collect::<Vec<_>>();
                 leader.new_chunks.release(&shared);
-                let awake = leader.locks.end(txn.number);
                 self.finish_commits(member);
+            }
+            Output::Unlock => {
+                self.app.history.unlocked(txn, leader.sequence.snapshot());
+                let awake = leader.locks.end(txn.number);
                 self.wake(member, awake);
             }
             Output::Await(seq) if leader.sequence.snapshot() >= seq => return Some(Input::Visible),

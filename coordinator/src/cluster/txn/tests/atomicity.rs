@@ -220,3 +220,27 @@ async fn what_is_open_is_listed_with_whom_it_waits_for() {
     cluster.tick().await;
     assert_eq!(cluster.transactions(), []);
 }
+
+#[tokio::test]
+async fn locks_are_held_until_snapshots_show_the_commit() {
+    use crate::cluster::txn::locks::{Mode, Object, Owner, Term, Wanted};
+    let (_world, cluster, table) = World::with_table(12).await;
+    // Two nodes and a record first, then one node in one round.
+    for devices in [DEVICES.to_vec(), devices_of(0)] {
+        let lock = |pid, mode, term| Wanted { owner: Owner::session(pid), object: Object::Table(table.id), mode, term };
+        let alter = lock(2, Mode::AccessExclusive, Term::Session);
+        let mut txn = cluster.begin_for(Owner::session(1));
+        assert!(cluster.locks().try_acquire(&lock(1, Mode::RowExclusive, Term::Transaction(txn.id().number))).unwrap());
+        txn.write(&table, super::rows(&table, [super::NEW_YEAR_US].into_iter(), &devices)).await.unwrap();
+        let earlier = cluster.sequence.open();
+        let committing = tokio::spawn(txn.commit());
+        while !cluster.transactions().is_empty() {
+            tokio::task::yield_now().await;
+        }
+        assert!(!cluster.locks().try_acquire(&alter).unwrap(), "its holder would not see the commit");
+        cluster.sequence.close(earlier);
+        committing.await.unwrap().unwrap();
+        assert!(cluster.locks().try_acquire(&alter).unwrap());
+        cluster.locks().release_session(Owner::session(2));
+    }
+}
