@@ -1,9 +1,10 @@
 //! `DataNode` as seen by a coordinator in another process, and `Publisher` as seen by a node. The connection is made on
-//! first use and remade after a loss.
+//! first use and remade after a loss. After its first `hello`, a `GrpcNode` reaches only the process that answered it.
 
 use super::group_commit::GroupCommit;
 use super::members::{CONNECT_TIMEOUT, Connector};
 use super::multiplex::{Multiplexer, REQUEST_BYTES_MAX};
+use super::process::{KnownProcess, NodeClient};
 use super::v1::call::Request;
 use super::v1::call_reply::Answer;
 use super::v1::data_node_client::DataNodeClient;
@@ -49,12 +50,13 @@ const PUBLISHED_WINDOW_BYTES: u32 = 256 << 10;
 
 /// Three connections: rows of queries, which may be read slowly, and copies of replicas never hold up what keeps a cluster alive.
 pub struct GrpcNode {
-    client: DataNodeClient<Channel>,
-    queries: DataNodeClient<Channel>,
-    copies: DataNodeClient<Channel>,
+    client: NodeClient,
+    queries: NodeClient,
+    copies: NodeClient,
     /// On the connection of `client`.
     small_calls: Arc<Multiplexer>,
     commits: GroupCommit,
+    process: KnownProcess,
 }
 
 impl GrpcNode {
@@ -64,19 +66,20 @@ impl GrpcNode {
     /// `INVALID_PARAMETER_VALUE` when the address is not one.
     pub fn new(address: &str, encryption: &Encryption) -> Result<GrpcNode> {
         let endpoint = endpoint(address, STREAM_WINDOW_BYTES)?;
+        let process = KnownProcess::default();
         let client = || {
-            DataNodeClient::new(channel(&endpoint, encryption))
+            DataNodeClient::with_interceptor(channel(&endpoint, encryption), process.clone())
                 .max_decoding_message_size(MESSAGE_BYTES_MAX)
                 .max_encoding_message_size(MESSAGE_BYTES_MAX)
         };
         let (client, queries, copies) = (client(), client(), client());
         let small_calls = Arc::new(Multiplexer::new(client.clone()));
         let commits = GroupCommit::new(client.clone(), Arc::clone(&small_calls));
-        Ok(GrpcNode { client, queries, copies, small_calls, commits })
+        Ok(GrpcNode { client, queries, copies, small_calls, commits, process })
     }
 
     /// A channel is a handle; cloning it shares the connection.
-    fn client(&self) -> DataNodeClient<Channel> {
+    fn client(&self) -> NodeClient {
         self.client.clone()
     }
 }
@@ -156,8 +159,9 @@ fn retry(status: Status) -> Error {
 impl DataNode for GrpcNode {
     async fn hello(&self) -> Result<NodeStatus> {
         let request = v1::HelloRequest { protocol: PROTOCOL, build: env!("CARGO_PKG_VERSION").to_owned() };
-        let status = self.client().hello(request).await.map_err(retry)?.into_inner();
-        convert::status_from(status)
+        let response = self.client().hello(request).await.map_err(retry)?;
+        self.process.learn(&response);
+        convert::status_from(response.into_inner())
     }
 
     async fn attach(&self, identity: NodeIdentity) -> Result<()> {

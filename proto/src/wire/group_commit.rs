@@ -3,9 +3,9 @@
 //! are under way goes with the others that do, when one of them has ended.
 
 use super::multiplex::{Failed, Multiplexer, REQUEST_BYTES_MAX};
+use super::process::NodeClient;
 use super::v1::call::Request;
 use super::v1::call_reply::Answer;
-use super::v1::data_node_client::DataNodeClient;
 use super::{convert, error, v1};
 use crate::{Error, MESSAGE_BYTES_MAX, Reaction, Result, Round, SqlState};
 use parking_lot::Mutex;
@@ -14,7 +14,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-use tonic::transport::Channel;
 
 /// One is on its way while the node syncs its log for the other.
 const CALLS_MAX: usize = 2;
@@ -24,7 +23,7 @@ const ROUNDS_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 4;
 
 #[derive(Clone)]
 pub(super) struct GroupCommit {
-    client: DataNodeClient<Channel>,
+    client: NodeClient,
     small_calls: Arc<Multiplexer>,
     queue: Arc<Mutex<Queue>>,
 }
@@ -42,7 +41,7 @@ struct Waiting {
 }
 
 impl GroupCommit {
-    pub(super) fn new(client: DataNodeClient<Channel>, small_calls: Arc<Multiplexer>) -> GroupCommit {
+    pub(super) fn new(client: NodeClient, small_calls: Arc<Multiplexer>) -> GroupCommit {
         GroupCommit { client, small_calls, queue: Arc::default() }
     }
 

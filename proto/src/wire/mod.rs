@@ -11,6 +11,7 @@ mod group_commit;
 mod members;
 mod multiplex;
 mod peers;
+mod process;
 pub mod prometheus;
 mod server;
 mod tunnel;

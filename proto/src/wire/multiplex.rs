@@ -5,7 +5,7 @@
 //! - A call means what it would by itself. Calls are not ordered; when the stream breaks, each fails as if its connection had.
 //! - Calls and replies are small, so that none holds up the others.
 
-use super::v1::data_node_client::DataNodeClient;
+use super::process::NodeClient;
 use super::v1::{Call, CallReply, call, call_reply};
 use super::{convert, error, server, v1};
 use crate::data_node::{DataNode, FragmentMessage};
@@ -18,7 +18,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
-use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
 /// A larger request is a call of its own.
@@ -31,7 +30,7 @@ const FRAGMENT_BYTES_MAX: usize = 256 << 10;
 
 /// The caller's end. The stream is opened on first use, and anew after it broke.
 pub(super) struct Multiplexer {
-    client: DataNodeClient<Channel>,
+    client: NodeClient,
     stream: Mutex<Option<Arc<CallStream>>>,
 }
 
@@ -50,7 +49,7 @@ struct Callers {
 }
 
 impl Multiplexer {
-    pub(super) fn new(client: DataNodeClient<Channel>) -> Multiplexer {
+    pub(super) fn new(client: NodeClient) -> Multiplexer {
         Multiplexer { client, stream: Mutex::new(None) }
     }
 
@@ -117,7 +116,7 @@ impl Drop for Waiting<'_> {
 }
 
 impl CallStream {
-    fn open(mut client: DataNodeClient<Channel>) -> CallStream {
+    fn open(mut client: NodeClient) -> CallStream {
         let (calls, queued) = mpsc::channel(CALLS_MAX);
         let callers = Arc::<Mutex<Callers>>::default();
         let (outgoing, told) = (outgoing(queued, Arc::clone(&callers)), Arc::clone(&callers));

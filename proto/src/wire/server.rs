@@ -2,6 +2,7 @@
 
 use super::convert::Stage;
 use super::members::{members, only};
+use super::process::ProcessId;
 use super::v1::data_node_server::{DataNode as Service, DataNodeServer};
 use super::v1::publisher_server::{Publisher as PublisherService, PublisherServer};
 use super::{convert, error, multiplex, v1};
@@ -43,10 +44,14 @@ pub async fn serve_node<N: DataNode + Publisher>(
     shutdown: impl Future<Output = ()> + Send,
 ) -> io::Result<()> {
     let (serving, stopping) = watch::channel(());
-    let service = DataNodeServer::new(Adapter { node: node.clone() as Arc<dyn DataNode>, stopping: stopping.clone() })
+    let process = ProcessId::random();
+    let adapter =
+        Adapter { node: node.clone() as Arc<dyn DataNode>, stopping: stopping.clone(), process: process.clone() };
+    let service = DataNodeServer::new(adapter)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let publisher = PublisherServer::new(Adapter { node: node as Arc<dyn Publisher>, stopping })
+    let service = InterceptedService::new(service, process.clone());
+    let publisher = PublisherServer::new(Adapter { node: node as Arc<dyn Publisher>, stopping, process })
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     tonic::transport::Server::builder()
         .max_concurrent_streams(STREAMS_MAX)
@@ -64,6 +69,7 @@ struct Adapter<N: ?Sized> {
     node: Arc<N>,
     /// Closed when no further calls are taken.
     stopping: watch::Receiver<()>,
+    process: ProcessId,
 }
 
 type Reply<T> = Result<Response<T>, Status>;
@@ -81,7 +87,7 @@ impl Service for Adapter<dyn DataNode> {
             return Err(error::to_status(Error::new(SqlState::DATA_NODE_INVALID_CONFIG, message)));
         }
         let status = self.node.hello().await.map_err(error::to_status)?;
-        Ok(Response::new(convert::status_to(status)))
+        Ok(self.process.add_to(Response::new(convert::status_to(status))))
     }
 
     async fn attach(&self, request: Request<v1::AttachRequest>) -> Reply<v1::Empty> {

@@ -15,7 +15,7 @@ use proto::{
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use storage::vfs::Loss;
 use storage::{SimVfs, Store, StoreOptions};
@@ -125,7 +125,8 @@ pub struct Network {
 impl Connector for Network {
     fn connect(&self, name: &NodeName, _: &str) -> Result<Arc<dyn DataNode>> {
         let machine = self.machines.iter().find(|machine| machine.name == *name).expect("one of the three");
-        Ok(Arc::new(Wire { network: self.clone(), machine: Arc::clone(machine) }))
+        let process = machine.process().as_ref().map(Arc::downgrade).unwrap_or_default();
+        Ok(Arc::new(Wire { network: self.clone(), machine: Arc::clone(machine), process }))
     }
 
     fn are_connected(&self, _: &[NodeName]) -> bool {
@@ -136,6 +137,8 @@ impl Connector for Network {
 struct Wire {
     network: Network,
     machine: Arc<Machine>,
+    /// Like a gRPC client, it never reaches a later process of the machine.
+    process: Weak<Node>,
 }
 
 fn lost(reaction: Reaction) -> Error {
@@ -166,7 +169,8 @@ impl Wire {
         let lost = move || lost(on_loss);
         let (machine, dice) = (Arc::clone(&self.machine), self.network.dice.clone());
         let is_alive = self.network.generation.load(Ordering::SeqCst) == self.network.own;
-        let node = machine.process().filter(|_| is_alive).ok_or_else(lost)?;
+        let is_known = |node: &Arc<Node>| std::ptr::eq(Arc::as_ptr(node), self.process.as_ptr());
+        let node = machine.process().filter(|node| is_alive && is_known(node)).ok_or_else(lost)?;
         let called = Arc::clone(&node);
         let arrives = async move || {
             let line = *machine.line.lock().unwrap();
