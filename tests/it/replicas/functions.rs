@@ -75,6 +75,7 @@ async fn nodes_are_attached_and_detached_without_losing_a_row() {
         "seriatim.drain_data_node('dn1')",
         "seriatim.set_default_replication_factor(2)",
         "seriatim.restore_stale_chunk('t')",
+        "seriatim.restore_stale_node('dn1')",
         "seriatim.verify_replicas('t')",
     ] {
         assert_eq!(session.code(&format!("SELECT {call}")).await, "42501", "{call}");

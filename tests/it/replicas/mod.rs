@@ -1,11 +1,12 @@
 //! Chunks on more than one node: `failures` of nodes, `moves` while people write, `repair` of files, the SQL `functions`,
-//! three `servers` of which any one dies.
+//! three `servers` of which any one dies, `stale` directories that lack what they acknowledged.
 
 mod failures;
 mod functions;
 mod moves;
 mod repair;
 mod servers;
+mod stale;
 
 use crate::bank::{Bank, Clients, Fate};
 use crate::cluster::{Cluster, Session, Shape};

@@ -89,8 +89,8 @@ impl Machine {
     }
 
     /// Of a machine that is down.
-    pub fn lose_disk(&self, seed: u64) {
-        *self.disk.lock().unwrap() = SimVfs::new(seed);
+    pub fn replace_disk(&self, disk: SimVfs) {
+        *self.disk.lock().unwrap() = disk;
     }
 
     /// Those that it has rows of.

@@ -10,8 +10,8 @@ use coordinator::service::{Cancels, Configuration};
 use coordinator::sql::session::{Front, FrontOptions};
 use engine::exec::EngineOptions;
 use engine::plan::Engine;
-use proto::{SystemClock, SystemRng};
-use std::collections::BTreeMap;
+use proto::{ReplicaId, SystemClock, SystemRng};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -244,6 +244,7 @@ impl World {
                 "move",
                 "move",
                 "disk",
+                "old copy",
             ])
             .unwrap();
         match what {
@@ -264,6 +265,7 @@ impl World {
                 *self.leader.lock().unwrap() = next;
             }
             "move" => self.move_to(&machine).await,
+            "old copy" => return self.put_back_old_copy(&machine).await,
             _ => return self.lose_disk(&machine).await,
         }
         if what == "full" {
@@ -304,20 +306,51 @@ impl World {
         }
     }
 
+    fn has_all_chunks_elsewhere(&self, machine: &Machine) -> bool {
+        self.catalog().all_chunks().all(|chunk| {
+            chunk.in_sync().any(|replica| replica.node != machine.name)
+                && chunk.replicas.iter().all(|replica| replica.instead_of.is_none())
+        })
+    }
+
+    /// The machine goes back to a snapshot of its disk, where all its chunks are in sync elsewhere; else it is killed.
+    async fn put_back_old_copy(&self, machine: &Machine) {
+        self.mend();
+        self.until("everything was mended", || self.is_whole()).await;
+        let copy = machine.disk().fork();
+        copy.kill_process();
+        self.work(10..25).await;
+        let still = self.traffic.write().await;
+        let (cluster, replicas) = (self.leader().cluster, self.replicas_on(machine));
+        // A directory that lacks only what the last marker did not cover is not promised to be noticed.
+        let is_marked = cluster.mark(&cluster.nodes().link(&machine.name).unwrap()).await.is_ok();
+        self.crash(machine, None);
+        if !is_marked || !self.has_all_chunks_elsewhere(machine) {
+            return self.count("kill");
+        }
+        machine.replace_disk(copy);
+        drop(still);
+        self.mend();
+        let is_renewed = || self.replicas_on(machine).is_disjoint(&replicas) && cluster.node_up(&machine.name);
+        self.until("an old copy was noticed and its replicas were renewed", is_renewed).await;
+        self.until("the renewed replicas were in sync", || self.is_whole()).await;
+        self.count("old copy");
+    }
+
+    fn replicas_on(&self, machine: &Machine) -> BTreeSet<ReplicaId> {
+        self.catalog().all_chunks().filter_map(|chunk| Some(chunk.replica_on(&machine.name)?.id)).collect()
+    }
+
     /// Where all its chunks are in sync elsewhere; else it was a power cut.
     async fn lose_disk(&self, machine: &Machine) {
         self.crash(machine, Some(Loss::Random));
         let still = self.traffic.write().await;
-        let is_elsewhere = |chunk: &Arc<engine::ChunkDef>| {
-            chunk.in_sync().any(|replica| replica.node != machine.name)
-                && chunk.replicas.iter().all(|replica| replica.instead_of.is_none())
-        };
-        if !self.catalog().all_chunks().all(is_elsewhere) {
+        if !self.has_all_chunks_elsewhere(machine) {
             return self.count("power");
         }
         let incarnation = || self.catalog().node(&machine.name).unwrap().incarnation;
         let before = incarnation();
-        machine.lose_disk(self.dice.among(0..u64::MAX));
+        machine.replace_disk(SimVfs::new(self.dice.among(0..u64::MAX)));
         drop(still);
         self.mend();
         self.until("an empty disk was taken for the lost one", || incarnation() != before).await;

@@ -38,7 +38,7 @@ pub enum ReplicaChange {
     /// Its disk is lost: it begins again under a new number.
     Renew(ReplicaId),
     Remove,
-    /// It counts as in sync although it is not, and the others go: what it lacks is lost.
+    /// It counts as in sync although it lacks commits, and the others go: what it lacks is lost.
     Rewind,
 }
 
@@ -162,7 +162,7 @@ impl CatalogState {
                     .filter(|other| other.instead_of == Some(id))
                     .for_each(|other| other.instead_of = None);
             }
-            (ReplicaChange::Rewind, Some(at)) if replicas[at].state > ReplicaState::EMPTY => {
+            (ReplicaChange::Rewind, Some(at)) if replicas[at].state != ReplicaState::EMPTY => {
                 let only = Replica {
                     state: ReplicaState::InSync { since: self.seq },
                     instead_of: None,

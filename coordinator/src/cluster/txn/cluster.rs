@@ -184,6 +184,7 @@ impl Cluster {
         let checked = cluster.watch();
         cluster.advance_horizon();
         cluster.keep_replicas();
+        cluster.keep_markers();
         cluster.keep_change_maps();
         // Who takes longer comes up while clients are served.
         let _ = tokio::time::timeout(NODES_TIMEOUT, checked).await;
@@ -310,8 +311,12 @@ impl Cluster {
     /// Stops watching nodes and waits for commits and aborts under way. What is not finished is in the log.
     pub async fn close(&self) {
         self.stop.cancel();
+        let finish = async {
+            self.all_tasks().await;
+            self.record_acknowledged_at_stop().await;
+        };
         tokio::select! {
-            () = self.all_tasks() => return,
+            () = finish => return,
             reason = self.log.ended() => self.end(reason),
         }
         self.all_tasks().await;
@@ -480,6 +485,7 @@ impl Cluster {
             return;
         }
         self.note_members();
+        self.record_acknowledged();
         self.nodes.follow(&self.catalog());
         self.check_nodes().await;
         self.owed.lock().forget_nodes(|node| self.catalog().node(node).is_err());

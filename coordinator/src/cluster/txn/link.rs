@@ -7,12 +7,13 @@
 //!
 //! When a node goes down, all calls under way to it end: nobody waits for a machine that is known to be silent.
 
+use super::acknowledged::Acknowledged;
 use super::serializable::Reads;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use proto::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error, FragmentRequest,
     FragmentStream, FrameStream, NodeIdentity, NodeName, NodeStatus, Offer, Reaction, ReplicaId, Result, SqlState,
@@ -66,6 +67,7 @@ struct Shared {
     name: NodeName,
     timeouts: Timeouts,
     state: RwLock<State>,
+    acknowledged: Mutex<Acknowledged>,
 }
 
 struct State {
@@ -94,7 +96,7 @@ impl Link {
             down: CancellationToken::new(),
             damaged: BTreeSet::new(),
         });
-        Link { shared: Arc::new(Shared { name, timeouts, state }), reads: None }
+        Link { shared: Arc::new(Shared { name, timeouts, state, acknowledged: Mutex::default() }), reads: None }
     }
 
     pub fn noting(self, reads: Option<Arc<Reads>>) -> Link {
@@ -139,6 +141,19 @@ impl Link {
         self.shared.state.read().flight_addr.clone()
     }
 
+    /// What the node has acknowledged in this leadership.
+    pub(super) fn acknowledged(&self) -> &Mutex<Acknowledged> {
+        &self.shared.acknowledged
+    }
+
+    /// Commits a transaction without rows; see `acknowledged`. `false`: the node is short of memory and has done nothing.
+    pub(super) async fn commit_marker(&self, txn: TxnId, seq: CommitSeq) -> Result<bool> {
+        let call = |node: Arc<dyn DataNode>| async move {
+            node.stage_and_commit(txn, SubTxn::FIRST, Vec::new(), seq, CommitMode::OnePhase).await
+        };
+        self.call(self.shared.timeouts.commit, Reaction::Resolve, call).await
+    }
+
     pub(super) fn set_up(&self, node: Arc<dyn DataNode>, flight_addr: Option<String>) {
         let mut state = self.shared.state.write();
         state.flight_addr = flight_addr;
@@ -160,12 +175,12 @@ impl Link {
         let state = self.shared.state.read();
         match &state.node {
             Some(node) => Ok((Arc::clone(node), state.generation, state.down.clone())),
-            None => Err(Error::new(
-                SqlState::CONNECTION_FAILURE,
-                format!("data node \"{}\" is not available", self.shared.name),
-            )
-            .detail(state.reason.message.clone())
-            .reaction(Reaction::Abort)),
+            None => {
+                let text = format!("data node \"{}\" is not available", self.shared.name);
+                let mut error = Error::new(SqlState::CONNECTION_FAILURE, text).detail(state.reason.message.clone());
+                error.hint.clone_from(&state.reason.hint);
+                Err(error.reaction(Reaction::Abort))
+            }
         }
     }
 
@@ -309,7 +324,10 @@ impl DataNode for Link {
 
     async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
         let limit = self.shared.timeouts.commit;
-        self.call(limit, Reaction::Resolve, |node| async move { node.commit(txn, seq, mode).await }).await
+        let outcome =
+            self.call(limit, Reaction::Resolve, |node| async move { node.commit(txn, seq, mode).await }).await;
+        self.acknowledged().lock().note_commit(seq, mode, outcome.is_ok());
+        outcome
     }
 
     async fn stage_and_prepare(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
@@ -326,7 +344,9 @@ impl DataNode for Link {
         mode: CommitMode,
     ) -> Result<bool> {
         let call = |node: Arc<dyn DataNode>| async move { node.stage_and_commit(txn, sub, writes, seq, mode).await };
-        self.call(self.shared.timeouts.commit, Reaction::Resolve, call).await
+        let outcome = self.call(self.shared.timeouts.commit, Reaction::Resolve, call).await;
+        self.acknowledged().lock().note_commit(seq, mode, matches!(outcome, Ok(true)));
+        outcome
     }
 
     async fn abort(&self, txn: TxnId) -> Result<()> {
@@ -399,7 +419,9 @@ impl DataNode for Link {
             })
         });
         self.call(IMPORT_TIMEOUT, Reaction::Retry, |node| async move { node.import(replica, frames.boxed()).await })
-            .await
+            .await?;
+        self.acknowledged().lock().needs_marker = true;
+        Ok(())
     }
 
     async fn digest(&self, replica: ReplicaId, snapshot: CommitSeq) -> Result<Digest> {

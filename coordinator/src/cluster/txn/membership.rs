@@ -48,6 +48,8 @@ impl Cluster {
             usage: BTreeSet::new(),
         };
         check_free(&self.catalog(), &def)?;
+        // A deleted node of this name must not pass its link on, which knows what that node had acknowledged.
+        self.nodes.follow(&self.catalog());
         let node = self.nodes.connector.connect(&def.name, &def.address()).map_err(|e| unreachable(&def, e))?;
         let hello = within(self.nodes.timeouts().hello, node.hello()).await;
         let status = hello.map_err(|e| unreachable(&def, e))?;

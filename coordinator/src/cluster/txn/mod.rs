@@ -5,7 +5,7 @@
 //! A commit, file by file: `transaction` collects changes, `writes` stages its rows (`savepoint` takes some back) → `commit` votes, decides and tells →
 //! `record` and `log` hold the decision, in the log `crate::cluster::raft` keeps → `sequence` lets readers see it. What could not
 //! be told is `owed`, and is told by `handshake`, the one way by which a node becomes available (`link`, `nodes`), on a
-//! watch that `cluster` owns.
+//! watch that `cluster` owns. `acknowledged` remembers what each node must still have when it returns.
 //!
 //! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them. `history` keeps the recent past readable;
 //! `backup` gives one snapshot away, and takes the catalog of another cluster.
@@ -28,6 +28,7 @@
 //! - Snapshots lie below every commit that a node which is up does not know yet.
 //! - Lock order: `tip`, `new_chunks`, `newest`; `owed`, a link. Never across an await.
 
+mod acknowledged;
 mod backup;
 mod change_map;
 mod cluster;

@@ -73,6 +73,13 @@ impl Owed {
         self.one_phase.retain(|_, (node, _)| !is_gone(node));
     }
 
+    /// The node has lost these decisions, and need not be told of them.
+    pub(super) fn forget_commits(&mut self, node: &NodeName, until: CommitSeq) {
+        for (_, waiting) in self.commits.values_mut().filter(|(seq, _)| *seq <= until) {
+            waiting.remove(node);
+        }
+    }
+
     pub(super) fn owe_abort(&mut self, node: NodeName, txn: TxnId) {
         let aborts = self.aborts.entry(node).or_default();
         if aborts.len() < ABORTS_OWED_MAX {

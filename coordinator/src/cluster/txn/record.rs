@@ -29,6 +29,10 @@ pub enum Record {
     Done { txn: TxnId },
     /// The member has lost its data directory, and has this one from now on.
     Replace { member: u64, incarnation: u64 },
+    /// The data node has made the commit with this sequence durable. `Done` says the same of its participants.
+    Acknowledged { node: NodeName, seq: CommitSeq },
+    /// The data node has lost commits, and the catalog no longer counts on any that it took part in up to `until`.
+    Forget { node: NodeName, until: CommitSeq },
 }
 
 impl Record {
@@ -59,6 +63,9 @@ pub struct Machine {
     /// Without `Done` yet.
     #[serde(with = "pairs")]
     pub undone: BTreeMap<TxnId, Decision>,
+    /// For each data node, the highest commit that it is known to have made durable.
+    #[serde(default)]
+    pub acknowledged: BTreeMap<NodeName, CommitSeq>,
 }
 
 impl Machine {
@@ -69,6 +76,7 @@ impl Machine {
             members: BTreeMap::new(),
             repeats: Repeats::default(),
             undone: BTreeMap::new(),
+            acknowledged: BTreeMap::new(),
         }
     }
 
@@ -115,7 +123,13 @@ impl Machine {
             }
             Record::Replace { member, incarnation } => drop(self.members.insert(*member, *incarnation)),
             Record::Commit { seq, .. } if *seq <= self.seq => {}
-            Record::Commit { txn, seq, participants, key, .. } => {
+            Record::Commit { txn, seq, participants, changes, key } => {
+                for change in changes {
+                    // From now on the name stands for another data directory, or for none.
+                    if let CatalogChange::DropNode(name) | CatalogChange::RenewNode { name, .. } = change {
+                        self.forget(name, *seq);
+                    }
+                }
                 if !participants.is_empty() {
                     let decision = Decision { seq: *seq, participants: participants.clone() };
                     self.undone.insert(*txn, decision);
@@ -126,8 +140,29 @@ impl Machine {
                 self.seq = *seq;
             }
             Record::Done { txn } => {
-                self.undone.remove(txn);
+                if let Some(Decision { seq, participants }) = self.undone.remove(txn) {
+                    participants.iter().for_each(|node| self.acknowledge(node, seq));
+                }
             }
+            Record::Acknowledged { node, seq } => self.acknowledge(node, *seq),
+            Record::Forget { node, until } => self.forget(node, *until),
+        }
+    }
+
+    pub(super) fn acknowledged_by(&self, node: &NodeName) -> CommitSeq {
+        self.acknowledged.get(node).copied().unwrap_or_default()
+    }
+
+    fn acknowledge(&mut self, node: &NodeName, seq: CommitSeq) {
+        if seq > self.acknowledged_by(node) && self.catalog.node(node).is_ok() {
+            self.acknowledged.insert(node.clone(), seq);
+        }
+    }
+
+    fn forget(&mut self, node: &NodeName, until: CommitSeq) {
+        self.acknowledged.remove(node);
+        for decision in self.undone.values_mut().filter(|decision| decision.seq <= until) {
+            decision.participants.retain(|participant| participant != node);
         }
     }
 }

@@ -115,6 +115,7 @@ impl Host<'_> {
             "cleanup_copy_chunk_operation" => Ok(vec![signature::void()]),
             "set_default_replication_factor" => replicas::set_default_factor(self, args),
             "restore_stale_chunk" => replicas::restore_stale(self, args),
+            "restore_stale_node" => replicas::restore_stale_node(self, args),
             "verify_replicas" => replicas::verify(self, args),
             "ping_data_node" => nodes::ping(self, args),
             "distributed_exec" => nodes::distributed_exec(self, args),

@@ -22,6 +22,7 @@ const UNLISTED: &[&str] = &[
     "drain_data_node",
     "set_default_replication_factor",
     "restore_stale_chunk",
+    "restore_stale_node",
     "verify_replicas",
 ];
 

@@ -41,6 +41,11 @@ pub const FUNCTIONS: &[Function] = &[
         &[need("chunk", "regclass"), may("accept_data_loss", "boolean", "false")],
         &[("restore_stale_chunk", PgType::Name)],
     ),
+    scalar(
+        "restore_stale_node",
+        &[need("node_name", "name"), may("accept_data_loss", "boolean", "false")],
+        &[("restore_stale_node", PgType::Int8)],
+    ),
     rows(
         "verify_replicas",
         &[need("relation", "regclass")],
@@ -215,6 +220,21 @@ pub fn restore_stale(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> 
     );
     host.change(ReplicaChange::Rewind.of(&chunk, stale.id))?;
     Ok(vec![vec![Value::text(stale.node.as_str())]])
+}
+
+/// For a node that has lost commits which no other node has. Gives the number of chunks that may have lost some.
+pub fn restore_stale_node(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+    host.session.check_no_block("restore_stale_node()")?;
+    host.session.check_writable("restore_stale_node()")?;
+    host.check_superuser("restore a stale data node")?;
+    let node = host.node(args.text("node_name"))?;
+    let cluster = Arc::clone(host.session.cluster());
+    let chunks_count = host.wait(cluster.restore_stale_node(&node, args.bool("accept_data_loss", false)))?;
+    if chunks_count > 0 {
+        let text = format!("chunks on data node \"{}\" may have lost committed changes", node.name);
+        host.notice(Notice::warning(SqlState::new("01000"), text));
+    }
+    Ok(vec![vec![Value::Int(chunks_count as i64)]])
 }
 
 /// The scrub of one table, now: a row for each replica that is in sync.

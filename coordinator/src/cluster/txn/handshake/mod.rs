@@ -1,7 +1,8 @@
 //! Bringing a node up, and keeping it honest while it is: nothing of a transaction may be left open on a node that
 //! answers readers.
 //!
-//! Up means: the node speaks our protocol, is the one the catalog knows, has our time zone rules, and every transaction it holds in doubt that
+//! Up means: the node speaks our protocol, is the one the catalog knows, has our time zone rules, has every commit that the
+//! catalog counts on (`acknowledged`), and every transaction it holds in doubt that
 //! is not running here was told its outcome. A decision that becomes durable while a node comes up is either seen by
 //! the handshake's last look, under the lock of `owed`, or its own commit sees the node up and tells it.
 
@@ -16,7 +17,7 @@ use super::owed::Running;
 use crate::cluster::catalog::{CatalogChange, NodeDef};
 use engine::types::{TimeZone, ZoneFiles};
 use futures::future::join_all;
-use proto::{ClusterId, CommitMode, DataNode, Error, NodeStatus, Reaction, ReplicaId, Result, SqlState};
+use proto::{ClusterId, CommitMode, CommitSeq, DataNode, Error, NodeStatus, Reaction, ReplicaId, Result, SqlState};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,8 +40,9 @@ impl Cluster {
         }
         let before = self.running.lock().clone();
         if link.is_up() {
+            let acknowledged = self.expected_of(&link).seq;
             match link.hello().await {
-                Ok(status) => match self.check_same(node, &status) {
+                Ok(status) => match self.check_same(node, &status, acknowledged) {
                     Ok(()) => return self.settle_up(&link, &before, &status).await,
                     Err(error) => {
                         tracing::warn!(node = %link.name(), %error, "a data node is another than it was");
@@ -63,8 +65,12 @@ impl Cluster {
 
     /// Whether who answers is the one that was brought up: a node may have been started anew since, unseen, and from
     /// other files, older ones even.
-    fn check_same(&self, def: &NodeDef, status: &NodeStatus) -> Result<()> {
+    fn check_same(&self, def: &NodeDef, status: &NodeStatus, acknowledged: CommitSeq) -> Result<()> {
         check_identity(def, status, self.leadership())?;
+        if status.commit_seq_max < acknowledged {
+            let text = format!("{} lacks commits that it has acknowledged", def.address());
+            return Err(Error::new(SqlState::CONNECTION_FAILURE, text).reaction(Reaction::Retry));
+        }
         if status.epoch_max < self.epoch {
             let text = format!("{} does not remember which coordinator fenced it", def.address());
             return Err(Error::new(SqlState::CONNECTION_FAILURE, text).reaction(Reaction::Retry));
@@ -105,6 +111,7 @@ impl Cluster {
     async fn bring_up(self: &Arc<Self>, link: &Link, def: &NodeDef) -> Result<()> {
         let (name, timeouts) = (&def.name, self.nodes.timeouts());
         let before = self.running.lock().clone();
+        let expected = self.expected_of(link);
         let node = self.nodes.connector.connect(name, &def.address())?;
         let hello = within(timeouts.hello, node.hello()).await?;
         let renewed = self.renew_if_empty(def, node.as_ref(), &hello).await?;
@@ -121,6 +128,9 @@ impl Cluster {
         check_identity(&NodeDef { incarnation, ..def.clone() }, &status, self.leadership())?;
         // A directory restored from a backup might be behind its nodes: never give a sequence twice.
         self.sequence.raise_to(status.commit_seq_max);
+        if !renewed && self.is_stale(node.as_ref(), &status, &expected).await? {
+            self.renew_stale(def, link, node.as_ref()).await?;
+        }
         let mut recovery = Recovery::begin(name, self.leadership(), &status, &before, InjectedBugs::default());
         let mut answer = None;
         loop {
@@ -149,6 +159,7 @@ impl Cluster {
                     if let Err(error) = &outcome {
                         tracing::warn!(node = %name, %txn, %error, "a data node did not take a decision");
                     }
+                    link.acknowledged().lock().note_commit(seq, CommitMode::Prepared, outcome.is_ok());
                     Input::Committed(outcome)
                 }
                 Action::Up => {

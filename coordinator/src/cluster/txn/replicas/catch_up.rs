@@ -108,7 +108,9 @@ impl Cluster {
                     return Ok(barrier);
                 }
                 // Not up to the snapshot, which commits on other chunks may hold back.
-                rounds.copy(self.unused_sequence()).await.map(|()| barrier)
+                rounds.copy(self.unused_sequence()).await?;
+                // A copy of the node's directory from before the catch-up must not pass for one that is in sync.
+                self.mark(&rounds.target).await.map(|()| barrier)
             };
             let Ok(barrier) = tokio::time::timeout(limit, last_round).await else {
                 METRICS.replica_barriers.add(limit);
@@ -131,7 +133,7 @@ impl Cluster {
     }
 
     /// Above every commit so far, below all that follow.
-    fn unused_sequence(&self) -> CommitSeq {
+    pub(in crate::cluster::txn) fn unused_sequence(&self) -> CommitSeq {
         let seq = self.sequence.open();
         self.sequence.close(seq);
         seq

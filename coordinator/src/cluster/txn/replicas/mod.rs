@@ -3,8 +3,8 @@
 //!
 //! In a transaction: `holders` which replicas have all its writes, and what its commit says of the others · `choice` which
 //! one a statement reads. In the background: `balance` decides what to add and remove, `upkeep` does it · `catch_up` brings a
-//! replica in sync, at the end under a `barrier` · `renewal` takes an empty disk for a lost one · `scrub` checks files and
-//! compares. For people: `status`.
+//! replica in sync, at the end under a `barrier` · `renewal` takes an empty disk for a lost one · `stale` renews a node
+//! that has lost commits · `scrub` checks files and compares. For people: `status`.
 //!
 //! Invariants
 //! - A commit is on every replica that is in sync behind it. Its own record marks the others as behind: the mark and the first
@@ -23,6 +23,7 @@ mod choice;
 mod holders;
 mod renewal;
 mod scrub;
+mod stale;
 mod status;
 mod upkeep;
 

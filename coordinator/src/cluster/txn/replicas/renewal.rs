@@ -4,7 +4,7 @@
 use crate::cluster::catalog::{CatalogChange, NodeDef, ReplicaChange};
 use crate::cluster::txn::Cluster;
 use crate::cluster::txn::handshake::within;
-use proto::{DataNode, Error, NodeIdentity, NodeStatus, PROTOCOL, Result, SqlState};
+use proto::{CommitSeq, DataNode, Error, NodeIdentity, NodeStatus, PROTOCOL, Result, SqlState};
 use std::sync::Arc;
 
 impl Cluster {
@@ -52,6 +52,7 @@ impl Cluster {
         let changes =
             renewed.chain([CatalogChange::RenewNode { name: name.clone(), incarnation: status.incarnation }]).collect();
         self.change(changes).await?;
+        self.forget_acknowledged(name, CommitSeq::MAX).await?;
         self.owed.lock().forget_nodes(|node| node == name);
         Ok(true)
     }

@@ -364,7 +364,13 @@ impl World<Transactions> {
         match node.start() {
             Ok(()) => {
                 node.vfs.heal();
-                let in_doubt = node.store.as_ref().expect("just started").status().in_doubt;
+                let status = node.store.as_ref().expect("just started").status();
+                // No crash may make a node look as if it had been started from an old copy.
+                for process in self.members.iter().filter_map(|member| member.process.as_ref()) {
+                    let acknowledged = process.state.acknowledged_by(&node.name);
+                    assert!(status.commit_seq_max >= acknowledged, "{} counts as stale", node.name);
+                }
+                let in_doubt = status.in_doubt;
                 if !in_doubt.is_empty() {
                     self.app.counts.count("node started in doubt");
                 }

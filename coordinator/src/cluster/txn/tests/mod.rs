@@ -8,6 +8,7 @@ mod membership;
 mod network;
 mod retries;
 mod savepoints;
+mod stale;
 
 use super::{Cluster, ClusterOptions, Connector, NewNode, Timeouts, Transaction};
 use crate::cluster::catalog::CatalogChange;

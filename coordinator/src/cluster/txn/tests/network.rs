@@ -72,8 +72,8 @@ fn lost(reaction: Reaction) -> Error {
     Error::new(SqlState::CONNECTION_FAILURE, "connection refused").reaction(reaction)
 }
 
-#[derive(Default)]
-struct Disk {
+#[derive(Default, Clone)]
+pub(super) struct Disk {
     incarnation: u64,
     identity: Option<NodeIdentity>,
     epoch_max: u64,
@@ -141,6 +141,16 @@ impl FakeNode {
 
     pub(super) fn forget_epoch(&self) {
         self.state.lock().disk.epoch_max = 0;
+    }
+
+    pub(super) fn copy_disk(&self) -> Disk {
+        self.state.lock().disk.clone()
+    }
+
+    /// Restarts it from a copy.
+    pub(super) fn put_back(&self, disk: &Disk) {
+        self.state.lock().disk = disk.clone();
+        self.restart();
     }
 
     pub(super) fn vote_no(&self) {

@@ -1,0 +1,94 @@
+//! Processes that return with less than they acknowledged.
+
+use super::*;
+use crate::cluster::{Member, scratch_dir};
+use std::path::Path;
+
+const COUNT: &str = "SELECT count(*) FROM t";
+
+fn copy_dir(from: &Path, to: &Path) {
+    std::fs::create_dir_all(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
+        let target = to.join(entry.file_name());
+        if entry.file_type().unwrap().is_dir() {
+            copy_dir(&entry.path(), &target);
+        } else {
+            std::fs::copy(entry.path(), target).unwrap();
+        }
+    }
+}
+
+fn put_back(copy: &Path, dir: &Path) {
+    std::fs::remove_dir_all(dir).unwrap();
+    copy_dir(copy, dir);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_node_from_an_old_copy_or_with_a_cut_log_is_renewed_before_it_is_read() {
+    let (mut cluster, session) = replicated(2, &[]).await;
+    let (node, copy) = (Member::Node(0), scratch_dir());
+    readings(&session, 100).await;
+    cluster.kill(node);
+    copy_dir(&cluster.data_dir(node), copy.path());
+    // It gets these rows by a catch-up, and takes part in no commit afterwards.
+    session.run(&insert(101, 200)).await;
+    cluster.restart(node);
+    until_whole(&session).await;
+    cluster.kill(node);
+    put_back(copy.path(), &cluster.data_dir(node));
+    cluster.restart(node);
+    assert_eq!(session.number(COUNT).await, 200);
+    until_whole(&session).await;
+    verify_all(&session).await;
+
+    // The end of its log goes, and the coordinator is restarted as well.
+    session.run(&insert(201, 300)).await;
+    cluster.kill(node);
+    cluster.kill(Member::Coordinator(0));
+    let logs = std::fs::read_dir(cluster.data_dir(node).join("log")).unwrap().map(|entry| entry.unwrap().path());
+    let log = logs.max().unwrap();
+    let bytes = std::fs::read(&log).unwrap();
+    let end = bytes.iter().rposition(|byte| *byte != 0).unwrap();
+    // Less than the rows of the last INSERT, more than all records after them.
+    std::fs::write(&log, &bytes[..end - 1000]).unwrap();
+    cluster.restart(node);
+    cluster.restart(Member::Coordinator(0));
+    let session = cluster.settled().await;
+    assert_eq!(session.number(COUNT).await, 300);
+    until_whole(&session).await;
+    verify_all(&session).await;
+    cluster.kill(Member::Node(1));
+    assert_eq!(session.number(COUNT).await, 300);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_only_replica_is_not_read_from_an_old_copy_until_somebody_accepts_the_loss() {
+    let mut cluster = Cluster::start(Shape::Embedded).await;
+    let (all, copy) = (Member::Coordinator(0), scratch_dir());
+    let dir = cluster.data_dir(all).join("dn1");
+    readings(&cluster.connect().await, 100).await;
+    cluster.terminate(all);
+    copy_dir(&dir, copy.path());
+    cluster.restart(all);
+    cluster.settled().await.run(&insert(101, 200)).await;
+    cluster.terminate(all);
+    put_back(copy.path(), &dir);
+    cluster.restart(all);
+
+    let session = cluster.connect().await;
+    let mut ticks = tokio::time::interval(ASK_INTERVAL);
+    let error = loop {
+        ticks.tick().await;
+        let error = session.error(COUNT).await;
+        if error.detail() != Some("not connected yet") {
+            break error;
+        }
+    };
+    assert_eq!(error.code().code(), "08006");
+    assert!(error.detail().unwrap().contains("has lost commits that it had acknowledged"), "{error:?}");
+    assert!(error.hint().unwrap().contains("restore_stale_node('dn1'"), "{error:?}");
+    assert_eq!(session.code("SELECT seriatim.restore_stale_node('dn1')").await, "55000");
+    assert_eq!(session.code("SELECT seriatim.restore_stale_node('dn2', true)").await, "55000");
+    assert_eq!(session.value("SELECT seriatim.restore_stale_node('dn1', accept_data_loss => true)").await, "1");
+    assert_eq!(cluster.settled().await.number(&format!("{COUNT} WHERE v <= 100")).await, 100);
+}
