@@ -17,6 +17,24 @@ pub struct PeerIdentity {
     pub voters: Vec<u64>,
     /// Where the data node in its process listens, on the same host; `None` when it has none.
     pub node_port: Option<u16>,
+    pub log: LogState,
+}
+
+/// How far a coordinator's copy of the replicated log has come.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LogState {
+    /// The newest term that it knows.
+    pub term: u64,
+    /// The last entry that it knows to be committed.
+    pub committed: EntryId,
+    pub last: EntryId,
+}
+
+/// An entry of the replicated log. The order is that in which elections compare the ends of logs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EntryId {
+    pub term: u64,
+    pub index: u64,
 }
 
 pub trait Peer: Send + Sync + 'static {

@@ -1,6 +1,7 @@
 //! Between the wire's messages and our types.
 
 use super::v1;
+use crate::peer::{EntryId, LogState};
 use crate::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, Error, FetchRequest,
     FragmentRequest, NodeAddress, NodeIdentity, NodeName, NodeStatus, Offer, PeerIdentity, QueryId, ReplicaId, Result,
@@ -161,7 +162,11 @@ fn key_from(key: v1::UniqueKey) -> UniqueKey {
 }
 
 pub(super) fn peer_to(peer: PeerIdentity) -> v1::PeerIdentity {
+    let entry = |EntryId { term, index }: EntryId| Some(v1::EntryId { term, index });
     v1::PeerIdentity {
+        term: peer.log.term,
+        committed: entry(peer.log.committed),
+        last: entry(peer.log.last),
         protocol: peer.protocol,
         node_port: peer.node_port.map(u32::from),
         cluster: peer.cluster.map(|cluster| cluster.0.to_vec().into()).unwrap_or_default(),
@@ -173,7 +178,11 @@ pub(super) fn peer_to(peer: PeerIdentity) -> v1::PeerIdentity {
 
 pub(super) fn peer_from(peer: v1::PeerIdentity) -> Result<PeerIdentity> {
     let cluster = (!peer.cluster.is_empty()).then(|| cluster_from(&peer.cluster)).transpose()?;
+    let entry = |entry: Option<v1::EntryId>| {
+        entry.map(|v1::EntryId { term, index }| EntryId { term, index }).unwrap_or_default()
+    };
     Ok(PeerIdentity {
+        log: LogState { term: peer.term, committed: entry(peer.committed), last: entry(peer.last) },
         protocol: peer.protocol,
         cluster,
         member: peer.member,

@@ -81,8 +81,12 @@ impl Service for Ear {
         let first = messages.message().await?.and_then(|first| first.identity);
         let caller = first.ok_or_else(|| Status::invalid_argument("a coordinator introduces itself first"))?;
         let caller = convert::peer_from(caller).map_err(error::to_status)?;
-        self.peer.admit(&caller).map_err(error::to_status)?;
+        let admitted = self.peer.admit(&caller);
         let introduction = convert::peer_to(self.peer.introduce());
+        if let Err(refusal) = admitted {
+            // A caller with an empty directory must learn that there is a cluster, or it would help to found another.
+            return Ok(Response::new(stream::iter([Ok(introduction), Err(error::to_status(refusal))]).boxed()));
+        }
         let peer = Arc::clone(&self.peer);
         // The answer's second half never comes: it ends when the caller stops speaking.
         let listening = async move {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-const THREE_UP: &str = "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')";
+pub(super) const THREE_UP: &str = "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')";
 
 /// The bank starts again after so many faults: its readers look at all that it has.
 const FAULTS_PER_BANK: usize = 10;
@@ -27,7 +27,7 @@ enum Fault {
 const FAULTS: [Fault; 5] = [Fault::Lost, Fault::Killed, Fault::CutOff, Fault::Paused, Fault::Stopped];
 
 /// A session at a machine that has just come back, once everything is on two machines again.
-async fn whole(machines: &Machines, machine: usize) -> Session {
+pub(super) async fn whole(machines: &Machines, machine: usize) -> Session {
     let short = "SELECT FROM seriatim_information.replicas GROUP BY table_name, chunk_name HAVING count(*) < 2";
     machines
         .until(machine, &format!("{UNSETTLED}; {THREE_UP} AND NOT EXISTS ({UNSETTLED}) AND NOT EXISTS ({short})"))

@@ -1,7 +1,8 @@
 //! Processes that return with less than they acknowledged.
 
+use super::servers::{THREE_UP, whole};
 use super::*;
-use crate::cluster::{Member, scratch_dir};
+use crate::cluster::{Machines, Member, scratch_dir};
 use std::path::Path;
 
 const COUNT: &str = "SELECT count(*) FROM t";
@@ -91,4 +92,47 @@ async fn the_only_replica_is_not_read_from_an_old_copy_until_somebody_accepts_th
     assert_eq!(session.code("SELECT seriatim.restore_stale_node('dn2', true)").await, "55000");
     assert_eq!(session.value("SELECT seriatim.restore_stale_node('dn1', accept_data_loss => true)").await, "1");
     assert_eq!(cluster.settled().await.number(&format!("{COUNT} WHERE v <= 100")).await, 100);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_server_from_an_old_copy_rejoins_and_empty_servers_found_nothing_beside_it() {
+    let (mut machines, copy) = (Machines::on_loopback(&BRISK), scratch_dir());
+    (0..3).for_each(|machine| machines.start(machine));
+    readings(&machines.until(0, THREE_UP).await, 100).await;
+    let victim = (0..3).find(|machine| !machines.leads(*machine)).unwrap();
+    let others = [(victim + 1) % 3, (victim + 2) % 3];
+    machines.take(victim).kill();
+    copy_dir(&machines.data_dir(victim), copy.path());
+    machines.start(victim);
+    whole(&machines, victim).await.run(&insert(101, 200)).await;
+
+    // Under the same leader, and across a restart of all three.
+    for restarted in [vec![victim], vec![victim, others[0], others[1]]] {
+        restarted.iter().for_each(|machine| machines.take(*machine).kill());
+        put_back(copy.path(), &machines.data_dir(victim));
+        restarted.iter().for_each(|machine| machines.start(*machine));
+        let session = machines.until(victim, "SELECT count(*) > 0 FROM t").await;
+        assert_eq!(session.number(COUNT).await, 200);
+        verify_all(&whole(&machines, victim).await).await;
+    }
+
+    let disks = others.map(|machine| {
+        machines.take(machine).kill();
+        let disk = machines.data_dir(machine).with_extension("unmounted");
+        std::fs::rename(machines.data_dir(machine), &disk).unwrap();
+        disk
+    });
+    others.iter().for_each(|machine| machines.start(*machine));
+    // Two members that may vote elect a leader within two seconds.
+    let mut ticks = tokio::time::interval(ASK_INTERVAL);
+    for _ in 0..60 {
+        ticks.tick().await;
+        assert!(others.iter().all(|machine| !machines.leads(*machine)), "a second cluster was founded");
+    }
+    others.iter().for_each(|machine| machines.take(*machine).kill());
+    for (machine, disk) in others.into_iter().zip(disks) {
+        put_back(&disk, &machines.data_dir(machine));
+        machines.start(machine);
+    }
+    assert_eq!(whole(&machines, victim).await.number(COUNT).await, 200);
 }

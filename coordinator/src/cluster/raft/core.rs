@@ -10,9 +10,11 @@
 //! ```
 
 use super::disk::Durable;
+use super::elections::Reports;
 use super::entries::Entries;
 use super::injected::{InjectedBug, InjectedBugs};
 use bytes::Bytes;
+use proto::peer::{EntryId, LogState};
 use raft::prelude::{Config, Entry, EntryType, HardState, Message, MessageType, RawNode, Ready, Snapshot};
 use raft::{INVALID_ID, ProgressState, SnapshotStatus, StateRole};
 use std::collections::BTreeMap;
@@ -39,6 +41,8 @@ pub struct Options {
     pub snapshot_ticks: u32,
     /// What a member's election timeouts are drawn from; no two members should have the same.
     pub seed: u64,
+    /// Members report their logs to each other (`Input::Report`), and none trusts its own directory. See `elections`.
+    pub has_reports: bool,
 }
 
 /// See `Options::election_ticks`.
@@ -47,7 +51,14 @@ pub const ELECTION_TICKS: u32 = 10;
 impl Options {
     /// For a tick of 100 milliseconds: elections after one to two seconds of silence.
     pub fn new(member: u64, seed: u64) -> Options {
-        Options { member, election_ticks: ELECTION_TICKS as usize, heartbeat_ticks: 2, snapshot_ticks: 30, seed }
+        Options {
+            member,
+            election_ticks: ELECTION_TICKS as usize,
+            heartbeat_ticks: 2,
+            snapshot_ticks: 30,
+            seed,
+            has_reports: false,
+        }
     }
 }
 
@@ -61,6 +72,8 @@ pub enum Input {
     Campaign,
     /// Stop leading, if in this term: who was out of step for long enough was replaced.
     StepDown(u64),
+    /// This member has connected, and says how far its log has come.
+    Report(u64, LogState),
 }
 
 #[derive(Debug, Clone)]
@@ -157,6 +170,8 @@ pub struct Core {
     timeout: Timeout,
     /// Members a snapshot is on its way to, and for how many ticks.
     snapshots_sent: BTreeMap<u64, u32>,
+    /// `None` without `Options::has_reports`.
+    reports: Option<Reports>,
     bugs: InjectedBugs,
 }
 
@@ -182,6 +197,7 @@ impl Core {
             batch_append: bugs.has(InjectedBug::BatchAppend),
             ..Config::default()
         };
+        let reports = options.has_reports.then(|| Reports::new(entries.voters().len(), entries.log_state()));
         let silent = slog::Logger::root(slog::Discard, slog::o!());
         let node = RawNode::new(&config, entries, &silent).expect("the configuration is constant, the entries checked");
         let mut core = Core {
@@ -193,6 +209,7 @@ impl Core {
             under_way: None,
             undecided: BTreeMap::new(),
             snapshots_sent: BTreeMap::new(),
+            reports,
             bugs,
         };
         core.hold_timeout();
@@ -293,12 +310,17 @@ impl Core {
         match input {
             Input::Propose(_) => unreachable!("proposals are taken in together"),
             Input::Tick => {
+                self.reports.iter_mut().for_each(Reports::tick);
                 self.node.tick();
                 self.give_up_snapshots();
             }
             // The algorithm answers a message it cannot use with an error and forgets it.
-            Input::Message(message) if self.accepts(&message) => drop(self.node.step(message)),
+            Input::Message(mut message) if self.accepts(&message) && self.allows_election(&message) => {
+                self.limit_commit(&mut message);
+                drop(self.node.step(message));
+            }
             Input::Message(_) => {}
+            Input::Report(member, log) => self.take_report(member, log),
             Input::Campaign => drop(self.node.campaign()),
             Input::StepDown(term) => {
                 let raft = &mut self.node.raft;
@@ -359,6 +381,54 @@ impl Core {
         );
         let member = self.options.member;
         known && message.to == member && message.from != member && self.entries().voters().contains(&message.from)
+    }
+
+    /// Whether the message does not help to elect a member that must not lead. A member campaigns in vain if it ignores the
+    /// votes that it gets, and because it asks for a pre-vote first, that disturbs nobody.
+    fn allows_election(&self, message: &Message) -> bool {
+        use MessageType::*;
+        let may_elect = |last: EntryId| self.reports.as_ref().is_none_or(|reports| reports.may_elect(last));
+        match message.get_msg_type() {
+            MsgRequestVote | MsgRequestPreVote => may_elect(EntryId { term: message.log_term, index: message.index }),
+            MsgRequestVoteResponse | MsgRequestPreVoteResponse if !message.reject => {
+                may_elect(self.entries().log_state().last)
+            }
+            _ => true,
+        }
+    }
+
+    /// A heartbeat commits up to where the leader believes that this member's log equals its own. After a restart from an old
+    /// copy there may be no entry there, or another one. Only an entry of the leader's own term proves that the logs are equal.
+    fn limit_commit(&self, message: &mut Message) {
+        let log = &self.node.raft.raft_log;
+        let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;
+        if self.reports.is_some() && is_heartbeat && !log.match_term(message.commit, message.term) {
+            message.commit = message.commit.min(log.committed);
+        }
+    }
+
+    fn take_report(&mut self, member: u64, log: LogState) {
+        let Some(reports) = &mut self.reports else { return };
+        let raft = &mut self.node.raft;
+        if reports.note(member, log) && log.term >= raft.term {
+            // This member may have voted in that term and forgotten it. A vote for itself keeps it from voting again.
+            if log.term > raft.term {
+                raft.become_follower(log.term, INVALID_ID);
+            }
+            if raft.vote == INVALID_ID {
+                raft.vote = self.options.member;
+            }
+        }
+        // What the member acknowledged before it connected may be gone: find out again where its log ends.
+        let (leads, next) = (raft.state == StateRole::Leader, raft.raft_log.last_index() + 1);
+        if let Some(progress) = raft.mut_prs().get_mut(member).filter(|_| leads) {
+            if log.last.index < progress.matched {
+                let (has, acknowledged) = (log.last.index, progress.matched);
+                tracing::warn!(member, has, acknowledged, "a member's log is shorter than what it had acknowledged");
+            }
+            progress.become_probe();
+            (progress.matched, progress.next_idx) = (0, next);
+        }
     }
 
     /// Committed entries, and what they say of proposals.

@@ -11,6 +11,7 @@
 
 use super::injected::InjectedBugs;
 use bytes::Bytes;
+use proto::peer::{EntryId, LogState};
 use raft::prelude::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
 use std::collections::VecDeque;
@@ -71,6 +72,12 @@ impl Entries {
 
     pub fn last(&self) -> u64 {
         self.truncated.0 + self.entries.len() as u64
+    }
+
+    /// What the other members are told when they connect.
+    pub fn log_state(&self) -> LogState {
+        let entry = |index| EntryId { term: self.term_of(index).unwrap_or_default(), index };
+        LogState { term: self.state.term, committed: entry(self.commit()), last: entry(self.last()) }
     }
 
     pub(super) fn commit(&self) -> u64 {

@@ -176,6 +176,7 @@ impl Coordinator {
             incarnation: self.driver.incarnation(),
             voters: self.driver.voters().to_vec(),
             node_port: self.node_port,
+            log: self.driver.log_state(),
         }
     }
 
@@ -188,6 +189,11 @@ impl Coordinator {
     /// This one answers at its member's address.
     pub fn found(&self, peer: &PeerIdentity) {
         self.found.lock().insert(peer.member, peer.clone());
+    }
+
+    /// Nobody answers at the member's address any more. An empty directory that was there must not take its place later.
+    pub(super) fn lost(&self, member: u64) {
+        self.found.lock().remove(&member);
     }
 
     /// Of the members that were admitted and have a data node in their process, this one among them.
@@ -212,6 +218,8 @@ impl Coordinator {
         };
         let found = self.found.lock().clone();
         let Some(PeerIdentity { member, incarnation, .. }) = found.into_values().find(is_new) else { return Ok(()) };
+        // A leader without a majority would leave a record that replaces the member after its disk is back.
+        cluster.assured().await?;
         tracing::warn!(member, "a member has a new data directory: it takes the place of the lost one");
         *self.replacing.lock() = Some(member);
         let replaced =
@@ -250,11 +258,17 @@ impl Coordinator {
         {
             return refuse(format!("coordinator {member} belongs to cluster {theirs}, this one to {ours}"));
         }
+        // Also if it is refused below, or refuses this one: two empty members must not found a cluster beside it.
+        self.driver.report(member, peer.log);
         let is_another = self.incarnation_of(member).is_some_and(|known| known != peer.incarnation);
         if is_another || *self.replacing.lock() == Some(member) {
-            return refuse(format!(
+            let text = format!(
                 "coordinator {member} has another data directory than the one that joined: what it voted for is lost"
-            ));
+            );
+            let remedy = "If its disk is not mounted, mount it and start it again. If the directory is lost or has \
+                          been replaced since, a `seriatim server` with an empty one rejoins by itself while a majority of \
+                          the group is running. If the directories of a majority are lost, restore a backup into a new cluster.";
+            return refuse(text).map_err(|error| error.detail(remedy));
         }
         self.met.lock().insert(member, peer.incarnation);
         Ok(())

@@ -8,7 +8,7 @@ use futures::{FutureExt, StreamExt, stream};
 use parking_lot::Mutex;
 use proto::tls::Encryption;
 use proto::wire::share;
-use proto::{Error, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Result};
+use proto::{Error, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,6 +92,9 @@ async fn speak(mut line: Line, encryption: Encryption, coordinator: Arc<Coordina
         // What waited for a connection is out of date.
         while let Some(Some(_)) = messages.next().now_or_never() {}
         let error = share(&address, member, &encryption, coordinator.as_ref(), &mut messages).await;
+        if error.code == SqlState::CANNOT_CONNECT {
+            coordinator.lost(member);
+        }
         if told.as_ref().is_none_or(|told| told.message != error.message) {
             tracing::warn!(member, address, %error, "no connection to another coordinator");
             told = Some(error);

@@ -31,10 +31,12 @@ use super::disk::{Disk, Genesis};
 use bytes::Bytes;
 pub use leadership::Leadership;
 use parking_lot::{Condvar, Mutex, RwLock};
+use proto::peer::LogState;
 use proto::{Clock, Error, Result, SqlState};
 use protobuf::Message as _;
 use raft::prelude::Message;
 use rounds::Rounds;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -143,6 +145,10 @@ struct Waiting {
     hurried: bool,
     messages: Vec<Message>,
     message_bytes: usize,
+    /// Of other members, for the next round.
+    reports: BTreeMap<u64, LogState>,
+    /// This member's, after the last round.
+    log: LogState,
     disk_full: bool,
     stopped: bool,
     /// The thread does nothing more.
@@ -173,7 +179,7 @@ impl<M: StateMachine> Driver<M> {
         let (standing, seen) = watch::channel(Standing::Following { leader: None });
         let alone = voters == [member];
         let applied = entries.snapshot_index();
-        let core = Core::new(Options::new(member, incarnation), entries);
+        let core = Core::new(Options { has_reports: !alone, ..Options::new(member, incarnation) }, entries);
         let parts = (Arc::clone(&machine), Arc::clone(&shared), standing.clone());
         let mut rounds = Rounds::new(core, disk, applied, parts);
         rounds.log_bytes_max = options.log_bytes_max;
@@ -216,6 +222,16 @@ impl<M: StateMachine> Driver<M> {
     /// Looks at what all entries applied so far add up to.
     pub fn look<T>(&self, look: impl FnOnce(&M) -> T) -> T {
         look(&self.machine.read())
+    }
+
+    /// How far this member's log has come, for `report` at the others.
+    pub fn log_state(&self) -> LogState {
+        self.shared.waiting.lock().log
+    }
+
+    /// Another member of the group has connected. The report counts before any message that is received afterwards.
+    pub fn report(&self, member: u64, log: LogState) {
+        self.shared.waiting.lock().reports.insert(member, log);
     }
 
     /// A message of another member; one too many is dropped.

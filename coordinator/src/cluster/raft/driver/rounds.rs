@@ -143,6 +143,7 @@ impl<M: StateMachine> Rounds<M> {
         let messages = std::mem::take(&mut waiting.messages);
         let proposals = std::mem::take(&mut waiting.proposals);
         let step_down = waiting.step_down.take().map(Input::StepDown);
+        let reports = std::mem::take(&mut waiting.reports).into_iter().map(|(member, log)| Input::Report(member, log));
         drop(waiting);
         self.undecided.extend(proposals.iter().map(|proposal| (proposal.id, proposal.data.len())));
         let mut ticks = self.ticks.as_mut().map_or(0, Ticks::take);
@@ -155,7 +156,7 @@ impl<M: StateMachine> Rounds<M> {
         let messages = messages.into_iter().map(Input::Message);
         let ticks = std::iter::repeat_n(Input::Tick, ticks);
         let proposals = proposals.into_iter().map(Input::Propose);
-        Some(step_down.into_iter().chain(messages).chain(ticks).chain(proposals).collect())
+        Some(step_down.into_iter().chain(reports).chain(messages).chain(ticks).chain(proposals).collect())
     }
 
     /// The leadership's lease, by the answers to heartbeats.
@@ -184,6 +185,7 @@ impl<M: StateMachine> Rounds<M> {
             self.send(step.send)?;
             let durable = self.write(&step.persist)?;
             let After { send, apply, decided, role } = self.core.persisted(durable);
+            self.shared.waiting.lock().log = self.core.entries().log_state();
             self.send(send)?;
             apply.into_iter().try_for_each(|apply| self.apply(apply))?;
             self.answer(&decided);

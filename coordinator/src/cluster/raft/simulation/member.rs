@@ -21,6 +21,8 @@ pub(crate) struct Member<A: App> {
     pub(crate) starts_count: u64,
     pub(crate) paused: bool,
     pub(crate) tick_ms: u64,
+    /// See `Options::has_reports`.
+    pub(crate) has_reports: bool,
     /// What an idle process had made durable when it was stopped.
     persisted: Option<Persisted>,
 }
@@ -50,7 +52,15 @@ pub(crate) enum Work {
 
 impl<A: App> Member<A> {
     pub(crate) fn new(seed: u64) -> Member<A> {
-        Member { vfs: SimVfs::new(seed), process: None, starts_count: 0, paused: false, tick_ms: 100, persisted: None }
+        Member {
+            vfs: SimVfs::new(seed),
+            process: None,
+            starts_count: 0,
+            paused: false,
+            tick_ms: 100,
+            has_reports: false,
+            persisted: None,
+        }
     }
 
     /// # Errors
@@ -72,7 +82,11 @@ impl<A: App> Member<A> {
             assert_eq!(durable_part(&entries), persisted, "member {member} starts with what was persisted");
         }
         let (applied, state) = (entries.snapshot_index(), A::decode(entries.snapshot_state()));
-        let options = Options { snapshot_ticks: 10, ..Options::new(member as u64 + 1, seed ^ self.starts_count) };
+        let options = Options {
+            snapshot_ticks: 10,
+            has_reports: self.has_reports,
+            ..Options::new(member as u64 + 1, seed ^ self.starts_count)
+        };
         let core = Core::new(options, entries);
         self.process = Some(Process { core, disk, applied, state, inbox: Vec::new(), work: Work::Idle });
         Ok(())

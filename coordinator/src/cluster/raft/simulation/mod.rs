@@ -7,13 +7,14 @@
 //! Each seed lives through 45 simulated seconds of `trouble`, then everything is mended. Checked all the while
 //! (`oracle`): members never apply different entries at an index, states are equal at equal indexes, a term has one
 //! leader, what was acknowledged is there in the end. And: within ten seconds after the last fault proposals are
-//! acknowledged again.
+//! acknowledged again. `directories` has lives in which members return with old or empty directories.
 //!
 //! A seed that fails is run again with `SERIATIM_RAFT_SEED=n`, which prints its trace; `SERIATIM_RAFT_FIRST_SEED=n` tries
 //! others than the first.
 
 pub(crate) mod app;
 pub(crate) mod dice;
+mod directories;
 pub(crate) mod member;
 pub(crate) mod network;
 mod oracle;

@@ -105,7 +105,7 @@ impl<A: App> World<A> {
         self.trace.as_deref().unwrap_or_default()
     }
 
-    fn run_until(&mut self, end_ms: u64, done: impl Fn(&World<A>) -> bool) {
+    pub(super) fn run_until(&mut self, end_ms: u64, done: impl Fn(&World<A>) -> bool) {
         while !done(self) {
             let Some(next) = self.queue.first_entry().filter(|next| next.key().0 < end_ms) else { break };
             self.now_ms = next.key().0;
@@ -165,6 +165,7 @@ impl<A: App> World<A> {
                 let (applied, last) = (process.applied, process.core.entries().last());
                 self.note(format_args!("{member} starts with {applied} applied and {last} last"));
                 A::restored(self, member);
+                self.exchange_reports(member);
                 let start = self.members[member].starts_count;
                 let delay_ms = self.dice.between(0, 100);
                 self.after(delay_ms, Happening::Tick { member, start });
@@ -180,6 +181,20 @@ impl<A: App> World<A> {
                 self.tally.count(Counted::PowerLostInRecovery);
                 self.members[member].vfs.restart();
                 self.after(10, Happening::Start { member, attempt: attempt + 1 });
+            }
+        }
+    }
+
+    /// As the connections do that are made when a member has started.
+    fn exchange_reports(&mut self, member: usize) {
+        if !self.members[member].has_reports {
+            return;
+        }
+        for other in (0..MEMBERS).filter(|other| *other != member) {
+            for (from, to) in [(member, other), (other, member)] {
+                let Some(process) = &self.members[from].process else { continue };
+                let report = Input::Report(from as u64 + 1, process.core.entries().log_state());
+                self.members[to].receive(report);
             }
         }
     }
@@ -394,7 +409,7 @@ impl<A: App> World<A> {
         self.members[member].process.as_mut().expect("it runs")
     }
 
-    fn heal(&mut self) {
+    pub(super) fn heal(&mut self) {
         self.note(format_args!("trouble ends"));
         self.healed = true;
         self.queue.retain(|_, happening| {
