@@ -1,7 +1,8 @@
 //! `trait Peer`: what coordinators of one group ask of each other. They share one replicated log; what travels between
 //! them is opaque here.
 
-use crate::{ClusterId, Result};
+use crate::{Clock, ClusterId, Result};
+use std::time::Duration;
 
 /// How a coordinator introduces itself when it opens a connection, and when it accepts one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +38,14 @@ pub struct EntryId {
     pub index: u64,
 }
 
+/// The wall time of another coordinator. It was read between `asked` and `answered`, which are `Clock::elapsed` of this one.
+#[derive(Debug, Clone, Copy)]
+pub struct ClockReading {
+    pub now_us: i64,
+    pub asked: Duration,
+    pub answered: Duration,
+}
+
 pub trait Peer: Send + Sync + 'static {
     fn introduce(&self) -> PeerIdentity;
 
@@ -49,4 +58,9 @@ pub trait Peer: Send + Sync + 'static {
 
     /// A message of a coordinator that was admitted. May be lost; never waits.
     fn receive(&self, message: &[u8]);
+
+    fn clock(&self) -> &dyn Clock;
+
+    /// The clock of a member that was admitted. It is read again and again while there is a connection.
+    fn compare_clock(&self, member: u64, reading: ClockReading);
 }

@@ -6,12 +6,14 @@ use super::tunnel::{self, Tunneled};
 use super::v1::coordinator_client::CoordinatorClient;
 use super::v1::coordinator_server::{Coordinator as Service, CoordinatorServer};
 use super::{convert, error, v1};
+use crate::peer::ClockReading;
 use crate::tls::{Encryption, Member};
 use crate::{Error, MESSAGE_BYTES_MAX, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Reaction, Result, SqlState};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
 use hyper_util::client::legacy::connect::HttpConnector;
+use std::convert::Infallible;
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
@@ -34,6 +36,8 @@ const WINDOW_BYTES: u32 = 4 << 20;
 const PART_BYTES: usize = 2 << 20;
 /// Parts between the sender and the connection.
 const PARTS_AHEAD: usize = 16;
+/// Between two readings of the other coordinator's clock.
+const CLOCK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Hears what other coordinators say on `listener`, until `shutdown` completes. Clients that they pass on go to `clients`.
 pub async fn serve_peer(
@@ -72,6 +76,10 @@ impl Service for Ear {
         request: Request<Streaming<v1::TunnelMessage>>,
     ) -> Result<Response<Self::TunnelStream>, Status> {
         tunnel::accept(request.into_inner(), &self.clients).await.map(Response::new)
+    }
+
+    async fn read_clock(&self, _: Request<v1::Empty>) -> Result<Response<v1::WallTime>, Status> {
+        Ok(Response::new(v1::WallTime { now_us: self.peer.clock().now_us() }))
     }
 
     type ShareStream = BoxStream<'static, Result<v1::PeerIdentity, Status>>;
@@ -203,19 +211,37 @@ async fn try_share(
     }
     peer.found(&other);
     peer.admit(&other)?;
-    loop {
-        tokio::select! {
-            // Nothing comes but the end.
-            ended = answers.message() => return ended.map(drop).map_err(lost),
-            message = messages.next() => {
-                let Some(log) = message else { return Ok(()) };
-                for part in parts(log) {
-                    if outgoing.send(part).await.is_err() {
-                        return Ok(());
+    let speaking = async {
+        loop {
+            tokio::select! {
+                // Nothing comes but the end.
+                ended = answers.message() => return ended.map(drop).map_err(lost),
+                message = messages.next() => {
+                    let Some(log) = message else { return Ok(()) };
+                    for part in parts(log) {
+                        if outgoing.send(part).await.is_err() {
+                            return Ok(());
+                        }
                     }
                 }
             }
         }
+    };
+    tokio::select! {
+        ended = speaking => ended,
+        never = read_clocks(client, member, peer) => match never {},
+    }
+}
+
+/// Reads the member's clock until it is dropped. A lost connection is noticed by the stream of messages.
+async fn read_clocks(mut client: CoordinatorClient<Channel>, member: u64, peer: &dyn Peer) -> Infallible {
+    loop {
+        let asked = peer.clock().elapsed();
+        if let Ok(answer) = client.read_clock(v1::Empty {}).await {
+            let (now_us, answered) = (answer.into_inner().now_us, peer.clock().elapsed());
+            peer.compare_clock(member, ClockReading { now_us, asked, answered });
+        }
+        tokio::time::sleep(CLOCK_INTERVAL).await;
     }
 }
 

@@ -10,7 +10,7 @@
 //! ```
 
 use super::disk::Durable;
-use super::elections::Reports;
+use super::elections::{Candidacy, Reports};
 use super::entries::Entries;
 use super::injected::{InjectedBug, InjectedBugs};
 use bytes::Bytes;
@@ -74,6 +74,8 @@ pub enum Input {
     StepDown(u64),
     /// This member has connected, and says how far its log has come.
     Report(u64, LogState),
+    /// Whether to leave the lead to the others from now on, as long as one of them can take it.
+    StandBack(bool),
 }
 
 #[derive(Debug, Clone)]
@@ -172,6 +174,7 @@ pub struct Core {
     snapshots_sent: BTreeMap<u64, u32>,
     /// `None` without `Options::has_reports`.
     reports: Option<Reports>,
+    candidacy: Candidacy,
     bugs: InjectedBugs,
 }
 
@@ -210,6 +213,7 @@ impl Core {
             undecided: BTreeMap::new(),
             snapshots_sent: BTreeMap::new(),
             reports,
+            candidacy: Candidacy::default(),
             bugs,
         };
         core.hold_timeout();
@@ -311,6 +315,7 @@ impl Core {
             Input::Propose(_) => unreachable!("proposals are taken in together"),
             Input::Tick => {
                 self.reports.iter_mut().for_each(Reports::tick);
+                self.candidacy.tick(self.node.raft.leader_id != INVALID_ID);
                 self.node.tick();
                 self.give_up_snapshots();
             }
@@ -321,6 +326,7 @@ impl Core {
             }
             Input::Message(_) => {}
             Input::Report(member, log) => self.take_report(member, log),
+            Input::StandBack(stands_back) => self.candidacy.stands_back = stands_back,
             Input::Campaign => drop(self.node.campaign()),
             Input::StepDown(term) => {
                 let raft = &mut self.node.raft;
@@ -391,7 +397,7 @@ impl Core {
         match message.get_msg_type() {
             MsgRequestVote | MsgRequestPreVote => may_elect(EntryId { term: message.log_term, index: message.index }),
             MsgRequestVoteResponse | MsgRequestPreVoteResponse if !message.reject => {
-                may_elect(self.entries().log_state().last)
+                self.candidacy.is_willing() && may_elect(self.entries().log_state().last)
             }
             _ => true,
         }

@@ -11,6 +11,8 @@
 //!   have recorded that its last entries were committed.
 //!
 //! Limit: a member that has the entries and cannot be reached during the wait protects nothing.
+//!
+//! A member may also be told to stand back, as one with a wrong clock is.
 
 use super::core::ELECTION_TICKS;
 use proto::peer::{EntryId, LogState};
@@ -22,6 +24,8 @@ const WAIT_TICKS: u32 = 2 * ELECTION_TICKS;
 const FOUNDING_WAIT_TICKS: u32 = 5 * ELECTION_TICKS;
 /// For so long a reported log counts up to its end, committed or not.
 const WHOLE_LOG_TICKS: u32 = 4 * ELECTION_TICKS;
+/// A member that stands back campaigns all the same when nobody has led for so long: it may have the only complete log.
+const LEADERLESS_TICKS_MAX: u32 = 5 * ELECTION_TICKS;
 
 pub(super) struct Reports {
     others_count: usize,
@@ -54,6 +58,23 @@ impl Reports {
         let has_waited = self.logs.len() >= self.others_count || self.ticks >= self.wait_ticks;
         let needed = |log: &LogState| if self.ticks < WHOLE_LOG_TICKS { log.last } else { log.committed };
         has_waited && self.logs.values().all(|log| last >= needed(log))
+    }
+}
+
+/// Whether this member wants to lead.
+#[derive(Default)]
+pub(super) struct Candidacy {
+    pub(super) stands_back: bool,
+    leaderless_ticks: u32,
+}
+
+impl Candidacy {
+    pub(super) fn tick(&mut self, has_leader: bool) {
+        self.leaderless_ticks = if has_leader { 0 } else { self.leaderless_ticks.saturating_add(1) };
+    }
+
+    pub(super) fn is_willing(&self) -> bool {
+        !self.stands_back || self.leaderless_ticks >= LEADERLESS_TICKS_MAX
     }
 }
 

@@ -1,6 +1,7 @@
 //! The coordinator's core: catalog, log, sequence and nodes, opened together and closed together.
 
 use super::change_map::ChangeMaps;
+use super::clocks::Clocks;
 use super::coordinator::{Coordinator, Met, Seat};
 use super::history::History;
 use super::link::Timeouts;
@@ -140,6 +141,8 @@ pub struct Cluster {
     tasks: Mutex<JoinSet<()>>,
     stop: CancellationToken,
     met: OnceLock<Met>,
+    /// Of the coordinators' group.
+    pub(super) clocks: OnceLock<Arc<Clocks>>,
     /// The log cannot go on, by `end`: nothing is committed any more, and a commit whose record failed stays open.
     pub(super) ended: CancellationToken,
     end: OnceLock<Error>,
@@ -235,6 +238,7 @@ impl Cluster {
             ended: CancellationToken::new(),
             end: OnceLock::new(),
             met: OnceLock::new(),
+            clocks: OnceLock::new(),
             catalog: Catalog::new(catalog),
             tip: Mutex::new(machine),
             options,

@@ -1,6 +1,7 @@
 //! One coordinator of the group: it keeps its copy of the log, follows whoever leads, and when it leads itself opens the
 //! cluster for as long as that lasts.
 
+use super::clocks::{Clocks, Verdict};
 use super::cluster::{Cluster, ClusterOptions};
 use super::log::RaftLog;
 use super::nodes::Connector;
@@ -9,6 +10,7 @@ use crate::cluster::catalog::CatalogState;
 use crate::cluster::raft::{Driver, DriverOptions, ELECTION_TICKS, Genesis, Outbox, Standing, StateMachine};
 use bytes::Bytes;
 use parking_lot::Mutex;
+use proto::peer::ClockReading;
 use proto::{Clock, ClusterId, Error, PROTOCOL, PeerIdentity, Result, Rng, SqlState};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -50,7 +52,8 @@ pub struct Coordinator {
     found: Mutex<BTreeMap<u64, PeerIdentity>>,
     /// A member whose lost directory this coordinator may still count on.
     replacing: Mutex<Option<u64>>,
-    clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<dyn Clock>,
+    clocks: Arc<Clocks>,
     rng: Arc<dyn Rng>,
     connector: Arc<dyn Connector>,
     options: ClusterOptions,
@@ -112,6 +115,7 @@ impl Coordinator {
             node_port,
             found: Mutex::default(),
             replacing: Mutex::default(),
+            clocks: Arc::new(Clocks::new(Arc::clone(&clock), group.voters.len())),
             clock,
             rng,
             connector,
@@ -149,6 +153,7 @@ impl Coordinator {
             match opened.await {
                 Ok(cluster) => {
                     cluster.follow_members(Arc::clone(&self.met));
+                    cluster.clocks.get_or_init(|| Arc::clone(&self.clocks));
                     return Ok(cluster);
                 }
                 Err(error) if leadership.is_over() => tracing::warn!(%error, "a leadership ended before it began"),
@@ -272,6 +277,20 @@ impl Coordinator {
         }
         self.met.lock().insert(member, peer.incarnation);
         Ok(())
+    }
+
+    /// A coordinator whose clock is far off leaves the lead to the others.
+    pub fn compare_clock(&self, member: u64, reading: ClockReading) {
+        let is_wrong = self.clocks.compare(member, reading) == Verdict::Wrong;
+        self.driver.stand_back(is_wrong);
+        if !is_wrong {
+            return;
+        }
+        let standing = self.driver.standing().borrow().clone();
+        if let Standing::Leading { leadership, .. } = standing {
+            let text = "this coordinator does not lead any more, because its clock is far off";
+            leadership.resign(&Error::new(SqlState::ADMIN_SHUTDOWN, text));
+        }
     }
 
     /// Has nobody wait for the log any more, whatever its disk does: commits under way stay open. For a process that is

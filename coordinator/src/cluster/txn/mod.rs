@@ -10,6 +10,8 @@
 //! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them. `history` keeps the recent past readable;
 //! `backup` gives one snapshot away, and takes the catalog of another cluster.
 //!
+//! `clocks` compares the wall clocks of the group's members.
+//!
 //! `numbers` are what sequences give, which no transaction takes back. `change_map` notes which times each commit has changed.
 //!
 //! Whoever meets rows that another transaction changes waits for its end in `locks`, where table and advisory locks are,
@@ -31,6 +33,7 @@
 mod acknowledged;
 mod backup;
 mod change_map;
+mod clocks;
 mod cluster;
 mod commit;
 mod coordinator;

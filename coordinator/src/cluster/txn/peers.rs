@@ -6,9 +6,10 @@ use crate::cluster::raft::Outbox;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 use parking_lot::Mutex;
+use proto::peer::ClockReading;
 use proto::tls::Encryption;
 use proto::wire::share;
-use proto::{Error, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Result, SqlState};
+use proto::{Clock, Error, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -120,6 +121,14 @@ impl Peer for Coordinator {
         if let Err(error) = Coordinator::receive(self, message) {
             tracing::warn!(%error, "a coordinator said something that is not understood");
         }
+    }
+
+    fn clock(&self) -> &dyn Clock {
+        self.clock.as_ref()
+    }
+
+    fn compare_clock(&self, member: u64, reading: ClockReading) {
+        Coordinator::compare_clock(self, member, reading);
     }
 }
 

@@ -147,6 +147,7 @@ struct Waiting {
     message_bytes: usize,
     /// Of other members, for the next round.
     reports: BTreeMap<u64, LogState>,
+    stand_back: Option<bool>,
     /// This member's, after the last round.
     log: LogState,
     disk_full: bool,
@@ -232,6 +233,11 @@ impl<M: StateMachine> Driver<M> {
     /// Another member of the group has connected. The report counts before any message that is received afterwards.
     pub fn report(&self, member: u64, log: LogState) {
         self.shared.waiting.lock().reports.insert(member, log);
+    }
+
+    /// Whether this member is to leave the lead to the others at the next elections.
+    pub fn stand_back(&self, stands_back: bool) {
+        self.shared.waiting.lock().stand_back = Some(stands_back);
     }
 
     /// A message of another member; one too many is dropped.

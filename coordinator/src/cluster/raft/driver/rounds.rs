@@ -143,6 +143,7 @@ impl<M: StateMachine> Rounds<M> {
         let messages = std::mem::take(&mut waiting.messages);
         let proposals = std::mem::take(&mut waiting.proposals);
         let step_down = waiting.step_down.take().map(Input::StepDown);
+        let stand_back = waiting.stand_back.take().map(Input::StandBack);
         let reports = std::mem::take(&mut waiting.reports).into_iter().map(|(member, log)| Input::Report(member, log));
         drop(waiting);
         self.undecided.extend(proposals.iter().map(|proposal| (proposal.id, proposal.data.len())));
@@ -156,7 +157,16 @@ impl<M: StateMachine> Rounds<M> {
         let messages = messages.into_iter().map(Input::Message);
         let ticks = std::iter::repeat_n(Input::Tick, ticks);
         let proposals = proposals.into_iter().map(Input::Propose);
-        Some(step_down.into_iter().chain(reports).chain(messages).chain(ticks).chain(proposals).collect())
+        Some(
+            step_down
+                .into_iter()
+                .chain(stand_back)
+                .chain(reports)
+                .chain(messages)
+                .chain(ticks)
+                .chain(proposals)
+                .collect(),
+        )
     }
 
     /// The leadership's lease, by the answers to heartbeats.

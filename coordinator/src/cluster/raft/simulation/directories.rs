@@ -1,11 +1,12 @@
 //! Members that return with an old copy of their directory, or with an empty one. Nothing else fails, and the oracle is the same:
 //! no acknowledged entry may be lost or replaced. Without reports between the members, these lives must break it.
+//! The same calm world serves to show that a member can stand back.
 
 use super::app::App;
 use super::network::MEMBERS;
 use super::proposer::Proposer;
 use super::world::World;
-use crate::cluster::raft::core::Role;
+use crate::cluster::raft::core::{Input, Role};
 use crate::cluster::raft::injected::InjectedBugs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::SimVfs;
@@ -89,4 +90,27 @@ fn two_empty_members_found_no_group_beside_the_third() {
             }
         }
     });
+}
+
+#[test]
+fn a_member_that_stands_back_leads_only_when_no_other_can() {
+    for seed in 0..SEEDS {
+        live(seed, true, |world| {
+            let former = world.leading().expect("somebody leads by now");
+            let (unwilling, willing) = ((former + 1) % MEMBERS, (former + 2) % MEMBERS);
+            // Both have all entries; nothing more is proposed.
+            Proposer::rest(world);
+            world.run_for(500);
+            world.members[unwilling].receive(Input::StandBack(true));
+            world.network.isolate(former, true);
+            world.run_for(5_000);
+            assert_eq!(world.leading(), Some(willing), "the member that stands back was elected");
+            // Of the two that are left now, the one that stands back has the longer log.
+            world.network.isolate(former, false);
+            world.network.isolate(willing, true);
+            world.run_for(12_000);
+            assert_eq!(world.leading(), Some(unwilling));
+            world.network.isolate(willing, false);
+        });
+    }
 }
