@@ -8,6 +8,8 @@ use std::sync::Arc;
 /// A failing job waits at most so many schedule intervals.
 const BACKOFF_INTERVALS_MAX: i64 = 5;
 const BACKOFF_DOUBLINGS_MAX: u32 = 20;
+/// A run that is recorded as having ended further in the future than this was timed by a wrong clock.
+const CLOCK_TOLERANCE_US: i64 = 10_000_000;
 /// Of an error's message, so much is kept.
 const MESSAGE_BYTES_MAX: usize = 1024;
 
@@ -41,8 +43,19 @@ impl History {
     }
 
     /// When the scheduler is to look after it; `None` while it is paused.
-    pub(super) fn due_us(&self, job: &Job) -> Option<i64> {
-        if self.running() { Some(i64::MIN) } else { job.scheduled.then(|| self.next_start_us(job).unwrap_or(i64::MIN)) }
+    pub(super) fn due_us(&self, job: &Job, now_us: i64) -> Option<i64> {
+        if self.running() {
+            return Some(i64::MIN);
+        }
+        let next_start_us = self.next_start_us(job).filter(|_| !self.was_scheduled_by_wrong_clock(job, now_us));
+        job.scheduled.then_some(next_start_us.unwrap_or(i64::MIN))
+    }
+
+    /// Whether the next start follows from a run that ended in the future. A start that a user has set does not.
+    fn was_scheduled_by_wrong_clock(&self, job: &Job, now_us: i64) -> bool {
+        let Some(start_us) = self.ended.last_start_us else { return false };
+        let end_us = start_us.saturating_add(self.ended.last_duration_us.unwrap_or(0));
+        self.ended.follows_us == job.next_start_us && end_us > now_us.saturating_add(CLOCK_TOLERANCE_US)
     }
 
     /// The record of the run's end, and whether the job has failed too often to be tried again.
@@ -211,6 +224,21 @@ mod tests {
         assert_eq!(history.next_start_us(&sooner), Some(START_US + 1));
         history.finish(&sooner, START_US + 1, true);
         assert_eq!(history.next_start_us(&sooner), Some(START_US + 1 + HOUR_US));
+    }
+
+    #[test]
+    fn a_start_that_a_clock_in_the_future_has_scheduled_is_due_at_once() {
+        let job = job(Span::of_micros(MINUTE_US), MINUTE_US);
+        let (mut history, ahead_us) = (History::default(), START_US + 9 * HOUR_US);
+        history.start(ahead_us);
+        history.finish(&job, ahead_us, true);
+        assert_eq!(history.due_us(&job, ahead_us), Some(ahead_us + MINUTE_US));
+        assert_eq!(history.due_us(&job, START_US), Some(i64::MIN));
+        let postponed = Job { next_start_us: Some(START_US + DAY_US), ..job.clone() };
+        assert_eq!(history.due_us(&postponed, START_US), Some(START_US + DAY_US));
+        history.start(START_US);
+        history.finish(&job, START_US, true);
+        assert_eq!(history.due_us(&job, START_US), Some(START_US + MINUTE_US));
     }
 
     #[test]

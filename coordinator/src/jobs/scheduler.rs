@@ -73,7 +73,7 @@ impl Scheduler {
         let (catalog, now_us) = (self.cluster.catalog(), self.clock.now_us());
         let starts = catalog
             .jobs()
-            .filter_map(|job| Some((History::of(&catalog, job.id).unwrap_or_default().due_us(job)?, job.id)));
+            .filter_map(|job| Some((History::of(&catalog, job.id).unwrap_or_default().due_us(job, now_us)?, job.id)));
         let mut due = starts.filter(|(start, _)| *start <= now_us && !catalog.is_restoring()).collect::<Vec<_>>();
         due.sort_unstable();
         due.into_iter().map(|(_, job)| job).collect()
