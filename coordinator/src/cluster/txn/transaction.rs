@@ -309,6 +309,28 @@ impl Transaction {
         super::commit::abort(&mut self).await;
     }
 
+    /// Once it has committed. Rows that retention has removed leave no other trace.
+    pub(super) fn log_dropped_chunks(&self) {
+        let job = self.changes.iter().find_map(|change| match change {
+            CatalogChange::EndRun { job, .. } => Some(*job),
+            _ => None,
+        });
+        let mut dropped = BTreeMap::<TableId, BTreeSet<ChunkId>>::new();
+        for change in &self.changes {
+            if let CatalogChange::DropChunk { table, chunk } = change {
+                dropped.entry(*table).or_default().insert(*chunk);
+            }
+        }
+        for (id, ids) in dropped {
+            let Some(table) = self.base.table_by_id(id) else { continue };
+            let Some(hypertable) = &table.hypertable else { continue };
+            for chunk in self.base.chunks(id).iter().filter(|chunk| ids.contains(&chunk.id)) {
+                let (name, start, end) = (chunk.name(hypertable), chunk.time.start(), chunk.time.end());
+                tracing::info!(table = %table.name, chunk = %name, start, end, job, "dropped a chunk");
+            }
+        }
+    }
+
     /// From now on the commit goes on even if its session ends.
     pub(super) fn begin_commit(&self) {
         self.cluster.locks.begin_commit(self.id.number, self.owner);

@@ -226,7 +226,10 @@ impl<'a> Ending<'a> {
                 });
             }
             Output::Owe(seq) => cluster.owed.lock().owe_commit(id, seq, self.links.keys().cloned()),
-            Output::Publish => cluster.catalog.publish(Arc::clone(&self.decided().1)),
+            Output::Publish => {
+                cluster.catalog.publish(Arc::clone(&self.decided().1));
+                self.txn.log_dropped_chunks();
+            }
             Output::Commit(node, seq, mode) => {
                 let link = self.links[&node].clone();
                 let unsent = (mode != CommitMode::Prepared).then(|| self.txn.staging.unsent(&node)).flatten();
