@@ -350,7 +350,10 @@ async fn open_coordinator(
     let raft = match &options.group {
         Some(group) => {
             guard_address(group.raft_addr, "--raft-addr", options.insecure || encryption.is_on())?;
-            Some(bind(group.raft_addr, "--raft-addr").await?)
+            let listener = bind(group.raft_addr, "--raft-addr").await?;
+            let raft_addr = listener.local_addr()?;
+            info!(%raft_addr, "listening to the other members");
+            Some(listener)
         }
         None => None,
     };

@@ -3,7 +3,7 @@
 use anyhow::{Context, bail};
 use coordinator::cluster::txn;
 use std::collections::BTreeMap;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 
 /// More make every commit slower and hardly anything safer.
 const GROUP_MAX: usize = 5;
@@ -21,7 +21,8 @@ pub struct GroupArgs {
     #[arg(long, env = "SERIATIM_MEMBER", value_name = "NUMBER", requires = "peers")]
     member: Option<usize>,
 
-    /// Where this member listens to the others [default: its own address among the peers]
+    /// Where this member listens to the others [default: its own address among the peers; all addresses if its name
+    /// stands for a loopback address here and the other peers are elsewhere]
     #[arg(long, env = "SERIATIM_RAFT_ADDR", value_name = "HOST:PORT", requires = "peers")]
     raft_addr: Option<SocketAddr>,
 }
@@ -43,10 +44,36 @@ impl GroupArgs {
         let own = own.with_context(|| format!("--member {member} is none of the {count} coordinators of --peers"))?;
         let raft_addr = match self.raft_addr {
             Some(address) => address,
-            None => resolve(own).with_context(|| format!("cannot listen on {own}; --raft-addr chooses an address"))?,
+            None => default_raft_addr(own, &peers, resolve)
+                .with_context(|| format!("cannot listen on {own}; --raft-addr chooses an address"))?,
         };
         Ok(Some(Group { member: member as u64, peers, raft_addr }))
     }
+}
+
+/// The address of `own`, unless the other peers could not reach it there. Debian and Ubuntu map a machine's own name to
+/// 127.0.1.1 in /etc/hosts, while other machines know it by another address: then the member listens on all of its addresses.
+fn default_raft_addr(
+    own: &str,
+    peers: &[String],
+    resolve: impl Fn(&str) -> anyhow::Result<SocketAddr>,
+) -> anyhow::Result<SocketAddr> {
+    let address = resolve(own)?;
+    let asks_for_loopback = own.parse::<SocketAddr>().is_ok() || own.starts_with("localhost:");
+    if !address.ip().is_loopback() || asks_for_loopback {
+        return Ok(address);
+    }
+    // A name without an address is that of a machine which has not been started yet.
+    let all = peers.iter().map(|peer| resolve(peer).ok());
+    let elsewhere = all.filter(|peer| peer.is_none_or(|peer| !peer.ip().is_loopback())).collect::<Vec<_>>();
+    let ip = if elsewhere.is_empty() {
+        address.ip()
+    } else if elsewhere.iter().flatten().any(SocketAddr::is_ipv6) {
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED)
+    } else {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED)
+    };
+    Ok(SocketAddr::new(ip, address.port()))
 }
 
 fn resolve(address: &str) -> anyhow::Result<SocketAddr> {
@@ -73,5 +100,34 @@ impl Group {
 
     pub fn host_of(&self, member: u64) -> &str {
         self.peers[member as usize - 1].rsplit_once(':').expect("each has a port").0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Of the first peer, on a machine with Debian's line for `db1`.
+    fn listens_on(peers: [&str; 3]) -> String {
+        let resolve = |peer: &str| -> anyhow::Result<SocketAddr> {
+            let hosts = [("db1", "127.0.1.1"), ("db2", "10.0.0.2"), ("db3", "10.0.0.3"), ("localhost", "127.0.0.1")];
+            Ok(hosts.iter().fold(peer.to_owned(), |peer, (name, ip)| peer.replace(*name, ip)).parse()?)
+        };
+        default_raft_addr(peers[0], &peers.map(str::to_owned), resolve).unwrap().to_string()
+    }
+
+    #[test]
+    fn a_name_that_is_loopback_only_on_its_own_machine_listens_on_all_addresses() {
+        assert_eq!(listens_on(["db1:5434", "db2:5434", "db3:5434"]), "0.0.0.0:5434");
+        assert_eq!(listens_on(["db1:5434", "unknown:5434", "absent:5434"]), "0.0.0.0:5434");
+        assert_eq!(listens_on(["db1:5434", "[fd00::2]:5434", "[fd00::3]:5434"]), "[::]:5434");
+    }
+
+    #[test]
+    fn all_other_members_listen_on_their_own_address_only() {
+        assert_eq!(listens_on(["db2:5434", "db1:5434", "db3:5434"]), "10.0.0.2:5434");
+        assert_eq!(listens_on(["db1:1", "db1:2", "localhost:3"]), "127.0.1.1:1");
+        assert_eq!(listens_on(["localhost:1", "db2:2", "db3:3"]), "127.0.0.1:1");
+        assert_eq!(listens_on(["127.0.0.1:1", "db2:2", "db3:3"]), "127.0.0.1:1");
     }
 }

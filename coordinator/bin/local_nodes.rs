@@ -49,11 +49,12 @@ impl LocalNodes {
         if let Some((address, node)) = options.node_addr.zip(nodes.values().next()) {
             guard_address(address, "--node-addr", options.insecure || encryption.is_on())?;
             let listener = bind(address, "--node-addr").await?;
-            let port = listener.local_addr()?.port();
+            let node_addr = listener.local_addr()?;
+            tracing::info!(%node_addr, "serving chunks");
             let serving = serve_node(Arc::clone(node), listener, encryption.clone(), std::future::pending());
             let serving =
                 async { serving.await.unwrap_or_else(|error| tracing::error!(%error, "the data node's port failed")) };
-            listening = Some((port, tokio::spawn(serving)));
+            listening = Some((node_addr.port(), tokio::spawn(serving)));
         }
         Ok(LocalNodes { nodes, encryption, listening })
     }
