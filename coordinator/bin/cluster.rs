@@ -9,7 +9,7 @@ use crate::local_nodes::LocalNodes;
 use crate::options::ClusterOptions;
 use crate::security::{self, TlsFiles};
 use crate::serve::{Stop, World, announce, bind, guard_address, notify};
-use crate::server::Members;
+use crate::server::{Members, cannot_open};
 use anyhow::{Context, bail};
 use coordinator::cluster::txn::{self, Coordinator, Peers, Seat};
 use coordinator::frontend::Relay;
@@ -359,7 +359,7 @@ async fn open_coordinator(
     };
     let (vfs, clock, rng) = (world.vfs.clone(), world.clock.clone(), world.rng.clone());
     let coordinator = Coordinator::open(vfs, clock, rng, &dir, seat, local, options.core.clone())
-        .with_context(|| format!("cannot open {}", dir.display()))?;
+        .map_err(|error| cannot_open(&dir, options, error))?;
     let coordinator = Arc::new(coordinator);
     let (Some(peers), Some(listener)) = (peers, raft) else { return Ok((coordinator, None)) };
     let (ours, lines) = (Arc::clone(&coordinator), Stop::default());

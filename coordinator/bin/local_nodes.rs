@@ -2,6 +2,7 @@
 
 use crate::options::ClusterOptions;
 use crate::serve::{World, bind, guard_address};
+use crate::server::cannot_open;
 use anyhow::Context;
 use coordinator::cluster::txn::{self, Connector, NewNode};
 use engine::exec::EngineOptions;
@@ -40,7 +41,7 @@ impl LocalNodes {
             };
             let (vfs, clock, rng) = (world.vfs.clone(), world.clock.clone(), world.rng.clone());
             let node = Node::open(vfs, clock, rng, &dir, publishers.clone(), node_options);
-            Ok((name.clone(), Arc::new(node.with_context(|| format!("cannot open {}", dir.display()))?)))
+            Ok((name.clone(), Arc::new(node.map_err(|error| cannot_open(&dir, options, error))?)))
         };
         let nodes = options.local_nodes.iter().map(open).collect::<anyhow::Result<BTreeMap<_, _>>>()?;
         let known = nodes.iter().map(|(name, node)| (name.clone(), Arc::downgrade(node))).collect();

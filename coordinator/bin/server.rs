@@ -7,8 +7,9 @@ use crate::{args, cluster};
 use anyhow::{Context, ensure};
 use coordinator::cluster::catalog::CatalogChange;
 use coordinator::cluster::txn::{Cluster, Coordinator, DEFAULT_NODE_PORT, NewNode};
-use proto::NodeName;
+use proto::{NodeName, SqlState};
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -28,6 +29,15 @@ pub async fn run(args: args::Server) -> anyhow::Result<()> {
         ..ClusterOptions::from_args(args.sql)?
     };
     cluster::serve_sql(options).await
+}
+
+/// The error of a directory that cannot be opened. A server is told how to get over damage.
+pub fn cannot_open(dir: &Path, options: &ClusterOptions, error: proto::Error) -> anyhow::Error {
+    let remedy = match options.servers().is_some() && error.code == SqlState::DATA_CORRUPTED {
+        true => " (if the other servers are running, start this one with an empty data directory and they fill it)",
+        false => "",
+    };
+    anyhow::Error::new(error).context(format!("cannot open {}{remedy}", dir.display()))
 }
 
 fn node_name(member: u64) -> NodeName {
