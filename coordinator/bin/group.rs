@@ -52,7 +52,8 @@ impl GroupArgs {
 }
 
 /// The address of `own`, unless the other peers could not reach it there. Debian and Ubuntu map a machine's own name to
-/// 127.0.1.1 in /etc/hosts, while other machines know it by another address: then the member listens on all of its addresses.
+/// 127.0.1.1 in /etc/hosts, while other machines know it by another address: then the member listens on all of its
+/// addresses.
 fn default_raft_addr(
     own: &str,
     peers: &[String],

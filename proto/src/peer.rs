@@ -38,7 +38,8 @@ pub struct EntryId {
     pub index: u64,
 }
 
-/// The wall time of another coordinator. It was read between `asked` and `answered`, which are `Clock::elapsed` of this one.
+/// The wall time of another coordinator. It was read between `asked` and `answered`, which are `Clock::elapsed` of this
+/// one.
 #[derive(Debug, Clone, Copy)]
 pub struct ClockReading {
     pub now_us: i64,

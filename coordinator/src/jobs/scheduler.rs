@@ -64,8 +64,8 @@ impl Scheduler {
         }
     }
 
-    /// The longest waiting first. Those that are recorded as running are among them. None is due while this coordinator's
-    /// clock may be wrong.
+    /// The longest waiting first. Those that are recorded as running are among them. None is due while this
+    /// coordinator's clock may be wrong.
     pub(super) fn due(&self) -> Vec<u32> {
         if !self.cluster.is_clock_trusted() {
             return Vec::new();

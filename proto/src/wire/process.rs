@@ -1,8 +1,8 @@
 //! Binds a client to one process of a data node.
 //!
 //! A gRPC channel reconnects by itself, so a node could be restarted from other files, older ones even, without its
-//! coordinator noticing. To prevent that, the answer to `Hello` names the process, the client repeats the first name that
-//! it heard in every later call, and any other process refuses the call as if the connection was lost.
+//! coordinator noticing. To prevent that, the answer to `Hello` names the process, the client repeats the first name
+//! that it heard in every later call, and any other process refuses the call as if the connection was lost.
 
 use super::v1::data_node_client::DataNodeClient;
 use crate::{Rng, SystemRng};

@@ -389,8 +389,8 @@ impl Core {
         known && message.to == member && message.from != member && self.entries().voters().contains(&message.from)
     }
 
-    /// Whether the message does not help to elect a member that must not lead. A member campaigns in vain if it ignores the
-    /// votes that it gets, and because it asks for a pre-vote first, that disturbs nobody.
+    /// Whether the message does not help to elect a member that must not lead. A member campaigns in vain if it ignores
+    /// the votes that it gets, and because it asks for a pre-vote first, that disturbs nobody.
     fn allows_election(&self, message: &Message) -> bool {
         use MessageType::*;
         let may_elect = |last: EntryId| self.reports.as_ref().is_none_or(|reports| reports.may_elect(last));
@@ -403,8 +403,9 @@ impl Core {
         }
     }
 
-    /// A heartbeat commits up to where the leader believes that this member's log equals its own. After a restart from an old
-    /// copy there may be no entry there, or another one. Only an entry of the leader's own term proves that the logs are equal.
+    /// A heartbeat commits up to where the leader believes that this member's log equals its own. After a restart from
+    /// an old copy there may be no entry there, or another one. Only an entry of the leader's own term proves that the
+    /// logs are equal.
     fn limit_commit(&self, message: &mut Message) {
         let log = &self.node.raft.raft_log;
         let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;

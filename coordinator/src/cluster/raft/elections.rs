@@ -1,14 +1,15 @@
 //! Whom a member may elect, given that it cannot trust its own directory.
 //!
-//! Raft assumes that a member never forgets an entry or a vote. A member that was started from an old copy of its directory,
-//! or from an empty one, has forgotten some and cannot know it. With one other member that lags or is empty too, it would elect
-//! a leader without committed entries. So members report the state of their logs whenever they connect, and each of them:
+//! Raft assumes that a member never forgets an entry or a vote. A member that was started from an old copy of its
+//! directory, or from an empty one, has forgotten some and cannot know it. With one other member that lags or is empty
+//! too, it would elect a leader without committed entries. So members report the state of their logs whenever they
+//! connect, and each of them:
 //!
 //! - takes no part in elections after its start until all others have reported, or it has waited long enough for them;
-//! - never elects a log that ends before an entry that another member reported as committed. Raft would not elect that log
-//!   either if nothing had been forgotten, so this rule delays no correct election;
-//! - for the first seconds does not elect a log that ends before another member's, because a member that was killed may not
-//!   have recorded that its last entries were committed.
+//! - never elects a log that ends before an entry that another member reported as committed. Raft would not elect that
+//!   log either if nothing had been forgotten, so this rule delays no correct election;
+//! - for the first seconds does not elect a log that ends before another member's, because a member that was killed may
+//!   not have recorded that its last entries were committed.
 //!
 //! Limit: a member that has the entries and cannot be reached during the wait protects nothing.
 //!

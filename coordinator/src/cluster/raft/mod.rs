@@ -8,7 +8,8 @@
 //! start into `entries`, the log as the algorithm sees it. `driver` owns both in a thread, and gives who leads a `Leadership`,
 //! the right to propose. `simulation/` (tests only) runs three of them in one thread, on a disk, a network and a clock that
 //! fail; what they replicate there is an app's: proposals of its own, or the transactions of `crate::cluster::txn`.
-//! `elections` has the rules that keep a member with an old or empty directory from electing a leader that lacks entries.
+//! `elections` has the rules that keep a member with an old or empty directory from electing a leader that lacks
+//! entries.
 //!
 //! Invariants
 //! - `Core` has no I/O, no clock and no chance of its own: the same inputs give the same outputs.

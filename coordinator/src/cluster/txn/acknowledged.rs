@@ -1,17 +1,18 @@
-//! What each data node has acknowledged, so that a node that returns with less is noticed: one that was started from an old
-//! copy of its directory, or whose log has lost its end. `replicas::stale` deals with such a node.
+//! What each data node has acknowledged, so that a node that returns with less is noticed: one that was started from an
+//! old copy of its directory, or whose log has lost its end. `replicas::stale` deals with such a node.
 //!
-//! A node reports the highest commit sequence that it has. The coordinator keeps a lower bound for that number: in the link as
-//! answers arrive, and in the replicated log for later leaders. Two-phase commits are in the log anyway; others are recorded
-//! with the next check of the nodes, and at a clean stop.
+//! A node reports the highest commit sequence that it has. The coordinator keeps a lower bound for that number: in the
+//! link as answers arrive, and in the replicated log for later leaders. Two-phase commits are in the log anyway; others
+//! are recorded with the next check of the nodes, and at a clean stop.
 //!
-//! The highest sequence alone does not prove enough. Commits reach a node out of order, asynchronous commits are not durable
-//! yet, and imports have no sequence. So a node that has changed is sent a *marker*, a commit without rows whose sequence is
-//! taken afterwards. A directory that has this sequence or a higher one has everything from before the marker.
+//! The highest sequence alone does not prove enough. Commits reach a node out of order, asynchronous commits are not
+//! durable yet, and imports have no sequence. So a node that has changed is sent a *marker*, a commit without rows
+//! whose sequence is taken afterwards. A directory that has this sequence or a higher one has everything from before
+//! the marker.
 //!
-//! Limits: markers are sent once a second, and what is not recorded yet is lost with the leader. So a loss goes unnoticed if it
-//! is confined to the node's last second and hits only asynchronous commits, commits that a later one had overtaken, or
-//! one-round commits of a leader that failed as well.
+//! Limits: markers are sent once a second, and what is not recorded yet is lost with the leader. So a loss goes
+//! unnoticed if it is confined to the node's last second and hits only asynchronous commits, commits that a later one
+//! had overtaken, or one-round commits of a leader that failed as well.
 
 use super::cluster::Cluster;
 use super::handshake::within;
@@ -137,8 +138,8 @@ impl Cluster {
         }
     }
 
-    /// Appends to the log what it does not know yet, and gives the position of the last such record. What the log refuses is
-    /// tried again the next time.
+    /// Appends to the log what it does not know yet, and gives the position of the last such record. What the log
+    /// refuses is tried again the next time.
     pub(super) fn record_acknowledged(&self) -> Option<Position> {
         self.nodes.all().iter().filter_map(|link| self.record_acknowledged_by(link).ok().flatten()).max()
     }

@@ -1,8 +1,8 @@
-//! The members of a group compare their wall clocks. Commits never depend on a clock, but `now()`, the schedules of jobs and
-//! retention do: a leader whose clock is hours ahead would drop rows that are to be kept.
+//! The members of a group compare their wall clocks. Commits never depend on a clock, but `now()`, the schedules of
+//! jobs and retention do: a leader whose clock is hours ahead would drop rows that are to be kept.
 //!
-//! A reading of another member's clock is carried forward by this member's monotonic clock. So a jump of the own wall clock shows
-//! at once, and a member that has failed still counts with its last reading.
+//! A reading of another member's clock is carried forward by this member's monotonic clock. So a jump of the own wall
+//! clock shows at once, and a member that has failed still counts with its last reading.
 
 use super::cluster::Cluster;
 use parking_lot::Mutex;

@@ -196,7 +196,8 @@ impl Coordinator {
         self.found.lock().insert(peer.member, peer.clone());
     }
 
-    /// Nobody answers at the member's address any more. An empty directory that was there must not take its place later.
+    /// Nobody answers at the member's address any more. An empty directory that was there must not take its place
+    /// later.
     pub(super) fn lost(&self, member: u64) {
         self.found.lock().remove(&member);
     }

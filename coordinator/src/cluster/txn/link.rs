@@ -146,7 +146,8 @@ impl Link {
         &self.shared.acknowledged
     }
 
-    /// Commits a transaction without rows; see `acknowledged`. `false`: the node is short of memory and has done nothing.
+    /// Commits a transaction without rows; see `acknowledged`. `false`: the node is short of memory and has done
+    /// nothing.
     pub(super) async fn commit_marker(&self, txn: TxnId, seq: CommitSeq) -> Result<bool> {
         let call = |node: Arc<dyn DataNode>| async move {
             node.stage_and_commit(txn, SubTxn::FIRST, Vec::new(), seq, CommitMode::OnePhase).await

@@ -1,6 +1,6 @@
-//! Members that return with an old copy of their directory, or with an empty one. Nothing else fails, and the oracle is the same:
-//! no acknowledged entry may be lost or replaced. Without reports between the members, these lives must break it.
-//! The same calm world serves to show that a member can stand back.
+//! Members that return with an old copy of their directory, or with an empty one. Nothing else fails, and the oracle is
+//! the same: no acknowledged entry may be lost or replaced. Without reports between the members, these lives must break
+//! it. The same calm world serves to show that a member can stand back.
 
 use super::app::App;
 use super::network::MEMBERS;

@@ -16,8 +16,8 @@
 //! - `Answer` is the last output. Inputs behind it, and inputs that the state does not wait for, change nothing.
 //! - Nobody is told `Commit` of a decision before `Recorded`, and nobody `Abort` behind `Decide`, unless `Placed` says no.
 //! - No sequence is closed while a participant that is up may still be undecided.
-//! - A transaction that may have committed keeps its locks until snapshots include its sequence, so that the next holder
-//!   of a lock sees what the previous one wrote.
+//! - A transaction that may have committed keeps its locks until snapshots include its sequence, so that the next
+//!   holder of a lock sees what the previous one wrote.
 
 use super::{leadership_lost_meanwhile, unknown};
 use crate::cluster::txn::injected::{InjectedBug, InjectedBugs};

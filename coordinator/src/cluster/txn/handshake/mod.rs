@@ -1,10 +1,10 @@
 //! Bringing a node up, and keeping it honest while it is: nothing of a transaction may be left open on a node that
 //! answers readers.
 //!
-//! Up means: the node speaks our protocol, is the one the catalog knows, has our time zone rules, has every commit that the
-//! catalog counts on (`acknowledged`), and every transaction it holds in doubt that
-//! is not running here was told its outcome. A decision that becomes durable while a node comes up is either seen by
-//! the handshake's last look, under the lock of `owed`, or its own commit sees the node up and tells it.
+//! Up means: the node speaks our protocol, is the one the catalog knows, has our time zone rules, has every commit that
+//! the catalog counts on (`acknowledged`), and every transaction it holds in doubt that is not running here was told
+//! its outcome. A decision that becomes durable while a node comes up is either seen by the handshake's last look,
+//! under the lock of `owed`, or its own commit sees the node up and tells it.
 
 pub(super) mod core;
 

@@ -185,8 +185,8 @@ impl Locks {
         held
     }
 
-    /// Gives back what a session has taken for itself. If the session has left a commit running, that transaction keeps the
-    /// locks until it is visible.
+    /// Gives back what a session has taken for itself. If the session has left a commit running, that transaction keeps
+    /// the locks until it is visible.
     pub fn release_session(&self, owner: Owner) {
         let mut state = self.state.lock();
         if let Some(txn) = state.committing.get(&owner).copied() {

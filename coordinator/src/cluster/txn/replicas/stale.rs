@@ -1,8 +1,8 @@
 //! A stale node: one that has returned with less than it acknowledged (see `acknowledged`).
 //!
-//! Nobody knows which chunks lack rows, so none of its replicas is trusted. Each starts again under a new number and is copied
-//! from another replica. If some chunk has no other replica that can be read, the node stays down and its files stay as they
-//! are, until the right directory is back or an operator accepts the loss.
+//! Nobody knows which chunks lack rows, so none of its replicas is trusted. Each starts again under a new number and is
+//! copied from another replica. If some chunk has no other replica that can be read, the node stays down and its files
+//! stay as they are, until the right directory is back or an operator accepts the loss.
 
 use crate::cluster::catalog::{CatalogChange, CatalogState, NodeDef, ReplicaChange};
 use crate::cluster::txn::handshake::core::check_identity;
@@ -44,8 +44,8 @@ impl Cluster {
         self.replace_replicas(name, node, changes).await
     }
 
-    /// Lets a stale node back in although rows are lost. Each chunk without another complete replica goes on with the most
-    /// recent replica that is available. Gives the number of these chunks. Durable on return.
+    /// Lets a stale node back in although rows are lost. Each chunk without another complete replica goes on with the
+    /// most recent replica that is available. Gives the number of these chunks. Durable on return.
     ///
     /// # Errors
     /// 55000 when the node is not stale, or rows would be lost and that is not accepted; the node's, the log's.
@@ -124,8 +124,8 @@ impl Cluster {
         self.forget_acknowledged(name, until).await
     }
 
-    /// Whoever still asks for a replaced replica must be refused. An old directory also has replicas that were dropped since,
-    /// and that no list of garbage names any more.
+    /// Whoever still asks for a replaced replica must be refused. An old directory also has replicas that were dropped
+    /// since, and that no list of garbage names any more.
     async fn drop_unlisted(&self, catalog: &CatalogState, name: &NodeName, node: &dyn DataNode) -> Result<()> {
         let limit = self.nodes.timeouts().call;
         let listed = replicas_on(catalog, name).map(|(_, own)| own.id).collect::<BTreeSet<_>>();

@@ -6,9 +6,9 @@
 //! Each seed lives through 45 simulated seconds of trouble, then everything is mended. `history` is held against what is
 //! on the nodes in the end: a transaction has happened whole or not at all, and as its client was told; a read saw the
 //! rows whose commit sequence is at or below its snapshot, and no others; it saw what was acknowledged before it began; of
-//! those who wanted the same key one has it, the others were told, and nobody waits for ever; locks were released only when
-//! snapshots showed the commit; members agree byte by byte. And: within ten seconds after the last fault several nodes commit something again, somebody
-//! reads it, and in the end nothing is in doubt.
+//! those who wanted the same key one has it, the others were told, and nobody waits for ever; locks were released only
+//! when snapshots showed the commit; members agree byte by byte. And: within ten seconds after the last fault several
+//! nodes commit something again, somebody reads it, and in the end nothing is in doubt.
 //!
 //! Simplified: a node's call of its store takes no time, its answer does. A connection never delivers a block of rows
 //! twice, but for the first of a transaction.
