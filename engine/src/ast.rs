@@ -2,7 +2,7 @@
 //! megabyte each time. Here it is made once, for a visitor that hands every step on to another one.
 
 use datafusion::sql::sqlparser::ast::{
-    Distinct, Expr, GroupByExpr, NamedWindowDefinition, ObjectName, OrderBy, Query, Select, SelectItem, SetExpr,
+    Distinct, Expr, GroupByExpr, Ident, NamedWindowDefinition, ObjectName, OrderBy, Query, Select, SelectItem, SetExpr,
     Statement, TableFactor, TableWithJoins, ValueWithSpan, Visit, VisitMut, Visitor, VisitorMut,
 };
 use std::ops::ControlFlow;
@@ -63,7 +63,8 @@ steps!(
     pre_visit_table_factor TableFactor, post_visit_table_factor TableFactor,
     pre_visit_expr Expr, post_visit_expr Expr,
     pre_visit_statement Statement, post_visit_statement Statement,
-    pre_visit_value ValueWithSpan, post_visit_value ValueWithSpan
+    pre_visit_value ValueWithSpan, post_visit_value ValueWithSpan,
+    pre_visit_ident Ident
 );
 
 macro_rules! trees {

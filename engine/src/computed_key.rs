@@ -10,8 +10,6 @@ use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::datatypes::Field;
 use datafusion::sql::sqlparser::ast::Ident;
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 use futures::TryStreamExt;
 use proto::data_node::KEY_LABEL;
 use proto::{ColumnId, CommitSeq, DataNode, Error, NodeName, QueryId, Result};
@@ -82,7 +80,7 @@ impl KeyPlan {
         let values = key.expressions().chain(key.condition.as_ref().map(|_| "TRUE"));
         let items = values.enumerate().map(guarded).collect::<Vec<_>>().join(", ");
         let sql = format!("SELECT {items} FROM \"{INCOMING}\" AS {}", Ident::with_quote('"', &table.name));
-        let statement = Parser::new(&PostgreSqlDialect {}).try_with_sql(&sql).and_then(|mut sql| sql.parse_statement());
+        let statement = crate::syntax::parser(&sql).and_then(|mut sql| sql.parse_statement());
         let statement = statement.map_err(|error| Error::internal(format!("a key does not read back: {error}")))?;
         // In one partition rows keep their order.
         let settings = Settings { partitions: 1, ..key.reading.settings() };

@@ -6,8 +6,8 @@
 //!
 //! Folders: `types` (Postgres types and their text and binary forms) · `functions` (what DataFusion lacks) · `bind` (names
 //! in a query) · `semantics` (where DataFusion and PostgreSQL differ, PostgreSQL wins) · `gapfill` (rows for empty
-//! buckets) · `subquery` (sub-queries with PostgreSQL's meaning) · `client` (results as Arrow clients get them). `ast` walks
-//! over syntax trees. `continuous` has what continuous aggregates store, `hyperfunctions` the summaries and their accessors.
+//! buckets) · `subquery` (sub-queries with PostgreSQL's meaning) · `client` (results as Arrow clients get them). `syntax`
+//! reads and prints SQL, and `ast` walks over its trees. `continuous` has what continuous aggregates store, `hyperfunctions` the summaries and their accessors.
 //! `computed_key` has the unique indexes that are partial or over expressions.
 //!
 //! A query is planned by `plan` on the coordinator and cut into a `fragment` for each node, which runs it by `exec`. Both use
@@ -38,6 +38,7 @@ pub mod security;
 pub mod semantics;
 pub mod settings;
 mod subquery;
+pub mod syntax;
 pub mod table;
 pub mod types;
 

@@ -34,8 +34,6 @@ use datafusion::sql::sqlparser::ast::{
     Expr, ObjectName, OrderBy, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, Value, ValueWithSpan,
     Visitor,
 };
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 use proto::{Error, Result};
 use scope::{Around, Column, Columns, folded, relation_name};
 use std::cell::Cell;
@@ -152,7 +150,7 @@ fn by_position(key: &mut Expr, columns: &Columns) -> Result<()> {
 
 /// A query of our own, as a frame for parts of the statement.
 fn parsed(sql: &str) -> Result<Query> {
-    let parser = Parser::new(&PostgreSqlDialect {}).try_with_sql(sql);
+    let parser = crate::syntax::parser(sql);
     let query = parser.and_then(|mut parser| parser.parse_query());
     query.map(|query| *query).map_err(|error| Error::internal(error.to_string()))
 }

@@ -1,7 +1,6 @@
 //! What binding makes of a statement, as text. That the answers are PostgreSQL's, `tests/slt` says.
 
 use super::{StoredRelations, bind};
-use datafusion::sql::sqlparser::{dialect::PostgreSqlDialect, parser::Parser};
 
 struct Tables;
 
@@ -18,7 +17,7 @@ impl StoredRelations for Tables {
 
 /// Without quotes, and with `#` for the mark that numbers stand behind.
 fn bound(sql: &str) -> String {
-    let mut statement = Parser::parse_sql(&PostgreSqlDialect {}, sql).unwrap().remove(0);
+    let mut statement = crate::syntax::statements(sql).unwrap().remove(0);
     bind(&mut statement, &Tables).unwrap();
     statement.to_string().replace('"', "").replace('\u{2063}', "#")
 }

@@ -28,8 +28,6 @@ use datafusion::logical_expr::{AggregateUDF, Expr, HigherOrderUDF, LogicalPlan, 
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use datafusion::sql::planner::{ParserOptions, PlannerContext, SqlToRel};
 use datafusion::sql::sqlparser::ast::Statement;
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 use parking_lot::Mutex;
 use proto::{Error, SqlState};
 use std::collections::HashMap;
@@ -88,10 +86,9 @@ impl<'a> Planner<'a> {
             let mut names = SummaryNames::default();
             for (_, relation) in self.scope.used() {
                 match relation {
-                    Relation::View { sql, .. } => Parser::parse_sql(&PostgreSqlDialect {}, &sql)
-                        .iter()
-                        .flatten()
-                        .for_each(|view| names.add_statement(view)),
+                    Relation::View { sql, .. } => {
+                        crate::syntax::statements(&sql).iter().flatten().for_each(|view| names.add_statement(view))
+                    }
                     other => other.table().into_iter().for_each(|table| names.add_table(table)),
                 }
             }
@@ -125,7 +122,7 @@ impl<'a> Planner<'a> {
         sql: &str,
         reading: Option<&crate::semantics::Reading>,
     ) -> Result<LogicalPlan> {
-        let mut statements = Parser::parse_sql(&PostgreSqlDialect {}, sql)?;
+        let mut statements = crate::syntax::statements(sql)?;
         let (Some(statement), true) = (statements.pop(), statements.is_empty()) else {
             return Err(hide(Error::internal(format!("view \"{}\" is not one query", name.1))));
         };

@@ -11,7 +11,6 @@ use crate::{PgType, Settings};
 use arrow::array::{ArrayRef, AsArray, RecordBatch};
 use arrow::datatypes::{FieldRef, Schema};
 use datafusion::physical_plan::collect;
-use datafusion::sql::sqlparser::{dialect::PostgreSqlDialect, parser::Parser};
 use proto::Error;
 use std::fmt::Write;
 
@@ -45,7 +44,7 @@ impl StoredRelations for NoRelations {
 
 async fn answer(sql: &str, settings: &Settings) -> Result<Answer, Error> {
     check_depth(sql)?;
-    let mut statements = Parser::parse_sql(&PostgreSqlDialect {}, sql).map_err(|error| syntax_error(error, sql))?;
+    let mut statements = crate::syntax::statements(sql).map_err(|error| syntax_error(error, sql))?;
     let mut statement = statements.remove(0);
     bind(&mut statement, &NoRelations)?;
     rewrite(&mut statement, settings)?;

@@ -1,8 +1,7 @@
 //! How deep a statement may be. Parser, planner and optimizer recurse over expressions; the limit keeps the deepest
 //! statement well inside the stack of a query thread.
 
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
+use datafusion::sql::sqlparser::tokenizer::Token;
 use proto::{Error, SqlState};
 
 /// Levels of an expression tree: brackets, and operators chained without brackets.
@@ -28,7 +27,7 @@ pub fn check_depth(sql: &str) -> Result<(), Error> {
     if sql.len() <= DEPTH_MAX {
         return Ok(());
     }
-    let Ok(tokens) = Tokenizer::new(&PostgreSqlDialect {}, sql).tokenize() else {
+    let Ok(tokens) = crate::syntax::bare_tokens(sql) else {
         return Ok(());
     };
     let mut depth = Depth { open: Vec::new(), chain: 0, below: 0, sets: 0 };

@@ -14,8 +14,6 @@ use datafusion::sql::sqlparser::ast::{
     self, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Select, SelectItem,
     SetExpr, Statement, Visitor, VisitorMut,
 };
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 use engine::PgType;
 use engine::types::Formatter;
 use proto::{Error, Result};
@@ -172,7 +170,7 @@ impl Visitor for Survey {
 
 /// `SELECT expr`.
 pub(super) fn select_of(expr: Expr) -> ast::Query {
-    let parsed = Parser::parse_sql(&PostgreSqlDialect {}, "SELECT NULL").ok().and_then(|mut parsed| parsed.pop());
+    let parsed = engine::syntax::statements("SELECT NULL").ok().and_then(|mut parsed| parsed.pop());
     let Some(Statement::Query(mut query)) = parsed else { unreachable!("SELECT NULL is a query") };
     if let ast::SetExpr::Select(select) = query.body.as_mut() {
         select.projection = vec![SelectItem::UnnamedExpr(expr)];

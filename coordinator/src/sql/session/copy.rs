@@ -22,8 +22,6 @@ use arrow::datatypes::Schema;
 use bytes::Bytes;
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{CopySource, Expr, Statement};
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 use engine::types::TimeContext;
 use engine::{ColumnDef, ColumnSource, TableDef};
 use futures::StreamExt;
@@ -71,7 +69,7 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
             let columns = columns.join(", ");
             let columns = if columns.is_empty() { "*".to_owned() } else { columns };
             let sql = format!("SELECT {columns} FROM {table_name}");
-            let parsed = Parser::parse_sql(&PostgreSqlDialect {}, &sql).ok().and_then(|mut parsed| parsed.pop());
+            let parsed = engine::syntax::statements(&sql).ok().and_then(|mut parsed| parsed.pop());
             parsed.ok_or_else(|| Error::internal("a SELECT of columns reads back"))?
         }
     };

@@ -153,12 +153,9 @@ fn format_of(value: &str) -> Result<Format> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-    use datafusion::sql::sqlparser::parser::Parser;
 
     fn read(text: &str) -> Result<(ExplainOptions, Format)> {
-        let statement =
-            Parser::parse_sql(&PostgreSqlDialect {}, &format!("EXPLAIN {text} SELECT 1")).unwrap().remove(0);
+        let statement = engine::syntax::statements(&format!("EXPLAIN {text} SELECT 1")).unwrap().remove(0);
         let Statement::Explain { analyze, verbose, options, .. } = statement else { panic!("{text}") };
         read_options(analyze, verbose, options.as_deref().unwrap_or_default())
     }

@@ -7,8 +7,6 @@ use datafusion::sql::sqlparser::ast::{
     DataType, Expr, FunctionArg, FunctionArgExpr, Ident, ObjectName, TableAlias, TableAliasColumnDef, TableFactor,
     Value,
 };
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 use engine::{ColumnDef, PgType};
 use proto::{Error, Result};
 
@@ -61,8 +59,7 @@ fn listed(column: &ColumnDef) -> Result<TableAliasColumnDef> {
         PgType::Varchar(_) | PgType::Bpchar(_) => &PgType::Varchar(None),
         _ => &column.ty,
     };
-    let ty =
-        Parser::new(&PostgreSqlDialect {}).try_with_sql(&ty.in_sql()).and_then(|mut parser| parser.parse_data_type());
+    let ty = engine::syntax::parser(&ty.in_sql()).and_then(|mut parser| parser.parse_data_type());
     let data_type = Some(ty.map_err(|error| Error::internal(error.to_string()))?);
     Ok(TableAliasColumnDef { name: Ident::with_quote('"', &column.name), data_type })
 }

@@ -8,8 +8,6 @@ use super::query::rows_of;
 use crate::service::{Conversation, Outcome, OutputColumn, Prepared, Statement as WireStatement};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{Expr, Ident, Statement};
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 use engine::PgType;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
@@ -86,7 +84,7 @@ async fn constants(session: &mut Session, exprs: &[Expr], types: &[PgType]) -> R
 
 /// One constant expression, given as text.
 pub(super) async fn constant(session: &mut Session, text: &str, ty: &PgType) -> Result<ScalarValue> {
-    let expr = Parser::new(&PostgreSqlDialect {}).try_with_sql(text).and_then(|mut parser| parser.parse_expr());
+    let expr = engine::syntax::parser(text).and_then(|mut parser| parser.parse_expr());
     let expr = expr.map_err(|error| Error::internal(error.to_string()))?;
     let mut values = constants(session, &[expr], std::slice::from_ref(ty)).await?;
     values.pop().ok_or_else(|| Error::internal("one expression has one value"))

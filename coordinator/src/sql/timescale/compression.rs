@@ -3,7 +3,6 @@
 use super::options::{OptionKey, PREFIX, TimescaleOptions};
 use crate::sql::session::fold;
 use datafusion::sql::sqlparser::ast::{Expr, Ident, OrderByExpr, OrderBySort};
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::Token;
 use engine::{ColumnDef, Compression, Ordering, PgType, TableDef};
@@ -100,8 +99,7 @@ fn list<T>(
     if text.trim().is_empty() {
         return Ok(Vec::new());
     }
-    let dialect = PostgreSqlDialect {};
-    let mut parser = Parser::new(&dialect).try_with_sql(text)?;
+    let mut parser = engine::syntax::parser(text)?;
     let items = parser.parse_comma_separated(item)?;
     parser.expect_token(&Token::EOF)?;
     Ok(items)

@@ -13,8 +13,6 @@ use arrow::compute::{cast, concat_batches, take_record_batch};
 use arrow::datatypes::{DataType, Schema};
 use arrow::util::pretty::pretty_format_batches;
 use async_trait::async_trait;
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 use futures::TryStreamExt;
 use parking_lot::Mutex;
 use proto::data_node::FIELD_ID;
@@ -440,7 +438,7 @@ impl Cluster {
 }
 
 pub fn statement(sql: &str) -> datafusion::sql::sqlparser::ast::Statement {
-    Parser::parse_sql(&PostgreSqlDialect {}, sql).unwrap().remove(0)
+    crate::syntax::statements(sql).unwrap().remove(0)
 }
 
 /// The rows as text, sorted unless `in_order`.

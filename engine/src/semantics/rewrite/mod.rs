@@ -1,11 +1,10 @@
 //! What is changed in a parsed statement before DataFusion plans it: the names of result columns (`names`), the
 //! types of number literals (`numbers`, `decimals`), casts that tell columns apart (`labels`), rows (`rows`, `mixed_times`),
 //! arrays' `subscripts`, ANY and ALL (`quantifiers`), sub-queries (`nested`), `intervals`, calls (`arguments`, `calls`, `hypothetical`),
-//! functions that return rows (`set_returning`), operators that bind too loosely (`binding`) or have no hook (`operators`), and
+//! functions that return rows (`set_returning`), BETWEEN SYMMETRIC (`symmetric`), operators that have no hook (`operators`), and
 //! syntax that its planner has no hook for (`syntax`).
 
 mod arguments;
-mod binding;
 mod calls;
 mod decimals;
 mod hypothetical;
@@ -21,6 +20,7 @@ mod rows;
 mod set_returning;
 mod sorted_sets;
 mod subscripts;
+mod symmetric;
 pub(crate) mod syntax;
 
 pub use intervals::interval_type;
@@ -129,8 +129,7 @@ impl VisitorMut for Pass<'_> {
     }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
-        binding::rebind(expr);
-        binding::symmetric(expr);
+        symmetric::rewrite(expr);
         quantifiers::like(expr);
         hypothetical::rewrite(expr).map_or_else(ControlFlow::Break, ControlFlow::Continue)
     }
@@ -151,10 +150,9 @@ impl VisitorMut for Pass<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use datafusion::sql::sqlparser::{dialect::PostgreSqlDialect, parser::Parser};
 
     fn names(sql: &str) -> Vec<String> {
-        let mut statement = Parser::parse_sql(&PostgreSqlDialect {}, sql).unwrap().remove(0);
+        let mut statement = crate::syntax::statements(sql).unwrap().remove(0);
         rewrite(&mut statement, &Settings::default()).unwrap();
         let Statement::Query(query) = statement else { panic!("{sql}") };
         let select = query.body.as_select().unwrap();

@@ -7,8 +7,6 @@ use crate::functions::subquery::ARRAY_OF_ROWS;
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Expr, FunctionArguments, SelectItem, SetExpr, TableFactor, Value, ValueWithSpan,
 };
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 use proto::Error;
 use std::ops::ControlFlow;
 
@@ -21,9 +19,8 @@ pub fn expression(expr: &mut Expr) -> Result<(), Error> {
         Expr::Function(call) if matches!(call.args, FunctionArguments::Subquery(_)) => {
             let FunctionArguments::Subquery(rows) = call.args else { unreachable!("it was looked at") };
             let internal = |error: datafusion::sql::sqlparser::parser::ParserError| Error::internal(error.to_string());
-            let mut parser = Parser::new(&PostgreSqlDialect {})
-                .try_with_sql("SELECT array_agg(value) FROM (SELECT 1) AS rows (value)")
-                .map_err(internal)?;
+            let mut parser =
+                crate::syntax::parser("SELECT array_agg(value) FROM (SELECT 1) AS rows (value)").map_err(internal)?;
             let mut collected = parser.parse_query().map_err(internal)?;
             if let SetExpr::Select(select) = collected.body.as_mut()
                 && let TableFactor::Derived { subquery, .. } = &mut select.from[0].relation

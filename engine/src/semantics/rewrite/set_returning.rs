@@ -13,8 +13,6 @@ use datafusion::sql::sqlparser::ast::{
     ObjectNamePart, Query, Select, SelectItem, SetExpr, TableAlias, TableAliasColumnDef, TableFactor,
     TableFunctionArgs, Value, ValueWithSpan,
 };
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 use proto::{Error, SqlState};
 use std::ops::ControlFlow;
 
@@ -208,13 +206,13 @@ fn reads_columns(args: &[Expr]) -> bool {
 }
 
 pub(super) fn parsed(sql: &str) -> Result<Box<Query>, Error> {
-    let parser = Parser::new(&PostgreSqlDialect {}).try_with_sql(sql);
+    let parser = crate::syntax::parser(sql);
     parser.and_then(|mut parser| parser.parse_query()).map_err(|error| Error::internal(error.to_string()))
 }
 
 /// An expression of our own, with parts of the statement in the places of `$1 …`.
 pub(crate) fn template(sql: &str, parts: &[&Expr]) -> Result<Expr, Error> {
-    let parser = Parser::new(&PostgreSqlDialect {}).try_with_sql(sql);
+    let parser = crate::syntax::parser(sql);
     let whole = parser.and_then(|mut parser| parser.parse_expr());
     let mut whole = whole.map_err(|error| Error::internal(error.to_string()))?;
     let _ = visit_expressions_mut(&mut whole, |expr| {

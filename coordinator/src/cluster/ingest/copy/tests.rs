@@ -2,17 +2,14 @@
 
 use super::*;
 use datafusion::sql::sqlparser::ast::Statement;
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
-use datafusion::sql::sqlparser::tokenizer::Tokenizer;
 use engine::PgType;
 use engine::types::{Formatter, TimeContext};
 use proto::{Error, Result};
 
 fn options(sql: &str) -> Result<CopyOptions> {
-    let tokens = Tokenizer::new(&PostgreSqlDialect {}, &format!("COPY t {sql}")).tokenize_with_location().unwrap();
+    let tokens = engine::syntax::tokens(&format!("COPY t {sql}")).unwrap();
     let clauses = Clauses::of(&tokens).unwrap();
-    let mut parser = Parser::new(&PostgreSqlDialect {}).with_tokens_with_locations(clauses.rest);
+    let mut parser = engine::syntax::parser_of(clauses.rest);
     let statement = parser.parse_statement().unwrap();
     let Statement::Copy { to, legacy_options, .. } = statement else { panic!("{statement} is no COPY") };
     let direction = if to { CopyDirection::To } else { CopyDirection::From };

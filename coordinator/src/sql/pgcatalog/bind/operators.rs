@@ -106,6 +106,11 @@ impl Binder<'_> {
         };
         let float = matches!(ty, Numeric(_)) && matches!(op, Op::Multiply | Op::Divide | Op::Modulo);
         let expr = Expr::Binary { op, left: Box::new(left), right: Box::new(right) };
+        // Integers are computed in 64 bits: the cast checks the range of a narrower type.
+        let expr = match ty {
+            Int2 | Int4 => Expr::Cast { expr: Box::new(expr), from: Int8, to: ty.clone() },
+            _ => expr,
+        };
         // Products of numerics are computed as doubles, and shown as such.
         Ok(Bound::new(expr, if float { Float8 } else { ty }))
     }

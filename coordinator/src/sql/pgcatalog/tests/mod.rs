@@ -7,12 +7,10 @@ mod tutorial;
 
 use super::run::Context;
 use super::*;
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
 pub(super) use fake::Tutorial;
 
 pub(super) fn parse(sql: &str) -> Statement {
-    let parser = Parser::new(&PostgreSqlDialect {}).with_recursion_limit(512).try_with_sql(sql);
+    let parser = engine::syntax::parser(sql);
     let mut statements =
         parser.and_then(|mut parser| parser.parse_statements()).unwrap_or_else(|error| panic!("{error}: {sql}"));
     statements.pop().unwrap()

@@ -165,11 +165,9 @@ fn spelled(text: &str) -> Option<PgType> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-    use datafusion::sql::sqlparser::parser::Parser;
 
     fn parsed(text: &str) -> Result<PgType> {
-        let mut parser = Parser::new(&PostgreSqlDialect {}).try_with_sql(text).unwrap();
+        let mut parser = engine::syntax::parser(text).unwrap();
         column_type(&parser.parse_data_type().unwrap())
     }
 

@@ -3,9 +3,8 @@
 
 use super::fold;
 use datafusion::sql::sqlparser::ast::Ident;
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Word};
+use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 use engine::semantics::Exclusion;
 
 pub(super) fn read_frames(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
@@ -104,7 +103,7 @@ pub fn shown_frames(sql: &str) -> String {
     if !Exclusion::ALL.iter().any(|exclusion| sql.contains(&exclusion.named(""))) {
         return sql.to_owned();
     }
-    let Ok(tokens) = Tokenizer::new(&PostgreSqlDialect {}, sql).tokenize() else { return sql.to_owned() };
+    let Ok(tokens) = engine::syntax::bare_tokens(sql) else { return sql.to_owned() };
     let (mut shown, mut open) = (String::new(), Vec::new());
     let mut tokens = tokens.into_iter().peekable();
     while let Some(token) = tokens.next() {

@@ -57,18 +57,14 @@ use super::notifications::ChannelCommand;
 use super::shape::Sighting;
 use crate::cluster::ingest::copy::{Clauses, CopySetting};
 use datafusion::sql::sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, Owner, Statement};
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use engine::semantics::adapted;
 use position::{byte_offset, named_token, near, parser_error, position, quoted_literal, slice, syntax};
 use proto::{Error, Result, SqlState};
 use spelling::{RelationName, Spelled};
 use std::sync::Arc;
-
-/// Nested parentheses, sub-queries and operators the parser follows before it gives up.
-const RECURSION_MAX: usize = 128;
 
 /// To the column that is an identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -287,10 +283,7 @@ pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
 
 fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
     engine::semantics::check_depth(sql)?;
-    let dialect = PostgreSqlDialect {};
-    let tokens = Tokenizer::new(&dialect, sql)
-        .tokenize_with_location()
-        .map_err(|e| syntax(e.message, position(sql, e.location)))?;
+    let tokens = engine::syntax::tokens(sql).map_err(|e| syntax(e.message, position(sql, e.location)))?;
     check_numbers(sql, &tokens)?;
     check_unicode_escapes(sql, &tokens)?;
     let parts = tokens.split(|token| token.token == Token::SemiColon);
@@ -387,11 +380,8 @@ fn read<T>(
     tokens: &[TokenWithSpan],
     parse: impl FnOnce(&mut Parser<'_>) -> std::result::Result<T, ParserError>,
 ) -> Result<(T, Vec<RelationName>)> {
-    let dialect = PostgreSqlDialect {};
     let Spelled { tokens: spelled, only } = spelling::spelled(tokens);
-    let mut parser = Parser::new(&dialect)
-        .with_recursion_limit(RECURSION_MAX)
-        .with_tokens_with_locations(merge::read_merges(frames::read_frames(adapted(spelled))));
+    let mut parser = engine::syntax::parser_of(merge::read_merges(frames::read_frames(adapted(spelled))));
     let read = parse(&mut parser).map_err(|error| parser_error(sql, tokens, error))?;
     match parser.peek_token() {
         TokenWithSpan { token: Token::EOF, .. } => Ok((read, only)),
@@ -438,7 +428,7 @@ pub(crate) fn statement_kinds(sql: &str) -> Result<Vec<StatementKind>> {
 /// `42602 invalid name syntax`.
 pub(crate) fn qualified_name(text: &str) -> Result<(Option<String>, String)> {
     let invalid = || Error::new(SqlState::new("42602"), "invalid name syntax");
-    let mut parser = Parser::new(&PostgreSqlDialect {}).try_with_sql(text).map_err(|_| invalid())?;
+    let mut parser = engine::syntax::parser(text).map_err(|_| invalid())?;
     let name = parser.parse_object_name(false).map_err(|_| invalid())?;
     match parser.peek_token().token {
         Token::EOF => Ok(super::define::object_name(&name)),

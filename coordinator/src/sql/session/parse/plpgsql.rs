@@ -4,8 +4,7 @@ use super::plpgsql_errors::failure;
 use super::procedure::{Block, Declaration, Query, Step};
 use super::words::Words;
 use super::{position, slice, syntax};
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use proto::{Error, Result, SqlState};
 
 /// Blocks, loops and conditions within each other.
@@ -14,9 +13,7 @@ const DEPTH_MAX: usize = 50;
 /// # Errors
 /// `42601` for what is no block, `0A000` for what is not served.
 pub fn parse_block(text: &str) -> Result<Block> {
-    let tokens = Tokenizer::new(&PostgreSqlDialect {}, text)
-        .tokenize_with_location()
-        .map_err(|error| syntax(error.message, position(text, error.location)))?;
+    let tokens = engine::syntax::tokens(text).map_err(|error| syntax(error.message, position(text, error.location)))?;
     let tokens = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF));
     let tokens = tokens.collect::<Vec<_>>();
     let mut parser =

@@ -156,7 +156,7 @@ pub(super) fn in_order(tokens: &[TokenWithSpan]) -> Option<(Vec<TokenWithSpan>, 
         SequenceSetting::As(_) | SequenceSetting::Restart(_) => String::new(),
     });
     let text = format!("({})", text.collect::<Vec<_>>().join(" "));
-    let ordered = super::Tokenizer::new(&super::PostgreSqlDialect {}, &text).tokenize().ok()?;
+    let ordered = engine::syntax::bare_tokens(&text).ok()?;
     Some((ordered.into_iter().map(|token| TokenWithSpan::new(token, end.span)).collect(), taken))
 }
 

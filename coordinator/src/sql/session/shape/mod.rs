@@ -16,8 +16,7 @@ use crate::cluster::catalog::CatalogState;
 use crate::service::OutputColumn;
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::Statement;
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
+use datafusion::sql::sqlparser::tokenizer::Token;
 use engine::PgType;
 use engine::types::TimeContext;
 use exchange::{Constant, Exchanged, exchange};
@@ -114,7 +113,7 @@ pub(super) fn sight(session: &Session, sql: &str) -> Option<Sighting> {
     if sql.len() > TEXT_BYTES_MAX || !may_have_plan(sql) {
         return None;
     }
-    let tokens = Tokenizer::new(&PostgreSqlDialect {}, sql).tokenize_with_location().ok()?;
+    let tokens = engine::syntax::tokens(sql).ok()?;
     let user = session.current_user();
     let path = session.search_path().join(",");
     let mut key = format!("{}\0{user}\0{path}\0{}\0", session.database, session.variables.raw("TimeZone"));

@@ -10,8 +10,7 @@ use arrow::compute::cast;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{Expr, Query, Statement, Value as Literal};
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::{Parser, ParserError};
+use datafusion::sql::sqlparser::parser::ParserError;
 use engine::types::{ColumnBuilder, TimeContext, limited_column, numeric};
 use engine::{ColumnDef, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
@@ -124,7 +123,7 @@ pub fn sql_type(ty: &PgType) -> String {
 }
 
 pub fn parsed_query(sql: &str) -> Result<Query> {
-    let mut statements = Parser::parse_sql(&PostgreSqlDialect {}, sql).map_err(|error| unreadable(sql, &error))?;
+    let mut statements = engine::syntax::statements(sql).map_err(|error| unreadable(sql, &error))?;
     match statements.pop() {
         Some(Statement::Query(query)) => Ok(*query),
         _ => Err(Error::internal("a SELECT reads back as a query")),
@@ -132,7 +131,7 @@ pub fn parsed_query(sql: &str) -> Result<Query> {
 }
 
 pub fn parsed_expr(sql: &str) -> Result<Expr> {
-    let parser = Parser::new(&PostgreSqlDialect {}).try_with_sql(sql);
+    let parser = engine::syntax::parser(sql);
     parser.and_then(|mut parser| parser.parse_expr()).map_err(|error| unreadable(sql, &error))
 }
 
