@@ -177,7 +177,7 @@ pub(super) fn is_simple(value: &Expr) -> bool {
             || volatility.is_some_and(|volatility| volatility != Volatility::Volatile)
     };
     let other = visit_expressions(given(value), |expr| match expr {
-        Expr::Function(call) if !lasts(&object_name(&call.name).1) => ControlFlow::Break(()),
+        Expr::Function(call) if call.over.is_none() && !lasts(&object_name(&call.name).1) => ControlFlow::Break(()),
         Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. } => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     });

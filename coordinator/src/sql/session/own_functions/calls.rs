@@ -113,6 +113,11 @@ impl<'a> Calls<'a> {
             if inline(at, &value) {
                 return Ok(value);
             }
+            if calls_over_rows(&value) {
+                let what = "an aggregate, a window function or a set-returning function as this argument of a \
+                            user-defined function";
+                return Err(Error::unsupported(what).hint("Compute the argument in a sub-query, and pass its column."));
+            }
             let column = format!("a{at}");
             let alias = Ident::with_quote('"', column.clone());
             computed.push(SelectItem::ExprWithAlias { expr: value, alias });
