@@ -220,7 +220,7 @@ fn parameters(plan: &LogicalPlan, declared: &[Option<PgType>]) -> Result<proto::
         if types.len() <= position {
             types.resize(position + 1, None);
         }
-        let implied = field.and_then(|field| PgType::from_field(&field));
+        let implied = field.and_then(|field| PgType::from_field(&field)).map(|ty| ty.without_modifiers());
         let own = &mut types[position];
         *own = own.take().or(Some(implied.unwrap_or(PgType::Text)));
     }
@@ -239,8 +239,10 @@ fn typed(plan: LogicalPlan, params: &[PgType]) -> Result<LogicalPlan> {
     if params.is_empty() {
         return Ok(plan);
     }
+    // DataFusion gives a parameter the whole type of the column beside it, which would round or cut its value.
+    let has_modifiers = |field: &FieldRef| PgType::from_field(field).is_some_and(|ty| ty != ty.without_modifiers());
     let decide = |expr: Expr| match expr {
-        Expr::Placeholder(Placeholder { id, field: None }) => {
+        Expr::Placeholder(Placeholder { id, field }) if field.as_ref().is_none_or(has_modifiers) => {
             let ty = position(&id).and_then(|position| params.get(position));
             let field = ty.map(field_of);
             Ok(Transformed::yes(Expr::Placeholder(Placeholder { id, field })))

@@ -198,6 +198,17 @@ impl PgType {
         }
     }
 
+    /// The type without a length, a precision or a scale, as parameters have it.
+    pub fn without_modifiers(&self) -> PgType {
+        match self.unlimited() {
+            PgType::Varchar(_) => PgType::Varchar(None),
+            PgType::Bpchar(_) => PgType::Bpchar(None),
+            PgType::Numeric(_) => PgType::Numeric(None),
+            PgType::Array(element) => PgType::Array(Box::new(element.without_modifiers())),
+            other => other.clone(),
+        }
+    }
+
     /// The type below all dimensions of an array, and how many there are.
     pub fn innermost(&self) -> (&PgType, usize) {
         match self {

@@ -179,8 +179,8 @@ impl Points {
         let context = client.worker.conversation().time_context();
         let (mut names, mut sources, mut updates, mut arrays) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for (column, values) in &self.columns {
-            let (name, sent_as) =
-                (quoted(&column.name), PgType::from_arrow(values.data_type()).unwrap_or(PgType::Text));
+            let name = quoted(&column.name);
+            let sent_as = PgType::from_arrow(values.data_type()).map_or(PgType::Text, |ty| ty.without_modifiers());
             arrays.push(
                 SingleRowListArrayBuilder::new(incoming(&values.slice(first, count), &sent_as, &context)?)
                     .build_list_scalar(),

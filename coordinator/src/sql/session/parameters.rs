@@ -45,7 +45,7 @@ pub(super) fn type_parameters(
         if let Expr::Cast { expr, data_type, .. } = expr
             && let Ok(ty) = super::define::column_type(data_type)
         {
-            declare(expr, ty, declared);
+            declare(expr, ty.without_modifiers(), declared);
         }
         let Expr::AnyOp { left, right, .. } = expr else { return ControlFlow::Continue(()) };
         let name = match &**left {
@@ -58,7 +58,7 @@ pub(super) fn type_parameters(
             plain => plain,
         };
         if let Some(ty) = name.and_then(|name| columns.get(&name)) {
-            declare(right, PgType::Array(Box::new(ty.clone())), declared);
+            declare(right, PgType::Array(Box::new(ty.without_modifiers())), declared);
         }
         ControlFlow::Continue(())
     });

@@ -5,10 +5,12 @@ use super::conversation::parsed_of;
 use super::dispatch::{self, Plan, done};
 use super::parse::{Command, Parsed, fold};
 use super::query::rows_of;
+use super::write::{fitted_value, sql_type};
 use crate::service::{Conversation, Outcome, OutputColumn, Prepared, Statement as WireStatement};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{Expr, Ident, Statement};
 use engine::PgType;
+use engine::syntax::print;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -70,16 +72,23 @@ async fn constants(session: &mut Session, exprs: &[Expr], types: &[PgType]) -> R
     if exprs.is_empty() {
         return Ok(Vec::new());
     }
-    let items =
-        exprs.iter().zip(types).map(|(expr, ty)| format!("CAST({expr} AS {})", ty.in_sql())).collect::<Vec<_>>();
+    let items = exprs
+        .iter()
+        .zip(types)
+        .map(|(expr, ty)| format!("CAST({} AS {})", print(expr), sql_type(ty)))
+        .collect::<Vec<_>>();
     let mut parsed = super::parse::parse(&format!("SELECT {}", items.join(", ")))?;
     let Some(Parsed { command: Command::Sql(statement), .. }) = parsed.pop() else {
         return Err(Error::internal("a SELECT reads back as a statement"));
     };
     let (_, mut stream) = rows_of(session, &statement).await?;
     let batch = stream.next().await.transpose()?.ok_or_else(|| Error::internal("constants make one row"))?;
-    let scalars = batch.columns().iter().map(|column| ScalarValue::try_from_array(column, 0));
-    scalars.collect::<Result<Vec<_>, _>>().map_err(|error| Error::internal(error.to_string()))
+    let context = session.times()?;
+    let values = batch.columns().iter().zip(types).map(|(column, ty)| {
+        let value = ScalarValue::try_from_array(column, 0).map_err(|error| Error::internal(error.to_string()))?;
+        fitted_value(ty, value, context)
+    });
+    values.collect()
 }
 
 /// One constant expression, given as text.
