@@ -167,14 +167,18 @@ impl<'a> Shown<'a> {
                 view.name
             )));
         }
+        // `FROM t AS x (b, a)` gives the first columns other names.
+        let mut aliases = inner.iter().flat_map(|alias| &alias.columns).map(|column| fold(&column.name));
+        let visible = names.iter().map(|(_, name)| (aliases.next().unwrap_or_else(|| name.clone()), name.clone()));
+        let visible = visible.collect::<Vec<_>>();
         let inner = inner.as_ref().map_or_else(|| found.name().to_owned(), |alias| fold(&alias.name));
-        let mut over_table = Qualified { inner, alias: alias.clone(), simple: true };
+        let mut over_table = Qualified { inner, alias: alias.clone(), columns: &visible, simple: true };
         let mut exprs = Vec::new();
         for item in projection {
             match item {
                 SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => exprs.push(expr),
                 SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..) => {
-                    exprs.extend(names.iter().map(|(_, name)| Expr::Identifier(Ident::with_quote('"', name))));
+                    exprs.extend(visible.iter().map(|(name, _)| Expr::Identifier(Ident::with_quote('"', name))));
                 }
                 _ => return Err(not_updatable(view, "Views like this one")),
             }
@@ -183,12 +187,11 @@ impl<'a> Shown<'a> {
             return Err(Error::internal("a view has a column for each of its expressions"));
         }
         let columns = exprs.into_iter().zip(&view.columns).map(|(mut expr, column)| {
+            let _: ControlFlow<()> = visit_mut(&mut expr, &mut over_table);
             let stored = match &expr {
-                Expr::Identifier(name) => Some(fold(name)),
                 Expr::CompoundIdentifier(parts) if parts.len() == 2 => Some(fold(&parts[1])),
                 _ => None,
             };
-            let _: ControlFlow<()> = visit_mut(&mut expr, &mut over_table);
             Column { name: column.name.clone(), expr, stored }
         });
         let columns = columns.collect::<Vec<_>>();
@@ -387,14 +390,16 @@ impl<'a> Shown<'a> {
 }
 
 /// Columns of the view's table get the alias that the table has in the statement.
-struct Qualified {
+struct Qualified<'a> {
     inner: String,
     alias: String,
+    /// The name of each column in the view's query, and its name in the table.
+    columns: &'a [(String, String)],
     /// There is nothing but columns of the row itself.
     simple: bool,
 }
 
-impl VisitorMut for Qualified {
+impl VisitorMut for Qualified<'_> {
     type Break = ();
 
     fn pre_visit_query(&mut self, _: &mut Query) -> ControlFlow<()> {
@@ -403,10 +408,16 @@ impl VisitorMut for Qualified {
     }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        let alias = Ident::with_quote('"', &self.alias);
+        let of_table = |name: &Ident| {
+            let column = self.columns.iter().find(|(visible, _)| *visible == fold(name));
+            let name = column.map_or_else(|| name.clone(), |(_, stored)| Ident::with_quote('"', stored));
+            Expr::CompoundIdentifier(vec![Ident::with_quote('"', &self.alias), name])
+        };
         match expr {
-            Expr::Identifier(name) => *expr = Expr::CompoundIdentifier(vec![alias, name.clone()]),
-            Expr::CompoundIdentifier(parts) if parts.len() == 2 && fold(&parts[0]) == self.inner => parts[0] = alias,
+            Expr::Identifier(name) => *expr = of_table(name),
+            Expr::CompoundIdentifier(parts) if parts.len() == 2 && fold(&parts[0]) == self.inner => {
+                *expr = of_table(&parts[1]);
+            }
             Expr::Function(function) => {
                 let name = object_name(&function.name).1;
                 self.simple &= function.over.is_none() && is_of_single_rows(&name);
