@@ -198,6 +198,12 @@ impl Error {
         Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("{what} is not supported yet"))
     }
 
+    /// Whether the server is at fault: it lacks a feature, or broke an invariant. PostgreSQL may well have an answer.
+    pub fn is_own_limitation(&self) -> bool {
+        self.code == SqlState::INTERNAL_ERROR
+            || self.code == SqlState::FEATURE_NOT_SUPPORTED && self.message.contains("not supported yet")
+    }
+
     pub fn internal(message: impl Into<String>) -> Error {
         Error::new(SqlState::INTERNAL_ERROR, message)
     }

@@ -19,7 +19,7 @@ pub async fn run_guarded(session: &mut Session, scope: &mut Scope, block: &Block
         },
         Err(error) => error,
     };
-    let handler = handler(block, &error.code);
+    let handler = handler(block, &error);
     if !matches!(handler, Ok(Some(_))) {
         session.block.release(place);
     }
@@ -38,10 +38,10 @@ pub async fn run_guarded(session: &mut Session, scope: &mut Scope, block: &Block
 }
 
 /// What the block does about the error: the first of its handlers that names it.
-fn handler<'a>(block: &'a Block, code: &SqlState) -> Result<Option<&'a [Step]>> {
+fn handler<'a>(block: &'a Block, error: &Error) -> Result<Option<&'a [Step]>> {
     for (names, steps) in &block.handlers {
         for name in names {
-            if catches(name, code)? {
+            if catches(name, error)? {
                 return Ok(Some(steps));
             }
         }
@@ -98,9 +98,11 @@ const CONDITIONS: &[(&str, &str)] = &[
     ("wrong_object_type", "42809"),
 ];
 
-fn catches(name: &str, code: &SqlState) -> Result<bool> {
+/// OTHERS lets the server's own limitations through: its fallback would be an answer that PostgreSQL does not give.
+fn catches(name: &str, error: &Error) -> Result<bool> {
+    let code = &error.code;
     if name == "others" {
-        return Ok(!["57014", "P0004"].contains(&code.as_str()));
+        return Ok(!["57014", "P0004"].contains(&code.as_str()) && !error.is_own_limitation());
     }
     let caught = match CONDITIONS.iter().find(|(known, _)| *known == name) {
         Some((_, known)) => known,

@@ -246,7 +246,9 @@ async fn run_step(session: &mut Session, scope: &mut Scope, step: &Step) -> Resu
                     _ => Error::new(SqlState::new("P0003"), "query returned more than one row"),
                 });
             }
-            scope.rows = answer.touched;
+            // SELECT INTO stops at its first row; EXECUTE reads all rows of its query.
+            let stops = !into.is_empty() && matches!(query, Query::Sql(_));
+            scope.rows = if stops { answer.touched.min(1) } else { answer.touched };
             if writes || begins(&["select", "with", "values"]) {
                 set_found(scope, answer.touched > 0);
             }
