@@ -2,16 +2,18 @@
 
 use super::alter_column::{add_column, change_column, drop_columns, rename_column};
 use super::checks;
+use super::column_type::{TypeChange, change_types};
 use super::columns::{checked_name, unserved};
 use super::relation::renamed_part;
-use super::table::owned;
+use super::table::{column_of, owned};
 use super::{foreign_keys, keys, object_name, skip_or};
 use crate::cluster::catalog::{CatalogChange, Relation, errors};
 use crate::sql::session::Session;
 use crate::sql::session::parse::{TableOption, fold};
 use crate::sql::timescale::{CompressionOptions, OptionKey, TimescaleOptions};
 use datafusion::sql::sqlparser::ast::{
-    AlterTable, AlterTableOperation, DropBehavior, Ident, Owner, RenameTableNameKind, TableConstraint,
+    AlterColumnOperation, AlterTable, AlterTableOperation, DataType, DropBehavior, Expr, Ident, Owner,
+    RenameTableNameKind, TableConstraint,
 };
 use engine::{CheckDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
@@ -29,16 +31,52 @@ const ALTERABLE: &[OptionKey] = &[
 pub async fn alter(session: &mut Session, alter: &AlterTable) -> Result<&'static str> {
     session.check_writable("ALTER TABLE")?;
     let name = object_name(&alter.name);
-    for operation in &alter.operations {
-        if alter_other(session, &name, operation).await? {
+    let ordered = in_passes(&alter.operations);
+    for step in ordered.chunk_by(|a, b| type_change(a).is_some() && type_change(b).is_some()) {
+        if alter_other(session, &name, step[0]).await? {
             continue;
         }
         // Looked up each time: the operation before may have changed it.
         let Some(table) = owned(session, &name, alter.if_exists).await? else { return Ok("ALTER TABLE") };
-        check_stored(&table, operation)?;
-        alter_one(session, &table, operation).await?;
+        check_stored(&table, step[0])?;
+        if let [operation] = step {
+            alter_one(session, &table, operation).await?;
+            continue;
+        }
+        let changes = step.iter().filter_map(|operation| type_change(operation));
+        let changes = changes.map(|(column, ty, using)| TypeChange::new(column_of(&table, &fold(column))?, ty, using));
+        let changes = changes.collect::<Result<Vec<_>>>()?;
+        change_types(session, &table, changes).await?;
     }
     Ok("ALTER TABLE")
+}
+
+/// The column, its new type and the USING of an `ALTER COLUMN … TYPE`.
+fn type_change(operation: &AlterTableOperation) -> Option<(&Ident, &DataType, Option<&Expr>)> {
+    match operation {
+        AlterTableOperation::AlterColumn {
+            column_name,
+            op: AlterColumnOperation::SetDataType { data_type, using, .. },
+        } => Some((column_name, data_type, using.as_ref())),
+        _ => None,
+    }
+}
+
+/// Brings all changes of types together, as PostgreSQL does: after the drops between them, and before the other actions.
+fn in_passes(operations: &[AlterTableOperation]) -> Vec<&AlterTableOperation> {
+    use AlterColumnOperation::{DropDefault, DropNotNull};
+    let mut ordered = operations.iter().collect::<Vec<_>>();
+    let first = operations.iter().position(|operation| type_change(operation).is_some());
+    let last = operations.iter().rposition(|operation| type_change(operation).is_some());
+    if let (Some(first), Some(last)) = (first, last) {
+        ordered[first..=last].sort_by_key(|operation| match operation {
+            AlterTableOperation::AlterColumn { op: DropDefault | DropNotNull, .. }
+            | AlterTableOperation::DropConstraint { .. } => 0,
+            _ if type_change(operation).is_some() => 1,
+            _ => 2,
+        });
+    }
+    ordered
 }
 
 /// The columns of a materialized view are those of its query.

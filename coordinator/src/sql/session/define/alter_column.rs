@@ -1,8 +1,8 @@
 //! What ALTER TABLE does to columns, and to the rows that are there already.
 
 use super::checks;
-use super::column_type::change_type;
-use super::columns::{checked_name, column, column_type, numbered};
+use super::column_type::{TypeChange, change_types};
+use super::columns::{checked_name, column, numbered};
 use super::policy;
 use super::sequence::{self, Numbered, bound_default, settings};
 use super::table::{column_of, no_column};
@@ -16,7 +16,7 @@ use crate::sql::session::parse::{Command, fold, parse};
 use crate::sql::session::prepared;
 use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{self, Write, parsed_expr, quoted};
-use datafusion::sql::sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Expr, Ident};
+use datafusion::sql::sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Ident};
 use engine::types::TimeContext;
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{Error, Result, SqlState};
@@ -209,8 +209,7 @@ pub async fn change_column(
         AlterColumnOperation::SetNotNull if !column.nullable => return Ok(()),
         AlterColumnOperation::SetNotNull => return session.set_not_null(table, column).await,
         AlterColumnOperation::SetDataType { data_type, using, .. } => {
-            let using = using.as_ref().filter(|using| !is_column(using, column));
-            return change_type(session, table, column, data_type, using).await;
+            return change_types(session, table, vec![TypeChange::new(column, data_type, using.as_ref())?]).await;
         }
         AlterColumnOperation::AddGenerated { generated_as, sequence_options } => {
             let options = settings(sequence_options.as_deref().unwrap_or_default())?;
@@ -271,18 +270,6 @@ async fn give_each(session: &mut Session, table: &TableDef, column: &str) -> Res
     let write = Write::of(&statement)?.ok_or_else(|| Error::internal("an UPDATE writes"))?;
     let plan = write::prepare(session, &write, &[]).await?;
     write::run(session, &statement, &plan, &[]).await.map(drop)
-}
-
-/// Whether an expression is the column's value as it is.
-fn is_column(expr: &Expr, column: &ColumnDef) -> bool {
-    match expr {
-        Expr::Identifier(name) => fold(name) == column.name,
-        Expr::Nested(inner) => is_column(inner, column),
-        Expr::Cast { expr, data_type, .. } => {
-            is_column(expr, column) && column_type(data_type).is_ok_and(|ty| ty == column.ty)
-        }
-        _ => false,
-    }
 }
 
 impl Session {

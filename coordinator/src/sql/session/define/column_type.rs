@@ -8,55 +8,108 @@ use crate::cluster::catalog::{CatalogChange, ColumnAlteration, ColumnNames};
 use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
 use crate::sql::session::expression::has_query;
+use crate::sql::session::parse::fold;
 use crate::sql::session::write::{assigns, parsed_expr, parsed_query, quoted, sql_type};
 use datafusion::sql::sqlparser::ast::{DataType, Expr, Select, SelectItem, Visitor};
 use engine::ast::visit;
+use engine::syntax::print;
 use engine::{ColumnDef, ColumnSource, KeyKind, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// `using`: the new value, unless it is the old one.
-pub async fn change_type(
-    session: &mut Session,
-    table: &TableDef,
-    column: &ColumnDef,
-    wanted: &DataType,
-    using: Option<&Expr>,
-) -> Result<()> {
-    let ty = column_type(wanted)?;
-    if ty == column.ty && using.is_none() {
+/// `ALTER COLUMN column TYPE ty USING using`.
+pub struct TypeChange<'a> {
+    column: &'a ColumnDef,
+    ty: PgType,
+    /// The new value, unless it is the old one.
+    using: Option<&'a Expr>,
+}
+
+impl<'a> TypeChange<'a> {
+    /// # Errors
+    /// For a type that does not exist.
+    pub fn new(column: &'a ColumnDef, wanted: &DataType, using: Option<&'a Expr>) -> Result<TypeChange<'a>> {
+        let using = using.filter(|using| !is_column(using, column));
+        Ok(TypeChange { column, ty: column_type(wanted)?, using })
+    }
+
+    fn new_value(&self) -> String {
+        let value = self.using.map_or_else(|| quoted(&self.column.name), print);
+        format!("CAST(({value}) AS {})", sql_type(&self.ty))
+    }
+}
+
+/// Changes the types of different columns at once: every USING reads the row as it was.
+pub async fn change_types(session: &mut Session, table: &TableDef, mut changes: Vec<TypeChange<'_>>) -> Result<()> {
+    changes.retain(|change| change.ty != change.column.ty || change.using.is_some());
+    if changes.is_empty() {
         return Ok(());
     }
-    check_cast(column, &ty, using)?;
-    check_column(table, column, &ty)?;
-    check_views(session, table, column).await?;
-    super::policy::check_retyping(&*session.catalog().await, table, &column.name)?;
+    for (at, TypeChange { column, ty, using }) in changes.iter().enumerate() {
+        if changes[..at].iter().any(|earlier| earlier.column.id == column.id) {
+            let text = format!("cannot alter type of column \"{}\" twice", column.name);
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+        }
+        check_cast(column, ty, *using)?;
+        check_column(table, column, ty)?;
+        check_views(session, table, column).await?;
+        super::policy::check_retyping(&*session.catalog().await, table, &column.name)?;
+    }
     session.exclude_writers(table, Mode::AccessExclusive).await?;
-    let alteration = ColumnAlteration { ty: Some(ty.clone()), ..ColumnAlteration::default() };
-    let change = CatalogChange::AlterColumn { table: table.id, column: column.id, alteration };
     // Their expressions may get other types and values.
-    let computed = table.keys.iter().filter(|key| key.computed.is_some() && key.reads(column.id)).collect::<Vec<_>>();
+    let computed = table.keys.iter().filter(|key| key.computed.is_some());
+    let computed = computed.filter(|key| changes.iter().any(|change| key.reads(change.column.id))).collect::<Vec<_>>();
     for key in &computed {
         session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await?;
     }
-    let has_rows = !session.catalog().await.chunks(table.id).is_empty();
-    if !has_rows || (using.is_none() && stays(session, table, column, &ty).await?) {
-        session.change(change).await?;
-    } else if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
-        let text = "operation not supported on hypertables that have compression enabled";
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
-    } else {
-        let value = using.map_or_else(|| quoted(&column.name), ToString::to_string);
-        let value = format!("CAST(({value}) AS {})", sql_type(&ty));
-        let item = |other: &ColumnDef| if other.id == column.id { value.clone() } else { quoted(&other.name) };
-        let items = table.columns.iter().map(item).collect::<Vec<_>>().join(", ");
-        session.rewrite_table(table, &items, vec![change]).await?;
-    }
+    change_rows(session, table, &changes).await?;
     for (index, key) in computed.iter().filter_map(|key| key.index().zip(key.computed.as_ref())) {
         computed_key::add(session, table, index, key.reading.clone()).await?;
     }
-    check_constraints(session, table, column).await
+    for change in &changes {
+        check_constraints(session, table, change.column).await?;
+    }
+    Ok(())
+}
+
+/// Stores the new types, and rewrites the rows if their values change.
+async fn change_rows(session: &mut Session, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
+    let mut alterations = Vec::new();
+    let (has_rows, mut rewrites) = (!session.catalog().await.chunks(table.id).is_empty(), false);
+    for TypeChange { column, ty, using } in changes {
+        rewrites = rewrites || has_rows && (using.is_some() || !stays(session, table, column, ty).await?);
+        let alteration = ColumnAlteration { ty: Some(ty.clone()), ..ColumnAlteration::default() };
+        alterations.push(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration });
+    }
+    if !rewrites {
+        for alteration in alterations {
+            session.change(alteration).await?;
+        }
+        return Ok(());
+    }
+    if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
+        let text = "operation not supported on hypertables that have compression enabled";
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+    }
+    let item = |column: &ColumnDef| {
+        let change = changes.iter().find(|change| change.column.id == column.id);
+        change.map_or_else(|| quoted(&column.name), TypeChange::new_value)
+    };
+    let items = table.columns.iter().map(item).collect::<Vec<_>>().join(", ");
+    session.rewrite_table(table, &items, alterations).await
+}
+
+/// Whether an expression is the column's value as it is.
+fn is_column(expr: &Expr, column: &ColumnDef) -> bool {
+    match expr {
+        Expr::Identifier(name) => fold(name) == column.name,
+        Expr::Nested(inner) => is_column(inner, column),
+        Expr::Cast { expr, data_type, .. } => {
+            is_column(expr, column) && column_type(data_type).is_ok_and(|ty| ty == column.ty)
+        }
+        _ => false,
+    }
 }
 
 /// # Errors
