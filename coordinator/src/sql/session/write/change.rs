@@ -4,7 +4,7 @@
 use super::assign::{Shape, check_types, parsed_expr, parsed_query, quoted};
 use super::computed::{RowRules, begin};
 use super::constants::is_constant;
-use super::foreign_keys::{KeyEvent, referred_columns, take_away};
+use super::foreign_keys::{referred_columns, take_away};
 use super::new_row::NewRow;
 use super::returning::{FromColumn, Returning};
 use super::row_checks::RowChecks;
@@ -418,14 +418,13 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
         }
         rows += addresses.len() as u64;
         if !plan.referred.is_empty() {
-            let event = if plan.writing == Writing::Delete { KeyEvent::Deleted } else { KeyEvent::Updated };
             let old = plan
                 .referred
                 .iter()
                 .copied()
                 .zip(batch.columns()[plan.located()..].iter().cloned())
                 .collect::<Vec<_>>();
-            take_away(session, table, &old, event).await?;
+            take_away(session, table, &old, new.as_ref()).await?;
         }
         if plan.returning.is_some() {
             let read = read(plan, &batch)?;

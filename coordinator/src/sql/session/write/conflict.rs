@@ -8,7 +8,7 @@
 use super::arbiters::arbiters;
 use super::assign::{Shape, parsed_expr, parsed_query, quoted};
 use super::computed::{RowRules, begin, refer};
-use super::foreign_keys::{KeyEvent, take_away};
+use super::foreign_keys::take_away;
 use super::row_checks::RowChecks;
 use super::set::{assigned, new_row, sets_key};
 use super::target::{Target, Writing};
@@ -287,7 +287,7 @@ impl Conflict {
         }
         if let Some(old) = &old {
             let columns = table.columns.iter().map(|column| column.id).zip(old.columns().iter().cloned());
-            take_away(session, table, &columns.collect::<Vec<_>>(), KeyEvent::Updated).await?;
+            take_away(session, table, &columns.collect::<Vec<_>>(), Some(&new)).await?;
         }
         RowChecks::of(session, target, PolicyCommand::Update, Clause::Check).await?.check(&new).await?;
         let inserted = places.iter().copied().filter(|place| *place < first).collect::<UInt32Array>();

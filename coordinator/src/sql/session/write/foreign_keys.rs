@@ -19,8 +19,10 @@ use crate::sql::session::privileges::may_see_values;
 use crate::sql::session::query;
 use crate::sql::session::relations::Own;
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
-use arrow::compute::{concat_batches, filter_record_batch, take, take_record_batch};
+use arrow::compute::kernels::cmp::distinct;
+use arrow::compute::{cast, concat_batches, filter, filter_record_batch, or, take, take_record_batch};
 use arrow::datatypes::{Field, Schema};
+use arrow::error::ArrowError;
 use arrow::row::{OwnedRow, RowConverter, SortField};
 use datafusion::sql::sqlparser::ast::Statement;
 use engine::plan::Relation;
@@ -46,6 +48,18 @@ pub(in crate::sql::session) enum KeyEvent {
     Updated,
 }
 
+impl KeyEvent {
+    /// Whether rows are changed or refused at once, even if another row has the key by the end of the statement. All other
+    /// events are checks, which can be deferred.
+    fn acts(self, key: &ForeignKeyDef) -> bool {
+        match self {
+            KeyEvent::Referred => false,
+            KeyEvent::Deleted => key.on_delete != ReferenceAction::NoAction,
+            KeyEvent::Updated => key.on_update != ReferenceAction::NoAction,
+        }
+    }
+}
+
 /// The keys that are still to be looked for.
 #[derive(Default)]
 pub(in crate::sql::session) struct PendingKeys {
@@ -67,7 +81,7 @@ struct Keys {
     batches: Vec<RecordBatch>,
 }
 
-fn internal(error: arrow::error::ArrowError) -> Error {
+fn internal(error: ArrowError) -> Error {
     Error::internal(error.to_string())
 }
 
@@ -80,7 +94,7 @@ impl PendingKeys {
         columns: Vec<ArrayRef>,
         at_commit: bool,
     ) -> Result<()> {
-        let deferred = at_commit || self.timing.defers(key);
+        let deferred = at_commit || self.timing.defers(key) && !event.acts(key);
         let same =
             |keys: &Keys| (keys.table, keys.key.oid, keys.event, keys.deferred) == (table, key.oid, event, deferred);
         let at = match self.keys.iter().position(same) {
@@ -114,6 +128,7 @@ impl PendingKeys {
     /// taken back to a savepoint.
     pub(super) fn hasten(&mut self) -> Result<()> {
         let due = self.keys.iter().filter(|keys| keys.deferred && !self.timing.defers(&keys.key));
+        let due = due.filter(|keys| !keys.event.acts(&keys.key));
         let due = due.map(|keys| Ok((keys.table, keys.key.clone(), keys.event, keys.rows()?)));
         for (table, key, event, rows) in due.collect::<Result<Vec<_>>>()? {
             rows.map_or(Ok(()), |rows| self.note(table, &key, event, rows.columns().to_vec(), false))?;
@@ -194,21 +209,36 @@ fn referring(catalog: &CatalogState, table: &TableDef) -> Vec<(Arc<TableDef>, Fo
     keys.filter(|(_, key)| key.references == table.id).collect()
 }
 
-/// Notes keys of rows that are removed or get others. `columns` are those of `referred_columns`.
+/// Notes the keys of rows that are removed, or replaced by the rows `new`. `columns` are those of `referred_columns`.
 pub(super) async fn take_away(
     session: &mut Session,
     table: &TableDef,
     columns: &[(ColumnId, ArrayRef)],
-    event: KeyEvent,
+    new: Option<&RecordBatch>,
 ) -> Result<()> {
     let catalog = session.catalog().await;
     for (other, key) in referring(&catalog, table) {
         let column = |id: &ColumnId| columns.iter().find(|(of, _)| of == id).map(|(_, column)| Arc::clone(column));
         let columns = key.referenced.iter().map(column).collect::<Option<Vec<_>>>();
-        let columns = columns.ok_or_else(|| Error::internal("a key that others refer to was not read"))?;
-        session.pending_keys.lock().note(other.id, &key, event, columns, false)?;
+        let old = columns.ok_or_else(|| Error::internal("a key that others refer to was not read"))?;
+        let (event, taken) = match new {
+            None => (KeyEvent::Deleted, old),
+            Some(new) => {
+                (KeyEvent::Updated, changed(&old, &columns_of(table, new, &key.referenced)?).map_err(internal)?)
+            }
+        };
+        session.pending_keys.lock().note(other.id, &key, event, taken, false)?;
     }
     Ok(())
+}
+
+/// The old keys of those rows whose new key is another.
+fn changed(old: &[ArrayRef], new: &[ArrayRef]) -> std::result::Result<Vec<ArrayRef>, ArrowError> {
+    let mut differs = BooleanArray::from(vec![false; old.first().map_or(0, |column| column.len())]);
+    for (old, new) in old.iter().zip(new) {
+        differs = or(&differs, &distinct(&cast(old, new.data_type())?, new)?)?;
+    }
+    old.iter().map(|column| filter(column, &differs)).collect()
 }
 
 /// Looks for all keys that are due.
@@ -340,9 +370,12 @@ async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch) -> Result
     session.lock_table(&referring, Mode::ShareRowExclusive, true).await?;
     session.refresh().await?;
     let (catalog, key) = (session.catalog().await, &keys.key);
-    // Another row may have the key now.
-    let gone = found(session, &catalog, &referenced, &key.referenced, rows, false).await?;
-    let Some(gone) = gone else { return Ok(()) };
+    // An action is due whoever has the key now. A check, and the second look at the commit, are content with another row.
+    let gone = match keys.event.acts(key) && !keys.deferred {
+        true => Some(rows.clone()),
+        false => found(session, &catalog, &referenced, &key.referenced, rows, false).await?,
+    };
+    let Some(mut gone) = gone else { return Ok(()) };
     let action = if keys.event == KeyEvent::Deleted { key.on_delete } else { key.on_update };
     match action {
         ReferenceAction::NoAction | ReferenceAction::Restrict => {}
@@ -360,6 +393,10 @@ async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch) -> Result
             // The default may be one of the keys that went.
             session.transaction().lock().await.settle().await?;
             session.refresh().await?;
+            match found(session, &catalog, &referenced, &key.referenced, rows, false).await? {
+                Some(missing) => gone = missing,
+                None => return Ok(()),
+            }
         }
     }
     let Some(left) = found(session, &catalog, &referring, &key.columns, &gone, true).await? else { return Ok(()) };
@@ -441,17 +478,11 @@ async fn change_referring(
             rules.written(old.as_ref(), value.map(|_| &rows), false)?;
         }
         let transaction = session.transaction();
-        let event = match value {
-            None => {
-                transaction.lock().await.remove(table, &addresses).await?;
-                KeyEvent::Deleted
-            }
-            Some(_) => {
-                transaction.lock().await.replace(table, &addresses, vec![rows]).await?;
-                KeyEvent::Updated
-            }
+        match value {
+            None => transaction.lock().await.remove(table, &addresses).await?,
+            Some(_) => transaction.lock().await.replace(table, &addresses, vec![rows.clone()]).await?,
         };
-        take_away(session, table, &taken, event).await?;
+        take_away(session, table, &taken, value.map(|_| &rows)).await?;
     }
     Ok(())
 }

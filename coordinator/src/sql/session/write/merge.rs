@@ -7,7 +7,7 @@ use super::assign::{
 use super::change::{Scope, address, columns};
 use super::computed::{RowRules, check_given};
 use super::conflict::internal;
-use super::foreign_keys::{KeyEvent, referred_columns, take_away};
+use super::foreign_keys::{referred_columns, take_away};
 use super::new_row::cast_to;
 use super::returning::FromColumn;
 use super::set::{Assigned, assigned, new_row};
@@ -388,9 +388,8 @@ pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[Scala
             count += chosen.num_rows() as u64;
             if writing != Writing::Insert && chosen.num_rows() > 0 {
                 removed.push(Addresses::of(&chosen)?);
-                let event = if writing == Writing::Delete { KeyEvent::Deleted } else { KeyEvent::Updated };
                 let old = plan.referred.iter().copied().zip(chosen.columns()[HEAD..].iter().cloned());
-                take_away(session, table, &old.collect::<Vec<_>>(), event).await?;
+                take_away(session, table, &old.collect::<Vec<_>>(), new.as_ref()).await?;
             }
             rows.extend(new);
         }
