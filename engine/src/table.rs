@@ -303,6 +303,9 @@ pub struct StoredQuery {
     pub reads: BTreeMap<TableId, Vec<(ColumnId, String)>>,
     /// `WITH NO DATA` leaves it without rows that could be read.
     pub is_populated: bool,
+    /// How its constants are read; `None`: as the session that refreshes it reads them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reading: Option<crate::semantics::Reading>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 
 use super::Session;
 use super::parse::{Command, parse};
-use super::query::rows_of;
+use super::query::{self, QueryPlan};
 use super::relations::unchecked_name;
 use super::write::{Shape, quoted};
 use crate::cluster::catalog::CatalogChange;
@@ -54,7 +54,12 @@ impl Session {
             ));
         }
         // It knows the chunks there are now, whose files stay until nobody reads them.
-        let (_, mut rows) = rows_of(self, statement).await?;
+        let mut plan = query::prepare(self, statement, &[]).await?;
+        let reading = table.query.as_ref().and_then(|query| query.reading.as_ref());
+        if let (QueryPlan::Engine { prepared, .. }, Some(reading)) = (&mut plan, reading) {
+            prepared.read_as(reading);
+        }
+        let (_, mut rows) = query::rows(self, &plan, &[]).await?;
         self.change(CatalogChange::Truncate(table.id)).await?;
         for change in changes {
             self.change(change).await?;

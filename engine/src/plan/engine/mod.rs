@@ -69,6 +69,11 @@ impl Prepared {
         &self.columns
     }
 
+    /// Reads its constants in the zone and the styles in which the query was written.
+    pub fn read_as(&mut self, reading: &Reading) {
+        self.reading = Some(reading.clone());
+    }
+
     /// Whether its relations are what they were when it was prepared. Those that a statement which writes brings along
     /// (`target`) are not looked for.
     pub fn is_current(&self, context: &QueryContext) -> bool {

@@ -13,6 +13,7 @@ use crate::sql::session::relations::own_text;
 use crate::sql::session::temporary;
 use crate::sql::session::write::parsed_query;
 use datafusion::sql::sqlparser::ast::{CreateView, Statement};
+use engine::semantics::Reading;
 use engine::{StoredQuery, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 
@@ -36,7 +37,8 @@ pub async fn create(session: &mut Session, create: &CreateView, with_data: bool)
     }
     let Described { sql, bound, reads, columns } = described(session, create, bound).await?;
     table::check_columns(&columns)?;
-    let query = Some(StoredQuery { sql: shown_frames(&sql), bound, reads, is_populated: false });
+    let reading = Some(Reading::of(&session.settings()));
+    let query = Some(StoredQuery { sql: shown_frames(&sql), bound, reads, is_populated: false, reading });
     let next_column = ColumnId(columns.len() as u32 + 1);
     let view = TableDef { columns, next_column, query, ..table::new_table(session, schema, name) };
     session.change(CatalogChange::CreateTable(view.clone())).await?;

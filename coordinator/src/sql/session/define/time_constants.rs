@@ -35,6 +35,9 @@ pub fn bind(expr: &mut Expr, columns: &[ColumnDef], context: &TimeContext) {
             Expr::Between { expr, low, high, .. } => {
                 [low, high].into_iter().for_each(|bound| bind_text(bound, &type_of(expr), context));
             }
+            Expr::InList { expr, list, .. } => {
+                list.iter_mut().for_each(|item| bind_text(item, &type_of(expr), context))
+            }
             _ => {}
         }
         ControlFlow::<()>::Continue(())
