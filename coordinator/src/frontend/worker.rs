@@ -1,12 +1,10 @@
 //! A conversation at work for a call, and what may end that work.
 
-use crate::service::cancel::Registration;
+use crate::service::cancel::{Cancellation, Registration, canceled};
 use crate::service::{Conversation, Outcome};
 use proto::{Error, Result, SqlState};
-use std::pin::Pin;
 use tokio::runtime::Handle;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::Sleep;
 use tokio_util::sync::CancellationToken;
 
 /// It is closed when it is dropped.
@@ -47,14 +45,13 @@ impl Worker {
 
     /// What may end the next statement. Its timeout runs from here.
     pub(super) fn watch(&mut self, gone: &CancellationToken) -> Watch {
-        let timeout = self.conversation().statement_timeout().map(|timeout| Box::pin(tokio::time::sleep(timeout)));
+        let timeout = self.conversation().statement_timeout();
         let ended = self.conversation().ended();
         Watch {
-            cancelled: self.registration.running.start(),
+            cancellation: Cancellation::start(self.registration.running.start(), timeout),
             gone: gone.clone(),
             terminated: self.terminated.clone(),
             ended,
-            timeout,
         }
     }
 
@@ -85,23 +82,14 @@ impl Worker {
 
 /// What ends a statement before it is done.
 pub(super) struct Watch {
-    cancelled: CancellationToken,
+    cancellation: Cancellation,
     gone: CancellationToken,
     terminated: CancellationToken,
     ended: CancellationToken,
-    timeout: Option<Pin<Box<Sleep>>>,
 }
 
 impl Watch {
     pub(super) async fn guard<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
-        let expired = async {
-            match &mut self.timeout {
-                Some(timeout) => timeout.await,
-                None => std::future::pending().await,
-            }
-        };
-        let canceled =
-            |why: &str| Err(Error::new(SqlState::QUERY_CANCELED, format!("canceling statement due to {why}")));
         tokio::select! {
             biased;
             () = self.ended.cancelled() => {
@@ -110,10 +98,8 @@ impl Watch {
             () = self.terminated.cancelled() => {
                 Err(Error::new(SqlState::ADMIN_SHUTDOWN, "terminating connection due to administrator command"))
             }
-            () = self.cancelled.cancelled() => canceled("user request"),
-            () = self.gone.cancelled() => canceled("user request"),
-            () = expired => canceled("statement timeout"),
-            done = work => done,
+            () = self.gone.cancelled() => Err(canceled("user request")),
+            done = self.cancellation.guard(work) => done?,
         }
     }
 

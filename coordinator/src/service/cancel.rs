@@ -1,11 +1,15 @@
 //! Cancel keys: each connection gets a process number and a random secret; whoever presents both on another connection
 //! stops the statement that runs at that moment. A request that names no one, or comes between statements, does nothing.
 
+use engine::resources::interrupt;
 use parking_lot::Mutex;
-use proto::Rng;
+use proto::{Error, Result, Rng, SqlState};
 use std::collections::HashMap;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 use subtle::ConstantTimeEq;
+use tokio::time::Sleep;
 use tokio_util::sync::CancellationToken;
 
 /// The open connections of a server.
@@ -106,6 +110,48 @@ impl Running {
             token.cancel();
         }
     }
+}
+
+/// A statement's cancel request and its timeout, whichever comes first.
+pub(crate) struct Cancellation {
+    requested: CancellationToken,
+    timeout: Option<Pin<Box<Sleep>>>,
+}
+
+impl Cancellation {
+    /// The timeout runs from here.
+    pub(crate) fn start(requested: CancellationToken, timeout: Option<Duration>) -> Cancellation {
+        Cancellation { requested, timeout: timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout))) }
+    }
+
+    /// Drops `work` when the statement is cancelled, and lets its planning find that out.
+    ///
+    /// # Errors
+    /// `57014`.
+    pub(crate) async fn guard<T>(&mut self, work: impl Future<Output = T>) -> Result<T> {
+        let (requested, deadline) = (self.requested.clone(), self.timeout.as_ref().map(|timeout| timeout.deadline()));
+        let reason = move || match deadline {
+            _ if requested.is_cancelled() => Err(canceled("user request")),
+            Some(deadline) if !deadline.elapsed().is_zero() => Err(canceled("statement timeout")),
+            _ => Ok(()),
+        };
+        let expired = async {
+            match &mut self.timeout {
+                Some(timeout) => timeout.await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.requested.cancelled() => Err(canceled("user request")),
+            () = expired => Err(canceled("statement timeout")),
+            done = interrupt::scope(reason, work) => Ok(done),
+        }
+    }
+}
+
+pub(crate) fn canceled(reason: &str) -> Error {
+    Error::new(SqlState::QUERY_CANCELED, format!("canceling statement due to {reason}"))
 }
 
 #[cfg(test)]

@@ -18,6 +18,9 @@ use datafusion::sql::sqlparser::ast::{
 use proto::{Error, Result, SqlState};
 use std::ops::ControlFlow;
 
+/// Twice PostgreSQL's limit: an UPDATE of the widest table selects its old and its new row.
+const COLUMNS_MAX: usize = 2 * 1664;
+
 impl Binder<'_> {
     pub(super) fn select(
         &self,
@@ -25,6 +28,7 @@ impl Binder<'_> {
         mut order_by: Option<&mut OrderBy>,
         around: &Around,
     ) -> Result<Columns> {
+        crate::resources::interrupt::check()?;
         windows::spell_out(select, order_by.as_deref_mut())?;
         let from = self.from(&mut select.from, around)?;
         let scope = Scope { from: &from, around: around.outer };
@@ -33,6 +37,10 @@ impl Binder<'_> {
             self.expression(condition, &inner)?;
         }
         expand(&mut select.projection, &scope)?;
+        if select.projection.len() > COLUMNS_MAX {
+            let text = format!("target lists can have at most {COLUMNS_MAX} entries");
+            return Err(proto::Error::new(proto::SqlState::new("54011"), text));
+        }
         name_columns(select, false);
         for item in &mut select.projection {
             if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item

@@ -9,6 +9,7 @@ use crate::plan::context::{Relation, Scope};
 use crate::plan::output::with_records;
 use crate::plan::provider::{HypertableProvider, RowsProvider};
 use crate::plan::target::{CHANGED, ChangedRows};
+use crate::resources::interrupt;
 use crate::resources::stack::roomy;
 use crate::security::check_columns;
 use crate::semantics::{QueryMemory, rewrite, session_state};
@@ -110,6 +111,7 @@ impl<'a> Planner<'a> {
         summaries.resolve(&mut statement);
         bind(&mut statement, self).map_err(hide)?;
         rewrite(&mut statement, &self.scope.context.settings).map_err(hide)?;
+        interrupt::check().map_err(hide)?;
         let options = ParserOptions::from(&self.state.config_options().sql_parser);
         let types = param_types.iter().map(|ty| ty.as_ref().map(field_of)).collect();
         let mut context = PlannerContext::new().with_prepare_param_data_types(types);
@@ -261,6 +263,7 @@ fn typed(plan: LogicalPlan, params: &[PgType]) -> Result<LogicalPlan> {
 
 impl ContextProvider for Planner<'_> {
     fn get_table_source(&self, name: TableReference) -> Result<Arc<dyn TableSource>> {
+        interrupt::check().map_err(hide)?;
         let relation: RelationName = (name.schema().map(str::to_owned), name.table().to_owned());
         if let Some(known) = self.sources.lock().get(&relation) {
             return Ok(Arc::clone(known));

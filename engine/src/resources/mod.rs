@@ -1,9 +1,10 @@
 //! What keeps one query from hurting the others: the memory that all of a process share (`memory`, `unread` for rows that wait
 //! for their reader), the files they spill to (`spill`), who computes next (`admission`), joins that can be stopped in
-//! their middle (`cooperative`), and threads of their own (`workers`, `stack`).
+//! their middle (`cooperative`), planning that can (`interrupt`), and threads of their own (`workers`, `stack`).
 
 pub(crate) mod admission;
 pub(crate) mod cooperative;
+pub mod interrupt;
 pub(crate) mod memory;
 pub(crate) mod spill;
 pub(crate) mod stack;

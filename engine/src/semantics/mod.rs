@@ -27,6 +27,7 @@ mod error;
 mod filters;
 mod first_rows;
 mod frames;
+mod interruptible;
 mod json;
 mod labels;
 pub(crate) mod literal;

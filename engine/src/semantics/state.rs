@@ -4,6 +4,7 @@
 
 use super::casts::PgCasts;
 use super::equality::EqualValues;
+use super::interruptible;
 use super::labels::Labels;
 use super::operators::PgOperators;
 use super::optimizer::optimizer_rules;
@@ -193,8 +194,8 @@ fn base() -> SessionState {
         .with_expr_planners(expr_planners)
         .with_relation_planners(vec![Arc::new(SetReturningFunctions)])
         .with_type_planner(Arc::new(PgTypes))
-        .with_analyzer_rules(analyzer)
-        .with_optimizer_rules(optimizer_rules())
+        .with_analyzer_rules(interruptible::analyzer_rules(analyzer))
+        .with_optimizer_rules(interruptible::optimizer_rules(optimizer_rules()))
         .with_query_planner(Arc::new(Planner))
         .with_scalar_functions(FUNCTIONS.scalars())
         .with_aggregate_functions(FUNCTIONS.aggregates())

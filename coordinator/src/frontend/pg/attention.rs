@@ -3,40 +3,28 @@
 
 use super::failure::{End, Failure};
 use super::wire::Inlet;
-use proto::{Error, SqlState};
-use std::pin::Pin;
+use crate::service::cancel::Cancellation;
 use std::time::Duration;
-use tokio::time::Sleep;
 use tokio_util::sync::CancellationToken;
 
 /// For one statement.
 pub(super) struct Attention {
     shutdown: CancellationToken,
-    cancel: CancellationToken,
-    timeout: Option<Pin<Box<Sleep>>>,
+    cancellation: Cancellation,
 }
 
 impl Attention {
     /// The timeout runs from here.
     pub(super) fn start(shutdown: CancellationToken, cancel: CancellationToken, timeout: Option<Duration>) -> Self {
-        let timeout = timeout.map(|timeout| Box::pin(tokio::time::sleep(timeout)));
-        Attention { shutdown, cancel, timeout }
+        Attention { shutdown, cancellation: Cancellation::start(cancel, timeout) }
     }
 
     /// Work that reads the client's messages itself.
     pub(super) async fn guard<T>(&mut self, work: impl Future<Output = T>) -> Result<T, Failure> {
-        let expired = async {
-            match &mut self.timeout {
-                Some(timeout) => timeout.await,
-                None => std::future::pending().await,
-            }
-        };
         tokio::select! {
             biased;
             () = self.shutdown.cancelled() => Err(End::shutdown().into()),
-            () = self.cancel.cancelled() => Err(canceled("canceling statement due to user request").into()),
-            () = expired => Err(canceled("canceling statement due to statement timeout").into()),
-            done = work => Ok(done),
+            done = self.cancellation.guard(work) => Ok(done?),
         }
     }
 
@@ -51,8 +39,4 @@ impl Attention {
         };
         self.guard(watched).await?
     }
-}
-
-fn canceled(message: &str) -> Error {
-    Error::new(SqlState::QUERY_CANCELED, message)
 }

@@ -84,8 +84,13 @@ impl Inlet {
         };
         self.fill_to(5).await?;
         let length = u32::from_be_bytes([self.input[1], self.input[2], self.input[3], self.input[4]]) as usize;
-        if length < 4 || length > length_max {
+        if length < 4 {
             return Err(End::violation("invalid message length"));
+        }
+        if length > length_max {
+            return Err(End::violation(format!(
+                "invalid message length: {length} bytes, but the limit is {length_max}"
+            )));
         }
         if kind == b'd' && length > 4 {
             self.input.advance(5);

@@ -17,6 +17,7 @@ use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::Statement;
 use engine::PgType;
 use engine::plan::{ExplainOptions, Explained, PlanNode, Prepared, QueryContext, Title};
+use engine::resources::interrupt::stop_if_interrupted;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -169,7 +170,9 @@ async fn by_engine(
     type_parameters(session, catalog, &session.parts.beside(own), &folded, &mut types);
     let system = System::new(session, catalog.clone());
     let outputs = pgcatalog::fold_constant_calls(&mut folded, &system)?;
-    let prepared = session.front.engine.prepare(&folded, &types, &context)?;
+    let prepared = session.front.engine.prepare(&folded, &types, &context);
+    stop_if_interrupted().await;
+    let prepared = prepared?;
     relations.check_readable(session.current_user())?;
     let mut columns = prepared.columns().iter().map(|column| output_column(catalog, column)).collect::<Vec<_>>();
     for (place, ty) in outputs {
@@ -416,8 +419,9 @@ pub(super) async fn columns_of(session: &mut Session, sql: &str) -> Result<Vec<P
 pub(super) async fn check_types(session: &mut Session, mut statement: Statement) -> Result<Vec<PgType>> {
     let (system, context) = surroundings(session).await?;
     pgcatalog::fold_constant_calls(&mut statement, &system)?;
-    let prepared = session.front.engine.prepare(&statement, &[], &context)?;
-    Ok(prepared.columns().iter().map(|column| column.ty.clone()).collect())
+    let prepared = session.front.engine.prepare(&statement, &[], &context);
+    stop_if_interrupted().await;
+    Ok(prepared?.columns().iter().map(|column| column.ty.clone()).collect())
 }
 
 /// `CALL`: the function's effects, and none of its rows.
