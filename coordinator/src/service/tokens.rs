@@ -51,8 +51,8 @@ pub(crate) fn token(text: &str, first: char) -> (usize, Option<Before>) {
         '\'' => (string(text, false), operand),
         '"' => (until(text[1..].find('"').map(|end| end + 2)), operand),
         '$' => {
-            let tag = text[1..].find('$').map(|end| &text[..end + 2]);
-            let tag = tag.filter(|tag| tag[1..tag.len() - 1].chars().all(|c| c.is_alphanumeric() || c == '_'));
+            let end = text[1..].find(|c: char| !(c.is_alphanumeric() || c == '_'));
+            let tag = end.filter(|end| text[end + 1..].starts_with('$')).map(|end| &text[..end + 2]);
             match tag {
                 Some(tag) => (until(text[tag.len()..].find(tag).map(|end| end + 2 * tag.len())), operand),
                 None => (1, Some(Before::Other)),
@@ -60,12 +60,12 @@ pub(crate) fn token(text: &str, first: char) -> (usize, Option<Before>) {
         }
         ')' | ']' => (1, operand),
         c if c.is_alphanumeric() || c == '_' => {
-            let length = until(text.find(|c: char| !(c.is_alphanumeric() || c == '_')));
+            let length = until(text.find(|c: char| !(c.is_alphanumeric() || c == '_' || c == '$')));
             let word = text[..length].to_ascii_lowercase();
             if word == "e" && text[length..].starts_with('\'') {
                 return (length + string(&text[length..], true), operand);
             }
-            let is_before = BEFORE_OPERAND.split(' ').any(|before| before == word);
+            let is_before = !c.is_ascii_digit() && BEFORE_OPERAND.split(' ').any(|before| before == word);
             (length, Some(if is_before { Before::Other } else { Before::Operand }))
         }
         other => (other.len_utf8(), Some(Before::Other)),

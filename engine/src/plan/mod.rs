@@ -51,6 +51,7 @@ mod runtime_filter;
 mod runtime_inputs;
 mod shuffle;
 mod small_query;
+mod statement_memory;
 mod subquery;
 pub mod target;
 mod time_limit;

@@ -13,6 +13,7 @@ use crate::service::{
 };
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
+use engine::resources::interrupt;
 use engine::types::TimeContext;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
@@ -33,7 +34,7 @@ impl Conversation for Session {
             let text = sql.trim().trim_end_matches(';').into();
             return Ok(vec![Statement { text, interruptible: true, body: Some(Arc::new(sighting)) }]);
         }
-        let mut parsed = parse::parse(sql)?;
+        let mut parsed = parse::parse_counted(&self.front.engine, sql)?;
         if let [only] = &mut parsed[..]
             && only.only.is_empty()
             && matches!(only.command, parse::Command::Sql(_))
@@ -49,7 +50,7 @@ impl Conversation for Session {
     }
 
     fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>> {
-        Box::pin(async move {
+        boxed_for(statement, async move {
             let Some(parsed) = parsed_of(statement) else { return Ok(Prepared::empty()) };
             if !dispatch::leaves_failed_block(&parsed.command) {
                 self.block.check_usable()?;
@@ -92,7 +93,7 @@ impl Conversation for Session {
         prepared: &'a Prepared,
         mut params: Vec<ScalarValue>,
     ) -> BoxFuture<'a, Result<Outcome>> {
-        Box::pin(async move {
+        boxed_for(&prepared.statement, async move {
             let Some(parsed) = parsed_of(&prepared.statement) else {
                 return Err(Error::internal("an empty statement cannot be executed"));
             };
@@ -333,6 +334,15 @@ pub(super) fn parsed_of(statement: &Statement) -> Option<Arc<Parsed>> {
     match statement.body.clone()?.downcast::<Parsed>() {
         Ok(parsed) => Some(parsed),
         Err(body) => body.downcast_ref::<Sighting>()?.any_shape().map(|shape| shape.parsed.clone()),
+    }
+}
+
+/// A long statement takes long between two waits, so that other tasks must leave its thread.
+fn boxed_for<'a, T: 'a>(statement: &Statement, work: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
+    let work = Box::pin(work);
+    match parsed_of(statement).is_some_and(|parsed| parsed.memory.is_some()) {
+        true => Box::pin(interrupt::blocking_future(work)),
+        false => work,
     }
 }
 

@@ -245,7 +245,7 @@ pub(super) async fn rows_of_any(session: &mut Session, query: &Statement) -> Res
     }
     session.forget_alone();
     let (command, text) = (Command::Sql(query.clone()), query.to_string());
-    let parsed = Parsed { command, text, offset: 0, only: Vec::new(), sighting: None };
+    let parsed = Parsed::new(command, text, 0, Vec::new());
     let answer = Box::pin(procedure::execute(session, parsed, Vec::new())).await?;
     if answer.columns.is_empty() {
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "the query must have a RETURNING clause"));

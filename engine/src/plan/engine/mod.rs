@@ -18,6 +18,7 @@ use crate::plan::plan_cache::constants::{self, Marks};
 use crate::plan::plan_cache::template::{Instance, Template, Templates};
 use crate::plan::prepare::Planner;
 use crate::plan::provider::{HypertableProvider, RowsProvider};
+use crate::plan::statement_memory::StatementMemory;
 use crate::plan::target::{is_brought_along, narrowed};
 use crate::plan::time_limit;
 use crate::plan::{last_point, ranked_rows};
@@ -57,6 +58,8 @@ pub struct Prepared {
     templates: Arc<Templates>,
     /// How its constants were to be read; `None`: as whoever runs it reads them.
     reading: Option<Reading>,
+    /// What a long plan takes.
+    _memory: Option<Arc<Memory>>,
 }
 
 impl Prepared {
@@ -105,7 +108,8 @@ pub struct QueryResult {
 }
 
 /// Memory a statement takes beside its plans, out of what all queries of the process share. Given back when dropped.
-pub struct Memory(MemoryReservation);
+#[derive(Debug)]
+pub struct Memory(pub(crate) MemoryReservation);
 
 impl Memory {
     /// # Errors
@@ -118,6 +122,7 @@ impl Memory {
 #[derive(Clone)]
 pub struct Engine {
     runtime: Arc<RuntimeEnv>,
+    statements: Arc<StatementMemory>,
     clock: Arc<dyn Clock>,
     /// `None`: queries are computed where their rows are asked for.
     workers: Option<Arc<Workers>>,
@@ -125,7 +130,8 @@ pub struct Engine {
 
 impl Engine {
     pub fn new(options: &EngineOptions, clock: Arc<dyn Clock>) -> Engine {
-        Engine { runtime: runtime(options), clock, workers: None }
+        let statements = Arc::new(StatementMemory::new(options.memory_bytes));
+        Engine { runtime: runtime(options), statements, clock, workers: None }
     }
 
     /// Queries are computed on `workers`.
@@ -141,6 +147,14 @@ impl Engine {
     /// `holder` names the memory in an error about its limit.
     pub fn memory(&self, holder: &str) -> Memory {
         Memory(MemoryConsumer::new(holder).register(&self.runtime.memory_pool))
+    }
+
+    /// Reserves memory for a long statement's tokens and trees.
+    ///
+    /// # Errors
+    /// `OUT_OF_MEMORY` when there is not as much left.
+    pub fn statement_memory(&self, bytes: usize) -> Result<Memory> {
+        self.statements.reserve(bytes)
     }
 
     /// Plans a `SELECT`, `VALUES` or `WITH`. `param_types` are the types the client declared.
@@ -159,13 +173,14 @@ impl Engine {
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &self.runtime);
         roomy(|| {
+            let _memory = self.statements.for_plan(statement)?;
             let planned = Planner::new(&state, &scope).plan(statement, param_types)?;
             let columns = output_columns(&state, &planned.plan, &scope)?;
             let (statement, params) = (statement.clone(), planned.params);
             let (used, templates) = (scope.used().into_iter().map(used).collect(), Arc::default());
             let fresh = Some(Arc::clone(&scope));
             let reading = Some(Reading::of(&context.settings));
-            Ok(Prepared { statement, plan: planned.plan, params, columns, used, fresh, templates, reading })
+            Ok(Prepared { statement, plan: planned.plan, params, columns, used, fresh, templates, reading, _memory })
         })
     }
 
@@ -179,6 +194,7 @@ impl Engine {
         params: &[ScalarValue],
         context: &QueryContext,
     ) -> Result<QueryResult> {
+        let _memory = self.statements.for_parameters(params)?;
         let planned = match self.planned_before(prepared, params, context)? {
             Some(planned) => planned,
             None => roomy_future(self.plan(prepared, params, context, Joins::Hashed)).await?,

@@ -99,7 +99,7 @@ impl Session {
             select.projection = items.to_vec();
         }
         let (text, command) = (query.to_string(), Command::Sql(Statement::Query(Box::new(query))));
-        let parsed = Parsed { command, text, offset: 0, only: Vec::new(), sighting: None };
+        let parsed = Parsed::new(command, text, 0, Vec::new());
         let answer = Box::pin(procedure::execute(self, parsed, params.clone())).await?;
         if answer.rows() != 1 {
             return Err(Error::unsupported("set_config beside a set-returning function and a user-defined one"));

@@ -4,12 +4,13 @@
 //! `backup` what reads the past, `relation` what changes names and owners. `frames`, `merge`, `trigger`, `domain`, `comment` and `element` (`SET a[1] = x`) turn
 //! what sqlparser does not read into what it does, as do `clauses` and `grouping`. `table_action` reads the rest of ALTER TABLE.
 //! `plpgsql` and `plpgsql_errors` read the blocks of `procedure`. `position` points errors at their place, `unsupported` names what is not served.
-//! `secret` takes passwords out of texts that others may see. `values` reads long lists of
+//! `cost` estimates the memory that a text needs. `secret` takes passwords out of texts that others may see. `values` reads long lists of
 //! constants.
 
 mod backup;
 mod clauses;
 mod comment;
+mod cost;
 mod database;
 mod domain;
 mod element;
@@ -60,7 +61,9 @@ use datafusion::sql::sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, 
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
-use engine::semantics::adapted;
+use engine::plan::{Engine, Memory};
+use engine::resources::interrupt;
+use engine::semantics::{SQL_BYTES_MAX, adapted};
 use position::{byte_offset, named_token, near, parser_error, position, quoted_literal, slice, syntax};
 use proto::{Error, Result, SqlState};
 use spelling::{RelationName, Spelled};
@@ -245,9 +248,15 @@ pub struct Parsed {
     pub only: Vec<RelationName>,
     /// Where its plan may be shared.
     pub sighting: Option<Arc<Sighting>>,
+    /// What the tree of a long text takes, shared by all statements of that text.
+    pub memory: Option<Arc<Memory>>,
 }
 
 impl Parsed {
+    pub fn new(command: Command, text: String, offset: u32, only: Vec<RelationName>) -> Parsed {
+        Parsed { command, text, offset, only, sighting: None, memory: None }
+    }
+
     /// Points an error at the name or the literal it is about, as PostgreSQL does, where that is a token of the statement.
     pub fn locate(&self, error: Error) -> Error {
         if error.position.is_some() {
@@ -279,6 +288,18 @@ pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
         Some(parsed) => Ok(parsed),
         None => parse_whole(sql),
     }
+}
+
+/// As [`parse`], for a text whose length a client decides: the memory for a long one is reserved first.
+///
+/// # Errors
+/// Also `53200` when there is not enough.
+pub fn parse_counted(engine: &Engine, sql: &str) -> Result<Vec<Parsed>> {
+    let Some(bytes) = cost::memory_bytes(sql).filter(|_| sql.len() <= SQL_BYTES_MAX) else { return parse(sql) };
+    let memory = Arc::new(engine.statement_memory(bytes)?);
+    let mut statements = interrupt::blocking(|| parse(sql))?;
+    statements.iter_mut().for_each(|parsed| parsed.memory = Some(Arc::clone(&memory)));
+    Ok(statements)
 }
 
 fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
@@ -320,7 +341,7 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     let text = slice(sql, &significant);
     let offset = significant.first().map_or(0, |first| position(sql, first.span.start) - 1);
     if let Some(command) = own::command(&significant).or_else(|| backup::command(&significant).map(Command::Backup)) {
-        return Ok(Parsed { command, text, offset, only: Vec::new(), sighting: None });
+        return Ok(Parsed::new(command, text, offset, Vec::new()));
     }
     let rewritten = clauses::rewritten(&significant);
     let (tokens, significant) = match &rewritten {
@@ -337,13 +358,13 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
         };
         if let Some(object) = object {
             let command = Command::Comment { object, text: clause.text };
-            return Ok(Parsed { command, text, offset, only: Vec::new(), sighting: None });
+            return Ok(Parsed::new(command, text, offset, Vec::new()));
         }
     }
     if let Some(table) = domain::as_table(&significant) {
         let (statement, only) = read(sql, &table, |parser| parser.parse_statement())?;
         let Statement::CreateTable(create) = statement else { return Err(syntax("this is no domain", offset)) };
-        return Ok(Parsed { command: Command::Domain(Box::new(create)), text, offset, only, sighting: None });
+        return Ok(Parsed::new(Command::Domain(Box::new(create)), text, offset, only));
     }
     if let Some(function) = own::procedure_as_function(tokens) {
         let (statement, only) = read(sql, &function, |parser| parser.parse_statement())?;
@@ -351,19 +372,19 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
             Statement::CreateFunction(create) => Command::Procedure(Box::new(create)),
             other => Command::Sql(other),
         };
-        return Ok(Parsed { command, text, offset, only, sighting: None });
+        return Ok(Parsed::new(command, text, offset, only));
     }
     if let Some(Clauses { rest, settings, condition }) = Clauses::of(tokens) {
         let (statement, only) = read(sql, &rest, |parser| parser.parse_statement())?;
         let condition = condition.map(|condition| read(sql, condition, |parser| parser.parse_expr())).transpose()?;
         let condition = condition.map(|(condition, _)| condition);
         let command = Command::Copy { statement, settings, condition };
-        return Ok(Parsed { command, text, offset, only, sighting: None });
+        return Ok(Parsed::new(command, text, offset, only));
     }
     if let Some((rest, options, with_data)) = materialized::create(tokens) {
         let (create, only) = read(sql, &rest, |parser| parser.parse_statement())?;
         let command = Command::MaterializedView { create, options, with_data };
-        return Ok(Parsed { command, text, offset, only, sighting: None });
+        return Ok(Parsed::new(command, text, offset, only));
     }
     let trigger = trigger::with_named_arguments(tokens);
     let rewritten = trigger.or_else(|| element::rewritten(tokens));
@@ -371,7 +392,7 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
         .map_err(|error| unsupported::explained(&significant).unwrap_or(error))?;
     into::rewrite(&mut statement);
     overriding::keep(&mut statement, tokens)?;
-    Ok(Parsed { command: Command::Sql(statement), text, offset, only, sighting: None })
+    Ok(Parsed::new(Command::Sql(statement), text, offset, only))
 }
 
 /// What sqlparser makes of all of the tokens, and the relations that were named with ONLY.

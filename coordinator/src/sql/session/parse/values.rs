@@ -8,6 +8,9 @@ use engine::semantics::SQL_BYTES_MAX;
 /// Shorter statements gain little.
 const TEXT_BYTES_MIN: usize = 2 << 10;
 
+/// No table has more columns.
+const ROW_CELLS_MAX: usize = 1600;
+
 /// `None`: it is to be parsed as a whole. Statements may follow each other.
 pub(super) fn parse(sql: &str) -> Option<Vec<Parsed>> {
     let (mut all, mut at, mut before) = (Vec::new(), 0, 0);
@@ -27,13 +30,31 @@ pub(super) fn parse(sql: &str) -> Option<Vec<Parsed>> {
     Some(all)
 }
 
+/// Whether the text is INSERTs whose rows are all read here. It keeps nothing of what it reads.
+pub(super) fn is_plain(sql: &str) -> bool {
+    /// What may follow the rows of the last INSERT.
+    const REST_BYTES_MAX: usize = 4 << 10;
+    let mut rest = sql;
+    while rest.len() > REST_BYTES_MAX {
+        let Some(mut scanner) = Scanner::at_rows(rest) else { return false };
+        let Some(width) = scanner.row().map(|row| row.len()) else { return false };
+        while scanner.next_is(b',') {
+            if scanner.row().is_none_or(|row| row.len() != width) {
+                return false;
+            }
+        }
+        if !scanner.next_is(b';') {
+            return !rest[scanner.at..].trim_end().trim_end_matches(';').contains(';')
+                && rest.len() - scanner.at <= REST_BYTES_MAX;
+        }
+        rest = &rest[scanner.at..];
+    }
+    true
+}
+
 /// The first statement, and how long it is with what ends it.
 fn first_of(sql: &str) -> Option<(Parsed, usize)> {
-    let is_long = (TEXT_BYTES_MIN..=SQL_BYTES_MAX).contains(&sql.len());
-    if !is_long || !sql.trim_start().get(..6)?.eq_ignore_ascii_case("insert") {
-        return None;
-    }
-    let mut scanner = Scanner { sql, at: behind_values(sql)? };
+    let mut scanner = Scanner::at_rows(sql)?;
     let first = scanner.row()?;
     let first_end = scanner.at;
     let mut rows = Vec::new();
@@ -96,7 +117,16 @@ struct Scanner<'a> {
     at: usize,
 }
 
-impl Scanner<'_> {
+impl<'a> Scanner<'a> {
+    /// Before the first row, if the text begins with a long INSERT of VALUES.
+    fn at_rows(sql: &'a str) -> Option<Scanner<'a>> {
+        let is_long = (TEXT_BYTES_MIN..=SQL_BYTES_MAX).contains(&sql.len());
+        if !is_long || !sql.trim_start().get(..6)?.eq_ignore_ascii_case("insert") {
+            return None;
+        }
+        Some(Scanner { sql, at: behind_values(sql)? })
+    }
+
     fn skip_blanks(&mut self) {
         self.at += self.sql.as_bytes()[self.at..].iter().take_while(|byte| byte.is_ascii_whitespace()).count();
     }
@@ -119,7 +149,7 @@ impl Scanner<'_> {
         }
         loop {
             self.skip_blanks();
-            cells.push(self.cell()?);
+            cells.push(self.cell().filter(|_| cells.len() < ROW_CELLS_MAX)?);
             match (self.next_is(b','), self.next_is(b')')) {
                 (true, false) => {}
                 (false, true) => return Some(cells),

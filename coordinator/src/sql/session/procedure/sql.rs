@@ -10,7 +10,7 @@ use crate::sql::session::dispatch::{self, Typed};
 use crate::sql::session::expression::keep_argument_names;
 use crate::sql::session::own_functions::Parameters;
 use crate::sql::session::parse::procedure::Query;
-use crate::sql::session::parse::{Command, Parsed, fold, parse};
+use crate::sql::session::parse::{Command, Parsed, fold, parse_counted};
 use crate::sql::timescale::Known;
 use arrow::array::{ArrayRef, RecordBatch};
 use datafusion::scalar::ScalarValue;
@@ -116,14 +116,15 @@ pub async fn run_query(session: &mut Session, scope: &mut Scope, query: &Query) 
         let answer = run_sql(session, scope, &format!("SELECT {value}")).await?;
         params.push((answer.columns[0].ty.clone(), answer.row(0)?.swap_remove(0)));
     }
-    let [parsed] =
-        <[Parsed; 1]>::try_from(parse(&sql)?).map_err(|_| Error::unsupported("EXECUTE of more than one statement"))?;
+    let [parsed] = <[Parsed; 1]>::try_from(parse_counted(&session.front.engine, &sql)?)
+        .map_err(|_| Error::unsupported("EXECUTE of more than one statement"))?;
     execute(session, parsed, params).await
 }
 
 /// Names of variables in a statement become its parameters. What may be a column of its tables, too, is refused.
 pub async fn run_sql(session: &mut Session, scope: &mut Scope, sql: &str) -> Result<Answer> {
-    let [parsed] = <[Parsed; 1]>::try_from(parse(sql)?).map_err(|_| Error::internal("a step is one statement"))?;
+    let [parsed] = <[Parsed; 1]>::try_from(parse_counted(&session.front.engine, sql)?)
+        .map_err(|_| Error::internal("a step is one statement"))?;
     let mut statement = match &parsed.command {
         Command::Sql(
             statement @ (Statement::Query(_)

@@ -208,7 +208,7 @@ impl Sighting {
     /// As [`Parsed::locate`].
     pub fn locate(&self, text: &str, error: Error) -> Error {
         let command = Command::Refused { what: "" };
-        let parsed = Parsed { command, text: text.to_owned(), offset: self.offset, only: Vec::new(), sighting: None };
+        let parsed = Parsed::new(command, text.to_owned(), self.offset, Vec::new());
         parsed.locate(error)
     }
 

@@ -1,0 +1,80 @@
+//! The memory of long statements: their syntax trees and their plans. Neither asks before it allocates, so each is estimated
+//! and reserved first. It is a budget of its own, so that long statements and running queries cannot starve each other.
+
+use crate::ast::visit_expressions;
+use crate::plan::engine::Memory;
+use arrow::array::Array;
+use datafusion::common::ScalarValue;
+use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool};
+use datafusion::sql::sqlparser::ast::{Expr, Statement};
+use proto::{Error, Result, SqlState};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// With less, a list of 100,000 items would be refused.
+const BUDGET_BYTES_MIN: usize = 512 << 20;
+/// The peak of resident memory for each expression while it is planned, measured on long lists.
+const EXPRESSION_BYTES: usize = 2700;
+/// The same for an element of an array parameter, which may become a list.
+const ELEMENT_BYTES: usize = 400;
+/// Smaller plans are not counted, so that small statements run even when large ones hold the whole budget.
+const COUNTED_BYTES_MIN: usize = 8 << 20;
+
+pub(crate) struct StatementMemory {
+    pool: Arc<dyn MemoryPool>,
+    bytes_max: usize,
+}
+
+impl StatementMemory {
+    /// As large as the memory of queries, and no less than 512 MiB.
+    pub fn new(query_memory_bytes: usize) -> StatementMemory {
+        let bytes_max = query_memory_bytes.max(BUDGET_BYTES_MIN);
+        StatementMemory { pool: Arc::new(GreedyMemoryPool::new(bytes_max)), bytes_max }
+    }
+
+    /// # Errors
+    /// `53200` when there is not as much left.
+    pub fn reserve(&self, bytes: usize) -> Result<Memory> {
+        let reservation = MemoryConsumer::new("a statement").register(&self.pool);
+        if reservation.try_grow(bytes).is_ok() {
+            return Ok(Memory(reservation));
+        }
+        let [wanted, used, all] = [bytes, self.pool.reserved(), self.bytes_max].map(|bytes| bytes.div_ceil(1 << 20));
+        Err(Error::new(SqlState::OUT_OF_MEMORY, "out of memory to parse and plan the statement")
+            .detail(format!("It needs about {wanted} MiB more, and long statements hold {used} of {all} MiB."))
+            .hint("Send shorter statements or fewer at once, load rows with COPY, or raise --query-memory-mib."))
+    }
+
+    /// # Errors
+    /// As `reserve`.
+    pub fn for_plan(&self, statement: &Statement) -> Result<Option<Arc<Memory>>> {
+        let mut count = 0;
+        let _ = visit_expressions(statement, |expr| {
+            count += 1 + spelled_elements(expr);
+            ControlFlow::<()>::Continue(())
+        });
+        self.counted(count * EXPRESSION_BYTES)
+    }
+
+    /// # Errors
+    /// As `reserve`.
+    pub fn for_parameters(&self, params: &[ScalarValue]) -> Result<Option<Arc<Memory>>> {
+        let elements = |value: &ScalarValue| if let ScalarValue::List(list) = value { list.values().len() } else { 0 };
+        self.counted(params.iter().map(elements).sum::<usize>() * ELEMENT_BYTES)
+    }
+
+    fn counted(&self, bytes: usize) -> Result<Option<Arc<Memory>>> {
+        (bytes >= COUNTED_BYTES_MIN).then(|| self.reserve(bytes).map(Arc::new)).transpose()
+    }
+}
+
+/// Each element of the text in `x = ANY ('{1,2}')` becomes an expression.
+fn spelled_elements(expr: &Expr) -> usize {
+    let (Expr::AnyOp { right, .. } | Expr::AllOp { right, .. }) = expr else { return 0 };
+    let mut array = right.as_ref();
+    while let Expr::Nested(inner) | Expr::Cast { expr: inner, .. } = array {
+        array = inner;
+    }
+    let Expr::Value(value) = array else { return 0 };
+    value.value.clone().into_string().map_or(0, |text| text.matches(',').count())
+}
