@@ -238,8 +238,8 @@ impl PhysicalExtensionCodec for ScanCodec {
         functions::encode_scalar(function, buffer)
     }
 
-    fn try_decode_udf(&self, _: &str, buffer: &[u8]) -> Result<Arc<ScalarUDF>> {
-        functions::decode_scalar(buffer)
+    fn try_decode_udf(&self, name: &str, buffer: &[u8]) -> Result<Arc<ScalarUDF>> {
+        functions::decode_scalar(name, buffer)
     }
 
     fn try_encode_udaf(&self, function: &AggregateUDF, buffer: &mut Vec<u8>) -> Result<()> {

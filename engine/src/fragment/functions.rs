@@ -5,6 +5,7 @@ use super::codec::damaged;
 use crate::continuous::{PartialsScalar, StateAggregate};
 use crate::error::hide;
 use crate::functions::FUNCTIONS;
+use crate::functions::in_set::{self, InSet};
 use crate::functions::ranged::{Ranged, RangedOptions};
 use crate::functions::windowed::{WindowedAggregate, WindowedFunction};
 use datafusion::common::Result;
@@ -30,12 +31,16 @@ enum WindowDefinition {
 pub(super) fn encode_scalar(function: &ScalarUDF, buffer: &mut Vec<u8>) -> Result<()> {
     match PartialsScalar::of(function) {
         Some(definition) => serde_json::to_writer(buffer, definition).map_err(damaged),
+        None if let Some(set) = InSet::of(function) => set.encode().map(|values| buffer.extend_from_slice(&values)),
         None if FUNCTIONS.scalar(function.name()).is_some() => Ok(()),
         None => Err(cannot_travel(function.name())),
     }
 }
 
-pub(super) fn decode_scalar(buffer: &[u8]) -> Result<Arc<ScalarUDF>> {
+pub(super) fn decode_scalar(name: &str, buffer: &[u8]) -> Result<Arc<ScalarUDF>> {
+    if name.starts_with(in_set::NAME) {
+        return Ok(Arc::new(InSet::decode(buffer)?.into()));
+    }
     Ok(Arc::new(serde_json::from_slice::<PartialsScalar>(buffer).map_err(damaged)?.into()))
 }
 

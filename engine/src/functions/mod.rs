@@ -32,6 +32,7 @@ pub mod floats;
 pub mod gapfill;
 mod histogram;
 pub mod identity;
+pub(crate) mod in_set;
 mod integers;
 mod interval_arithmetic;
 mod intervals;

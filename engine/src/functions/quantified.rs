@@ -1,5 +1,6 @@
 //! `x op ANY (array)` and `x op ALL (array)`, with SQL's three values: an element that is NULL may be the one.
 
+use super::in_set::{LIST_ITEMS_MAX, in_set};
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class, wider_integer};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, UInt32Array};
@@ -63,10 +64,12 @@ fn as_list(args: &[Expr], operator: &str, quantifier: Quantifier) -> Result<Opti
     if written != operator || list.is_null(0) {
         return Ok(None);
     }
-    let elements = list.value(0);
+    let (elements, negated) = (list.value(0), quantifier == Quantifier::All);
+    if elements.len() > LIST_ITEMS_MAX {
+        return in_set(value.clone(), elements, negated).map(Some);
+    }
     let elements = (0..elements.len()).map(|at| Ok(lit(ScalarValue::try_from_array(&elements, at)?)));
     let list = elements.collect::<Result<Vec<Expr>>>()?;
-    let negated = quantifier == Quantifier::All;
     Ok(Some(match list.is_empty() {
         true => lit(negated),
         false => Expr::InList(InList { expr: Box::new(value.clone()), list, negated }),

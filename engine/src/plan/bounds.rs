@@ -3,8 +3,10 @@
 
 use crate::continuous::{Bucket, compared_times, ranges_of};
 use crate::fragment::parameter;
+use crate::functions::in_set;
 use crate::placement::slot_of_value;
 use crate::{ChunkDef, Hypertable, TableDef};
+use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator, expr::InList};
@@ -41,6 +43,7 @@ fn collect(table: &TableDef, filter: &Expr, found: &mut Vec<ColumnPredicate>) {
         Expr::InList(InList { expr, list, negated: false }) if list.len() <= LIST_MAX => {
             found.extend(in_list(table, expr, list));
         }
+        _ if let Some((expr, values)) = in_set::parts(filter) => found.extend(of_set(table, expr, values)),
         _ => found.extend(ranges_of(filter).and_then(|(time, ranges)| within(table, time, ranges))),
     }
 }
@@ -138,6 +141,22 @@ fn in_list(table: &TableDef, expr: &Expr, list: &[Expr]) -> Option<ColumnPredica
     let values = list.iter().map(literal).collect::<Option<Vec<_>>>()?;
     let values = values.into_iter().filter(|value| !value.is_null()).map(|value| scalar(value, &ty));
     Some(ColumnPredicate { column: column.id, kind: PredicateKind::OneOf(values.collect::<Option<_>>()?) })
+}
+
+fn of_set(table: &TableDef, expr: &Expr, values: &ArrayRef) -> Option<ColumnPredicate> {
+    if values.len() > LIST_MAX {
+        return None;
+    }
+    // An array of `bigint` beside an `integer` column has widened the column. Values that it cannot hold match no row.
+    let (expr, values) = match expr {
+        Expr::Cast(widened) if values.data_type().is_integer() => {
+            let ty = table.column(&widened.expr.try_as_col()?.name)?.ty.arrow();
+            (&*widened.expr, ty.is_integer().then(|| arrow::compute::cast(values, &ty).ok())??)
+        }
+        _ => (expr, Arc::clone(values)),
+    };
+    let item = |at| ScalarValue::try_from_array(&values, at).ok().map(|value| Expr::Literal(value, None));
+    in_list(table, expr, &(0..values.len()).map(item).collect::<Option<Vec<_>>>()?)
 }
 
 /// `a = 1 OR a = 2 OR a IN (3, 4)`.

@@ -31,6 +31,7 @@ mod interruptible;
 mod json;
 mod labels;
 pub(crate) mod literal;
+mod long_lists;
 mod money;
 mod network;
 mod numbers_after_sort;

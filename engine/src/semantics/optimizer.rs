@@ -5,6 +5,7 @@
 use super::circular::CircularEqualities;
 use super::constants::LongConstants;
 use super::first_rows::FirstRows;
+use super::long_lists::LongLists;
 use super::volatile_filters::PushDownStableFilters;
 use crate::security::PastBarrier;
 use arrow::datatypes::DataType;
@@ -24,7 +25,7 @@ struct DistinctsByGroup(SingleDistinctToGroupBy);
 const OF_SUBQUERIES: [&str; 4] =
     ["rewrite_set_comparison", "decorrelate_predicate_subquery", "scalar_subquery_to_join", "decorrelate_lateral_join"];
 
-/// DataFusion's rules without those of sub-queries, with two in the places of its own, and ours behind them.
+/// DataFusion's rules without those of sub-queries, with two in the places of its own, and ours around them.
 pub fn optimizer_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
     let mended: [Arc<dyn OptimizerRule + Send + Sync>; 2] =
         [Arc::new(DistinctsByGroup::default()), Arc::new(PushDownStableFilters::default())];
@@ -37,7 +38,8 @@ pub fn optimizer_rules() -> Vec<Arc<dyn OptimizerRule + Send + Sync>> {
         Arc::new(UnionNames),
         Arc::new(FirstRows),
     ];
-    rules.chain(ours).collect()
+    let first: Arc<dyn OptimizerRule + Send + Sync> = Arc::new(LongLists);
+    std::iter::once(first).chain(rules).chain(ours).collect()
 }
 
 /// A UNION has the names of its first input. When that is found to have no rows and left out, the next one must take them.

@@ -9,6 +9,7 @@
 use crate::Settings;
 use crate::fragment::parameter;
 use crate::functions::cast::TIME_CASTS;
+use crate::functions::in_set::LIST_ITEMS_MAX;
 use crate::functions::types::{Class, class};
 use crate::plan::context::{Relation, Scope};
 use crate::semantics::order::is_in_order;
@@ -199,7 +200,10 @@ impl Marker<'_> {
                 plain(self, left, &[right]) || plain(self, right, &[left])
             }
             Expr::Between(Between { expr, low, high, .. }) => plain(self, expr, &[low, high]),
-            Expr::InList(InList { expr, list, .. }) => plain(self, expr, &list.iter().collect::<Vec<_>>()),
+            // A long list becomes a set, whose values cannot be exchanged.
+            Expr::InList(InList { expr, list, .. }) if list.len() <= LIST_ITEMS_MAX => {
+                plain(self, expr, &list.iter().collect::<Vec<_>>())
+            }
             _ => false,
         };
         if !is_plain {

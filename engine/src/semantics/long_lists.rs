@@ -1,0 +1,69 @@
+//! Long lists of constants become sets (`functions::in_set`), before any other rule of the optimizer copies or compares them.
+
+use crate::functions::in_set::{LIST_ITEMS_MAX, in_set};
+use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::{DFSchema, Result, ScalarValue};
+use datafusion::logical_expr::expr::InList;
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::simplify::SimplifyContext;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::optimizer::optimizer::ApplyOrder;
+use datafusion::optimizer::simplify_expressions::ExprSimplifier;
+use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub struct LongLists;
+
+impl OptimizerRule for LongLists {
+    fn name(&self) -> &str {
+        "long_lists"
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        Some(ApplyOrder::BottomUp)
+    }
+
+    fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
+        let mut found = false;
+        plan.apply_expressions(|expr| {
+            found |= expr.exists(|part| Ok(is_long(part)))?;
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        if !found {
+            return Ok(Transformed::no(plan));
+        }
+        let mut schema = merge_schema(&plan.inputs());
+        if let LogicalPlan::TableScan(scan) = &plan {
+            schema.merge(&DFSchema::try_from_qualified_schema(scan.table_name.clone(), &scan.source.schema())?);
+        }
+        let context = SimplifyContext::builder()
+            .with_schema(Arc::new(schema))
+            .with_config_options(config.options())
+            .with_query_execution_start_time(config.query_execution_start_time());
+        let (simplifier, names) = (ExprSimplifier::new(context.build()), NamePreserver::new(&plan));
+        plan.map_expressions(|expr| {
+            let name = names.save(&expr);
+            let sets = expr.transform_up(|part| match is_long(&part) {
+                // This computes the items, and takes a cast from the operand where the items can have it instead.
+                true => as_set(simplifier.simplify(part)?),
+                false => Ok(Transformed::no(part)),
+            })?;
+            Ok(sets.update_data(|expr| name.restore(expr)))
+        })
+    }
+}
+
+fn is_long(expr: &Expr) -> bool {
+    matches!(expr, Expr::InList(InList { list, .. }) if list.len() > LIST_ITEMS_MAX)
+}
+
+fn as_set(expr: Expr) -> Result<Transformed<Expr>> {
+    let Expr::InList(InList { expr: value, list, negated }) = &expr else { return Ok(Transformed::yes(expr)) };
+    let values = list.iter().map(|item| item.as_literal().cloned()).collect::<Option<Vec<_>>>();
+    match values.map(ScalarValue::iter_to_array) {
+        Some(Ok(values)) => in_set(Expr::clone(value), values, *negated).map(Transformed::yes),
+        _ => Ok(Transformed::no(expr)),
+    }
+}
