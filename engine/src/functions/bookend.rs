@@ -4,6 +4,7 @@
 //! the winning key gives NULL; of equal keys the first seen wins. The state is (value, key), so states merge in any
 //! order.
 
+use super::canonical::canonical;
 use super::scalar::{no_function, raise};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, UInt64Array, new_empty_array, new_null_array};
 use arrow::buffer::BooleanBuffer;
@@ -108,6 +109,7 @@ struct One {
 
 impl One {
     fn offer(&mut self, values: &ArrayRef, keys: &ArrayRef) -> Result<()> {
+        let keys = &canonical(keys);
         let Some(row) = winner(keys, self.wins)? else { return Ok(()) };
         let key = ScalarValue::try_from_array(keys, row)?;
         if self.key.is_null() || key.partial_cmp(&self.key) == Some(self.wins) {
@@ -174,6 +176,7 @@ impl Groups {
         filter: Option<&BooleanArray>,
         groups_count: usize,
     ) -> Result<()> {
+        let keys = &canonical(keys);
         self.places.resize(groups_count, NOWHERE);
         let offered = match (keys.logical_nulls(), filter.map(passed)) {
             (None, passed) => passed,

@@ -1,7 +1,9 @@
 //! `min` and `max` of floating-point numbers by group, where NaN is greater than all others and equal to itself, as
 //! PostgreSQL has it. DataFusion's, which do everything else here, let it depend on the order of rows, and know nothing
-//! beyond the finite numbers. States are theirs.
+//! beyond the finite numbers. States are theirs. They compare intervals field by field, so those go to `interval_extremes`.
 
+use super::canonical::has_intervals;
+use super::interval_extremes::IntervalExtreme;
 use arrow::array::ArrowPrimitiveType;
 use arrow::datatypes::{DataType, FieldRef, Float32Type, Float64Type};
 use datafusion::common::{Result, ScalarValue};
@@ -56,11 +58,14 @@ impl AggregateUDFImpl for Extreme {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        self.inner.accumulator(args)
+        match has_intervals(args.return_type()) {
+            true => Ok(Box::new(IntervalExtreme::new(args.return_type(), self.greatest, false))),
+            false => self.inner.accumulator(args),
+        }
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
-        self.inner.groups_accumulator_supported(args)
+        !has_intervals(args.return_type()) && self.inner.groups_accumulator_supported(args)
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {
@@ -74,11 +79,14 @@ impl AggregateUDFImpl for Extreme {
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        self.inner.create_sliding_accumulator(args)
+        match has_intervals(args.return_type()) {
+            true => Ok(Box::new(IntervalExtreme::new(args.return_type(), self.greatest, true))),
+            false => self.inner.create_sliding_accumulator(args),
+        }
     }
 
     fn value_from_stats(&self, args: &StatisticsArgs) -> Option<ScalarValue> {
-        self.inner.value_from_stats(args)
+        self.inner.value_from_stats(args).filter(|value| !has_intervals(&value.data_type()))
     }
 
     fn is_descending(&self) -> Option<bool> {

@@ -1,5 +1,5 @@
 //! `identity(x)` is `x`, as an expression of its own: it tells its type, and not which column of which table it is. A number
-//! behind it tells equal expressions of one query apart.
+//! behind it tells equal expressions of one query apart. `canonical` has the function that gives a value equal to `x`.
 
 use super::scalar::{Function, Overload};
 use crate::types::{PG_TYPE, PgType};
@@ -16,6 +16,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         Function::new(IDENTITY, as_it_is, |call| call.array(0)).field(field).udf(),
         Function::new(CELL, as_it_is, |call| call.array(0)).field(cell_field).udf(),
+        super::canonical::function(),
     ]
 }
 

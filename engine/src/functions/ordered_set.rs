@@ -2,11 +2,12 @@
 //! `percentile_cont`, which may lie between two, for an array of fractions (DataFusion has it for one). All keep the values
 //! of a group, so their state is a list.
 
+use super::canonical::{canonical, has_intervals};
 use super::scalar::{no_function, raise};
 use super::types::{Class, NUMERIC, class};
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, ListArray, new_empty_array};
 use arrow::buffer::OffsetBuffer;
-use arrow::compute::{SortOptions, cast, concat, filter, is_not_null, sort};
+use arrow::compute::{SortOptions, cast, concat, filter, is_not_null, sort, sort_to_indices, take};
 use arrow::datatypes::{DataType, Field, FieldRef, Float64Type};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
@@ -197,7 +198,11 @@ impl Values {
     }
 
     fn sorted(&self) -> Result<ArrayRef> {
-        Ok(sort(&self.all()?, Some(SortOptions { descending: self.descending, nulls_first: false }))?)
+        let (all, order) = (self.all()?, Some(SortOptions { descending: self.descending, nulls_first: false }));
+        Ok(match has_intervals(&self.ty) {
+            true => take(&all, &sort_to_indices(&canonical(&all), order, None)?, None)?,
+            false => sort(&all, order)?,
+        })
     }
 }
 
@@ -244,7 +249,7 @@ impl Accumulator for Values {
         let fractions = match (&self.fractions, self.pick) {
             (_, Pick::Mode) if !self.parts.is_empty() => {
                 let sorted = self.sorted()?;
-                return ScalarValue::try_from_array(&sorted, longest_run(&sorted)?);
+                return ScalarValue::try_from_array(&sorted, longest_run(&canonical(&sorted))?);
             }
             (Some(fractions), _) if !self.parts.is_empty() => fractions,
             _ if self.is_list => return ScalarValue::try_from(&DataType::List(item(&self.ty))),

@@ -7,6 +7,7 @@ use super::numerics::{comparable, constant_number, numeric_key};
 use super::operands::{Pair, Planned, is_unknown, operand_type, same_time_type};
 use crate::PgType;
 use crate::functions::arrays::{FLATTEN, innermost};
+use crate::functions::canonical::{CANONICAL, has_intervals};
 use crate::functions::types::{Class, class};
 use crate::functions::{call, raise};
 use arrow::datatypes::DataType;
@@ -111,12 +112,17 @@ pub(super) fn compare(mut pair: Pair, op: Operator, schema: &DFSchema) -> Result
         {
             Pair { left: numeric_key(pair.left), right: numeric_key(pair.right), ..pair }.native(op)
         }
+        (Class::List, Class::List) if has_intervals(&pair.left_type) => in_canonical_form(pair).native(op),
         (left, right) if left == right => pair.native(op),
         (left, right) if number(left) && number(right) => pair.native(op),
         (left, right) if time(left) && time(right) => same_time_type(pair).native(op),
         (Class::Other, _) | (_, Class::Other) => Planned::AsBefore(pair),
         _ => return Err(pair.error(&op.to_string().replace("!=", "<>"))),
     })
+}
+
+fn in_canonical_form(pair: Pair) -> Pair {
+    Pair { left: call(CANONICAL, vec![pair.left]), right: call(CANONICAL, vec![pair.right]), ..pair }
 }
 
 fn by_key(pair: Pair, key: Option<&str>, ty: &PgType, op: Operator) -> Planned {
@@ -186,6 +192,7 @@ pub(super) fn arrays(op: &BinaryOperator, pair: Pair, schema: &DFSchema) -> Resu
         (Class::List, Class::List) => pair,
         _ => return Ok(Planned::AsBefore(pair)),
     };
+    let pair = if has_intervals(&pair.left_type) { in_canonical_form(pair) } else { pair };
     Ok(match op {
         BinaryOperator::AtArrow => pair.call("array_contains"),
         BinaryOperator::ArrowAt => pair.swapped_call("array_contains"),

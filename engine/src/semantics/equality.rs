@@ -5,6 +5,7 @@
 use super::comparison::read_as;
 use super::numerics::{NUMERIC_KEY, numeric_key};
 use crate::PgType;
+use crate::functions::canonical::{CANONICAL, has_intervals};
 use crate::functions::enumeration::ENUM_KEY;
 use crate::functions::money::CENTS;
 use crate::functions::network::INET_KEY;
@@ -30,6 +31,7 @@ use std::sync::Arc;
 pub fn key_function(ty: &PgType) -> Option<&'static str> {
     match ty.unlimited() {
         PgType::Interval => Some("interval_key"),
+        PgType::Array(element) if *element.unlimited() == PgType::Interval => Some(CANONICAL),
         PgType::Jsonb => Some("jsonb_key"),
         PgType::Inet | PgType::Cidr => Some(INET_KEY),
         PgType::Enum(_) => Some(ENUM_KEY),
@@ -53,17 +55,21 @@ pub fn key_of(expr: Expr, key: &str, ty: &PgType) -> Expr {
 }
 
 /// As `key_function_of`, where values are only held equal.
-fn equality_key_of(expr: &Expr, schema: &DFSchema) -> Option<&'static str> {
+pub fn equality_key_of(expr: &Expr, schema: &DFSchema) -> Option<&'static str> {
     key_function_of(expr, schema).filter(|key| !orders_only(key))
 }
 
 fn key_function_of(expr: &Expr, schema: &DFSchema) -> Option<&'static str> {
-    // The literals and calls that are nearly all of what is sorted by need no field made for them.
-    if let Expr::Literal(..) = expr {
+    // Most literals need no field made for them. An interval is one when it is the value of a parameter.
+    if matches!(expr, Expr::Literal(value, _) if !has_intervals(&value.data_type())) {
         return None;
     }
     let (_, field) = expr.to_field(schema).ok()?;
-    key_function_of_field(&field)
+    key_function_of_field(&field).filter(|_| !is_canonical(expr))
+}
+
+fn is_canonical(expr: &Expr) -> bool {
+    matches!(expr, Expr::ScalarFunction(call) if call.name() == CANONICAL)
 }
 
 fn key_function_of_field(field: &Field) -> Option<&'static str> {

@@ -3,7 +3,7 @@
 
 use super::array_types;
 use super::comparison::{own_text, padded, read_as};
-use super::equality::{key_function, keyed};
+use super::equality::{equality_key_of, key_function, keyed};
 use super::numerics::{Arithmetic, Purpose, arithmetic, numeric_arguments, numeric_operand, united};
 use super::operands::{give_type, is_unknown};
 use super::times;
@@ -85,10 +85,12 @@ pub fn settled(expr: Expr, schema: &DFSchema) -> Result<Expr> {
     }
 }
 
-/// `nullif` of numbers or times that have to be brought to one type first: it compares them so, and gives the first as it was.
+/// `nullif` of values that are compared by a key, or have to be brought to one type first: it compares them so, and gives the
+/// first as it was.
 pub fn nullif(args: &[Expr], schema: &DFSchema) -> Result<Option<Expr>> {
     let [first, second] = args else { return Ok(None) };
-    if has_numeric(args, schema) {
+    let has_key = args.iter().any(|arg| equality_key_of(arg, schema).is_some());
+    if has_numeric(args, schema) || (has_key && !is_unknown(first)) {
         let equal = all_comparable(args.to_vec(), schema).into_iter().reduce(Expr::eq);
         let equal = Box::new(equal.expect("there are two arguments"));
         let null = Box::new(Expr::Literal(ScalarValue::Null, None));
