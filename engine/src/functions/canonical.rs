@@ -8,6 +8,7 @@ use arrow::datatypes::{DataType, Field, FieldRef, IntervalMonthDayNano, Interval
 use datafusion::common::Result;
 use datafusion::common::float_semantics::normalize_floats;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use std::sync::Arc;
 
 pub(crate) const CANONICAL: &str = "canonical_form";
@@ -20,6 +21,12 @@ pub(super) fn function() -> Arc<ScalarUDF> {
 fn field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
     let value = args.arg_fields.first();
     Ok(value.map(|value| Arc::new(Field::new(CANONICAL, value.data_type().clone(), value.is_nullable()))))
+}
+
+/// The value of which `key` is the canonical form; `key` itself if it is none.
+pub(crate) fn original(key: &Arc<dyn PhysicalExpr>) -> &Arc<dyn PhysicalExpr> {
+    let call = key.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == CANONICAL);
+    call.and_then(|call| call.args().first()).unwrap_or(key)
 }
 
 /// Whether it is `interval`, or an array of intervals.

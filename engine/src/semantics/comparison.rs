@@ -11,6 +11,7 @@ use crate::functions::canonical::{CANONICAL, has_intervals};
 use crate::functions::types::{Class, class};
 use crate::functions::{call, raise};
 use arrow::datatypes::DataType;
+use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::expr::{Cast, Placeholder};
 use datafusion::logical_expr::{Expr, ExprSchemable, Operator, lit};
@@ -192,7 +193,8 @@ pub(super) fn arrays(op: &BinaryOperator, pair: Pair, schema: &DFSchema) -> Resu
         (Class::List, Class::List) => pair,
         _ => return Ok(Planned::AsBefore(pair)),
     };
-    let pair = if has_intervals(&pair.left_type) { in_canonical_form(pair) } else { pair };
+    let has_several_forms = has_intervals(&pair.left_type) || has_float_leaf(&pair.left_type);
+    let pair = if has_several_forms { in_canonical_form(pair) } else { pair };
     Ok(match op {
         BinaryOperator::AtArrow => pair.call("array_contains"),
         BinaryOperator::ArrowAt => pair.swapped_call("array_contains"),

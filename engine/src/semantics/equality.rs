@@ -1,6 +1,9 @@
 //! `interval`, `jsonb`, addresses, enums, `money`, `timetz` and computed `numeric`: their equal values may be written differently (`1 day` and `24:00:00`, `1`
 //! and `1.0`), and Arrow sorts neither as PostgreSQL does. Where values are compared, sorted or grouped, a key takes their
 //! place that Arrow compares rightly; a group shows the first of its values.
+//!
+//! Floats have two zeros. DataFusion compares and groups them as one, but sorts `-0` before `0`. That shows only where a later
+//! key orders the ties, or where ties are peers, and only there do floats get a key.
 
 use super::comparison::read_as;
 use super::numerics::{NUMERIC_KEY, numeric_key};
@@ -13,6 +16,7 @@ use crate::functions::time_with_zone::TIMETZ_KEY;
 use crate::functions::types::{NUMERIC, is_exact};
 use crate::functions::{FUNCTIONS, call, raise};
 use arrow::datatypes::Field;
+use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema, Result};
@@ -92,6 +96,24 @@ pub fn keyed(expr: Expr, schema: &DFSchema) -> Expr {
     }
 }
 
+/// Whether `expr` may hold `-0`.
+fn has_two_zeros(expr: &Expr, schema: &DFSchema) -> bool {
+    !is_canonical(expr) && expr.get_type(schema).is_ok_and(|ty| has_float_leaf(&ty))
+}
+
+/// Puts a key in the place of `expr` if it needs one to be sorted, and says whether it did. `ties_count`: equal values must be
+/// sorted as equal.
+fn key_for_sorting(expr: &mut Expr, ties_count: bool, schema: &DFSchema) -> bool {
+    if key_function_of(expr, schema).is_some() {
+        *expr = keyed(std::mem::take(expr), schema);
+    } else if ties_count && has_two_zeros(expr, schema) {
+        *expr = call(CANONICAL, vec![std::mem::take(expr)]);
+    } else {
+        return false;
+    }
+    true
+}
+
 /// `greatest` and `least` of values that have keys; `None` for others, which Arrow compares rightly.
 ///
 /// # Errors
@@ -128,7 +150,7 @@ fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     match plan {
         LogicalPlan::Sort(mut sort) => {
             let schema = Arc::clone(sort.input.schema());
-            let changed = sorted_by_keys(&mut sort.expr, &schema);
+            let changed = sorted_by_keys(&mut sort.expr, 0, &schema);
             Ok(Transformed::new_transformed(LogicalPlan::Sort(sort), changed))
         }
         LogicalPlan::Aggregate(_) => within_calls(plan)?.transform_data(|plan| match plan {
@@ -143,11 +165,8 @@ fn node(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
         }
         LogicalPlan::Distinct(Distinct::On(mut on)) => {
             let schema = Arc::clone(on.input.schema());
-            let keyed_on = needs_keys(&on.on_expr, &schema);
-            if keyed_on {
-                on.on_expr = on.on_expr.into_iter().map(|expr| keyed(expr, &schema)).collect();
-            }
-            let sorted = on.sort_expr.as_mut().is_some_and(|exprs| sorted_by_keys(exprs, &schema));
+            let (keyed_on, peers) = (grouped_by_sorting(&mut on.on_expr, &schema), on.on_expr.len());
+            let sorted = on.sort_expr.as_mut().is_some_and(|exprs| sorted_by_keys(exprs, peers, &schema));
             Ok(Transformed::new_transformed(LogicalPlan::Distinct(Distinct::On(on)), keyed_on || sorted))
         }
         // INTERSECT and EXCEPT are joins by all columns.
@@ -190,13 +209,21 @@ fn has_keyed_column(schema: &DFSchema) -> bool {
     schema.fields().iter().any(|field| key_function_of_field(field).is_some())
 }
 
-fn sorted_by_keys(exprs: &mut [Sort], schema: &DFSchema) -> bool {
+/// Rows that are equal in the first `peer_keys` keys belong together.
+fn sorted_by_keys(exprs: &mut [Sort], peer_keys: usize, schema: &DFSchema) -> bool {
+    let with_ties = peer_keys.max(exprs.len().saturating_sub(1));
     let mut changed = false;
-    for sort in exprs {
-        if key_function_of(&sort.expr, schema).is_some() {
-            sort.expr = keyed(sort.expr.clone(), schema);
-            changed = true;
-        }
+    for (at, sort) in exprs.iter_mut().enumerate() {
+        changed |= key_for_sorting(&mut sort.expr, at < with_ties, schema);
+    }
+    changed
+}
+
+/// For PARTITION BY and DISTINCT ON.
+fn grouped_by_sorting(exprs: &mut [Expr], schema: &DFSchema) -> bool {
+    let mut changed = false;
+    for expr in exprs {
+        changed |= key_for_sorting(expr, true, schema);
     }
     changed
 }
@@ -204,9 +231,11 @@ fn sorted_by_keys(exprs: &mut [Sort], schema: &DFSchema) -> bool {
 /// `PARTITION BY` and `ORDER BY` within a window or an aggregate.
 fn within_calls(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
     let schema = merge_schema(&plan.inputs());
-    // A computed numeric need not be a column.
-    let computes = |expr: &Expr| expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(_)))).unwrap_or(true);
-    if !has_keyed_column(&schema) && !plan.expressions().iter().any(computes) {
+    // A numeric or a float need not be a column.
+    let computes =
+        |expr: &Expr| expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(_) | Expr::Cast(_)))).unwrap_or(true);
+    let has_floats = || schema.fields().iter().any(|field| has_float_leaf(field.data_type()));
+    if !has_floats() && !has_keyed_column(&schema) && !plan.expressions().iter().any(computes) {
         return Ok(Transformed::no(plan));
     }
     let names = NamePreserver::new(&plan);
@@ -246,17 +275,18 @@ fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         }
         Expr::WindowFunction(mut window) => {
             let WindowFunction { params, .. } = window.as_mut();
-            let mut changed = false;
-            if needs_keys(&params.partition_by, schema) {
-                params.partition_by = params.partition_by.drain(..).map(|expr| keyed(expr, schema)).collect();
-                changed = true;
-            }
-            changed |= sorted_by_keys(&mut params.order_by, schema);
+            let changed = grouped_by_sorting(&mut params.partition_by, schema)
+                | sorted_by_keys(&mut params.order_by, usize::MAX, schema);
             Transformed::new_transformed(Expr::WindowFunction(window), changed)
         }
         Expr::AggregateFunction(mut aggregate) => {
             let params = &mut aggregate.params;
-            let mut changed = sorted_by_keys(&mut params.order_by, schema);
+            let tells_apart = params.distinct && !matches!(aggregate.func.name(), "min" | "max");
+            let mut changed = sorted_by_keys(&mut params.order_by, if tells_apart { usize::MAX } else { 0 }, schema);
+            for arg in params.args.iter_mut().filter(|arg| tells_apart && has_two_zeros(arg, schema)) {
+                *arg = call(CANONICAL, vec![std::mem::take(arg)]);
+                changed = true;
+            }
             let numeric = params.args.iter().any(|arg| key_function_of(arg, schema) == Some(NUMERIC_KEY));
             let by_equality = match aggregate.func.name() {
                 "count" => params.distinct,

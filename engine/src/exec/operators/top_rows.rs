@@ -3,6 +3,7 @@
 
 use super::sequence::{over, source};
 use crate::fragment::parameter;
+use crate::functions::canonical::original;
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::Result;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
@@ -75,7 +76,7 @@ impl SortBound {
 /// None that a plan which can be executed would cause.
 pub(super) fn bounded(sort: &SortExec) -> Result<Option<Arc<dyn ExecutionPlan>>> {
     let first = sort.expr().first();
-    let column = first.expr.downcast_ref::<Column>().filter(|_| sort.fetch().is_some());
+    let column = original(&first.expr).downcast_ref::<Column>().filter(|_| sort.fetch().is_some());
     let Some((scan, at)) = column.and_then(|column| source(sort.input(), column.index())) else { return Ok(None) };
     let Some(condition) = sort.dynamic_expressions_produced().into_iter().next() else { return Ok(None) };
     let bound = |column, field: &Field| SortBound::new(column, field, first, condition);

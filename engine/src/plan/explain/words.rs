@@ -3,6 +3,7 @@
 use super::tree::{Title, Value};
 use crate::fragment::scan::ChunkScan;
 use crate::fragment::shards::plain;
+use crate::functions::canonical::original;
 use crate::plan::exchange::RemoteExec;
 use crate::resources::cooperative;
 use crate::semantics::without_numbers;
@@ -119,7 +120,7 @@ pub(crate) fn details(plan: &dyn ExecutionPlan) -> Vec<(&'static str, Value)> {
                 (false, true) => " NULLS FIRST",
                 (true, false) => " DESC NULLS LAST",
             };
-            format!("{}{options}", shown(&key.expr))
+            format!("{}{options}", shown(original(&key.expr)))
         });
         details.push(("Sort Key", Value::List(keys.collect())));
     }
