@@ -1,12 +1,14 @@
-//! DataFusion's functions that compute in `double precision`, for arguments of any number type: PostgreSQL casts them.
+//! DataFusion's functions that compute in `double precision`, for arguments of any number type: PostgreSQL casts them. The
+//! aggregates of two arguments keep only their names and states; `regression` computes them.
 
 use super::arithmetic::float_out_of_range;
 use super::ordered_set::BETWEEN;
+use super::regression::Statistic;
 use super::scalar::{no_function, raise};
 use super::types::{Class, NUMERIC, class};
 use arrow::array::AsArray;
 use arrow::datatypes::{DataType, FieldRef, Float64Type};
-use datafusion::common::Result;
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, AggregateFunctionSimplification, StateFieldsArgs};
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, ColumnarValue, GroupsAccumulator, ScalarFunctionArgs, ScalarUDF,
@@ -123,6 +125,13 @@ struct Aggregate {
     signature: Signature,
 }
 
+impl Aggregate {
+    /// `None` for a call that is left to DataFusion, which refuses DISTINCT.
+    fn statistic(&self, args: &AccumulatorArgs) -> Option<Statistic> {
+        Statistic::named(self.name()).filter(|_| !args.is_distinct)
+    }
+}
+
 impl AggregateUDFImpl for Aggregate {
     fn name(&self) -> &str {
         self.inner.name()
@@ -143,7 +152,21 @@ impl AggregateUDFImpl for Aggregate {
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        self.inner.accumulator(args)
+        match self.statistic(&args) {
+            Some(statistic) => Ok(statistic.accumulator()),
+            None => self.inner.accumulator(args),
+        }
+    }
+
+    fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
+        match self.statistic(&args) {
+            Some(statistic) => Ok(statistic.sliding_accumulator()),
+            None => self.inner.accumulator(args),
+        }
+    }
+
+    fn default_value(&self, ty: &DataType) -> Result<ScalarValue> {
+        self.inner.default_value(ty)
     }
 
     fn state_fields(&self, args: StateFieldsArgs) -> Result<Vec<FieldRef>> {
@@ -151,11 +174,14 @@ impl AggregateUDFImpl for Aggregate {
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs) -> bool {
-        self.inner.groups_accumulator_supported(args)
+        self.statistic(&args).is_some() || self.inner.groups_accumulator_supported(args)
     }
 
     fn create_groups_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn GroupsAccumulator>> {
-        self.inner.create_groups_accumulator(args)
+        match self.statistic(&args) {
+            Some(statistic) => Ok(statistic.groups_accumulator()),
+            None => self.inner.create_groups_accumulator(args),
+        }
     }
 
     fn simplify(&self) -> Option<AggregateFunctionSimplification> {

@@ -62,6 +62,7 @@ pub(crate) mod range_frame;
 pub(crate) mod ranged;
 mod regexp;
 mod registry;
+mod regression;
 pub mod row_text;
 pub mod scalar;
 pub mod sequences;

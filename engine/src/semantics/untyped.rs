@@ -6,6 +6,7 @@ use super::comparison::{own_text, padded, read_as};
 use super::equality::{equality_key_of, key_function, keyed};
 use super::numerics::{Arithmetic, Purpose, arithmetic, numeric_arguments, numeric_operand, united};
 use super::operands::{give_type, is_unknown};
+use super::rewrite::output_name;
 use super::times;
 use super::unions::unite;
 use crate::PgType;
@@ -210,13 +211,12 @@ fn give_types(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             Expr::ScalarFunction(call)
         }
         Expr::AggregateFunction(mut call) if floats::computes(call.func.name()) => {
-            let is_numeric = |arg: &Expr| arg.get_type(schema).is_ok_and(|ty| ty == NUMERIC);
-            if !call.params.args.iter().any(is_numeric) {
-                return Ok(Transformed::no(Expr::AggregateFunction(call)));
-            }
-            let double = |arg: Expr| if is_numeric(&arg) { cast(arg, DataType::Float64) } else { arg };
-            call.params.args = call.params.args.into_iter().map(double).collect();
-            Expr::AggregateFunction(call)
+            let changed = numerics_as_doubles(&mut call.params.args, schema);
+            return Ok(Transformed::new_transformed(Expr::AggregateFunction(call), changed));
+        }
+        Expr::WindowFunction(mut window) if floats::computes(output_name(window.fun.name())) => {
+            let changed = numerics_as_doubles(&mut window.params.args, schema);
+            return Ok(Transformed::new_transformed(Expr::WindowFunction(window), changed));
         }
         Expr::AggregateFunction(mut call) if call.func.signature().type_signature == TypeSignature::UserDefined => {
             match numeric_arguments(&call.params.args, schema, |types| call.func.coerce_types(types)) {
@@ -228,6 +228,16 @@ fn give_types(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         other => return Ok(Transformed::no(other)),
     };
     Ok(Transformed::yes(typed))
+}
+
+/// Casts the computed numerics among `args`, and says whether there was one.
+fn numerics_as_doubles(args: &mut [Expr], schema: &DFSchema) -> bool {
+    let mut changed = false;
+    for arg in args.iter_mut().filter(|arg| arg.get_type(schema).is_ok_and(|ty| ty == NUMERIC)) {
+        *arg = cast(std::mem::take(arg), DataType::Float64);
+        changed = true;
+    }
+    changed
 }
 
 fn is_arithmetic(op: Operator) -> bool {
