@@ -2,8 +2,9 @@
 //! megabyte each time. Here it is made once, for a visitor that hands every step on to another one.
 
 use datafusion::sql::sqlparser::ast::{
-    Distinct, Expr, GroupByExpr, Ident, NamedWindowDefinition, ObjectName, OrderBy, Query, Select, SelectItem, SetExpr,
-    Statement, TableFactor, TableWithJoins, ValueWithSpan, Visit, VisitMut, Visitor, VisitorMut,
+    Distinct, Expr, FunctionArg, FunctionArguments, GroupByExpr, Ident, NamedWindowDefinition, ObjectName, OrderBy,
+    Query, Select, SelectItem, SetExpr, Statement, TableAlias, TableFactor, TableWithJoins, ValueWithSpan, Visit,
+    VisitMut, Visitor, VisitorMut,
 };
 use std::ops::ControlFlow;
 
@@ -93,7 +94,12 @@ trees!(
     Distinct,
     NamedWindowDefinition,
     Expr,
-    OrderBy
+    OrderBy,
+    Ident,
+    ObjectName,
+    TableAlias,
+    FunctionArg,
+    FunctionArguments
 );
 
 impl<T: Tree> Tree for [T] {

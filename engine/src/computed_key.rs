@@ -79,7 +79,10 @@ impl KeyPlan {
         };
         let values = key.expressions().chain(key.condition.as_ref().map(|_| "TRUE"));
         let items = values.enumerate().map(guarded).collect::<Vec<_>>().join(", ");
-        let sql = format!("SELECT {items} FROM \"{INCOMING}\" AS {}", Ident::with_quote('"', &table.name));
+        let sql = format!(
+            "SELECT {items} FROM \"{INCOMING}\" AS {}",
+            crate::syntax::print(&Ident::with_quote('"', &table.name))
+        );
         let statement = crate::syntax::parser(&sql).and_then(|mut sql| sql.parse_statement());
         let statement = statement.map_err(|error| Error::internal(format!("a key does not read back: {error}")))?;
         // In one partition rows keep their order.

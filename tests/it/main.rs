@@ -68,6 +68,7 @@ mod serializable;
 mod shuffle;
 mod simulation;
 mod slt;
+mod texts;
 mod tsbs;
 mod tutorial;
 mod watched;

@@ -22,6 +22,7 @@ use arrow::datatypes::Schema;
 use bytes::Bytes;
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{CopySource, Expr, Statement};
+use engine::syntax::print;
 use engine::types::TimeContext;
 use engine::{ColumnDef, ColumnSource, TableDef};
 use futures::StreamExt;
@@ -62,13 +63,13 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
     let query = match source {
         CopySource::Query(query) => Statement::Query(query.clone()),
         CopySource::Table { table_name, columns } => {
-            let mut columns = columns.iter().map(ToString::to_string).collect::<Vec<_>>();
+            let mut columns = columns.iter().map(print).collect::<Vec<_>>();
             if columns.is_empty() {
                 columns = given_columns(session, &super::define::object_name(table_name)).await;
             }
             let columns = columns.join(", ");
             let columns = if columns.is_empty() { "*".to_owned() } else { columns };
-            let sql = format!("SELECT {columns} FROM {table_name}");
+            let sql = format!("SELECT {columns} FROM {}", print(table_name));
             let parsed = engine::syntax::statements(&sql).ok().and_then(|mut parsed| parsed.pop());
             parsed.ok_or_else(|| Error::internal("a SELECT of columns reads back"))?
         }

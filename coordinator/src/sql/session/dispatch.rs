@@ -14,6 +14,7 @@ use crate::service::{Outcome, OutputColumn, Prepared, RowStream};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{Set, Statement};
 use engine::PgType;
+use engine::syntax::print;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -244,7 +245,7 @@ pub(super) async fn rows_of_any(session: &mut Session, query: &Statement) -> Res
         return query::rows_of(session, query).await;
     }
     session.forget_alone();
-    let (command, text) = (Command::Sql(query.clone()), query.to_string());
+    let (command, text) = (Command::Sql(query.clone()), print(query));
     let parsed = Parsed::new(command, text, 0, Vec::new());
     let answer = Box::pin(procedure::execute(session, parsed, Vec::new())).await?;
     if answer.columns.is_empty() {

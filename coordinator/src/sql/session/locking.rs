@@ -22,6 +22,7 @@ use datafusion::sql::sqlparser::ast::{
 use engine::PgType;
 use engine::plan::Memory;
 use engine::plan::target::ADDRESS;
+use engine::syntax::print;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState, WriteKind};
 use std::collections::HashSet;
@@ -212,8 +213,8 @@ fn some_more(query: &mut Query) -> Result<Option<(Count, Count)>> {
     };
     let counts = counts.ok_or_else(|| Error::unsupported("SKIP LOCKED with a computed LIMIT or OFFSET"))?;
     if let Some(limit) = limit {
-        let offset = offset.map_or_else(String::new, |offset| format!("+ {offset}"));
-        *limit = parsed_expr(&format!("{limit} {offset} + {SKIPPED_ROWS_MAX}"))?;
+        let offset = offset.map_or_else(String::new, |offset| format!("+ {}", print(&offset)));
+        *limit = parsed_expr(&format!("{} {offset} + {SKIPPED_ROWS_MAX}", print(limit)))?;
     }
     Ok(Some(counts))
 }

@@ -17,6 +17,7 @@ use engine::continuous::ContinuousDef;
 use engine::functions::sequences::Sequences;
 use engine::plan::{Aggregates, Relation, Relations};
 use engine::security::{PolicyCommand, Restricted};
+use engine::syntax::print;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use std::collections::BTreeMap;
@@ -202,7 +203,7 @@ impl<S: SystemCatalog> StatementRelations<S> {
             let is_aggregate = view.is_some_and(|view| self.catalog.aggregates().contains_key(&view.id()));
             return Some(open(found, if is_aggregate { Reader::Aggregate } else { Reader::Role }(owner.clone())));
         }
-        let quoted = |name: &str| Ident::with_quote('"', name).to_string();
+        let quoted = |name: &str| print(&Ident::with_quote('"', name));
         let kept = then.iter().filter_map(|(id, name)| {
             let (_, now) = current.iter().find(|(other, _)| other == id)?;
             Some(format!("{} AS {}", quoted(now), quoted(name)))
@@ -279,7 +280,7 @@ pub(super) fn shown_query(
     (sql, bound): (&str, &str),
     reads: &BTreeMap<TableId, ColumnNames>,
 ) -> String {
-    let quoted = |name: &str| Ident::with_quote('"', name).to_string();
+    let quoted = |name: &str| print(&Ident::with_quote('"', name));
     let is_same = |(id, then): (&TableId, &ColumnNames)| {
         let Some(found) = catalog.relation_by_id(*id) else { return true };
         let (database, _, name) = found.place();

@@ -15,7 +15,6 @@ use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::Schema;
 use datafusion::sql::sqlparser::ast::{
     ContextModifier, DiscardObject, Expr, Ident, Reset, ResetStatement, Set, SetSessionAuthorizationParamKind,
-    Value as Literal,
 };
 use engine::PgType;
 use futures::StreamExt;
@@ -88,10 +87,7 @@ fn is_word(value: &Expr, word: &str) -> bool {
 /// `'a'`, `a`, `5`, `-5`, `on` as they are set.
 pub(super) fn text(value: &Expr) -> String {
     match value {
-        Expr::Value(value) => match &value.value {
-            Literal::SingleQuotedString(text) | Literal::EscapedStringLiteral(text) => text.clone(),
-            other => other.to_string(),
-        },
+        Expr::Value(value) => value.value.clone().into_string().unwrap_or_else(|| value.to_string()),
         Expr::Identifier(ident) => fold(ident),
         other => other.to_string(),
     }

@@ -17,6 +17,7 @@ use crate::sql::session::prepared;
 use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{self, Write, parsed_expr, quoted};
 use datafusion::sql::sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Ident};
+use engine::syntax::print;
 use engine::types::TimeContext;
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{Error, Result, SqlState};
@@ -183,7 +184,7 @@ pub async fn change_column(
             check_default(table, column)?;
             super::columns::check_no_columns(value)?;
             let catalog = session.catalog().await;
-            let bound = bound_default(session, &catalog, value, &column.ty)?.unwrap_or_else(|| value.to_string());
+            let bound = bound_default(session, &catalog, value, &column.ty)?.unwrap_or_else(|| print(value));
             ColumnAlteration { default: Some(Some(bound)), ..ColumnAlteration::default() }
         }
         AlterColumnOperation::DropDefault => {

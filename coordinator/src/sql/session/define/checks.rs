@@ -19,6 +19,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 use engine::ast::{visit_expressions, visit_mut};
 use engine::semantics::returns_rows;
+use engine::syntax::print;
 use engine::{CheckDef, ColumnSource, IndexItem, PgType, TableDef, TriggerDef};
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
@@ -79,7 +80,7 @@ pub async fn add(session: &mut Session, table: &mut TableDef, wanted: Wanted) ->
         // Of several columns none is named.
         None => free_name(&table.name, if named.len() == 1 { &named } else { &[] }, "check", taken),
     };
-    let check = CheckDef { oid: session.new_oid(), name, condition: condition.to_string() };
+    let check = CheckDef { oid: session.new_oid(), name, condition: print(&condition) };
     table.checks.push(check.clone());
     Ok(check)
 }
@@ -185,7 +186,7 @@ pub fn renamed(text: &str, old: &str, new: &str) -> Result<Option<String>> {
         return Ok(None);
     }
     let _ = visit_mut(&mut expression, &mut Renamer { old, new });
-    Ok(Some(expression.to_string()))
+    Ok(Some(print(&expression)))
 }
 
 /// Whether an index named the column.

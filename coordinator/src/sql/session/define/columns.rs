@@ -3,6 +3,7 @@
 use super::sequence::{Numbered, serial_type, settings};
 use crate::sql::session::parse::{SequenceSetting, fold};
 use datafusion::sql::sqlparser::ast::{ArrayElemTypeDef, ColumnDef as ColumnAst, ColumnOption, DataType, Expr};
+use engine::syntax::print;
 use engine::{ColumnDef, ColumnSource, PgType};
 use proto::{ColumnId, Error, Result, SqlState};
 use std::ops::ControlFlow;
@@ -40,7 +41,7 @@ pub fn column(ast: &ColumnAst, id: ColumnId) -> Result<ColumnDef> {
                 while let Expr::Nested(inner) = expression {
                     expression = inner;
                 }
-                column.source = ColumnSource::Computed(expression.to_string());
+                column.source = ColumnSource::Computed(print(expression));
             }
             // `sequence` reads them.
             ColumnOption::Generated { .. } => {}
@@ -81,7 +82,7 @@ pub fn numbered(ast: &ColumnAst, id: ColumnId) -> Result<Option<Numbered>> {
 /// `None` for `DEFAULT NULL`, which is what a column without a default has.
 fn default_text(expr: &Expr) -> Result<Option<String>> {
     check_no_columns(expr)?;
-    let text = expr.to_string();
+    let text = print(expr);
     Ok((!text.eq_ignore_ascii_case("null")).then_some(text))
 }
 

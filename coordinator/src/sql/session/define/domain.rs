@@ -12,6 +12,7 @@ use crate::sql::session::query;
 use datafusion::sql::sqlparser::ast::{
     ColumnDef as ColumnAst, ColumnOption, CreateTable, DataType, DropBehavior, DropDomain, Ident, Statement,
 };
+use engine::syntax::print;
 use engine::{CheckDef, PgType};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -34,7 +35,7 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<&'sta
         match &option.option {
             ColumnOption::Null => nullable = true,
             ColumnOption::NotNull => nullable = false,
-            ColumnOption::Default(expr) => default = Some(expr.to_string()),
+            ColumnOption::Default(expr) => default = Some(print(expr)),
             ColumnOption::Collation(_) | ColumnOption::Check(_) => {}
             other => {
                 let text = format!("{other} is not possible for domains");
@@ -58,7 +59,8 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<&'sta
         if has_query(&condition) {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot use subquery in check constraint"));
         }
-        let sql = format!("SELECT ({condition}) FROM (SELECT CAST(NULL AS {}) AS {VALUE}) AS d", type_text(&def.ty));
+        let sql =
+            format!("SELECT ({}) FROM (SELECT CAST(NULL AS {}) AS {VALUE}) AS d", print(&condition), def.ty.in_sql());
         let plan = query::prepare(session, &statement(&sql)?, &[]).await?;
         let ty = plan.columns().first().map_or(PgType::Unknown, |column| column.ty.clone());
         if ty != PgType::Bool {
@@ -74,7 +76,7 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<&'sta
             Some(name) => checked_name(name)?,
             None => free_name(&def.name, &[], "check", taken),
         };
-        def.checks.push(CheckDef { oid: session.new_oid(), name, condition: condition.to_string() });
+        def.checks.push(CheckDef { oid: session.new_oid(), name, condition: print(&condition) });
     }
     session.change(CatalogChange::PutDomain(def)).await?;
     Ok("CREATE DOMAIN")
@@ -87,22 +89,13 @@ fn statement(sql: &str) -> Result<Statement> {
     }
 }
 
-/// As statements have it.
-fn type_text(ty: &PgType) -> String {
-    match ty {
-        PgType::Enum(_) => Ident::with_quote('"', ty.spelled()).to_string(),
-        PgType::Array(element) => format!("{}[]", type_text(element)),
-        ty => ty.to_string(),
-    }
-}
-
 /// The column with the domain's type and constraints.
 ///
 /// # Errors
 /// None that a domain has which was made.
 pub fn declare(column: &mut ColumnAst, domain: &DomainDef) -> Result<()> {
     let name = Ident::with_quote('"', crate::sql::session::parse::fold(&column.name));
-    let mut text = format!("CREATE TABLE d ({name} {}", type_text(&domain.ty));
+    let mut text = format!("CREATE TABLE d ({} {}", print(&name), domain.ty.in_sql());
     let has = |wanted: fn(&ColumnOption) -> bool| column.options.iter().any(|option| wanted(&option.option));
     if !domain.nullable {
         text.push_str(" NOT NULL");
@@ -135,7 +128,7 @@ pub fn bare_type(domain: &DomainDef) -> Result<DataType> {
         let text = format!("the domain \"{}\", which has constraints, but for a column", domain.name);
         return Err(Error::unsupported(text));
     }
-    let Statement::CreateTable(mut table) = statement(&format!("CREATE TABLE d (v {})", type_text(&domain.ty)))? else {
+    let Statement::CreateTable(mut table) = statement(&format!("CREATE TABLE d (v {})", domain.ty.in_sql()))? else {
         return Err(Error::internal("a table reads back as one"));
     };
     let column = table.columns.pop().ok_or_else(|| Error::internal("a table has its column"))?;

@@ -20,6 +20,7 @@ use datafusion::sql::sqlparser::ast::{
     FunctionSecurity, FunctionSetValue, OperateFunctionArg, ResetConfig, Statement, Value,
 };
 use engine::PgType;
+use engine::syntax::print;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
@@ -229,7 +230,7 @@ fn argument(arg: &OperateFunctionArg) -> Result<ArgumentDef> {
         return Err(Error::unsupported("INOUT and VARIADIC arguments, and OUT arguments of procedures"));
     }
     let name = arg.name.as_ref().map_or(Ok(String::new()), |name| checked_name(fold(name)))?;
-    Ok(ArgumentDef { name, ty: type_of(&arg.data_type)?, default: arg.default_expr.as_ref().map(Expr::to_string) })
+    Ok(ArgumentDef { name, ty: type_of(&arg.data_type)?, default: arg.default_expr.as_ref().map(print) })
 }
 
 /// What `OUT` arguments give. One that is a row of a table is there as its fields.
@@ -290,7 +291,7 @@ fn body(body: Option<&CreateFunctionBody>) -> Result<String> {
             Value::DollarQuotedString(text) => Ok(text.value.clone()),
             _ => Err(invalid("no function body specified".to_owned())),
         },
-        Some(CreateFunctionBody::Return(value)) => Ok(format!("SELECT {value}")),
+        Some(CreateFunctionBody::Return(value)) => Ok(format!("SELECT {}", print(value))),
         _ => Err(invalid("no function body specified".to_owned())),
     }
 }

@@ -14,6 +14,7 @@ use crate::sql::session::parse::fold;
 use crate::sql::session::write::parsed_expr;
 use datafusion::sql::sqlparser::ast::{CreateIndex, Expr, OrderByExpr, OrderBySort};
 use engine::semantics::Reading;
+use engine::syntax::print;
 use engine::{IndexDef, IndexItem, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -44,7 +45,7 @@ pub async fn create(session: &mut Session, create: &CreateIndex) -> Result<&'sta
         return Ok("CREATE INDEX");
     }
     let method = create.using.as_ref().map_or_else(|| "btree".to_owned(), |using| using.to_string().to_lowercase());
-    let condition = create.predicate.as_ref().map(|condition| unqualified(&table, bare(condition)).to_string());
+    let condition = create.predicate.as_ref().map(|condition| print(&unqualified(&table, bare(condition))));
     let index = IndexDef { oid: session.new_oid(), name: checked_name(name)?, method, items, condition };
     if !create.unique {
         session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
@@ -87,7 +88,7 @@ fn item(table: &TableDef, given: &OrderByExpr) -> Result<IndexItem> {
             descending,
             nulls_first: given.options.nulls_first.unwrap_or(descending),
         },
-        _ => IndexItem::Expression(expr.to_string()),
+        _ => IndexItem::Expression(print(&expr)),
     })
 }
 

@@ -23,6 +23,7 @@ use datafusion::sql::sqlparser::ast::{
 use engine::TableDef;
 use engine::ast::{visit_expressions, visit_expressions_mut};
 use engine::security::{PolicyCommand, PolicyDef};
+use engine::syntax::print;
 use proto::{Error, Result, SqlState, TableId};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -166,7 +167,7 @@ async fn bound(session: &mut Session, table: &TableDef, condition: &Expr) -> Res
         ControlFlow::<()>::Continue(())
     });
     query::check_types(session, selection("*", &unchecked_name(table.id), &table.name, Some(typed))?).await?;
-    Ok(bound.to_string())
+    Ok(print(&bound))
 }
 
 /// The policies that may mean a column of the table, with their tables.
@@ -241,7 +242,7 @@ pub fn renaming_table(table: &TableDef, new: &str) -> Result<Vec<CatalogChange>>
         for text in changed.conditions_mut() {
             let (mut condition, old) = (parsed_expr(text)?, table.name.as_str());
             let is_ambiguous =
-                [old, new].iter().any(|name| text.contains(&format!("AS {}", Ident::with_quote('"', *name))));
+                [old, new].iter().any(|name| text.contains(&format!("AS {}", print(&Ident::with_quote('"', *name)))));
             let renamed = visit_expressions_mut(&mut condition, |part| match part {
                 Expr::CompoundIdentifier(path) if fold(&path[0]) == old && is_ambiguous => ControlFlow::Break(()),
                 Expr::CompoundIdentifier(path) if fold(&path[0]) == old => {
@@ -256,7 +257,7 @@ pub fn renaming_table(table: &TableDef, new: &str) -> Result<Vec<CatalogChange>>
                     policy.name
                 )));
             }
-            *text = condition.to_string();
+            *text = print(&condition);
         }
         changes.extend((changed != *policy).then_some(CatalogChange::PutPolicy { table: table.id, policy: changed }));
     }

@@ -11,6 +11,7 @@ use crate::sql::session::Session;
 use crate::sql::session::parse::{SequenceChange, SequenceCommand, SequenceSetting, qualified_name};
 use crate::sql::session::temporary;
 use datafusion::sql::sqlparser::ast::{DataType, Expr, GeneratedAs, SequenceOptions, UnaryOperator, Value as Literal};
+use engine::syntax::print;
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::sync::Arc;
@@ -416,7 +417,7 @@ pub fn bound_default(session: &Session, catalog: &CatalogState, default: &Expr, 
     let Some(name) = sequence_named(default) else {
         let mut bound = default.clone();
         super::time_constants::bind_value(&mut bound, ty, &session.times()?);
-        return Ok((bound != *default).then(|| bound.to_string()));
+        return Ok((bound != *default).then(|| print(&bound)));
     };
     let name = qualified_name(&name)?;
     match session.find(catalog, &name) {

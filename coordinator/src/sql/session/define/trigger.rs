@@ -13,6 +13,7 @@ use datafusion::sql::sqlparser::ast::{
     TriggerObjectKind, TriggerPeriod,
 };
 use engine::TriggerDef;
+use engine::syntax::print;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
@@ -68,7 +69,7 @@ pub async fn create(session: &mut Session, create: &CreateTrigger) -> Result<&'s
         each_statement,
         columns: Vec::new(),
         arguments,
-        condition: condition.map(ToString::to_string),
+        condition: condition.map(print),
     };
     let mut events = Vec::new();
     for event in &create.events {

@@ -18,6 +18,7 @@ use crate::sql::session::temporary;
 use crate::sql::session::write::quoted;
 use datafusion::sql::sqlparser::ast::{CreateTableOptions, CreateView, Expr, Query, SqlOption, Statement, Value};
 use engine::semantics::Reading;
+use engine::syntax::print;
 use engine::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -201,8 +202,8 @@ pub async fn described(session: &mut Session, create: &CreateView, bound: Bound)
     });
     let columns = columns.collect::<Vec<_>>();
     let text = |query: &Query| match create.columns.is_empty() {
-        true => query.to_string(),
-        false => named(&query.to_string(), &columns),
+        true => print(query),
+        false => named(&print(query), &columns),
     };
     let (sql, bound, reads) = (text(&create.query), text(&bound.query), bound.reads);
     Ok(Described { sql, bound, reads, columns })

@@ -15,6 +15,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 use engine::PgType;
 use engine::ast::{visit_mut, visit_relations};
+use engine::syntax::print;
 use proto::{Error, Result, SqlState};
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -106,7 +107,7 @@ impl<'a> Calls<'a> {
         self.count += 1;
         // Calls that are alike read alike, so that one in GROUP BY is known again.
         let mut named = DefaultHasher::new();
-        values.iter().for_each(|value| value.to_string().hash(&mut named));
+        values.iter().for_each(|value| print(value).hash(&mut named));
         let beside = format!("{}{}.{:x}", hygiene::ARGUMENTS, self.depth, named.finish());
         let mut computed = Vec::new();
         let places = values.into_iter().enumerate().map(|(at, value)| {
@@ -216,7 +217,7 @@ impl<'a> Calls<'a> {
         self.count += 1;
         let item = |(name, ty): &(String, PgType)| format!("CAST(NULL AS {}) AS {}", ty.in_sql(), quoted(name));
         let items = def.columns.iter().map(item).collect::<Vec<_>>().join(", ");
-        let test = test_of_arguments(def, args)?.map_or_else(String::new, |test| format!(" AND ({test})"));
+        let test = test_of_arguments(def, args)?.map_or_else(String::new, |test| format!(" AND ({})", print(&test)));
         relation_of(def, &format!("(SELECT {items} WHERE false{test})"), alias)
     }
 
@@ -344,7 +345,7 @@ pub(super) fn relation_of(def: &FunctionDef, relation: &str, alias: Option<Table
     if !def.names_columns && !def.has_out && alias.columns.is_empty() {
         alias.columns = vec![TableAliasColumnDef { name: alias.name.clone(), data_type: None }];
     }
-    let query = parsed_query(&format!("SELECT 1 FROM {relation} {alias}"))?;
+    let query = parsed_query(&format!("SELECT 1 FROM {relation} {}", print(&alias)))?;
     match *query.body {
         SetExpr::Select(mut select) if !select.from.is_empty() => Ok(select.from.remove(0).relation),
         _ => Err(Error::internal("a relation reads back as one")),

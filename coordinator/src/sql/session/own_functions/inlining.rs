@@ -18,6 +18,7 @@ use datafusion::sql::sqlparser::ast::{
 use engine::PgType;
 use engine::ast::{visit, visit_mut};
 use engine::functions::RAISE_ERROR;
+use engine::syntax::{literal, print};
 use proto::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -134,7 +135,7 @@ impl Inliner<'_> {
                             let value = self.read(args.next().ok_or_else(|| refusal(self.def))?, &variables)?;
                             parts.push(format!("CASE WHEN {value} IS NULL THEN '<NULL>' ELSE concat({value}) END"));
                         }
-                        parts.push(Value::SingleQuotedString(text.replace('\0', "%")).to_string());
+                        parts.push(literal(&text.replace('\0', "%")));
                     }
                     return Ok(self.failure(code_of(code.as_deref()).as_str(), &parts.join(" || ")));
                 }
@@ -149,7 +150,7 @@ impl Inliner<'_> {
     }
 
     fn failure(&self, code: &str, message: &str) -> String {
-        let code = Value::SingleQuotedString(code.to_owned());
+        let code = literal(code);
         format!("CAST({RAISE_ERROR}({code}, {message}) AS {})", self.returned().in_sql())
     }
 
@@ -178,7 +179,7 @@ impl Inliner<'_> {
         let mut values = Values { def: self.def, variables, columns: columns.names, bytes: self.bytes + text.len() };
         self.require(is_known && visit_mut(&mut expr, &mut values).is_continue() && values.bytes <= TEXT_BYTES_MAX)?;
         self.bytes = values.bytes;
-        Ok(expr.to_string())
+        Ok(print(&expr))
     }
 }
 

@@ -19,6 +19,7 @@ use datafusion::sql::sqlparser::ast::{
 use engine::PgType;
 use engine::ast::{visit_expressions, visit_mut};
 use engine::resources::roomy_future;
+use engine::syntax::print;
 use proto::{Error, Result, SqlState};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -98,7 +99,7 @@ impl Session {
         if let SetExpr::Select(select) = query.body.as_mut() {
             select.projection = items.to_vec();
         }
-        let (text, command) = (query.to_string(), Command::Sql(Statement::Query(Box::new(query))));
+        let (text, command) = (print(&query), Command::Sql(Statement::Query(Box::new(query))));
         let parsed = Parsed::new(command, text, 0, Vec::new());
         let answer = Box::pin(procedure::execute(self, parsed, params.clone())).await?;
         if answer.rows() != 1 {
@@ -187,9 +188,9 @@ impl Session {
             // What another function returns is cast here, or it would not stand alone.
             let value = match (given(&value), &value) {
                 (Expr::Function(_), Expr::Function(Function { args: FunctionArguments::List(list), .. })) => {
-                    list.args[1].to_string()
+                    print(&list.args[1])
                 }
-                _ => value.to_string(),
+                _ => print(&value),
             };
             format!("{value} AS {}", quoted(&format!("a{at}")))
         });

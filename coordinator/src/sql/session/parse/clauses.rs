@@ -5,11 +5,10 @@
 use super::grouping;
 use super::words::Words;
 use crate::sql::session::settings::list_value;
-use crate::sql::session::write::quoted;
-use datafusion::sql::sqlparser::ast::Value;
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use engine::semantics::VARIADIC;
+use engine::syntax::print_token;
 
 /// Before the text of an expression, and of the predicate, among the names behind `ON CONFLICT`.
 pub const CONFLICT_EXPRESSION: &str = "\0expression ";
@@ -175,13 +174,7 @@ fn quantified_operator(words: &mut Words<'_>) -> Option<Vec<Token>> {
 fn conflict_target(words: &mut Words<'_>) -> Option<Vec<Token>> {
     (words.take("CONFLICT") && words.take_token(&Token::LParen)).then_some(())?;
     let marked = |mark: &str, tokens: &[Token]| {
-        let text = |token: &Token| match token {
-            Token::SingleQuotedString(text) => Value::SingleQuotedString(text.clone()).to_string(),
-            Token::EscapedStringLiteral(text) => Value::EscapedStringLiteral(text.clone()).to_string(),
-            Token::Word(word) if word.quote_style.is_some() => quoted(&word.value),
-            other => other.to_string(),
-        };
-        Token::make_word(&format!("{mark}{}", tokens.iter().map(text).collect::<Vec<_>>().join(" ")), Some('"'))
+        Token::make_word(&format!("{mark}{}", tokens.iter().map(print_token).collect::<Vec<_>>().join(" ")), Some('"'))
     };
     let mut items = words.list(|words| {
         let start = words.next;

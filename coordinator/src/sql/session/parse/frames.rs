@@ -6,6 +6,7 @@ use datafusion::sql::sqlparser::ast::Ident;
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 use engine::semantics::Exclusion;
+use engine::syntax::print_token;
 
 pub(super) fn read_frames(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let concerned = [Keyword::EXCLUDE, Keyword::PRECEDING, Keyword::FOLLOWING];
@@ -122,14 +123,14 @@ pub fn shown_frames(sql: &str) -> String {
                     *window = Some(exclusion);
                     match name {
                         "" => drop(tokens.next_if(|next| matches!(next, Token::Whitespace(_)))),
-                        name => shown.push_str(&Ident::with_quote('"', name).to_string()),
+                        name => shown.push_str(&print_token(&Token::make_word(name, Some('"')))),
                     }
                     continue;
                 }
             }
             _ => {}
         }
-        shown.push_str(&token.to_string());
+        shown.push_str(&print_token(&token));
     }
     shown
 }

@@ -9,6 +9,7 @@ use datafusion::sql::sqlparser::ast::{
     Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, Subscript, TableFactor, VisitorMut,
 };
 use engine::ast::{Tree, visit_mut};
+use engine::syntax::print;
 use proto::{Error, Result};
 use std::ops::ControlFlow;
 
@@ -71,7 +72,7 @@ impl Speller<'_> {
         else {
             return Ok(None);
         };
-        let rest = list.args[1..].iter().map(|arg| format!(", {arg}")).collect::<String>();
+        let rest = list.args[1..].iter().map(|arg| format!(", {}", print(arg))).collect::<String>();
         let items = record.fields.iter().map(|field| format!("{} AS {}", record.field(field), quoted(field)));
         let items = items.collect::<Vec<_>>().join(", ");
         let row = quoted("\u{2063}r");
@@ -108,7 +109,7 @@ impl Speller<'_> {
                     && fold(name) == ARGUMENTS
                     && let Some(AccessExpr::Subscript(Subscript::Index { index })) = access_chain.first_mut()
                 {
-                    *index = parsed_expr(&format!("({index}) + 1"))?;
+                    *index = parsed_expr(&format!("({}) + 1", print(index)))?;
                 }
             }
             Expr::Cast { expr: inner, .. } if self.whole(inner).is_some() => {

@@ -154,13 +154,10 @@ pub fn type_literal(expr: &mut Expr, target: &ColumnDef) -> Result<()> {
     let is_default = is_default(expr);
     let is_unknown = matches!(expr, Expr::Value(value) if matches!(value.value,
         Literal::SingleQuotedString(_) | Literal::EscapedStringLiteral(_) | Literal::DollarQuotedString(_) | Literal::Null));
-    let text = match (is_default, is_unknown) {
-        (true, _) => format!("({})", target.default.as_deref().unwrap_or("NULL")),
-        (_, true) => expr.to_string(),
-        _ => return Ok(()),
-    };
-    *expr = parsed_expr(&format!("CAST({text} AS {})", sql_type(&target.ty)))?;
-    Ok(())
+    if is_default {
+        *expr = parsed_expr(&format!("({})", target.default.as_deref().unwrap_or("NULL")))?;
+    }
+    if is_default || is_unknown { cast_cell(expr, target) } else { Ok(()) }
 }
 
 /// A cell among several rows of VALUES is brought to its column by itself: `(5), ('x' || 1)` have no type in common, and

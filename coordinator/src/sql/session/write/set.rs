@@ -10,6 +10,7 @@ use crate::sql::session::expression::calls_volatile;
 use datafusion::sql::sqlparser::ast::{
     Assignment, AssignmentTarget, Distinct, Expr, ObjectName, Query, Select, SetExpr, TableFactor,
 };
+use engine::syntax::print;
 use engine::{ColumnDef, PgType, TableDef};
 use proto::{Error, Result, SqlState};
 
@@ -87,7 +88,7 @@ fn spread(value: &Expr, wanted: usize) -> Result<Vec<Expr>> {
     let values = match value {
         Expr::Tuple(values) => values.clone(),
         Expr::Function(function) if function.name.to_string().eq_ignore_ascii_case("row") => {
-            let list = function.args.to_string();
+            let list = print(&function.args);
             match parsed_expr(&list)? {
                 Expr::Tuple(values) => values,
                 Expr::Nested(value) => vec![*value],
@@ -139,7 +140,7 @@ fn columns_of(query: &Query) -> Result<Vec<Expr>> {
     let mut query = query.clone();
     if picks && width > 1 {
         let last = (1..=width).map(|place| place.to_string()).collect::<Vec<_>>().join(", ");
-        let order = query.order_by.as_ref().map_or_else(|| "ORDER BY".to_owned(), |order| format!("{order},"));
+        let order = query.order_by.as_ref().map_or_else(|| "ORDER BY".to_owned(), |order| format!("{},", print(order)));
         query.order_by = parsed_query(&format!("SELECT 1 {order} {last}"))?.order_by;
     }
     let names = (0..width).map(|place| format!("c{place}")).collect::<Vec<_>>();

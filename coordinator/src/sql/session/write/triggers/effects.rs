@@ -14,6 +14,7 @@ use arrow::array::{Array, AsArray, RecordBatch};
 use datafusion::sql::sqlparser::ast::{Expr, Value, VisitorMut};
 use engine::TableDef;
 use engine::ast::visit_mut;
+use engine::syntax::print;
 use proto::{Error, Result, SqlState};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -128,7 +129,7 @@ impl Effects {
         spell_out(&mut expr, &records(table))?;
         match visit_mut(&mut expr, &mut Fields { effects: self, table, event, is_condition: false }) {
             ControlFlow::Break(error) => Err(error),
-            ControlFlow::Continue(()) => Ok(expr.to_string()),
+            ControlFlow::Continue(()) => Ok(print(&expr)),
         }
     }
 }
