@@ -41,3 +41,4 @@ pub(crate) use label::{AggregateLabel, HypertableLabel};
 pub(crate) use listing::listed;
 pub(crate) use new_table::NewHypertable;
 pub(crate) use options::{OptionKey, TimescaleOptions};
+pub use signature::{Function, Param, functions};

@@ -1,0 +1,72 @@
+//! The `sql` blocks of a page run in order, in one session of a fresh server. Each statement must succeed, unless the `output`
+//! block that follows shows its error.
+
+use super::output;
+use super::page::{Block, Page};
+use super::script::{Statement, statements};
+use crate::cluster::{Cluster, Session, Shape, error_of};
+use bytes::Bytes;
+use futures::SinkExt;
+use std::pin::pin;
+
+const REFERENCE: &str = "docs/reference/";
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_examples_of_the_guides_print_what_is_shown() {
+    run_pages(|page| !page.path.starts_with(REFERENCE)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_examples_of_the_reference_print_what_is_shown() {
+    run_pages(|page| page.path.starts_with(REFERENCE)).await;
+}
+
+async fn run_pages(is_wanted: fn(&Page) -> bool) {
+    let filter = std::env::var("SERIATIM_PAGE").unwrap_or_default();
+    let mut failures = Vec::<String>::new();
+    for page in Page::all() {
+        if is_wanted(&page) && page.path.contains(&filter) && page.blocks().iter().any(is_example) {
+            let cluster = Cluster::start(Shape::Embedded).await;
+            let session = cluster.connect().await;
+            failures.extend(run_page(&session, &page).await);
+        }
+    }
+    assert!(failures.is_empty(), "\n{}", failures.join("\n\n"));
+}
+
+fn is_example(block: &Block) -> bool {
+    block.info == "sql"
+}
+
+/// Returns a report for each example that does not print what the page shows.
+pub async fn run_page(session: &Session, page: &Page) -> Vec<String> {
+    let (blocks, mut failures) = (page.blocks(), Vec::new());
+    for (index, block) in blocks.iter().enumerate().filter(|(_, block)| is_example(block)) {
+        let mut printed = String::new();
+        for statement in statements(&block.body) {
+            match run(session, statement).await {
+                Ok(text) => printed.push_str(&text),
+                Err(error) => printed.push_str(&format!("ERROR:  {}\n", error_of(&error).message())),
+            }
+        }
+        let shown = blocks.get(index + 1).filter(|next| next.info == "output" && next.is_adjacent);
+        let expected = shown.map_or("...", |shown| shown.body.as_str());
+        if !output::agrees(expected, &printed) {
+            let place = format!("{}:{}", page.path, block.line);
+            failures.push(format!("{place}\n{}\n-- The page shows:\n{expected}\n-- It prints:\n{printed}", block.body));
+        }
+    }
+    failures
+}
+
+async fn run(session: &Session, statement: Statement) -> Result<String, tokio_postgres::Error> {
+    let Some(input) = statement.input else {
+        let messages = session.client.simple_query(&statement.sql).await?;
+        return Ok(output::printed(&messages));
+    };
+    let sink = session.client.copy_in::<_, Bytes>(statement.sql.as_str()).await?;
+    let mut sink = pin!(sink);
+    sink.send(Bytes::from(input)).await?;
+    sink.finish().await?;
+    Ok(String::new())
+}
