@@ -56,6 +56,7 @@ mod killpoints;
 mod lifecycle;
 mod link;
 mod locks;
+mod long_statements;
 mod mixed_load;
 mod overload;
 mod pgbench;

@@ -36,6 +36,7 @@ mod dependencies;
 mod direct;
 mod engine;
 mod exchange;
+mod expansion;
 mod explain;
 mod inner_plan;
 mod join;

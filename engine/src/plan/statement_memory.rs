@@ -1,14 +1,13 @@
 //! The memory of long statements: their syntax trees and their plans. Neither asks before it allocates, so each is estimated
 //! and reserved first. It is a budget of its own, so that long statements and running queries cannot starve each other.
 
-use crate::ast::visit_expressions;
 use crate::plan::engine::Memory;
+use crate::plan::expansion::expressions_count;
 use arrow::array::Array;
 use datafusion::common::ScalarValue;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool};
-use datafusion::sql::sqlparser::ast::{Expr, Statement};
+use datafusion::sql::sqlparser::ast::Statement;
 use proto::{Error, Result, SqlState};
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// With less, a list of 100,000 items would be refused.
@@ -48,12 +47,7 @@ impl StatementMemory {
     /// # Errors
     /// As `reserve`.
     pub fn for_plan(&self, statement: &Statement) -> Result<Option<Arc<Memory>>> {
-        let mut count = 0;
-        let _ = visit_expressions(statement, |expr| {
-            count += 1 + spelled_elements(expr);
-            ControlFlow::<()>::Continue(())
-        });
-        self.counted(count * EXPRESSION_BYTES)
+        self.counted(expressions_count(statement).saturating_mul(EXPRESSION_BYTES))
     }
 
     /// # Errors
@@ -66,15 +60,4 @@ impl StatementMemory {
     fn counted(&self, bytes: usize) -> Result<Option<Arc<Memory>>> {
         (bytes >= COUNTED_BYTES_MIN).then(|| self.reserve(bytes).map(Arc::new)).transpose()
     }
-}
-
-/// Each element of the text in `x = ANY ('{1,2}')` becomes an expression.
-fn spelled_elements(expr: &Expr) -> usize {
-    let (Expr::AnyOp { right, .. } | Expr::AllOp { right, .. }) = expr else { return 0 };
-    let mut array = right.as_ref();
-    while let Expr::Nested(inner) | Expr::Cast { expr: inner, .. } = array {
-        array = inner;
-    }
-    let Expr::Value(value) = array else { return 0 };
-    value.value.clone().into_string().map_or(0, |text| text.matches(',').count())
 }

@@ -1,0 +1,88 @@
+//! Statements that are long, or that grow while they are planned: each is answered, refused or stopped, and the server lives.
+
+use crate::cluster::{Cluster, Session, Shape};
+
+fn list(count: usize, item: impl Fn(usize) -> String) -> String {
+    (0..count).map(item).collect::<Vec<_>>().join(",")
+}
+
+async fn table(cluster: &Cluster) -> Session {
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE t (time integer NOT NULL, a integer, s text, n numeric(8,2))").await;
+    session.run("SELECT create_distributed_hypertable('t', 'time', 'a', chunk_time_interval => 1000)").await;
+    session.run("INSERT INTO t SELECT g, g, 'k' || g, g FROM generate_series(0, 2999) g").await;
+    session.run("INSERT INTO t VALUES (0, NULL, NULL, NULL)").await;
+    session
+}
+
+/// The danger: a list that stays a list is compared with itself, item by item, for minutes.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn long_lists_become_sets_and_match_what_short_ones_match() {
+    let cluster = Cluster::start(Shape::Processes).await;
+    let session = table(&cluster).await;
+    // Every third of the 3,000 rows.
+    let thirds = list(5000, |at| (3 * at).to_string());
+    let plan = session.lines(&format!("EXPLAIN SELECT * FROM t WHERE a IN ({thirds})")).await.join("\n");
+    assert!(plan.contains("in_set_of_5000"), "{}", &plan[..plan.len().min(500)]);
+    let cases = [
+        (format!("a IN ({thirds})"), 1000),
+        (format!("a NOT IN ({thirds})"), 2000),
+        (format!("a NOT IN ({thirds}, NULL)"), 0),
+        (format!("(a IN ({thirds}, NULL)) IS NULL"), 2001),
+        (format!("n IN ({thirds}, 1.001)"), 1000),
+        (format!("a = ANY ('{{{thirds}}}')"), 1000),
+        (format!("a <> ALL ('{{{thirds}}}'::bigint[])"), 2000),
+        (format!("a IN ({thirds}) AND a IN ({})", list(5000, |at| (2 * at).to_string())), 500),
+        (format!("s IN ({})", list(5000, |at| format!("'k{}'", 3 * at))), 1000),
+    ];
+    for (condition, count) in cases {
+        let sql = format!("SELECT count(*) FROM t WHERE {condition}");
+        assert_eq!(session.number(&sql).await, count, "{}", &condition[..30]);
+    }
+    let prepared = session.client.prepare("SELECT count(*) FROM t WHERE a = ANY ($1)").await.unwrap();
+    // A plan that is used again must not keep the first array.
+    for step in [3, 2, 5, 3, 10] {
+        let values = (0..5000).map(|at| step * at).collect::<Vec<i32>>();
+        let row = session.client.query_one(&prepared, &[&values]).await.unwrap();
+        assert_eq!(row.get::<_, i64>(0), i64::from(3000 / step));
+    }
+    let first_chunks = list(600, |at| at.to_string());
+    let plan = session.lines(&format!("EXPLAIN ANALYZE SELECT * FROM t WHERE time IN ({first_chunks})")).await;
+    assert!(plan.iter().any(|line| line.contains("Chunks excluded during planning: 4")), "{plan:#?}");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn statements_that_would_take_all_memory_are_refused() {
+    let cluster = Cluster::start_with(Shape::Embedded, &["--query-memory-mib", "64"]).await;
+    let session = table(&cluster).await;
+    let doubled = list(30, |at| format!("w{} AS (SELECT a FROM w{at} UNION ALL SELECT a FROM w{at})", at + 1));
+    let cases = [
+        (format!("SELECT 1 FROM t WHERE a IN ({})", list(1_000_000, |_| "1".to_owned())), "53200"),
+        (format!("INSERT INTO t VALUES {}", list(400_000, |_| "(1,1)".to_owned())), "53200"),
+        ("SELECT 1 FROM t WHERE a = ANY ('{".to_owned() + &"1,".repeat(1_000_000) + "1}')", "53200"),
+        ("DO $$ BEGIN EXECUTE 'SELECT 1 IN (' || repeat('1,', 1000000) || '1)'; END $$".to_owned(), "53200"),
+        (format!("SELECT {}a{} FROM t", "(".repeat(30), " BETWEEN 1 AND 2)::integer".repeat(30)), "53200"),
+        (format!("SELECT {}n{} FROM t", "nullif(".repeat(30), ", 1.5)".repeat(30)), "53200"),
+        (format!("SELECT 1 FROM t GROUP BY CUBE ({})", list(30, |at| format!("a + {at}"))), "53200"),
+        (format!("WITH w0 AS (SELECT a FROM t), {doubled} SELECT * FROM w30"), "53200"),
+        (format!("SELECT {} FROM t", list(4000, |_| "a".to_owned())), "54011"),
+    ];
+    for (sql, code) in cases {
+        assert_eq!(session.error(&sql).await.code().code(), code, "{}", &sql[..50]);
+    }
+    assert!(cluster.peak_memory_mib() < 512, "{} MiB", cluster.peak_memory_mib());
+    // Nothing stays reserved: this takes most of the budget.
+    session.run(&format!("INSERT INTO t VALUES {}", list(250_000, |_| "(1,1)".to_owned()))).await;
+}
+
+/// Planning this to its end takes many minutes, which is longer than a test may take.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_timeout_stops_planning() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = table(&cluster).await;
+    session.run("SET statement_timeout = '200ms'").await;
+    let sql = format!("EXPLAIN SELECT 1 FROM {}", list(3000, |at| format!("t t{at}")));
+    assert_eq!(session.error(&sql).await.message(), "canceling statement due to statement timeout");
+    session.run("RESET statement_timeout").await;
+    assert_eq!(session.number("SELECT count(*) FROM t").await, 3001);
+}
