@@ -2,6 +2,7 @@
 
 use super::explain::ExplainPlan;
 use super::locking::LockingPlan;
+use super::notifications::ChannelCommand;
 use super::parse::{Command, Parsed, deferrable};
 use super::query::QueryPlan;
 use super::shape::{Shape, SharedPlan};
@@ -77,6 +78,22 @@ pub(super) fn leaves_failed_block(command: &Command) -> bool {
     matches!(command, Command::Sql(Statement::Commit { .. } | Statement::Rollback { .. }))
 }
 
+/// The action of a statement that changes what the session keeps. Another role's code must not do that.
+fn changes_session(command: &Command) -> Option<&'static str> {
+    Some(match command {
+        Command::Sql(Statement::Prepare { .. }) => "execute PREPARE",
+        Command::Sql(Statement::Deallocate { .. }) => "execute DEALLOCATE",
+        Command::Sql(Statement::Discard { .. }) => "execute DISCARD",
+        Command::Sql(Statement::Close { .. }) => "execute CLOSE",
+        Command::Sql(Statement::Declare { stmts }) if stmts.iter().any(|cursor| cursor.hold == Some(true)) => {
+            "create a cursor WITH HOLD"
+        }
+        Command::Channel(ChannelCommand::Listen(_)) => "execute LISTEN",
+        Command::Channel(ChannelCommand::Unlisten(_)) => "execute UNLISTEN",
+        _ => return None,
+    })
+}
+
 pub(super) async fn prepare(session: &mut Session, parsed: &Parsed, declared: &[Option<PgType>]) -> Result<Typed> {
     let through = write::through_view(session, parsed).await?;
     let parsed = through.as_deref().unwrap_or(parsed);
@@ -127,6 +144,9 @@ pub(super) async fn execute(
     prepared: &Prepared,
     params: Vec<ScalarValue>,
 ) -> Result<Outcome> {
+    if let Some(action) = changes_session(&parsed.command) {
+        session.check_unrestricted(action)?;
+    }
     let through = match plan {
         None | Some(Plan::Write(_) | Plan::Utility) => write::through_view(session, parsed).await?,
         _ => None,

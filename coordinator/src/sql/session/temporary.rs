@@ -73,6 +73,7 @@ impl Session {
 
 /// The session's schema, made if there is none yet.
 pub(super) async fn schema(session: &mut Session) -> Result<String> {
+    session.check_unrestricted("create temporary objects")?;
     let name = format!("{PREFIX}{}", session.presence.pid());
     let catalog = session.catalog().await;
     let database = session.database.clone();

@@ -19,10 +19,12 @@ pub struct Caller {
 pub struct Invoker {
     variables: Variables,
     was_definer: bool,
+    was_restricted: bool,
 }
 
 impl Session {
-    /// Makes `owner` the current role until [`Session::leave_owner`]. Code that runs meanwhile cannot switch roles.
+    /// Makes `owner` the current role until [`Session::leave_owner`]. Code that runs meanwhile cannot switch roles or
+    /// leave anything in the session: it is a security-restricted operation, as PostgreSQL calls it.
     /// Returns `None` when `owner` is the current role already.
     ///
     /// # Errors
@@ -32,19 +34,34 @@ impl Session {
             return Ok(None);
         }
         let catalog = self.catalog().await;
-        let invoker = Invoker { variables: self.variables.clone(), was_definer: self.functions.is_definer };
+        let (was_definer, was_restricted) = (self.functions.is_definer, self.functions.is_restricted);
+        let invoker = Invoker { variables: self.variables.clone(), was_definer, was_restricted };
         self.variables.set("role", owner)?;
         self.note_superuser(&catalog);
         self.functions.is_definer = true;
+        self.functions.is_restricted = true;
         Ok(Some(invoker))
     }
 
     /// Also undoes every setting that the owner's code changed: its `search_path` must not outlive it.
     pub(in crate::sql::session) fn leave_owner(&mut self, invoker: Option<Invoker>) {
-        if let Some(Invoker { variables, was_definer }) = invoker {
+        if let Some(Invoker { variables, was_definer, was_restricted }) = invoker {
             self.variables = variables;
             self.functions.is_definer = was_definer;
+            self.functions.is_restricted = was_restricted;
         }
+    }
+
+    /// `action` completes "cannot …".
+    ///
+    /// # Errors
+    /// `42501` between [`Session::enter_owner`] and [`Session::leave_owner`].
+    pub(in crate::sql::session) fn check_unrestricted(&self, action: &str) -> Result<()> {
+        if !self.functions.is_restricted {
+            return Ok(());
+        }
+        let text = format!("cannot {action} within security-restricted operation");
+        Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text))
     }
 
     /// # Errors

@@ -51,6 +51,8 @@ pub(super) struct Queries {
     depth: usize,
     /// One of them runs as its owner.
     is_definer: bool,
+    /// A job or a refresh of another role is running.
+    is_restricted: bool,
     /// Tables for which a trigger runs behind rows of its statement that are not stored yet. In PostgreSQL it would see them.
     pub unstored: Vec<TableId>,
 }
@@ -60,7 +62,7 @@ impl Queries {
     pub fn begin(&mut self) {
         self.wanted.clear();
         self.unstored.clear();
-        (self.depth, self.is_definer) = (0, false);
+        (self.depth, self.is_definer, self.is_restricted) = (0, false, false);
     }
 }
 
