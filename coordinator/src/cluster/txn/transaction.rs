@@ -63,6 +63,8 @@ pub struct Transaction {
     pub(super) turns: Vec<RowTurn>,
     /// It need not be durable when `commit` returns.
     pub(super) asynchronous: bool,
+    /// It has a client's writes, which must not commit during a restore. The cluster's own upkeep may.
+    pub(super) is_client_write: bool,
     /// What it has read; `None` when that may change before it commits.
     pub(super) reads: Option<Arc<Reads>>,
     /// Under which it happens once, however often it is tried.
@@ -110,6 +112,7 @@ impl Transaction {
             staging: Staging::new(id, waiter),
             turns: Vec::new(),
             asynchronous: false,
+            is_client_write: false,
             reads: None,
             key: None,
             ended: false,
@@ -121,6 +124,11 @@ impl Transaction {
     /// From now on it is SERIALIZABLE: what it reads is to be noted here, and must be unchanged when it commits.
     pub fn reads(&mut self) -> Arc<Reads> {
         Arc::clone(self.reads.get_or_insert_default())
+    }
+
+    /// Its commit then fails with `55000` during a restore, because running the restore again would undo it.
+    pub fn set_client_write(&mut self) {
+        self.is_client_write = true;
     }
 
     pub fn id(&self) -> TxnId {
@@ -391,6 +399,7 @@ impl Drop for Transaction {
             staging,
             turns: Vec::new(),
             asynchronous: false,
+            is_client_write: false,
             reads: None,
             key: None,
             ended: false,

@@ -49,10 +49,6 @@ impl Session {
 
     /// What must be done, or can still fail, before the rows are committed.
     async fn settle(&mut self) -> Result<()> {
-        if self.wrote.load(Ordering::Relaxed) {
-            // A restore may have begun since the transaction wrote.
-            self.front.cluster.catalog().check_not_restoring()?;
-        }
         temporary::settle(self).await?;
         Box::pin(write::settle(self, true)).await?;
         self.subscription.check_room()?;
@@ -66,6 +62,9 @@ impl Session {
                 let mut transaction = transaction.into_inner();
                 if self.variables.commits_asynchronously() {
                     transaction.set_asynchronous();
+                }
+                if wrote {
+                    transaction.set_client_write();
                 }
                 self.commit_rows(transaction, wrote).await?;
             }

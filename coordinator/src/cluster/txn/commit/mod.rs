@@ -433,6 +433,9 @@ impl Cluster {
 
     fn check_commit(&self, tip: &Machine, txn: &Transaction) -> Result<()> {
         self.check()?;
+        if txn.is_client_write {
+            tip.catalog.check_not_restoring()?;
+        }
         let claims = Claims { touched: &txn.touched, private: &txn.private, keys: &txn.keys };
         claims.check(&tip.catalog, &self.new_chunks)?;
         self.change_maps.read().check_archived(txn)?;
