@@ -5,6 +5,9 @@ use anyhow::Context;
 use std::path::PathBuf;
 use tokio_postgres::Client;
 
+/// Start-up options of the sessions that back up, restore and import. They are idle while files are read and written.
+pub const NO_IDLE_TIMEOUTS: &str = "-c idle_session_timeout=0 -c idle_in_transaction_session_timeout=0";
+
 /// How a client comes in.
 #[derive(clap::Args)]
 pub struct Login {

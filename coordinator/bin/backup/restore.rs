@@ -43,11 +43,9 @@ pub async fn run(args: Restore) -> anyhow::Result<()> {
     }
     let scratch = Scratch::new()?;
 
-    let client = args.login.connect(&args.login.config("seriatim restore")?).await?;
-    client
-        .batch_execute("SET statement_timeout = 0; SET synchronous_commit = on; SET idle_session_timeout = 0")
-        .await?;
-    client.batch_execute("SET idle_in_transaction_session_timeout = 0").await?;
+    let client =
+        args.login.connect(args.login.config("seriatim restore")?.options(crate::client::NO_IDLE_TIMEOUTS)).await?;
+    client.batch_execute("SET statement_timeout = 0; SET synchronous_commit = on").await?;
     send(&client, "RESTORE CATALOG", manifest.catalog.clone().into()).await?;
     let (mut rows, mut skipped, chunks) = (0, 0, manifest.layers.len());
     for (done, chunk) in catalog.all_chunks().enumerate() {

@@ -29,11 +29,10 @@ pub async fn run(args: Backup) -> anyhow::Result<()> {
     if args.verify {
         return verify::run(&args.repository).await;
     }
-    let client = args.login.connect(&args.login.config("seriatim backup")?).await?;
+    let client =
+        args.login.connect(args.login.config("seriatim backup")?.options(crate::client::NO_IDLE_TIMEOUTS)).await?;
     let time = args.as_of.replace('\'', "''");
-    client
-        .batch_execute("SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET TIME ZONE 'UTC'")
-        .await?;
+    client.batch_execute("SET statement_timeout = 0; SET TIME ZONE 'UTC'").await?;
     client.batch_execute(&format!("BEGIN AS OF SYSTEM TIME '{time}'")).await?;
     let catalog = String::from_utf8(client.copy_out("BACKUP CATALOG").await?.try_collect::<Vec<_>>().await?.concat())?;
     let manifest = Manifest { catalog, layers: BTreeMap::new(), digests: BTreeMap::new() };

@@ -42,7 +42,7 @@ pub fn quoted(name: &str) -> String {
 /// When there is no server, or it does not let one in.
 pub async fn connect(login: &Login, time_zone: &str) -> anyhow::Result<Client> {
     let mut config = login.config("seriatim import")?;
-    config.options(format!("-c TimeZone={}", time_zone.replace(' ', "\\ ")));
+    config.options(format!("{} -c TimeZone={}", crate::client::NO_IDLE_TIMEOUTS, time_zone.replace(' ', "\\ ")));
     login.connect(&config).await
 }
 

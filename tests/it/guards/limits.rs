@@ -49,3 +49,18 @@ async fn idle_sessions_are_shown_and_ended() {
     }
     other.run("INSERT INTO t VALUES (1)").await;
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn idle_timeouts_do_not_end_a_backup_or_an_import() {
+    let (dir, cluster) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE t AS SELECT 1 AS n; CREATE ROLE tool LOGIN SUPERUSER").await;
+    session.run("ALTER ROLE tool SET idle_session_timeout = 1").await;
+    session.run("ALTER ROLE tool SET idle_in_transaction_session_timeout = 1").await;
+    let (file, place) = (dir.path().join("t.csv"), dir.path().join("backup"));
+    std::fs::write(&file, "n\n2\n3\n").unwrap();
+    let tool = [("PGUSER", "tool"), ("PGDATABASE", "postgres")];
+    crate::backup::run(&cluster, &tool, &["import", file.to_str().unwrap(), "--table", "t"]).unwrap();
+    crate::backup::run(&cluster, &tool, &["backup", place.to_str().unwrap()]).unwrap();
+    assert_eq!(session.value("SELECT sum(n) FROM t").await, "6");
+}

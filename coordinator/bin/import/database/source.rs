@@ -7,10 +7,12 @@ use std::path::Path;
 use tokio_postgres::config::{Host, SslMode as Asked};
 use tokio_postgres::{Client, Config, Row};
 
-/// Texts as the server reads them back, and an error in the place of rows that a policy would hide.
+/// Texts as the server reads them back, and an error in the place of rows that a policy would hide. Older sources lack the
+/// last two timeouts.
 const SETTINGS: &str = "SET TimeZone = 'UTC'; SET DateStyle = 'ISO'; SET IntervalStyle = 'postgres'; SET extra_float_digits = 3; \
     SET bytea_output = 'hex'; SET lc_monetary = 'C'; SET standard_conforming_strings = on; SET row_security = off; \
-    SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET jit = off; SET search_path = pg_catalog";
+    SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET jit = off; SET search_path = pg_catalog; \
+    SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('idle_session_timeout', 'transaction_timeout')";
 
 /// Names in `public`, and those of extensions wherever they are, are written without their schema.
 const FACTS: &str = "SELECT current_database()::text, current_setting('server_version'), \
