@@ -23,6 +23,9 @@ const HOSTS_INTERVAL: Duration = Duration::from_secs(60);
 
 const ACCESS_FILE: &str = "pg_hba.conf";
 
+/// Debian's package writes `ssl = on` with this self-signed certificate into every `postgresql.conf`.
+const PLACEHOLDER_CERTIFICATE: &str = "/etc/ssl/certs/ssl-cert-snakeoil.pem";
+
 /// Where the files are, and what holds without them.
 pub struct Files {
     pub data_dir: PathBuf,
@@ -51,6 +54,11 @@ impl Files {
         let value = |name: &str| postgres_conf::value(settings, name);
         let Some(tls) = &self.tls else {
             return match value("ssl").is_some_and(|ssl| Variables::boolean(ssl) != Some(false)) {
+                // No operator has asked for it, and rules and clients that require TLS still refuse to do without.
+                true if value("ssl_cert_file") == Some(PLACEHOLDER_CERTIFICATE) => {
+                    warn!("connections are not encrypted: Debian's placeholder certificate is not used");
+                    Ok(())
+                }
                 true => Err("postgresql.conf has ssl = on, but the server has no certificate: \
                              start it with --tls, or with --ssl-cert-file and --ssl-key-file"
                     .to_owned()),

@@ -20,9 +20,14 @@ pub struct Setting {
 /// All there are, each with its file and line.
 pub fn read(data_dir: &Path) -> Result<Vec<Setting>, Vec<String>> {
     let path = data_dir.join(FILE);
-    let (mut settings, mut errors) = (Vec::new(), Vec::new());
+    let (mut settings, mut errors, mut missing) = (Vec::new(), Vec::new(), Vec::new());
     if path.symlink_metadata().is_ok() {
-        read_file(&path, 0, &mut settings, &mut errors);
+        read_file(&path, 0, &mut settings, &mut errors, &mut missing);
+    }
+    // A missing folder may have said where the access rules are. Debian's file says that itself, and includes an empty folder.
+    match value(&settings, "hba_file") {
+        Some(_) => missing.iter().for_each(|folder| tracing::warn!("{folder}")),
+        None => errors.append(&mut missing),
     }
     if errors.is_empty() { Ok(settings) } else { Err(errors) }
 }
@@ -33,7 +38,14 @@ pub fn value<'a>(settings: &'a [Setting], name: &str) -> Option<&'a str> {
     (!last.value.is_empty()).then_some(last.value.as_str())
 }
 
-fn read_file(path: &Path, depth: usize, settings: &mut Vec<Setting>, errors: &mut Vec<String>) {
+/// `missing` takes the errors about included folders that do not exist.
+fn read_file(
+    path: &Path,
+    depth: usize,
+    settings: &mut Vec<Setting>,
+    errors: &mut Vec<String>,
+    missing: &mut Vec<String>,
+) {
     let name = path.display();
     if depth > DEPTH_MAX {
         errors.push(format!("could not open configuration file \"{name}\": maximum nesting depth exceeded"));
@@ -60,15 +72,18 @@ fn read_file(path: &Path, depth: usize, settings: &mut Vec<Setting>, errors: &mu
             if other.is_absolute() { other } else { path.parent().unwrap_or(Path::new(".")).join(other) }
         };
         match setting.name.as_str() {
-            "include" => read_file(&other(), depth + 1, settings, errors),
+            "include" => read_file(&other(), depth + 1, settings, errors, missing),
             "include_if_exists" if !other().exists() => {}
-            "include_if_exists" => read_file(&other(), depth + 1, settings, errors),
+            "include_if_exists" => read_file(&other(), depth + 1, settings, errors, missing),
             "include_dir" => {
                 let mut files = match std::fs::read_dir(other()) {
                     Ok(files) => files.flatten().collect::<Vec<_>>(),
                     Err(error) => {
-                        errors
-                            .push(format!("could not open configuration directory \"{}\": {error}", other().display()));
+                        let text = format!("could not open configuration directory \"{}\": {error}", other().display());
+                        match error.kind() {
+                            std::io::ErrorKind::NotFound => missing.push(text),
+                            _ => errors.push(text),
+                        }
                         continue;
                     }
                 };
@@ -76,7 +91,7 @@ fn read_file(path: &Path, depth: usize, settings: &mut Vec<Setting>, errors: &mu
                 for file in files.into_iter().map(|file| file.path()) {
                     let hidden = file.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
                     if !hidden && file.extension().is_some_and(|extension| extension == "conf") {
-                        read_file(&file, depth + 1, settings, errors);
+                        read_file(&file, depth + 1, settings, errors, missing);
                     }
                 }
             }

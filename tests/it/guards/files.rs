@@ -27,3 +27,11 @@ fn access_rules_that_are_missing_open_nothing() {
     let other = run(&["sql", "--sql-addr", &sql.to_string(), "-U", "other", "-d", "postgres", "-c", "SELECT 1"]);
     assert!(String::from_utf8_lossy(&other.stderr).contains("no pg_hba.conf entry"), "{other:?}");
 }
+
+#[test]
+fn a_stock_configuration_starts_the_server() {
+    let mut secured = Secured::new();
+    write(&secured, "pg_hba.conf", "host all all 127.0.0.0/8 scram-sha-256\n");
+    write(&secured, "postgresql.conf", include_str!("stock.conf"));
+    secured.start("coordinator", "c", &[]).unwrap();
+}
