@@ -17,6 +17,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
+/// How a session wants a lost client to be noticed. `None` is the system's default.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TcpSettings {
+    pub keepalives_idle: Option<Duration>,
+    pub keepalives_interval: Option<Duration>,
+    pub keepalives_count: Option<u32>,
+    pub user_timeout: Option<Duration>,
+    /// `client_connection_check_interval`.
+    pub check_interval: Option<Duration>,
+}
+
 /// The parameters a client is told at connection and on every change, in PostgreSQL 15's spelling and order.
 pub const REPORTED_PARAMETERS: [&str; 13] = [
     "application_name",
@@ -178,6 +189,10 @@ pub trait Conversation: Send {
     /// How long the session may wait for the client's next statement, in its present [`TransactionStatus`].
     fn idle_timeout(&self) -> Option<Duration> {
         None
+    }
+
+    fn tcp_settings(&self) -> TcpSettings {
+        TcpSettings::default()
     }
 
     /// Fires when there is nothing left that the session could serve: this coordinator does not lead any more.

@@ -6,7 +6,7 @@
 
 use super::{
     BatchSink, Conversation, Frontdoor, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn,
-    OwnSettings, Prepared, Startup, Statement, Statements, TransactionStatus,
+    OwnSettings, Prepared, Startup, Statement, Statements, TcpSettings, TransactionStatus,
 };
 use arrow::array::{Array, AsArray, RecordBatch};
 use datafusion::scalar::ScalarValue;
@@ -139,6 +139,10 @@ impl Conversation for Checked {
 
     fn idle_timeout(&self) -> Option<Duration> {
         self.0.idle_timeout()
+    }
+
+    fn tcp_settings(&self) -> TcpSettings {
+        self.0.tcp_settings()
     }
 
     fn ended(&self) -> CancellationToken {

@@ -29,7 +29,8 @@ pub mod tokens;
 pub use cancel::Cancels;
 pub use configuration::{Configuration, ConfigurationFiles, Configured};
 pub use conversation::{
-    Authentication, Conversation, Frontdoor, Gathered, OwnSettings, REPORTED_PARAMETERS, Startup, TransactionStatus,
+    Authentication, Conversation, Frontdoor, Gathered, OwnSettings, REPORTED_PARAMETERS, Startup, TcpSettings,
+    TransactionStatus,
 };
 pub use copy_files::{CopyFiles, FileContent};
 pub use notice::{Notice, Severity};

@@ -52,3 +52,15 @@ async fn set_config_beside_a_table_is_refused_by_name() {
         assert!(error.message().contains("set_config in a statement that uses tables"), "{sql}");
     }
 }
+
+/// Linux takes at most 127 probes, so its refusal shows that the setting reaches the socket.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn keepalive_settings_reach_the_socket() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("SET tcp_keepalives_idle = '1min'; SET tcp_keepalives_count = 3; SET tcp_user_timeout = '30s'").await;
+    assert!(session.take_notices().is_empty());
+    session.run("SET tcp_keepalives_count = 1000").await;
+    let notices = session.take_notices();
+    assert!(notices.len() == 1 && notices[0].message().contains("the system refuses"), "{notices:?}");
+}

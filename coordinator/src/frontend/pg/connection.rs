@@ -17,7 +17,9 @@ use super::report::{Gravity, error_response, notice_response, ready_for_query, r
 use super::rows::{Format, Progress, RowSource};
 use super::wire::{Inlet, Outlet};
 use crate::service::cancel::Running;
-use crate::service::{Conversation, Inbox, Notification, Outcome, Prepared, Statement, TransactionStatus};
+use crate::service::{
+    Conversation, Inbox, Notice, Notification, Outcome, Prepared, Statement, TcpSettings, TransactionStatus,
+};
 use datafusion::scalar::ScalarValue;
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, NotificationResponse};
 use pgwire::messages::startup::ParameterStatus;
@@ -37,6 +39,8 @@ pub(super) struct Connection {
     inbox: Arc<Inbox>,
     /// The status in the last ReadyForQuery, as long as nothing has been asked since.
     rests: Option<TransactionStatus>,
+    /// The settings that the socket was last given.
+    tcp_settings: TcpSettings,
     running: Arc<Running>,
     message_bytes_max: usize,
     pub(super) unnamed: Option<Prepared>,
@@ -72,6 +76,7 @@ impl Connection {
             cancel: CancellationToken::new(),
             inbox,
             rests: None,
+            tcp_settings: TcpSettings::default(),
             running,
             message_bytes_max,
             unnamed: None,
@@ -284,6 +289,7 @@ impl Connection {
         if self.conversation.era() != era {
             self.close_dead_portals();
         }
+        self.follow_tcp_settings()?;
         self.feed_notices()?;
         Ok(outcome)
     }
@@ -350,7 +356,23 @@ impl Connection {
         self.portals.keep(|era| conversation.is_alive(era));
     }
 
+    /// Gives the socket the session's settings when they have changed, and warns the client if that fails.
+    fn follow_tcp_settings(&mut self) -> Result<(), Error> {
+        let settings = self.conversation.tcp_settings();
+        if std::mem::replace(&mut self.tcp_settings, settings) == settings {
+            return Ok(());
+        }
+        let message = match self.inlet.tcp.as_mut().map(|tcp| tcp.set(&settings)) {
+            Some(Ok(())) => return Ok(()),
+            Some(Err(error)) => format!("the system refuses a value of tcp_keepalives_* or tcp_user_timeout: {error}"),
+            None if settings == TcpSettings::default() => return Ok(()),
+            None => "TCP settings do not apply to a connection that another server passes on".to_owned(),
+        };
+        self.outlet.feed(&notice_response(&Notice::warning(SqlState::FEATURE_NOT_SUPPORTED, message)))
+    }
+
     async fn ready(&mut self) -> Result<(), End> {
+        self.follow_tcp_settings()?;
         self.feed_notices()?;
         for (name, value) in self.conversation.take_parameter_changes() {
             self.outlet.feed(&ParameterStatus::new(name, value))?;

@@ -28,6 +28,7 @@ mod report;
 mod rows;
 mod serve;
 mod startup;
+mod tcp;
 #[cfg(test)]
 pub(crate) mod tests;
 mod wire;

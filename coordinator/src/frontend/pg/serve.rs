@@ -6,6 +6,7 @@ use super::failure::End;
 use super::negotiation::{self, Met};
 use super::report::{Gravity, error_response};
 use super::startup::{self, Greeting, Opening};
+use super::tcp::Tcp;
 use super::wire::{Inlet, Outlet};
 use crate::frontend::Relay;
 use crate::service::cancel::{Cancels, Registration};
@@ -142,19 +143,20 @@ impl Server {
         if let Err(error) = socket.set_nodelay(true) {
             tracing::debug!(%peer, %error, "cannot set TCP_NODELAY");
         }
+        let tcp = Tcp::of(&socket).inspect_err(|error| tracing::warn!(%peer, %error, "cannot set TCP options")).ok();
         let Some(met) = self.meet(socket, &shutdown).await else { return };
         let (relay, socket, read) = match (&self.options.relay, met) {
             (Some(relay), Met::Postgres(socket, Ok(read))) => (relay, socket, Some(read)),
             (Some(relay), Met::Http2(socket)) => (relay, socket, None),
-            (_, met) => return self.answer(met, admission, shutdown).await,
+            (_, met) => return self.answer(met, tcp, admission, shutdown).await,
         };
         let protocol = if read.is_some() { ClientProtocol::Postgres } else { ClientProtocol::Flight };
         let tunnel = shutdown.run_until_cancelled(relay.tunnel(&socket.origin(), protocol)).await;
         let Some((tunnel, leader)) = tunnel.flatten() else {
-            return self.answer(Met::new(socket, read), admission, shutdown).await;
+            return self.answer(Met::new(socket, read), tcp, admission, shutdown).await;
         };
         // The leader's limits hold for it from here on.
-        drop(admission);
+        drop((admission, tcp));
         tokio::select! {
             () = tunnel.carry(socket, read.as_deref().unwrap_or_default()) => {}
             () = relay.coordinator.succeeded(leader) => {}
@@ -179,19 +181,20 @@ impl Server {
             }
             (protocol, _) => {
                 let read = (protocol == ClientProtocol::Postgres).then(BytesMut::new);
-                self.answer(Met::new(client.socket, read), admission, shutdown).await;
+                self.answer(Met::new(client.socket, read), None, admission, shutdown).await;
             }
         }
     }
 
     /// Serves a client here, to its end. Its `admission` is given back when it has logged in.
-    async fn answer(&self, met: Met, admission: impl Send, shutdown: CancellationToken) {
+    async fn answer(&self, met: Met, tcp: Option<Tcp>, admission: impl Send, shutdown: CancellationToken) {
         let (socket, opened) = match met {
             Met::Postgres(socket, opened) => (socket, opened),
             Met::Http2(socket) => return self.give_to_flight(socket).await,
         };
         let origin = socket.origin();
         let (mut inlet, mut outlet, opened) = split(socket, opened);
+        inlet.tcp = tcp;
         if let Err(end) = opened {
             return say_goodbye(outlet, end).await;
         }

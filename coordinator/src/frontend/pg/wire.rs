@@ -8,6 +8,7 @@
 
 use super::decoder::{Frame, length_max};
 use super::failure::End;
+use super::tcp::Tcp;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use pgwire::messages::Message;
 use proto::{Error, SqlState};
@@ -30,12 +31,14 @@ pub(super) struct Inlet {
     input: BytesMut,
     /// Bytes of the current CopyData message not yet passed on.
     copy_left_bytes: usize,
+    /// `None` for a client whose connection another server passes on.
+    pub(super) tcp: Option<Tcp>,
 }
 
 impl Inlet {
     /// Behind bytes that were read already.
     pub(super) fn new(socket: impl AsyncRead + Send + Unpin + 'static, input: BytesMut) -> Inlet {
-        Inlet { socket: Box::new(socket), input, copy_left_bytes: 0 }
+        Inlet { socket: Box::new(socket), input, copy_left_bytes: 0, tcp: None }
     }
 
     /// Whether a message of this kind has come behind the last one.
@@ -131,7 +134,9 @@ impl Inlet {
                 return end;
             }
         }
-        std::future::pending().await
+        let Some(tcp) = &self.tcp else { return std::future::pending().await };
+        tcp.closed().await;
+        End::Gone
     }
 }
 

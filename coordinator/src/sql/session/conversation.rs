@@ -9,7 +9,7 @@ use super::shape::{self, SharedPlan, Sighting};
 use super::{Session, copy, parse, schemas, temporary, write};
 use crate::service::{
     BatchSink, Conversation, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings,
-    Prepared, Statement, Statements, TransactionStatus,
+    Prepared, Statement, Statements, TcpSettings, TransactionStatus,
 };
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
@@ -311,6 +311,10 @@ impl Conversation for Session {
     fn time_context(&self) -> TimeContext {
         // SET let no zone in that cannot be read.
         self.times().unwrap_or(TimeContext::UTC)
+    }
+
+    fn tcp_settings(&self) -> TcpSettings {
+        self.variables.tcp_settings()
     }
 
     fn idle_timeout(&self) -> Option<Duration> {

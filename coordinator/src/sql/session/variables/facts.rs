@@ -1,6 +1,7 @@
 //! What follows from the settings and every statement asks for: worked out once for each change of them.
 
 use super::{IDEMPOTENCY_KEY, Variables};
+use crate::service::TcpSettings;
 use engine::types::{Styles, TimeContext, TimeZone};
 use proto::Result;
 use std::time::Duration;
@@ -13,6 +14,7 @@ pub(super) struct Facts {
     lock_timeout: Option<Duration>,
     idle_in_transaction_timeout: Option<Duration>,
     idle_timeout: Option<Duration>,
+    tcp: TcpSettings,
     commits_asynchronously: bool,
     has_key: bool,
 }
@@ -23,6 +25,8 @@ impl Facts {
             let millis = variables.raw(name).parse::<u64>().unwrap_or(0);
             (millis > 0).then(|| Duration::from_millis(millis))
         };
+        let positive = |name| variables.raw(name).parse::<u32>().ok().filter(|number| *number > 0);
+        let seconds = |name| positive(name).map(|number| Duration::from_secs(u64::from(number)));
         let mut styles = Styles::ISO;
         // What is kept was checked; a default that came another way leaves things as they are.
         let _ = styles.set_date(variables.raw("DateStyle"));
@@ -35,6 +39,13 @@ impl Facts {
             lock_timeout: limit("lock_timeout"),
             idle_in_transaction_timeout: limit("idle_in_transaction_session_timeout"),
             idle_timeout: limit("idle_session_timeout"),
+            tcp: TcpSettings {
+                keepalives_idle: seconds("tcp_keepalives_idle"),
+                keepalives_interval: seconds("tcp_keepalives_interval"),
+                keepalives_count: positive("tcp_keepalives_count"),
+                user_timeout: limit("tcp_user_timeout"),
+                check_interval: limit("client_connection_check_interval"),
+            },
             commits_asynchronously: variables.raw("synchronous_commit") == "off",
             has_key: !variables.raw(IDEMPOTENCY_KEY).is_empty(),
         }
@@ -72,6 +83,10 @@ impl Variables {
     pub fn idle_timeout(&self, in_transaction: bool) -> Option<Duration> {
         let facts = self.facts();
         if in_transaction { facts.idle_in_transaction_timeout } else { facts.idle_timeout }
+    }
+
+    pub fn tcp_settings(&self) -> TcpSettings {
+        self.facts().tcp
     }
 
     /// `synchronous_commit` is off.
