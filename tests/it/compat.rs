@@ -291,6 +291,29 @@ async fn a_backup_of_the_second_release_is_restored_and_takes_writes() {
     assert_eq!(backup::run(&cluster, &[], &["backup", place, "--verify"]).unwrap().matches(": ok").count(), 2);
 }
 
+/// The second release put the first pass of a repeated hour into the bucket of the second. The rows of 2023 are dropped, those
+/// of 2024 are not; `repeated_hour.sql` has the statements. Vienna's hours start with those of UTC, so each has two of the rows.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_aggregate_of_the_second_release_has_both_passes_of_a_repeated_hour() {
+    let cluster = Cluster::adopt(Shape::Embedded, unpack(SECOND_RELEASE, "repeated_hour"), &[], &[], PASSWORD).await;
+    let session = cluster.settled().await;
+    let expected = [
+        "2023-10-28 23:00:00+00|2|3",
+        "2023-10-29 00:00:00+00|2|12",
+        "2023-10-29 01:00:00+00|2|48",
+        "2023-10-29 02:00:00+00|2|192",
+        "2024-10-26 23:00:00+00|2|3",
+        "2024-10-27 00:00:00+00|2|12",
+        "2024-10-27 01:00:00+00|2|48",
+        "2024-10-27 02:00:00+00|2|192",
+    ];
+    let raw = "SELECT date_trunc('hour', time), count(*), sum(mm) FROM rain GROUP BY 1 ORDER BY 1";
+    assert_eq!(session.lines(raw).await, expected[4..]);
+    assert_eq!(session.lines("SELECT * FROM hourly ORDER BY 1").await, expected);
+    session.run("CALL refresh_continuous_aggregate('hourly', NULL, NULL)").await;
+    assert_eq!(session.lines("SELECT * FROM hourly ORDER BY 1").await, expected);
+}
+
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn backups_of_released_ones_are_restored() {
     for release in &RELEASES[FIRST_WITH_BACKUP..] {
