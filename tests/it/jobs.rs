@@ -31,3 +31,21 @@ async fn runs_that_a_failover_cuts_off_are_recorded_and_done_once() {
         ["1000|job crash detected, see server logs", "1001|job crash detected, see server logs", "1002|no luck"]
     );
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn retention_logs_each_chunk_that_it_drops() {
+    let mut cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run("CREATE TABLE t (time timestamptz NOT NULL); SELECT create_hypertable('t', 'time')").await;
+    session.run("INSERT INTO t VALUES ('2001-01-01'), ('2002-01-01'), ('2999-01-01')").await;
+    let chunks = session.lines("SELECT chunk_name FROM timescaledb_information.chunks ORDER BY range_start").await;
+    session.run("SELECT add_retention_policy('t', interval '1 year')").await;
+    until(&session, "SELECT count(*) FROM t", &["1"]).await;
+    // This commit returns only after that of the job has written its lines.
+    session.run("INSERT INTO t VALUES ('2999-01-01')").await;
+    let log = cluster.log(Member::Coordinator(0));
+    let dropped = log.lines().filter(|line| line.contains("dropped a chunk") && line.contains("job=1000"));
+    let dropped = dropped.collect::<Vec<_>>();
+    assert_eq!(dropped.len(), 2, "{log}");
+    assert!(chunks[..2].iter().all(|chunk| dropped.iter().any(|line| line.contains(chunk.as_str()))), "{log}");
+}
