@@ -59,6 +59,7 @@ mod locks;
 mod long_statements;
 mod mixed_load;
 mod overload;
+mod paused;
 mod pgbench;
 mod psql;
 mod readers;
