@@ -1,6 +1,7 @@
 //! Arrays with other elements: `array_remove`, `array_replace`, `array_fill`, `trim_array`, and what `SET a[1] = x` does.
 
 use super::arrays::{ARRAY_SUBSCRIPT, bounds, chosen, element, innermost, rows_of, same_list, with_nulls};
+use super::element_keys::keys;
 use super::output::too_long;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class, wider_integer};
@@ -62,14 +63,14 @@ fn replace_types(types: &[DataType]) -> Option<Overload> {
 fn remove(call: &Call) -> Result<ArrayRef> {
     let (lists, removed) = (call.array(0)?, call.array(1)?);
     let lists = lists.as_list::<i32>();
-    let [elements, removed] = rows_of([lists.values(), &removed])?;
+    let [elements, removed] = rows_of([&keys(lists.values(), &call.fields[0])?, &keys(&removed, &call.fields[0])?])?;
     chosen(lists, |row, places| places.filter(|place| elements.row(*place) != removed.row(row)).collect())
 }
 
 fn replace(call: &Call) -> Result<ArrayRef> {
     let (lists, from, to) = (call.array(0)?, call.array(1)?, call.array(2)?);
     let lists = lists.as_list::<i32>();
-    let [elements, replaced] = rows_of([lists.values(), &from])?;
+    let [elements, replaced] = rows_of([&keys(lists.values(), &call.fields[0])?, &keys(&from, &call.fields[0])?])?;
     // The new values lie behind the old ones.
     let old_count = lists.values().len();
     let both = concat(&[lists.values().as_ref(), to.as_ref()])?;

@@ -1,5 +1,8 @@
 //! `x op ANY (array)` and `x op ALL (array)`, with SQL's three values: an element that is NULL may be the one.
+//!
+//! Values that Arrow compares differently from PostgreSQL arrive here as keys (`semantics::comparison`).
 
+use super::canonical::canonical;
 use super::in_set::{LIST_ITEMS_MAX, in_set};
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class, wider_integer};
@@ -45,7 +48,7 @@ fn types(types: &[DataType]) -> Option<Overload> {
         (Class::Integer, Class::Integer) => wider_integer(value, element),
         (Class::Float, other) | (other, Class::Float) if number(other) => DataType::Float64,
         (Class::Numeric, Class::Integer) => value.clone(),
-        (Class::Interval | Class::List, _) => return None,
+        (Class::List, _) => return None,
         (_, Class::Unknown) => value.clone(),
         (Class::Unknown, _) => element.clone(),
         (a, b) if a == b || (number(a) && number(b)) => element.clone(),
@@ -101,7 +104,7 @@ fn compare(call: &Call, quantifier: Quantifier) -> Result<ArrayRef> {
         .collect::<Vec<_>>()
         .into();
     let elements = lists.values().slice(offsets[0] as usize, rows.len());
-    let compared = kernel(&take(&values, &rows, None)?, &elements)?;
+    let compared = kernel(&take(&canonical(&values), &rows, None)?, &canonical(&elements))?;
     let decisive = quantifier == Quantifier::Any;
     let result = |row: usize| {
         if lists.is_null(row) {

@@ -3,11 +3,12 @@
 
 use super::{
     arithmetic, array_block, array_edit, arrays, avg, bookend, bytes, cast, cast_array, clock, column_type,
-    date_arithmetic, date_makers, date_parts, date_trunc, degrees, encoding, enumeration, escapes, excluded, extremes,
-    first_of_group, floats, gapfill, histogram, identity, integers, interval_arithmetic, json, json_build, json_edit,
-    json_path, json_rows, lengthening, limited_time, math, money, narrowed, network, numeric, ordered_set, overlaps,
-    planned, quantified, raise_error, regexp, row_text, sequences, series, spread, string_agg, subquery, substring,
-    sum, text, time_bucket, time_with_zone, to_char, to_number, typed_text, undefined, uuid_v7, variadic,
+    date_arithmetic, date_makers, date_parts, date_trunc, degrees, element_keys, encoding, enumeration, escapes,
+    excluded, extremes, first_of_group, floats, gapfill, histogram, identity, integers, interval_arithmetic, json,
+    json_build, json_edit, json_path, json_rows, lengthening, limited_time, math, money, narrowed, network, numeric,
+    ordered_set, overlaps, planned, quantified, raise_error, regexp, row_text, sequences, series, spread, string_agg,
+    subquery, substring, sum, text, time_bucket, time_with_zone, to_char, to_number, typed_text, undefined, uuid_v7,
+    variadic,
 };
 use datafusion::execution::SessionStateDefaults;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -84,6 +85,7 @@ impl Registry {
             date_parts::functions(),
             date_trunc::functions(),
             degrees::functions(),
+            element_keys::functions(),
             encoding::functions(),
             escapes::functions(),
             enumeration::functions(),

@@ -8,7 +8,7 @@ use crate::PgType;
 use crate::functions::arrays::{ARRAY_SUBSCRIPT, innermost};
 use crate::functions::call;
 use crate::functions::scalar::raise;
-use crate::functions::types::{Class, class};
+use crate::functions::types::{Class, class, is_exact};
 use crate::types::PG_TYPE;
 use arrow::datatypes::DataType;
 use datafusion::common::metadata::FieldMetadata;
@@ -73,6 +73,26 @@ pub(super) fn concat(mut pair: Pair, schema: &DFSchema) -> Result<Planned> {
     };
     let joined = call(name, vec![left, right]);
     Ok(Planned::Expr(if left_dimensions.max(right_dimensions) > 1 { call("even_array", vec![joined]) } else { joined }))
+}
+
+/// Brings an array, which is the first argument, and the values after it to one element type.
+pub(super) fn with_common_element(args: &mut [Expr], schema: &DFSchema) {
+    let Some((array, values)) = args.split_first_mut() else { return };
+    let array_type = array.to_field(schema).ok().and_then(|(_, field)| PgType::from_field(&field));
+    let Some(PgType::Array(element)) = array_type else { return };
+    let element = element.without_modifiers();
+    let is_float = matches!(element, PgType::Float4 | PgType::Float8);
+    for value in values {
+        let is_exact_number = value.get_type(schema).is_ok_and(|ty| is_exact(&ty));
+        if (is_unknown(value) && element != PgType::Text) || (is_float && is_exact_number) {
+            *value = read_as(std::mem::take(value), &element);
+        }
+    }
+    let Ok(types) = args.iter().map(|arg| operand_type(arg, schema)).collect::<Result<Vec<_>>>() else { return };
+    let common = common_number(&types);
+    for (arg, ty) in args.iter_mut().zip(&types) {
+        *arg = with_elements(std::mem::take(arg), ty, common.as_ref());
+    }
 }
 
 /// The type that numbers of different types meet in as elements of one array; exact ones keep their places.

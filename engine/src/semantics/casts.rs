@@ -217,7 +217,7 @@ fn by_element(from: &DataType, to: &DataType) -> bool {
         (DataType::List(from), DataType::List(to)) => match (from.data_type(), to.data_type()) {
             (DataType::List(_), DataType::List(_)) => by_element(from.data_type(), to.data_type()),
             (DataType::List(_), _) | (_, DataType::List(_)) => true,
-            (from, to) if class(from) == class(to) => false,
+            (from, to) if class(from) == class(to) => from != to && (*from == NUMERIC || *to == NUMERIC),
             (from, to) => from != to && !from.is_null(),
         },
         _ => false,

@@ -7,11 +7,11 @@ use super::numerics::{comparable, constant_number, numeric_key};
 use super::operands::{Pair, Planned, is_unknown, operand_type, same_time_type};
 use crate::PgType;
 use crate::functions::arrays::{FLATTEN, innermost};
-use crate::functions::canonical::{CANONICAL, has_intervals};
+use crate::functions::canonical::CANONICAL;
+use crate::functions::element_keys::{JSONB_KEYS, NUMERIC_KEYS};
 use crate::functions::types::{Class, class};
 use crate::functions::{call, raise};
 use arrow::datatypes::DataType;
-use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::expr::{Cast, Placeholder};
 use datafusion::logical_expr::{Expr, ExprSchemable, Operator, lit};
@@ -88,11 +88,11 @@ pub(super) fn compare(mut pair: Pair, op: Operator, schema: &DFSchema) -> Result
     let pair = match pair.classes() {
         (Class::Unknown, Class::Unknown) => return Ok(Planned::AsBefore(pair)),
         (Class::Unknown, _) => {
-            let ty = pair.right_type.clone();
+            let ty = literal_type(&pair.right_type);
             pair.with_left(ty)
         }
         (_, Class::Unknown) => {
-            let ty = pair.left_type.clone();
+            let ty = literal_type(&pair.left_type);
             pair.with_right(ty)
         }
         _ => pair,
@@ -113,7 +113,7 @@ pub(super) fn compare(mut pair: Pair, op: Operator, schema: &DFSchema) -> Result
         {
             Pair { left: numeric_key(pair.left), right: numeric_key(pair.right), ..pair }.native(op)
         }
-        (Class::List, Class::List) if has_intervals(&pair.left_type) => in_canonical_form(pair).native(op),
+        (Class::List, Class::List) => by_element_keys(pair, schema).native(op),
         (left, right) if left == right => pair.native(op),
         (left, right) if number(left) && number(right) => pair.native(op),
         (left, right) if time(left) && time(right) => same_time_type(pair).native(op),
@@ -122,8 +122,48 @@ pub(super) fn compare(mut pair: Pair, op: Operator, schema: &DFSchema) -> Result
     })
 }
 
-fn in_canonical_form(pair: Pair) -> Pair {
-    Pair { left: call(CANONICAL, vec![pair.left]), right: call(CANONICAL, vec![pair.right]), ..pair }
+/// The type of an untyped literal beside a value of `ty`. An array of numerics is not rounded to the other array's scale.
+fn literal_type(ty: &DataType) -> DataType {
+    match (ty, PgType::from_arrow(ty)) {
+        (DataType::List(_), Some(array)) if matches!(array.innermost().0, PgType::Numeric(_)) => {
+            array.without_modifiers().arrow()
+        }
+        _ => ty.clone(),
+    }
+}
+
+fn type_of(expr: &Expr, schema: &DFSchema) -> Option<PgType> {
+    match is_unknown(expr) {
+        true => None,
+        false => expr.to_field(schema).ok().and_then(|(_, field)| PgType::from_field(&field)),
+    }
+}
+
+/// The function that gives comparable keys to two operands, each of which is an array or an element. `None` if Arrow compares
+/// their elements as PostgreSQL does.
+fn element_key(left: &Expr, right: &Expr, schema: &DFSchema) -> Option<&'static str> {
+    let (left, right) = (type_of(left, schema)?, type_of(right, schema)?);
+    let elements = [left.innermost().0, right.innermost().0];
+    match elements.map(|element| class(&element.arrow())) {
+        [Class::Text, Class::Text] if elements.contains(&&PgType::Jsonb) => Some(JSONB_KEYS),
+        [Class::Numeric, Class::Numeric | Class::Integer] | [Class::Integer, Class::Numeric] => Some(NUMERIC_KEYS),
+        [Class::Interval, Class::Interval] | [Class::Float, Class::Float] => Some(CANONICAL),
+        _ => None,
+    }
+}
+
+/// Replaces both operands by their keys, if they need keys.
+fn put_element_keys(left: &mut Expr, right: &mut Expr, schema: &DFSchema) {
+    if let Some(key) = element_key(left, right, schema) {
+        for operand in [left, right] {
+            *operand = call(key, vec![std::mem::take(operand)]);
+        }
+    }
+}
+
+fn by_element_keys(mut pair: Pair, schema: &DFSchema) -> Pair {
+    put_element_keys(&mut pair.left, &mut pair.right, schema);
+    pair
 }
 
 fn by_key(pair: Pair, key: Option<&str>, ty: &PgType, op: Operator) -> Planned {
@@ -183,18 +223,17 @@ pub(super) fn arrays(op: &BinaryOperator, pair: Pair, schema: &DFSchema) -> Resu
     let pair = Pair { left_type: operand_type(&left, schema)?, right_type: operand_type(&right, schema)?, left, right };
     let pair = match pair.classes() {
         (Class::List, Class::Unknown) => {
-            let ty = pair.left_type.clone();
+            let ty = literal_type(&pair.left_type);
             pair.with_right(ty)
         }
         (Class::Unknown, Class::List) => {
-            let ty = pair.right_type.clone();
+            let ty = literal_type(&pair.right_type);
             pair.with_left(ty)
         }
         (Class::List, Class::List) => pair,
         _ => return Ok(Planned::AsBefore(pair)),
     };
-    let has_several_forms = has_intervals(&pair.left_type) || has_float_leaf(&pair.left_type);
-    let pair = if has_several_forms { in_canonical_form(pair) } else { pair };
+    let pair = by_element_keys(pair, schema);
     Ok(match op {
         BinaryOperator::AtArrow => pair.call("array_contains"),
         BinaryOperator::ArrowAt => pair.swapped_call("array_contains"),
@@ -202,27 +241,52 @@ pub(super) fn arrays(op: &BinaryOperator, pair: Pair, schema: &DFSchema) -> Resu
     })
 }
 
-/// An untyped array or value beside ANY and ALL has the type of the other side.
+/// The arguments of `array_position` and `array_positions`: the array and the value become their keys.
+pub fn searched(args: &mut [Expr], schema: &DFSchema) {
+    let Some(operands) = args.first_chunk_mut::<2>() else { return };
+    array_types::with_common_element(operands, schema);
+    let [array, value] = operands;
+    put_element_keys(array, value, schema);
+}
+
+/// The arguments of ANY and ALL. An untyped array or value has the type of the other side, without its length or scale.
 ///
 /// # Errors
 /// 0A000 for `<` and its like between values that are not sorted as their texts are.
 pub fn quantified(args: &mut [Expr], schema: &DFSchema) -> Result<()> {
     let [value, array, operator] = args else { return Ok(()) };
     *array = flat(std::mem::take(array), schema);
-    let type_of = |expr: &Expr| match is_unknown(expr) {
-        true => None,
-        false => expr.to_field(schema).ok().and_then(|(_, field)| PgType::from_field(&field)),
-    };
-    match (type_of(value), type_of(array)) {
-        (Some(ty), None) => *array = read_as(array.clone(), &PgType::Array(Box::new(ty))),
-        (None, Some(PgType::Array(element))) => *value = read_as(value.clone(), &element),
+    let is_pattern = ["~~", "!~~", "~~*", "!~~*"].map(lit).contains(operator);
+    if is_pattern {
+        *value = padded(std::mem::take(value), schema);
+    }
+    let unpadded = PgType::Bpchar(None);
+    match (type_of(value, schema), type_of(array, schema)) {
+        (Some(ty), None) => *array = read_as(array.clone(), &PgType::Array(Box::new(ty.without_modifiers()))),
+        (None, Some(PgType::Array(element))) => *value = read_as(value.clone(), &element.without_modifiers()),
+        (Some(ty), Some(PgType::Array(element))) if !is_pattern => match (ty, *element) {
+            (PgType::Float4 | PgType::Float8, PgType::Numeric(_)) => {
+                *array = call("cast_array", vec![array.clone(), lit(PgType::Float8.spelled())]);
+            }
+            // A `character(n)` and a `varchar` are compared without trailing blanks.
+            (PgType::Bpchar(_), PgType::Varchar(_)) => {
+                *array = call("cast_array", vec![array.clone(), lit(unpadded.spelled())]);
+            }
+            (PgType::Varchar(_), PgType::Bpchar(_)) => *value = read_as(value.clone(), &unpadded),
+            _ => {}
+        },
         _ => {}
     }
-    let is_sorted_by_key = type_of(value).as_ref().and_then(key_function).is_some_and(orders_only);
-    match is_sorted_by_key && ["<", "<=", ">", ">="].map(lit).contains(operator) {
-        true => Err(raise(Error::unsupported("an order comparison of this type with ANY or ALL of an array"))),
-        false => Ok(()),
+    let ty = type_of(value, schema);
+    if ty.as_ref().and_then(key_function).is_some_and(orders_only) && ["<", "<=", ">", ">="].map(lit).contains(operator)
+    {
+        return Err(raise(Error::unsupported("an order comparison of this type with ANY or ALL of an array")));
     }
+    // The comparison itself treats -0 as 0, and a scan can use a list only if the column is not wrapped in a call.
+    if !matches!(ty, Some(PgType::Float4 | PgType::Float8)) {
+        put_element_keys(value, array, schema);
+    }
+    Ok(())
 }
 
 /// With one dimension, where only the elements count.

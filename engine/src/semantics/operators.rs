@@ -5,7 +5,7 @@ use super::aggregates;
 use super::argument::argument;
 use super::arithmetic::{divide, minus, modulo, plus, times};
 use super::array_types;
-use super::comparison::{arrays, bytes_first, compare, concat, matches, own_text, quantified, read_as};
+use super::comparison::{arrays, bytes_first, compare, concat, matches, own_text, quantified, read_as, searched};
 use super::equality::{extreme, key_function, orders_only};
 use super::filters::within_argument;
 use super::json;
@@ -82,6 +82,8 @@ impl ExprPlanner for PgOperators {
                 }
             }
             ANY | ALL => quantified(&mut raw.args, schema)?,
+            "array_remove" | "array_replace" => array_types::with_common_element(&mut raw.args, schema),
+            "array_position" | "array_positions" => searched(&mut raw.args, schema),
             "encode" | "get_byte" => bytes_first(&mut raw.args),
             name => {
                 json::arguments(name, &mut raw.args, schema)?;
