@@ -1,5 +1,6 @@
 //! `avg` with PostgreSQL's result types, over DataFusion's accumulators for numbers and our own for intervals.
 
+use super::distinct_intervals::DistinctIntervals;
 use super::exact_avg::{ExactAvg, ExactAvgGroups};
 use super::float_moments::{self, Sliding};
 use super::intervals::IntervalAvg;
@@ -14,7 +15,6 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, ReversedUDAF, SetMonotonicity, Signature,
     Volatility,
 };
-use proto::Error;
 use std::sync::Arc;
 
 pub fn functions() -> Vec<Arc<AggregateUDF>> {
@@ -100,9 +100,7 @@ impl AggregateUDFImpl for Avg {
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         let is_distinct = args.is_distinct;
         Ok(match Way::of_call(&args) {
-            Way::Interval if is_distinct => {
-                return Err(raise(Error::unsupported("avg(DISTINCT …) of intervals")));
-            }
+            Way::Interval if is_distinct => Box::new(DistinctIntervals::new(Box::new(IntervalAvg::default()))),
             Way::Interval => Box::new(IntervalAvg::default()),
             Way::Moments => moments::accumulator(Moment::Average, is_distinct),
             Way::Decimal(scale) => {
@@ -116,6 +114,7 @@ impl AggregateUDFImpl for Avg {
 
     fn state_fields(&self, args: StateFieldsArgs) -> Result<Vec<FieldRef>> {
         match Way::of(args.input_fields[0].data_type(), args.is_distinct) {
+            Way::Interval if args.is_distinct => Ok(DistinctIntervals::state_fields(args.name)),
             Way::Interval => Ok(IntervalAvg::state_fields(args.name)),
             Way::Moments => Ok(moments::state_fields(args.name, args.is_distinct)),
             Way::Decimal(scale) => {

@@ -21,6 +21,7 @@ mod date_makers;
 mod date_parts;
 mod date_trunc;
 mod degrees;
+mod distinct_intervals;
 pub(crate) mod element_keys;
 mod encoding;
 pub mod enumeration;

@@ -2,6 +2,7 @@
 //! accumulators do the work, so states merge; small integers are widened a batch at a time, because an argument coerced
 //! to `bigint` in the plan could not be told from a `bigint` column.
 
+use super::distinct_intervals::DistinctIntervals;
 use super::float_moments::{self, Sliding};
 use super::intervals::IntervalSum;
 use super::moments::{self, Moment};
@@ -143,6 +144,7 @@ impl AggregateUDFImpl for Sum {
                 let return_field = with_type(&args.return_field, state);
                 sum_udaf().state_fields(StateFieldsArgs { return_field, ..args })
             }
+            Way::Interval if args.is_distinct => Ok(DistinctIntervals::state_fields(args.name)),
             Way::Interval => sum_udaf().state_fields(args),
             Way::Money => Ok(vec![Arc::new(Field::new(format!("{}[sum]", args.name), DataType::Utf8, true))]),
         }
@@ -150,6 +152,7 @@ impl AggregateUDFImpl for Sum {
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
         Ok(match way_of(&args) {
+            Way::Interval if args.is_distinct => Box::new(DistinctIntervals::new(Box::new(IntervalSum::default()))),
             Way::Interval => Box::new(IntervalSum::default()),
             Way::Money if args.is_distinct => return Err(raise(proto::Error::unsupported("sum(DISTINCT) of money"))),
             Way::Money => Box::new(MoneySum::default()),

@@ -264,6 +264,18 @@ fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         {
             return Err(raise(Error::unsupported("percentile_disc of this type")));
         }
+        Expr::AggregateFunction(aggregate)
+            if aggregate.func.name() == "array_agg"
+                && aggregate.params.distinct
+                && aggregate
+                    .params
+                    .args
+                    .iter()
+                    .any(|arg| equality_key_of(arg, schema).is_some_and(|key| key != NUMERIC_KEY)) =>
+        {
+            let error = Error::unsupported("array_agg(DISTINCT …) of interval or jsonb values");
+            return Err(raise(error.hint("Remove the duplicates with SELECT DISTINCT in a subquery.")));
+        }
         // The first in the order of keys.
         Expr::AggregateFunction(mut aggregate) if extreme(aggregate.func.name(), &aggregate.params.args) => {
             let order = aggregate.params.args.iter().map(|arg| keyed(arg.clone(), schema));

@@ -1,12 +1,13 @@
 //! Which of DataFusion's optimizer rules are used, and one of them with a condition: it rewrites `count(DISTINCT x)` into a
 //! count over groups, where the other aggregates allow it. They are taken of their own results then, and `sum` of a `sum` is
-//! of another type than `sum` wherever PostgreSQL widens it.
+//! of another type than `sum` wherever PostgreSQL widens it. Its groups would also tell `1 day` from `24:00:00`.
 
 use super::circular::CircularEqualities;
 use super::constants::LongConstants;
 use super::first_rows::FirstRows;
 use super::long_lists::LongLists;
 use super::volatile_filters::PushDownStableFilters;
+use crate::functions::canonical::has_intervals;
 use crate::security::PastBarrier;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
@@ -79,10 +80,22 @@ impl OptimizerRule for DistinctsByGroup {
 
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
         match &plan {
-            LogicalPlan::Aggregate(aggregate) if widens(aggregate)? => Ok(Transformed::no(plan)),
+            LogicalPlan::Aggregate(aggregate) if widens(aggregate)? || has_distinct_intervals(aggregate) => {
+                Ok(Transformed::no(plan))
+            }
             _ => self.0.rewrite(plan, config),
         }
     }
+}
+
+fn has_distinct_intervals(aggregate: &Aggregate) -> bool {
+    let is_interval = |arg: &Expr| arg.get_type(aggregate.input.schema()).is_ok_and(|ty| has_intervals(&ty));
+    aggregate.aggr_expr.iter().any(|expr| match expr {
+        Expr::AggregateFunction(call) if matches!(call.func.name(), "sum" | "avg") => {
+            call.params.distinct && call.params.args.iter().any(is_interval)
+        }
+        _ => false,
+    })
 }
 
 fn widens(aggregate: &Aggregate) -> Result<bool> {
