@@ -55,8 +55,8 @@ impl AggregateUDFImpl for Histogram {
         Ok(vec![Arc::new(Field::new(format!("{}[counts]", args.name), counts_type(), true))])
     }
 
-    fn accumulator(&self, _args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        Ok(Box::new(Counts { counts: None }))
+    fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
+        Ok(Box::new(Counts { counts: None, is_distinct: args.is_distinct }))
     }
 }
 
@@ -64,6 +64,8 @@ impl AggregateUDFImpl for Histogram {
 struct Counts {
     /// Below, each bucket, above; `None` before the first row.
     counts: Option<Vec<i32>>,
+    /// Counts cannot tell duplicates, so rows are refused. Stored states are still merged.
+    is_distinct: bool,
 }
 
 fn invalid(message: &str) -> datafusion::error::DataFusionError {
@@ -94,6 +96,10 @@ fn slot(value: f64, min: f64, max: f64, buckets: i32) -> usize {
 
 impl Accumulator for Counts {
     fn update_batch(&mut self, values: &[ArrayRef]) -> Result<()> {
+        if self.is_distinct {
+            let error = Error::unsupported("histogram(DISTINCT …)");
+            return Err(raise(error.hint("Remove the duplicates with SELECT DISTINCT in a subquery.")));
+        }
         let (value, min, max) = (
             values[0].as_primitive::<Float64Type>(),
             values[1].as_primitive::<Float64Type>(),

@@ -4,17 +4,21 @@ use super::aggregates::{AGGREGATES, Aggregate, Group, ROLLUP_OF_HISTORY, find};
 use super::arguments::{Row, Type, settled};
 use super::summary::{Overlap, Summary};
 use crate::PgType;
+use crate::functions::raise;
 use crate::semantics::Zone;
 use arrow::array::{ArrayRef, AsArray};
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility};
+use proto::Error;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// In the metadata of a summary's field: the type of the values in it.
 pub const ITEM_TYPE: &str = "summary.item";
+/// The aggregates whose result is the same with and without DISTINCT.
+const IGNORE_DUPLICATES: [&str; 2] = ["hyperloglog", "approx_count_distinct"];
 
 pub(crate) fn aggregates() -> Vec<Arc<AggregateUDF>> {
     let function = |aggregate: &Aggregate| Function {
@@ -33,6 +37,11 @@ struct Function {
 impl Function {
     fn aggregate(&self) -> &'static Aggregate {
         find(self.name).expect("it was made of one")
+    }
+
+    fn summarizer(&self, args: &AccumulatorArgs, frame: Option<Frame>) -> Box<dyn Accumulator> {
+        let refuses_rows = args.is_distinct && !IGNORE_DUPLICATES.contains(&self.name);
+        Box::new(Summarizer { aggregate: self.aggregate(), group: Group::default(), frame, refuses_rows })
     }
 }
 
@@ -62,12 +71,12 @@ impl AggregateUDFImpl for Function {
         Ok(Arc::new(item.into_iter().fold(field, |field, item| field.with_metadata([(ITEM_TYPE, item)]))))
     }
 
-    fn accumulator(&self, _: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        Ok(Box::new(Summarizer { aggregate: self.aggregate(), group: Group::default(), frame: None }))
+    fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
+        Ok(self.summarizer(&args, None))
     }
 
-    fn create_sliding_accumulator(&self, _: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        Ok(Box::new(Summarizer { aggregate: self.aggregate(), group: Group::default(), frame: Some(Frame::default()) }))
+    fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
+        Ok(self.summarizer(&args, Some(Frame::default())))
     }
 }
 
@@ -77,6 +86,8 @@ struct Summarizer {
     /// In a window, of the frame's younger rows.
     group: Group,
     frame: Option<Frame>,
+    /// The call has DISTINCT, and a summary cannot tell duplicates. Stored states are still merged.
+    refuses_rows: bool,
 }
 
 /// A moving frame as two stacks, because no row can be taken out of a summary: each row is merged twice, however long the frame is.
@@ -95,6 +106,10 @@ fn merge_into(group: &mut Group, summary: Option<Summary>) -> Result<()> {
 
 impl Accumulator for Summarizer {
     fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
+        if self.refuses_rows {
+            let error = Error::unsupported("DISTINCT in this call of a two-step aggregate");
+            return Err(raise(error.hint("Remove the duplicates with SELECT DISTINCT in a subquery.")));
+        }
         for row in 0..columns[0].len() {
             let row = Row { function: self.aggregate.name, columns, row, zone: Zone::UTC };
             settled((self.aggregate.add)(&mut self.group, &row))?;
