@@ -37,7 +37,7 @@ pub(crate) use functions::objects::size_pretty;
 pub(crate) use functions::quote_ident;
 pub(crate) use relations::{constraint_of_key, is_function, is_of_single_rows, sequence_rows};
 pub use route::{handles, reads_relations};
-pub(crate) use schema::is_system_schema;
+pub(crate) use schema::{is_reg, is_system_schema};
 pub use system::{
     Activity, ActivityDetails, Argument, Bytes, DataNodeServer, Database, Functions, ListedArgument, ListedFunction,
     ListedLock, NoFunctions, OpenCursor, PreparedStatement, Role, Schema, Setting, Signature, SlowQuery, SystemCatalog,

@@ -9,7 +9,7 @@ use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
 use crate::sql::session::expression::has_query;
 use crate::sql::session::parse::fold;
-use crate::sql::session::write::{assigns, parsed_expr, parsed_query, quoted, sql_type};
+use crate::sql::session::write::{assigns, parsed_expr, parsed_query, quoted, stored_type};
 use datafusion::sql::sqlparser::ast::{DataType, Expr, Select, SelectItem, Visitor};
 use engine::ast::visit;
 use engine::syntax::print;
@@ -36,7 +36,7 @@ impl<'a> TypeChange<'a> {
 
     fn new_value(&self) -> String {
         let value = self.using.map_or_else(|| quoted(&self.column.name), print);
-        format!("CAST(({value}) AS {})", sql_type(&self.ty))
+        format!("CAST(({value}) AS {})", stored_type(&self.ty))
     }
 }
 

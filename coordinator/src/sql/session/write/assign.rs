@@ -1,12 +1,13 @@
 //! Values on their way to columns, as PostgreSQL assigns them: what a literal or a parameter becomes, which types fit,
 //! and the form in which a column keeps them.
 
+use crate::sql::pgcatalog::is_reg;
 use crate::sql::session::define::{column_type, new_column};
 use crate::sql::session::parameters::declare;
 use crate::sql::session::parse::fold;
 use crate::sql::session::query::QueryPlan;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
-use arrow::compute::cast;
+use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{Expr, Query, Statement, Value as Literal};
@@ -40,13 +41,13 @@ pub fn target_columns(table: &TableDef, names: Vec<String>) -> Result<Vec<Column
 pub fn check_literal(expr: &Expr, target: &ColumnDef) -> Result<()> {
     let Expr::Value(value) = expr else { return Ok(()) };
     let is_text = matches!(target.ty, PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_) | PgType::Name);
-    let is_number = matches!(
-        target.ty,
-        PgType::Int2 | PgType::Int4 | PgType::Int8 | PgType::Float4 | PgType::Float8 | PgType::Numeric(_) | PgType::Oid
-    );
     let given = match &value.value {
+        Literal::SingleQuotedString(name) if is_reg(&target.ty) && name.trim().parse::<u32>().is_err() => {
+            let error = Error::unsupported(format_args!("storing a name in a column of type {}", target.ty));
+            return Err(error.hint(format!("Cast the name to {} to store its OID, or use a text column.", target.ty)));
+        }
         Literal::Boolean(_) if target.ty != PgType::Bool && !is_text => "boolean",
-        Literal::Number(digits, _) if !is_number && !is_text && target.ty != PgType::Money => {
+        Literal::Number(digits, _) if !is_number(&target.ty) && !is_text && target.ty != PgType::Money => {
             match digits.parse::<i32>() {
                 Ok(_) => "integer",
                 Err(_) => "numeric",
@@ -106,11 +107,8 @@ pub fn assigns(target: &PgType, given: &PgType) -> bool {
 
 /// OIDs and the names behind them count as numbers.
 fn is_number(ty: &PgType) -> bool {
-    use PgType::{Float4, Float8, Int2, Int4, Int8, Numeric, Oid, Regclass, Regnamespace, Regproc, Regrole, Regtype};
-    matches!(
-        ty,
-        Int2 | Int4 | Int8 | Float4 | Float8 | Numeric(_) | Oid | Regclass | Regnamespace | Regproc | Regrole | Regtype
-    )
+    use PgType::{Float4, Float8, Int2, Int4, Int8, Numeric, Oid};
+    matches!(ty, Int2 | Int4 | Int8 | Float4 | Float8 | Numeric(_) | Oid) || is_reg(ty)
 }
 
 /// The name under which a cast finds the type; array and modified types print as SQL reads them.
@@ -119,6 +117,15 @@ pub fn sql_type(ty: &PgType) -> String {
         // The length is checked afterwards: a cast would cut silently.
         PgType::Varchar(_) | PgType::Bpchar(_) => "text".to_owned(),
         other => other.in_sql(),
+    }
+}
+
+/// As [`sql_type`], for a value on its way to a column. A column of `regclass` or another `reg` type holds OIDs, whereas a cast
+/// to that type would give the object's name.
+pub fn stored_type(ty: &PgType) -> String {
+    match ty.innermost() {
+        (element, dimensions) if is_reg(element) => format!("oid{}", "[]".repeat(dimensions)),
+        _ => sql_type(ty),
     }
 }
 
@@ -163,7 +170,7 @@ pub fn type_literal(expr: &mut Expr, target: &ColumnDef) -> Result<()> {
 /// A cell among several rows of VALUES is brought to its column by itself: `(5), ('x' || 1)` have no type in common, and
 /// need none.
 pub fn cast_cell(expr: &mut Expr, target: &ColumnDef) -> Result<()> {
-    let mut cast = parsed_expr(&format!("CAST(NULL AS {})", sql_type(&target.ty)))?;
+    let mut cast = parsed_expr(&format!("CAST(NULL AS {})", stored_type(&target.ty)))?;
     if let Expr::Cast { expr: inner, .. } = &mut cast {
         std::mem::swap(&mut **inner, expr);
     }
@@ -251,12 +258,15 @@ fn fitted_column(column: &ColumnDef, array: &ArrayRef, context: TimeContext) -> 
         }
         false if *array.data_type() == numeric::FREE => numeric::to_decimals(array, &wanted)?,
         false if wanted == numeric::FREE => numeric::to_free(array)?,
-        false => cast(array, &wanted).map_err(|error| {
-            Error::new(
-                SqlState::DATATYPE_MISMATCH,
-                format!("column \"{}\" is of type {}: {error}", column.name, column.ty),
-            )
-        })?,
+        // By default Arrow turns a value that it cannot convert into NULL.
+        false => cast_with_options(array, &wanted, &CastOptions { safe: false, ..CastOptions::default() }).map_err(
+            |error| {
+                Error::new(
+                    SqlState::DATATYPE_MISMATCH,
+                    format!("column \"{}\" is of type {}: {error}", column.name, column.ty),
+                )
+            },
+        )?,
     };
     match &column.ty {
         ty if matches!(ty, PgType::Varchar(Some(_)) | PgType::Bpchar(_)) || ty.has_own_text() => {

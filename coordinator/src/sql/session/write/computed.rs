@@ -1,7 +1,7 @@
 //! What is computed for each row before it is stored: defaults of its own, generated columns, `CHECK` constraints. The engine
 //! computes them over the rows themselves, batch by batch. Triggers stand before them.
 
-use super::assign::{Shape, parsed_expr, parsed_query, quoted, sql_type};
+use super::assign::{Shape, parsed_expr, parsed_query, quoted, stored_type};
 use super::conflict::{NUMBER, numbered, numbers};
 use super::foreign_keys::PendingKeys;
 use super::triggers::{Event, Fired, Left, Triggers, beside_old};
@@ -224,7 +224,7 @@ impl RowRules {
         for (place, column) in table.columns.iter().enumerate() {
             if let ColumnSource::Computed(expression) = &column.source {
                 places.push(place);
-                items.push(parsed_expr(&format!("CAST(({expression}) AS {})", sql_type(&column.ty)))?);
+                items.push(parsed_expr(&format!("CAST(({expression}) AS {})", stored_type(&column.ty)))?);
             }
         }
         let computed = match items.is_empty() {

@@ -422,7 +422,7 @@ async fn change_referring(
     let item = |column: &ColumnDef| match value {
         Some(value) if key.columns.contains(&column.id) => {
             let value = if value == "DEFAULT" { column.default.as_deref().unwrap_or("NULL") } else { value };
-            format!("CAST(({value}) AS {})", super::assign::sql_type(&column.ty))
+            format!("CAST(({value}) AS {})", super::assign::stored_type(&column.ty))
         }
         _ => target.column(&column.name),
     };

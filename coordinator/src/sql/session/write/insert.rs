@@ -2,7 +2,7 @@
 //! go straight to the transaction, or through `conflict`. VALUES of constants need no query (`constants`).
 
 use super::assign::{
-    Shape, cast_cell, check_literal, check_types, is_default, parsed_query, sql_type, target_columns, type_literal,
+    Shape, cast_cell, check_literal, check_types, is_default, parsed_query, stored_type, target_columns, type_literal,
     type_parameter,
 };
 use super::computed::{RowRules, begin, check_given, inserted, refer};
@@ -249,7 +249,7 @@ fn full_rows(
             Some(position) => format!("source.c{position}"),
             None => format!("({})", column.default.as_deref().unwrap_or("NULL")),
         };
-        format!("CAST({value} AS {}) AS c", sql_type(&column.ty))
+        format!("CAST({value} AS {}) AS c", stored_type(&column.ty))
     };
     let items = table.columns.iter().enumerate().map(|(n, column)| format!("{}{n}", item(column)));
     let items = items.collect::<Vec<_>>().join(", ");

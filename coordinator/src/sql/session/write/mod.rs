@@ -48,7 +48,7 @@ mod with;
 
 pub(super) use alone::Alone;
 pub(super) use assign::{
-    Shape, assigns, fitted, fitted_value, parsed_expr, parsed_query, quoted, sql_type, target_columns,
+    Shape, assigns, fitted, fitted_value, parsed_expr, parsed_query, quoted, sql_type, stored_type, target_columns,
 };
 pub(super) use computed::{RowExpressions, RowRules, applied};
 pub(super) use constants::is_constant;

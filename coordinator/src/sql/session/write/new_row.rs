@@ -1,7 +1,7 @@
 //! The new rows of an UPDATE. What its query reads comes with the rows; what is the same for all of them is put in
 //! afterwards, so that the query stays the same from one execution to the next.
 
-use super::assign::{Shape, parsed_expr, sql_type};
+use super::assign::{Shape, parsed_expr, stored_type};
 use super::constants::{constant, is_constant};
 use super::set::Assigned;
 use super::target::Target;
@@ -78,7 +78,7 @@ impl NewRow {
 }
 
 pub fn cast_to(column: &ColumnDef, value: &Expr) -> Result<Expr> {
-    let mut cast = parsed_expr(&format!("CAST(NULL AS {})", sql_type(&column.ty)))?;
+    let mut cast = parsed_expr(&format!("CAST(NULL AS {})", stored_type(&column.ty)))?;
     if let Expr::Cast { expr, .. } = &mut cast {
         **expr = value.clone();
     }

@@ -1,7 +1,7 @@
 //! Functions that only change or refuse NEW. What they do becomes expressions over the rows, which the engine computes batch
 //! by batch: no statement runs for a row.
 
-use super::super::assign::{Shape, parsed_expr, quoted, sql_type};
+use super::super::assign::{Shape, parsed_expr, quoted, stored_type};
 use super::super::computed::RowExpressions;
 use super::super::target::Writing;
 use super::old_row::{beside_old, old_column};
@@ -66,7 +66,7 @@ impl Effects {
                         || Error::new(SqlState::UNDEFINED_COLUMN, format!("record \"new\" has no field \"{column}\""));
                     let place = place.ok_or_else(missing)?;
                     let value = self.read(value, table, event)?;
-                    let ty = sql_type(&table.columns[place].ty);
+                    let ty = stored_type(&table.columns[place].ty);
                     let text = match guard {
                         None => format!("CAST(({value}) AS {ty})"),
                         Some(guard) => {
@@ -192,7 +192,7 @@ impl Fields<'_> {
                     let text = format!("{event} trigger's WHEN condition cannot reference {record} values");
                     return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, text));
                 }
-                let ty = sql_type(&self.table.columns[place].ty);
+                let ty = stored_type(&self.table.columns[place].ty);
                 let value = match (record.as_str(), self.event) {
                     ("old", Writing::Insert) => format!("CAST(NULL AS {ty})"),
                     ("old", _) => quoted(&old_column(&field)),
