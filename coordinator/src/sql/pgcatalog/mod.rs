@@ -33,6 +33,7 @@ mod tests;
 
 pub(crate) use extensions::extension_comment;
 pub use fold::fold_constant_calls;
+pub(crate) use functions::is_catalog_only;
 pub(crate) use functions::objects::size_pretty;
 pub(crate) use functions::quote_ident;
 pub(crate) use relations::{constraint_of_key, is_function, is_of_single_rows, sequence_rows};

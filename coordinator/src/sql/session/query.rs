@@ -172,7 +172,7 @@ async fn by_engine(
     let outputs = pgcatalog::fold_constant_calls(&mut folded, &system)?;
     let prepared = session.front.engine.prepare(&folded, &types, &context);
     stop_if_interrupted().await;
-    let prepared = prepared?;
+    let prepared = prepared.map_err(with_catalog_limit)?;
     relations.check_readable(session.current_user())?;
     let mut columns = prepared.columns().iter().map(|column| output_column(catalog, column)).collect::<Vec<_>>();
     for (place, ty) in outputs {
@@ -188,6 +188,18 @@ async fn by_engine(
     let folded = (folded != *statement)
         .then(|| Box::new(Folded { original: statement.clone(), folded, declared: declared.to_vec() }));
     Ok(QueryPlan::Engine { prepared, columns, folded })
+}
+
+/// The engine reports the functions that only the catalogs' executor has as missing. This names the real limit instead.
+fn with_catalog_limit(error: Error) -> Error {
+    let called = error.message.strip_prefix("function ").and_then(|rest| rest.split(['(', ' ']).next());
+    let name = called.and_then(|called| called.rsplit('.').next()).unwrap_or_default();
+    let is_known = timescale::Known.signature(None, name).is_some() || pgcatalog::is_catalog_only(name);
+    if error.code != SqlState::UNDEFINED_FUNCTION || !is_known || engine::functions::volatility(name).is_some() {
+        return error;
+    }
+    Error::unsupported(format_args!("calling {name} in a statement that uses your own tables"))
+        .hint("Call the function in a query of its own, which can also read the catalogs.")
 }
 
 fn is_catalog_query(session: &Session, catalog: &CatalogState, statement: &Statement) -> bool {
