@@ -14,12 +14,14 @@ use crate::sql::timescale::{self, Host};
 use arrow::array::{Array, ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::Schema;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::Statement;
+use datafusion::sql::sqlparser::ast::{Expr, Statement};
 use engine::PgType;
+use engine::ast::visit_expressions;
 use engine::plan::{ExplainOptions, Explained, PlanNode, Prepared, QueryContext, Title};
 use engine::resources::interrupt::stop_if_interrupted;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -169,10 +171,11 @@ async fn by_engine(
     let (mut folded, mut types) = (statement.clone(), declared.to_vec());
     type_parameters(session, catalog, &session.parts.beside(own), &folded, &mut types);
     let system = System::new(session, catalog.clone());
-    let outputs = pgcatalog::fold_constant_calls(&mut folded, &system)?;
+    let explained = |error| explained_set_config(statement, error);
+    let outputs = pgcatalog::fold_constant_calls(&mut folded, &system).map_err(explained)?;
     let prepared = session.front.engine.prepare(&folded, &types, &context);
     stop_if_interrupted().await;
-    let prepared = prepared.map_err(with_catalog_limit)?;
+    let prepared = prepared.map_err(explained).map_err(with_catalog_limit)?;
     relations.check_readable(session.current_user())?;
     let mut columns = prepared.columns().iter().map(|column| output_column(catalog, column)).collect::<Vec<_>>();
     for (place, ty) in outputs {
@@ -200,6 +203,20 @@ fn with_catalog_limit(error: Error) -> Error {
     }
     Error::unsupported(format_args!("calling {name} in a statement that uses your own tables"))
         .hint("Call the function in a query of its own, which can also read the catalogs.")
+}
+
+/// The engine runs on data nodes too, so it cannot change a session's settings. Its own error would only say that the function
+/// or the setting is unknown.
+fn explained_set_config(statement: &Statement, error: Error) -> Error {
+    let sets = |part: &Expr| match part {
+        Expr::Function(call) if super::define::object_name(&call.name).1 == "set_config" => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    };
+    if !is_unknown(&error) || visit_expressions(statement, sets).is_continue() {
+        return error;
+    }
+    Error::unsupported("set_config in a statement that uses tables")
+        .hint("Call set_config in a statement of its own, or use SET.")
 }
 
 fn is_catalog_query(session: &Session, catalog: &CatalogState, statement: &Statement) -> bool {
