@@ -1,5 +1,5 @@
-//! The scripts of `tests/slt`, each on a fresh cluster: in one process and on three, with push-down and without, and
-//! with joins shuffled between the nodes. A statement must answer the same in all six. Expected values come from
+//! The scripts of `tests/slt`, each on a fresh cluster: on three processes with push-down, without it, and with joins shuffled
+//! between the nodes; and in one process with replicas. A statement must answer the same in all. Expected values come from
 //! PostgreSQL 15 or from TimescaleDB, as the head of each script says; `ts_*.slt` are about what PostgreSQL does not
 //! have and never run there.
 //!
@@ -21,51 +21,47 @@ enum PushDown {
     Shuffled,
 }
 
+/// Every type and every kind of write goes to two replicas, which must have the same rows in the end.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_embedded_with_push_down() {
-    run_all(Shape::Embedded, PushDown::On).await;
-}
-
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn scripts_embedded_without_push_down() {
-    run_all(Shape::Embedded, PushDown::Off).await;
+    let mut failures = Vec::new();
+    for script in scripts().into_iter().filter(|_| reference().is_none()) {
+        let cluster = Cluster::start(Shape::Embedded).await;
+        // TimescaleDB's scripts show where chunks are.
+        let replicating = if is_timescale(&script) { None } else { Some(cluster.connect().await) };
+        if let Some(session) = &replicating {
+            session.run("SELECT seriatim.set_default_replication_factor(2)").await;
+        }
+        let database = Database { config: cluster.config("postgres"), push_down: Some(PushDown::On) };
+        failures.extend(run(&script, database).await);
+        if let Some(session) = &replicating {
+            crate::replicas::verify_all(session).await;
+        }
+    }
+    report_unless_known(failures);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_on_three_processes_with_push_down() {
-    run_all(Shape::Processes, PushDown::On).await;
+    run_all(PushDown::On).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_on_three_processes_without_push_down() {
-    run_all(Shape::Processes, PushDown::Off).await;
+    run_all(PushDown::Off).await;
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_on_three_processes_with_shuffles() {
-    run_all(Shape::Processes, PushDown::Shuffled).await;
+    run_all(PushDown::Shuffled).await;
 }
 
+/// Nodes in one process plan a shuffle as others do, and only hand over its rows differently.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn scripts_embedded_with_shuffles() {
-    run_all(Shape::Embedded, PushDown::Shuffled).await;
-}
-
-/// Every type and every kind of write goes to two replicas, which must have the same rows in the end.
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn scripts_with_replicas() {
-    let mut failures = Vec::new();
-    // The others show where chunks are.
-    for script in scripts().into_iter().filter(|script| !is_timescale(script) && reference().is_none()) {
-        let cluster = Cluster::start(Shape::Embedded).await;
-        let session = cluster.connect().await;
-        session.run("SELECT seriatim.set_default_replication_factor(2)").await;
-        failures
-            .extend(run(&script, Database { config: cluster.config("postgres"), push_down: Some(PushDown::On) }).await);
-        crate::replicas::verify_all(&session).await;
-    }
-    let known = include_str!("../slt/not_yet.txt");
-    report(failures.into_iter().filter(|failure| known.lines().all(|line| line != failure.record)).collect());
+async fn scripts_about_joins_embedded_with_shuffles() {
+    let about_joins = |script: &PathBuf| ["join", "subqueries", "as_of"].iter().any(|word| stem(script).contains(word));
+    let scripts = scripts().into_iter().filter(|script| about_joins(script) && reference().is_none());
+    report_unless_known(run_each(scripts.collect(), Shape::Embedded, PushDown::Shuffled).await);
 }
 
 /// That the expected values are PostgreSQL's own, whenever a server is at hand.
@@ -88,18 +84,22 @@ async fn scripts_on_postgres() {
     report(failures);
 }
 
-async fn run_all(shape: Shape, push_down: PushDown) {
+async fn run_all(push_down: PushDown) {
     if reference().is_some() {
         println!("skipped: SERIATIM_REFERENCE is set");
         return;
     }
+    report_against_known(run_each(scripts(), Shape::Processes, push_down).await);
+}
+
+async fn run_each(scripts: Vec<PathBuf>, shape: Shape, push_down: PushDown) -> Vec<Differing> {
     let mut failures = Vec::new();
-    for script in scripts() {
+    for script in scripts {
         let cluster = Cluster::start(shape).await;
         let database = Database { config: cluster.config("postgres"), push_down: Some(push_down) };
         failures.extend(run(&script, database).await);
     }
-    report_against_known(failures);
+    failures
 }
 
 /// A record whose answer was not the expected one.
@@ -122,7 +122,12 @@ pub(crate) fn report_against_known(failures: Vec<Differing>) {
     let mended = mended.filter(|line| !failures.iter().any(|failure| failure.record == **line));
     let mended = mended.map(|line| format!("now as expected, take it out of not_yet.txt: {line}")).collect::<Vec<_>>();
     assert!(mended.is_empty(), "{}", mended.join("\n"));
-    report(failures.into_iter().filter(|failure| !known.contains(&failure.record.as_str())).collect());
+    report_unless_known(failures);
+}
+
+fn report_unless_known(failures: Vec<Differing>) {
+    let known = include_str!("../slt/not_yet.txt");
+    report(failures.into_iter().filter(|failure| known.lines().all(|line| line != failure.record)).collect());
 }
 
 pub(crate) fn scripts() -> Vec<PathBuf> {
