@@ -40,6 +40,7 @@ mod operands;
 mod operators;
 mod optimizer;
 pub(crate) mod order;
+mod reals;
 mod recursion;
 mod relations;
 pub(crate) mod rewrite;

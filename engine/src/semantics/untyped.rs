@@ -6,6 +6,7 @@ use super::comparison::{own_text, padded, read_as};
 use super::equality::{equality_key_of, key_function, keyed};
 use super::numerics::{Arithmetic, Purpose, arithmetic, numeric_arguments, numeric_operand, united};
 use super::operands::{give_type, is_unknown};
+use super::reals;
 use super::rewrite::output_name;
 use super::times;
 use super::unions::unite;
@@ -114,7 +115,7 @@ fn give_types(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             Expr::Between(Between { expr: Box::new(expr), negated, low: Box::new(low), high: Box::new(high) })
         }
         Expr::InList(InList { expr, list, negated }) => {
-            let mut exprs = list;
+            let mut exprs = reals::in_list(&expr, list, schema);
             exprs.push(*expr);
             let mut list = all_comparable(exprs, schema);
             let expr = list.pop().expect("the operand was put last");
@@ -292,7 +293,7 @@ fn settled_types(exprs: Vec<Expr>, schema: &DFSchema) -> Vec<Expr> {
 
 /// The same for expressions that are compared with each other.
 fn all_comparable(exprs: Vec<Expr>, schema: &DFSchema) -> Vec<Expr> {
-    let exprs = united(settled_types(exprs, schema), Purpose::Comparison, schema);
+    let exprs = united(settled_types(reals::compared(exprs, schema), schema), Purpose::Comparison, schema);
     exprs.into_iter().map(|expr| keyed(expr, schema)).collect()
 }
 

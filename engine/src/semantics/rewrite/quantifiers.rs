@@ -50,7 +50,10 @@ pub fn rewrite(expr: &mut Expr) -> Result<(), Error> {
             let null = || Expr::Value(ValueWithSpan::from(Value::Null));
             split_array(literal)?.into_iter().map(|value| value.map_or_else(null, text)).collect()
         }
-        Expr::Array(array) if !array.elem.is_empty() => std::mem::take(&mut array.elem),
+        // An IN list would round fractions to the type of a `real` operand; the elements of an array keep their own.
+        Expr::Array(array) if !array.elem.is_empty() && !array.elem.iter().any(is_fraction) => {
+            std::mem::take(&mut array.elem)
+        }
         Expr::Subquery(_) => return Ok(()),
         _ => {
             let name = if any { ANY } else { ALL };
@@ -69,6 +72,14 @@ pub fn rewrite(expr: &mut Expr) -> Result<(), Error> {
         }
     };
     Ok(())
+}
+
+fn is_fraction(expr: &Expr) -> bool {
+    match expr {
+        Expr::UnaryOp { expr, .. } => is_fraction(expr),
+        Expr::Value(ValueWithSpan { value: Value::Number(digits, _), .. }) => digits.contains('.'),
+        _ => false,
+    }
 }
 
 /// `(x < a OR x < b) OR (x < c OR x < d)`: as deep as the logarithm of the list's length.
