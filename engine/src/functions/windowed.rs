@@ -4,6 +4,7 @@
 //! backwards, and a data node never learns that `lag` has to look ahead. A wrapped function cannot be reversed. It also holds
 //! what DataFusion's encoding leaves out of a call, so that it arrives on a data node (`fragment::codec`).
 
+use arrow::array::{ArrayRef, new_null_array};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::{Result, ScalarValue};
@@ -12,6 +13,7 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, LimitEffect, PartitionEvaluator, Signature, WindowUDF, WindowUDFImpl,
 };
 use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::expressions::Literal;
 use std::sync::Arc;
 
 /// An aggregate over a window.
@@ -89,6 +91,10 @@ impl WindowUDFImpl for WindowedFunction {
     }
 
     fn partition_evaluator(&self, args: PartitionEvaluatorArgs) -> Result<Box<dyn PartitionEvaluator>> {
+        let offset = args.input_exprs().get(1).and_then(|offset| offset.downcast_ref::<Literal>());
+        if matches!(self.name(), "lag" | "lead") && offset.is_some_and(|offset| offset.value().is_null()) {
+            return Ok(Box::new(NullOffset));
+        }
         let args = PartitionEvaluatorArgs::new(args.input_exprs(), args.input_fields(), false, self.ignore_nulls);
         self.function.partition_evaluator_factory(args)
     }
@@ -99,5 +105,15 @@ impl WindowUDFImpl for WindowedFunction {
 
     fn limit_effect(&self, args: &[Arc<dyn PhysicalExpr>]) -> LimitEffect {
         self.function.inner().limit_effect(args)
+    }
+}
+
+/// `lag` or `lead` by NULL rows is NULL, whatever the default is. DataFusion takes that offset for 0.
+#[derive(Debug)]
+struct NullOffset;
+
+impl PartitionEvaluator for NullOffset {
+    fn evaluate_all(&mut self, values: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+        Ok(new_null_array(values[0].data_type(), rows))
     }
 }

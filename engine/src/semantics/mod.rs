@@ -2,8 +2,8 @@
 //!
 //! A statement passes: [`check_depth`] and [`adapted`] (before parsing) · [`rewrite`] (syntax that DataFusion has no hook for, and
 //! PostgreSQL's column names) · DataFusion's planner with our hooks: `type_names`, `operators`, `relations` · the
-//! analyzer: `unions` and `untyped` before DataFusion finds common types, `casts` after · DataFusion's optimizer. Errors leave through
-//! [`to_error`].
+//! analyzer: `unions`, `untyped`, `windows` and `equality` before DataFusion finds common types, `casts` after · DataFusion's
+//! optimizer. Errors leave through [`to_error`].
 //!
 //! It is not a catalog: relations are somebody else's, and so are statements that are not queries.
 //!

@@ -5,14 +5,13 @@ use super::array_types;
 use super::comparison::{own_text, padded, read_as};
 use super::equality::{equality_key_of, key_function, keyed};
 use super::numerics::{Arithmetic, Purpose, arithmetic, numeric_arguments, numeric_operand, united};
-use super::operands::{give_type, is_unknown};
+use super::operands::{give_type, is_unknown, operand_type};
 use super::reals;
 use super::rewrite::output_name;
 use super::times;
 use super::unions::unite;
 use crate::PgType;
 use crate::functions::call;
-use crate::functions::cast::cast_call;
 use crate::functions::floats;
 use crate::functions::scalar::cast_to;
 use crate::functions::types::{Class, NUMERIC, class, is_exact, wider_integer};
@@ -185,14 +184,15 @@ fn give_types(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             Ok(expr) => expr,
             Err(like) => return Ok(Transformed::no(Expr::Like(like))),
         },
-        // The value that stands for a missing row decides the type too.
-        Expr::WindowFunction(mut window)
-            if matches!(window.fun.name(), "lag" | "lead") && window.params.args.len() == 3 =>
-        {
+        Expr::WindowFunction(mut window) if matches!(window.fun.name(), "lag" | "lead") => {
             let args = &mut window.params.args;
-            let [value, default] = in_wider([args.remove(0), args.remove(1)], schema);
-            args.insert(0, value);
-            args.push(default);
+            if let Some(offset) = args.get_mut(1).filter(|offset| is_unknown(offset)) {
+                *offset = give_type(std::mem::take(offset), &DataType::Int32);
+            }
+            // The value that stands for a missing row decides the type too.
+            if let [value, _, default] = args.as_mut_slice() {
+                [*value, *default] = in_one_type([std::mem::take(value), std::mem::take(default)], schema);
+            }
             Expr::WindowFunction(window)
         }
         Expr::ScalarFunction(call) if call.func.name() == "pg_typeof" && call.args.iter().all(is_unknown) => {
@@ -302,26 +302,22 @@ pub fn comparable<const N: usize>(exprs: [Expr; N], schema: &DFSchema) -> [Expr;
     exprs.try_into().unwrap_or_else(|_| unreachable!("as many come out as went in"))
 }
 
-/// Two numbers in the type that holds both.
-fn in_wider(exprs: [Expr; 2], schema: &DFSchema) -> [Expr; 2] {
-    let types = exprs.each_ref().map(|expr| if is_unknown(expr) { None } else { expr.get_type(schema).ok() });
-    let common = match &types {
-        [Some(a), Some(b)] => match (class(a), class(b)) {
-            (Class::Integer, Class::Integer) => wider_integer(a, b),
-            (Class::Float, Class::Integer | Class::Numeric) | (Class::Integer | Class::Numeric, Class::Float) => {
-                DataType::Float64
-            }
-            (Class::Numeric, Class::Integer | Class::Numeric) | (Class::Integer, Class::Numeric) => NUMERIC,
-            _ => return exprs,
-        },
-        _ => return exprs,
+/// Two values in the type that holds both. Unlike `unified`, it leaves nothing for DataFusion to bring together.
+fn in_one_type(exprs: [Expr; 2], schema: &DFSchema) -> [Expr; 2] {
+    let types = exprs.each_ref().map(|expr| operand_type(expr, schema).unwrap_or(DataType::Null));
+    let [a, b] = &types;
+    let common = match (class(a), class(b)) {
+        (Class::Integer, Class::Integer) => wider_integer(a, b),
+        (Class::Float, Class::Float) if a != b => DataType::Float64,
+        (Class::Float, Class::Integer | Class::Numeric) => a.clone(),
+        (Class::Integer | Class::Numeric, Class::Float) => b.clone(),
+        _ => {
+            let exprs = unified(Vec::from(exprs), schema);
+            return exprs.try_into().unwrap_or_else(|_| unreachable!("as many come out as went in"));
+        }
     };
-    let mut types = types.into_iter().flatten();
-    exprs.map(|expr| match types.next() {
-        Some(ty) if common == NUMERIC && ty != NUMERIC => cast_call(expr.clone(), &NUMERIC).unwrap_or(expr),
-        Some(ty) => cast_to(expr, &ty, &common),
-        None => expr,
-    })
+    let [first, second] = exprs;
+    [cast_to(first, a, &common), cast_to(second, b, &common)]
 }
 
 /// LIKE over `bytea`, and over a `character(n)` with its blanks.
