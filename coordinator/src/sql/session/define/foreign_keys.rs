@@ -4,7 +4,7 @@ use super::checks::first_row;
 use super::columns::{checked_name, unserved};
 use super::names::free_name;
 use super::{no_relation, object_name};
-use crate::cluster::catalog::{CatalogChange, CatalogState, Privilege, Relation};
+use crate::cluster::catalog::{CatalogChange, CatalogState, Privilege, Relation, Securable};
 use crate::cluster::txn::locks::Mode;
 use crate::service::Notice;
 use crate::sql::session::Session;
@@ -222,7 +222,8 @@ pub async fn drop_referring(session: &mut Session, table: TableId, among: &[Tabl
 /// The tables that TRUNCATE empties too.
 ///
 /// # Errors
-/// `0A000` when another table refers to one of these, unless `cascade` is given.
+/// `0A000` when another table refers to one of these, unless `cascade` is given; then `42501` when the role may not
+/// truncate that table.
 pub async fn truncated_with(session: &mut Session, tables: &mut Vec<TableId>, cascade: bool) -> Result<()> {
     let catalog = session.catalog().await;
     let mut next = 0;
@@ -240,6 +241,9 @@ pub async fn truncated_with(session: &mut Session, tables: &mut Vec<TableId>, ca
                 return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).detail(detail).hint(hint));
             }
             session.notice(Notice::notice(format!("truncate cascades to table \"{name}\"")));
+            if !catalog.may(session.current_user(), other, Privilege::Truncate) {
+                return Err(catalog.denied(Securable::Relation(other)));
+            }
             tables.push(other);
         }
     }
