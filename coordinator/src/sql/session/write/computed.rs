@@ -152,6 +152,8 @@ const KEPT_MAX: usize = 8;
 /// The generated columns, constraints and triggers of a table, ready to be held against rows.
 pub(in crate::sql::session) struct RowRules {
     table: Arc<TableDef>,
+    /// The role that the expressions were prepared for.
+    role: String,
     /// What fires triggers, and their functions.
     event: Option<Event>,
     functions: Vec<Arc<FunctionDef>>,
@@ -196,7 +198,10 @@ impl RowRules {
         let context = session.times()?;
         let is_same = |known: &Arc<RowRules>| {
             let functions_are_same = known.functions.iter().eq(functions.iter());
-            known.table == *table && known.event.as_ref() == event && functions_are_same
+            known.table == *table
+                && known.event.as_ref() == event
+                && functions_are_same
+                && known.role == session.current_user()
         };
         let known = session.rules.iter().find(|known| is_same(known)).cloned();
         let rules = match known {
@@ -243,6 +248,7 @@ impl RowRules {
         };
         Ok(RowRules {
             table: Arc::clone(table),
+            role: session.current_user().to_owned(),
             event: event.cloned(),
             functions: fired.into_iter().map(|(_, function)| function).collect(),
             triggers,
@@ -266,6 +272,7 @@ impl RowRules {
         };
         Ok(RowRules {
             table: Arc::clone(&self.table),
+            role: self.role.clone(),
             event: self.event.clone(),
             functions: self.functions.clone(),
             triggers: self.triggers.again(session).await?,

@@ -409,8 +409,22 @@ async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch) -> Result
     Err(error.of_table(&referring.schema, other, None))
 }
 
-/// Removes the rows that refer to these keys, or gives them other values there.
+/// Removes the rows that refer to these keys, or gives them other values there. The table's defaults, checks and BEFORE
+/// triggers run as its owner. Its AFTER triggers fire later, as the caller.
 async fn change_referring(
+    session: &mut Session,
+    table: &Arc<TableDef>,
+    key: &ForeignKeyDef,
+    gone: &RecordBatch,
+    value: Option<&str>,
+) -> Result<()> {
+    let invoker = session.enter_owner(&table.owner).await?;
+    let changed = Box::pin(change_rows(session, table, key, gone, value)).await;
+    session.leave_owner(invoker);
+    changed
+}
+
+async fn change_rows(
     session: &mut Session,
     table: &Arc<TableDef>,
     key: &ForeignKeyDef,
