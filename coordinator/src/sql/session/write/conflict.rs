@@ -19,8 +19,8 @@ use crate::sql::session::Session;
 use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
 use crate::sql::session::relations::Own;
-use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, UInt32Array};
-use arrow::compute::take_record_batch;
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch, UInt32Array};
+use arrow::compute::{filter_record_batch, take_record_batch};
 use arrow::datatypes::{FieldRef, Int64Type, Schema};
 use arrow::row::{OwnedRow, RowConverter, SortField};
 use datafusion::scalar::ScalarValue;
@@ -40,12 +40,15 @@ use std::sync::Arc;
 pub(in crate::sql::session) const NUMBER: &str = "\0n";
 /// So many different values of a column are looked for one by one; of more, their range.
 const VALUES_FEW: usize = 16;
-/// Of DO UPDATE's query: number, address, whether WHERE holds; then the row as it is to be and, for triggers, policies and foreign keys, as it is.
+/// Of DO UPDATE's query: number, address, whether WHERE holds; then the row as it is to be and, for triggers and foreign keys, as it is.
 const ROW_FROM: usize = 5;
 
 pub struct Conflict {
     /// Each with the query that finds the rows it meets.
     arbiters: Vec<(KeyDef, QueryPlan)>,
+    /// Of DO UPDATE under row security: the query that evaluates WHERE and finds the rows as they are. The arbiter's query
+    /// then computes SET only for rows that the policies have let pass, because its errors can show their values.
+    screen: Option<QueryPlan>,
     /// The table with the columns that its computed keys store.
     keyed: Arc<TableDef>,
     updates: bool,
@@ -109,17 +112,31 @@ impl Conflict {
             check_condition(&query)?;
             arbiters.push((key, query));
         }
-        Ok(Conflict { arbiters, keyed, updates, sets_key, event })
+        let mut screen = None;
+        // The whole query has given each parameter its type. It is now split in two.
+        if let Some((key, query)) = arbiters.first_mut().filter(|_| updates && target.table.security.is_enabled) {
+            let mut old = items[..ROW_FROM].to_vec();
+            old.extend(new_row(target, &[])?);
+            items[ROW_FROM - 1] = parsed_expr("TRUE")?;
+            let (old, new) = (join(target, &keyed, key, old, with)?, join(target, &keyed, key, items, with)?);
+            screen = Some(query::prepare_with(session, &old, &declared, &own).await?);
+            *query = query::prepare_with(session, &new, &declared, &own).await?;
+        }
+        Ok(Conflict { arbiters, screen, keyed, updates, sets_key, event })
     }
 
     pub fn queries(&self) -> impl Iterator<Item = &QueryPlan> {
-        self.arbiters.iter().map(|(_, query)| query)
+        self.arbiters.iter().map(|(_, query)| query).chain(&self.screen)
     }
 
     /// For other sessions too.
     pub fn shared(self) -> Option<Conflict> {
         let arbiters = self.arbiters.into_iter().map(|(key, query)| Some((key, query.shared()?)));
-        Some(Conflict { arbiters: arbiters.collect::<Option<_>>()?, ..self })
+        let screen = match self.screen {
+            Some(screen) => Some(screen.shared()?),
+            None => None,
+        };
+        Some(Conflict { arbiters: arbiters.collect::<Option<_>>()?, screen, ..self })
     }
 
     /// `None`: no more than the source has.
@@ -187,7 +204,7 @@ impl Conflict {
         let mut meets = vec![false; rows.num_rows()];
         let mut keys = Vec::with_capacity(self.arbiters.len());
         for (key, query) in &self.arbiters {
-            for batch in found(session, target, (&self.keyed, rows), key, query, params).await? {
+            for batch in found(session, target, (&self.keyed, &numbered(rows)?), key, query, params).await? {
                 numbers(&batch)?.values().iter().for_each(|number| meets[*number as usize] = true);
             }
             keys.push((values(&self.keyed, rows, key)?, HashSet::new()));
@@ -205,6 +222,37 @@ impl Conflict {
         Ok(wanted.into())
     }
 
+    /// Holds the policies against the rows that are to be updated. Returns the numbers of the incoming rows for which
+    /// WHERE does not hold.
+    ///
+    /// # Errors
+    /// `42501` for a row that the role may not update.
+    async fn screened_out(
+        &self,
+        session: &mut Session,
+        target: &Target,
+        (key, incoming): (&KeyDef, &RecordBatch),
+        params: &[ScalarValue],
+    ) -> Result<HashSet<i64>> {
+        let mut skipped = HashSet::new();
+        let Some(screen) = &self.screen else { return Ok(skipped) };
+        let checks = RowChecks::of(session, target, PolicyCommand::Update, Clause::Using).await?;
+        let shape = Shape::new(&target.table, session.times()?);
+        let old_columns = (ROW_FROM..ROW_FROM + target.table.columns.len()).collect::<Vec<_>>();
+        for batch in found(session, target, (&self.keyed, incoming), key, screen, params).await? {
+            let applies = batch.column(ROW_FROM - 1).as_boolean();
+            for (number, applies) in numbers(&batch)?.values().iter().zip(applies.iter()) {
+                if applies != Some(true) {
+                    skipped.insert(*number);
+                }
+            }
+            let old = filter_record_batch(&batch.project(&old_columns).map_err(internal)?, applies);
+            let old = shape.fit(&old.map_err(internal)?)?;
+            checks.check(&old).await?;
+        }
+        Ok(skipped)
+    }
+
     async fn inserted_or_updated(
         &self,
         session: &mut Session,
@@ -218,7 +266,17 @@ impl Conflict {
         };
         let rules = RowRules::of(session, table, Some(&self.event)).await?;
         begin(session, rules.as_ref()).await?;
-        let found = found(session, target, (&self.keyed, keyed), key, query, params).await?;
+        let mut incoming = numbered(keyed)?;
+        let skipped = Box::pin(self.screened_out(session, target, (key, &incoming), params)).await?;
+        if !skipped.is_empty() {
+            let wanted = (0..incoming.num_rows() as i64).map(|number| !skipped.contains(&number));
+            let wanted = BooleanArray::from(wanted.collect::<Vec<_>>());
+            incoming = filter_record_batch(&incoming, &wanted).map_err(internal)?;
+        }
+        let found = match incoming.num_rows() {
+            0 => Vec::new(),
+            _ => found(session, target, (&self.keyed, &incoming), key, query, params).await?,
+        };
         let found = match found.first() {
             Some(first) => Some(super::concat(&first.schema(), &found)?),
             None => None,
@@ -239,6 +297,7 @@ impl Conflict {
                 return Err(Error::new(SqlState::CARDINALITY_VIOLATION, text).hint(hint));
             }
             match (met.get(&(row as i64)), &applies) {
+                (None, _) if skipped.contains(&(row as i64)) => continue,
                 (None, _) => places.push(row as u32),
                 (Some(at), Some(applies)) if applies.is_valid(*at) && applies.value(*at) => {
                     places.push((rows.num_rows() + removed.len()) as u32);
@@ -268,9 +327,6 @@ impl Conflict {
         };
         let mut new = part(ROW_FROM)?;
         let mut old = needs_old(table, &self.event).then(|| part(ROW_FROM + width)).transpose()?;
-        if let Some(old) = &old {
-            RowChecks::of(session, target, PolicyCommand::Update, Clause::Using).await?.check(old).await?;
-        }
         if let Some(rules) = rules {
             let left = rules.left(session, old.as_ref(), Some(new)).await?;
             new = left.rows;
@@ -303,9 +359,7 @@ fn needs_old(table: &TableDef, event: &Event) -> bool {
     let may_change_key = event.set.iter().any(is_of_key)
         || !table.triggers.is_empty()
         || table.columns.iter().any(|column| column.source != ColumnSource::Given);
-    (may_change_key && !table.referenced_by.is_empty())
-        || table.security.is_enabled
-        || table.triggers.iter().any(|trigger| event.fires(trigger))
+    (may_change_key && !table.referenced_by.is_empty()) || table.triggers.iter().any(|trigger| event.fires(trigger))
 }
 
 /// What WHERE says is a boolean.
@@ -402,7 +456,7 @@ fn columns(table: &TableDef, rows: &RecordBatch, key: &KeyDef) -> Vec<(String, A
     key.columns.iter().filter_map(column).collect()
 }
 
-/// What the arbiter's query finds for the rows.
+/// What the arbiter's query finds for the rows, which are `numbered`.
 async fn found(
     session: &mut Session,
     target: &Target,
@@ -413,7 +467,7 @@ async fn found(
 ) -> Result<Vec<RecordBatch>> {
     let of_key = columns(keyed, rows, key);
     let only = of_key.iter().filter_map(|(name, values)| Narrowing::to(name, values, VALUES_FEW)).collect();
-    let own = own(session, target, keyed, numbered(rows)?, only).await;
+    let own = own(session, target, keyed, rows.clone(), only).await;
     let (_, mut stream) = query::rows_with(session, query, &params[..query.params().len()], &own).await?;
     let mut found = Vec::new();
     while let Some(batch) = stream.next().await {
