@@ -260,10 +260,14 @@ pub trait Conversation: Send {
         OwnSettings::new()
     }
 
-    /// Replaces them, between transactions, by those of another conversation of the same client. They are not checked again,
-    /// so they must come from `own_settings` and never from the client.
-    fn replace_own_settings(&mut self, settings: &OwnSettings) {
+    /// Replaces them, between transactions, by those of another conversation of the same client. Their values are not
+    /// checked again, so they must come from `own_settings` and never from the client.
+    ///
+    /// # Errors
+    /// `42501` when the client may no longer take the role or make one of the settings; `22023` when the role is gone.
+    fn replace_own_settings(&mut self, settings: &OwnSettings) -> Result<()> {
         let _ = settings;
+        Ok(())
     }
 
     /// The client has gone: roll back and release everything.

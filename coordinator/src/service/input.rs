@@ -201,8 +201,8 @@ impl Conversation for Checked {
         self.0.own_settings()
     }
 
-    fn replace_own_settings(&mut self, settings: &OwnSettings) {
-        self.0.replace_own_settings(settings);
+    fn replace_own_settings(&mut self, settings: &OwnSettings) -> Result<()> {
+        self.0.replace_own_settings(settings)
     }
 
     fn close(&mut self) -> BoxFuture<'_, ()> {

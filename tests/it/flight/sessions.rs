@@ -60,3 +60,26 @@ async fn a_setting_that_changes_while_a_large_result_waits_holds_afterwards() {
     client.end(&undone, false).await.unwrap();
     assert_eq!(text(&mut client, tenant, None).await, "9");
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_revoked_right_does_not_reach_a_new_conversation() {
+    let (cluster, mut client) = start().await;
+    let root = cluster.connect().await;
+    root.run("CREATE ROLE app LOGIN; CREATE ROLE admin").await;
+    root.run("CREATE DATABASE app").await;
+    for (grant, set, revoke) in [
+        ("GRANT admin TO app", "SET ROLE admin", "REVOKE admin FROM app"),
+        ("ALTER ROLE app SUPERUSER", "SET SESSION AUTHORIZATION admin", "ALTER ROLE app NOSUPERUSER"),
+        ("ALTER ROLE app SUPERUSER", "SET session_replication_role = replica", "ALTER ROLE app NOSUPERUSER"),
+    ] {
+        root.run(grant).await;
+        client.log_in("app", "").await.unwrap();
+        client.update(set, None).await.unwrap();
+        root.run(revoke).await;
+        root.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'").await;
+        for _ in 0..2 {
+            let refusal = client.rows("SELECT 1", None).await.unwrap_err();
+            assert!(refusal.message().contains("permission denied to set"), "{set}: {refusal}");
+        }
+    }
+}

@@ -217,6 +217,9 @@ impl Session {
     }
 
     /// A conversation that rests, or a new one, with the session's current settings.
+    ///
+    /// # Errors
+    /// When the client has lost the right to a setting. It is not dropped: without its role, a client might have more rights.
     async fn take(&self) -> Result<Taken> {
         let mut worker = loop {
             let idle = self.idle.lock().pop();
@@ -226,7 +229,9 @@ impl Session {
             }
         };
         let settings = self.settings.lend();
-        worker.conversation().replace_own_settings(&settings);
+        worker.conversation().replace_own_settings(&settings).map_err(|error| {
+            error.hint("This session has a role or a setting that it may no longer have. Open a new session.")
+        })?;
         Ok(Taken { worker, settings })
     }
 

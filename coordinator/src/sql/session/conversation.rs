@@ -5,6 +5,7 @@ use super::dispatch::{self, Plan, Typed};
 use super::measure::Measure;
 use super::parameters::without_void;
 use super::parse::Parsed;
+use super::settings::check_carried;
 use super::shape::{self, SharedPlan, Sighting};
 use super::{Session, copy, parse, schemas, temporary, write};
 use crate::service::{
@@ -272,12 +273,14 @@ impl Conversation for Session {
         self.variables.all_own().clone()
     }
 
-    fn replace_own_settings(&mut self, settings: &OwnSettings) {
+    fn replace_own_settings(&mut self, settings: &OwnSettings) -> Result<()> {
         if self.variables.all_own() != settings {
-            self.variables.set_all_own(settings.clone());
             let catalog = self.cluster().catalog();
+            check_carried(&catalog, &self.login_user, settings)?;
+            self.variables.set_all_own(settings.clone());
             self.note_superuser(&catalog);
         }
+        Ok(())
     }
 
     fn close_cursor(&mut self, name: &str) {

@@ -9,7 +9,7 @@ use super::query::text_rows;
 use super::temporary;
 use super::variables::{all_definitions, check_settable, is_on, needs_superuser};
 use crate::cluster::catalog::CatalogState;
-use crate::service::{Notice, Outcome, OutputColumn, Tag};
+use crate::service::{Notice, Outcome, OutputColumn, OwnSettings, Tag};
 use crate::sql::pgcatalog::quote_ident;
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::Schema;
@@ -156,6 +156,19 @@ fn set_characteristic(session: &mut Session, name: &str, value: Option<String>) 
             Ok(())
         }
     }
+}
+
+/// Whether the client could still make the settings that it made in another session.
+///
+/// # Errors
+/// `22023` for a role that does not exist, `42501` for a role or a setting that it has lost the right to.
+pub(super) fn check_carried(catalog: &CatalogState, login_user: &str, settings: &OwnSettings) -> Result<()> {
+    let user = settings.get("session_authorization").map_or(login_user, String::as_str);
+    check_user(catalog, login_user, user)?;
+    settings.get("role").into_iter().try_for_each(|role| check_role(catalog, user, role))?;
+    let may_be_superuser = catalog.is_superuser(login_user)
+        || catalog.memberships(login_user).iter().any(|role| catalog.is_superuser(role));
+    settings.keys().try_for_each(|name| check_settable(name, may_be_superuser))
 }
 
 /// # Errors
