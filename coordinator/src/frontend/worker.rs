@@ -5,9 +5,10 @@ use crate::service::{Conversation, Outcome};
 use proto::{Error, Result, SqlState};
 use tokio::runtime::Handle;
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-/// It is closed when it is dropped.
+/// When it is dropped, it is closed in the background.
 pub(super) struct Worker {
     /// `None` once it is closed.
     conversation: Option<Box<dyn Conversation>>,
@@ -18,9 +19,7 @@ pub(super) struct Worker {
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        if let (Some(mut conversation), Ok(runtime)) = (self.conversation.take(), Handle::try_current()) {
-            runtime.spawn(async move { conversation.close().await });
-        }
+        drop(self.start_closing());
     }
 }
 
@@ -32,6 +31,19 @@ impl Worker {
         seats: Vec<OwnedSemaphorePermit>,
     ) -> Worker {
         Worker { conversation: Some(conversation), registration, terminated, _seats: seats }
+    }
+
+    /// Returns when the conversation no longer counts against any limit.
+    pub(super) async fn close(mut self) {
+        if let Some(closing) = self.start_closing() {
+            // A task that has panicked has dropped the conversation too.
+            let _ = closing.await;
+        }
+    }
+
+    fn start_closing(&mut self) -> Option<JoinHandle<()>> {
+        let (mut conversation, runtime) = (self.conversation.take()?, Handle::try_current().ok()?);
+        Some(runtime.spawn(async move { conversation.close().await }))
     }
 
     /// Whether nothing can be run here any more.

@@ -2,6 +2,7 @@
 //! stops the statement that runs at that moment. A request that names no one, or comes between statements, does nothing.
 
 use engine::resources::interrupt;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::{Error, Result, Rng, SqlState};
 use std::collections::HashMap;
@@ -16,7 +17,11 @@ use tokio_util::sync::CancellationToken;
 pub struct Cancels {
     rng: Arc<dyn Rng>,
     open: Mutex<Open>,
+    resting: Mutex<Option<CloseResting>>,
 }
+
+/// Closes the sessions of a role that a front end keeps open between its clients' calls.
+pub(crate) type CloseResting = Arc<dyn Fn(&str) -> BoxFuture<'static, ()> + Send + Sync>;
 
 #[derive(Default)]
 struct Open {
@@ -32,7 +37,20 @@ struct Entry {
 
 impl Cancels {
     pub fn new(rng: Arc<dyn Rng>) -> Arc<Cancels> {
-        Arc::new(Cancels { rng, open: Mutex::default() })
+        Arc::new(Cancels { rng, open: Mutex::default(), resting: Mutex::default() })
+    }
+
+    /// Says how [`Cancels::close_resting`] is done.
+    pub(crate) fn close_resting_with(&self, close: CloseResting) {
+        *self.resting.lock() = Some(close);
+    }
+
+    /// Makes room for a role that is at its limit. The clients of resting sessions may be gone.
+    pub(crate) async fn close_resting(&self, role: &str) {
+        let close = self.resting.lock().clone();
+        if let Some(close) = close {
+            close(role).await;
+        }
     }
 
     /// What `pg_cancel_backend` does: stops the running statement. Whether there is such a connection.

@@ -2,9 +2,11 @@
 
 use super::client::Client;
 use super::{address, start};
+use crate::cluster::connect;
 use arrow::array::AsArray;
 use arrow_flight::sql::CommandStatementQuery;
 use bytes::Bytes;
+use std::time::Duration;
 
 async fn text(client: &mut Client, sql: &str, transaction: Option<&Bytes>) -> String {
     client.rows(sql, transaction).await.unwrap()[0].column(0).as_string::<i32>().value(0).to_owned()
@@ -82,4 +84,23 @@ async fn a_revoked_right_does_not_reach_a_new_conversation() {
             assert!(refusal.message().contains("permission denied to set"), "{set}: {refusal}");
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_client_that_has_gone_does_not_lock_its_role_out() {
+    let (cluster, mut client) = start().await;
+    client.update("CREATE ROLE one LOGIN CONNECTION LIMIT 1", None).await.unwrap();
+    client.update("CREATE DATABASE one", None).await.unwrap();
+    client.log_in("one", "").await.unwrap();
+    drop(client);
+    let mut config = cluster.config("one");
+    config.user("one");
+    let mut attempts = tokio::time::interval(Duration::from_millis(100));
+    for _ in 0..300 {
+        attempts.tick().await;
+        if connect(&config).await.is_ok() {
+            return;
+        }
+    }
+    panic!("the role is still at its limit");
 }

@@ -200,3 +200,14 @@ async fn agents_are_asked_to_send_again_during_a_restore() {
     }
     prometheus::send(port, "/api/v1/write", "", &prometheus::series("a", &[1.0])).is(503, "55000");
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn requests_one_after_the_other_need_one_connection() {
+    let (_cluster, session, port) = started().await;
+    session.run("CREATE ROLE one LOGIN CONNECTION LIMIT 1").await;
+    for _ in 0..20 {
+        // `one:`, and a table that makes closing the session take a commit.
+        port.post("/console/sql?db=postgres", &["Authorization: Basic b25lOg=="], "CREATE TEMP TABLE t (n int)")
+            .is(200, "");
+    }
+}

@@ -28,6 +28,7 @@ use crate::service::{Cancels, Frontdoor};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::FutureExt;
 use parking_lot::Mutex;
 use proto::flight::{
     Answer, BatchStream, Caller, Credentials, FlightEnd, FlightServer, ForeignKeyEntry, Ingest, KeyEntry,
@@ -37,7 +38,7 @@ use proto::{Clock, Error, Result, Rng, SqlState};
 use results::Results;
 use session::{Access, Session};
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
@@ -58,9 +59,11 @@ pub struct Flight {
     clock: Arc<dyn Clock>,
     /// Conversations at a time.
     seats: Arc<Semaphore>,
-    sessions: Mutex<HashMap<SessionKey, Arc<Session>>>,
+    sessions: Arc<Sessions>,
     results: Arc<Results>,
 }
+
+type Sessions = Mutex<HashMap<SessionKey, Arc<Session>>>;
 
 /// How a call finds its session.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -85,6 +88,20 @@ impl SessionKey {
     }
 }
 
+/// Closes the conversations that rest in those sessions of a role which have had no call of late.
+async fn close_resting(sessions: Weak<Sessions>, role: String, now: Duration) {
+    let Some(sessions) = sessions.upgrade() else { return };
+    let mut resting = Vec::new();
+    for session in sessions.lock().values() {
+        if session.user() == role && now.saturating_sub(session.used()) > RESTING_AFTER {
+            resting.push(Arc::clone(session));
+        }
+    }
+    for session in resting {
+        session.close_resting().await;
+    }
+}
+
 impl Flight {
     pub fn new(
         front: Arc<dyn Frontdoor>,
@@ -95,7 +112,12 @@ impl Flight {
     ) -> Flight {
         let seats = Arc::new(Semaphore::new(connections_max));
         let results = Arc::new(Results::new(Arc::clone(&clock)));
-        Flight { logins: Logins::default(), front, cancels, rng, clock, seats, sessions: Mutex::default(), results }
+        let sessions = Arc::new(Sessions::default());
+        let (known, own_clock) = (Arc::downgrade(&sessions), Arc::clone(&clock));
+        cancels.close_resting_with(Arc::new(move |role: &str| {
+            close_resting(Weak::clone(&known), role.to_owned(), own_clock.elapsed()).boxed()
+        }));
+        Flight { logins: Logins::default(), front, cancels, rng, clock, seats, sessions, results }
     }
 
     fn random(&self) -> String {
@@ -210,9 +232,11 @@ impl FlightServer for Flight {
     async fn log_out(&self, caller: &Caller) -> Result<()> {
         let key = SessionKey::of(caller);
         let session = self.sessions.lock().get(&key).cloned();
-        session.map_or(Ok(()), |session| session.admit(&caller.origin))?;
+        let Some(session) = session else { return Ok(()) };
+        session.admit(&caller.origin)?;
         // What it left open is rolled back when it is dropped.
         self.sessions.lock().remove(&key);
+        session.close_resting().await;
         Ok(())
     }
 

@@ -328,6 +328,14 @@ impl Session {
         }
     }
 
+    /// Closes the conversations that rest, and returns when they no longer count against any limit.
+    pub(super) async fn close_resting(&self) {
+        let resting = std::mem::take(&mut *self.idle.lock());
+        for worker in resting {
+            worker.close().await;
+        }
+    }
+
     /// Gives back what a client holds that seems to be gone. Whoever runs or reads something is not.
     pub(super) fn sweep(&self, now: Duration) {
         self.close_idle(now, IDLE_MAX);

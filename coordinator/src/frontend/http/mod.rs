@@ -123,16 +123,22 @@ impl Http {
             let (head, body) = request.into_parts();
             let request = Request(head);
             let mut client = self.admit(endpoint, &request, origin, gone).await?;
-            let body = request.body(body).await?;
-            let _room = waited_for(&self.room, body.len()).await?;
-            match endpoint {
-                Endpoint::Lines(api) => {
-                    influx::write(&mut client, api, &request, &body, self.options.clock.now_us()).await
+            let work = async {
+                let body = request.body(body).await?;
+                let _room = waited_for(&self.room, body.len()).await?;
+                match endpoint {
+                    Endpoint::Lines(api) => {
+                        influx::write(&mut client, api, &request, &body, self.options.clock.now_us()).await
+                    }
+                    Endpoint::RemoteWrite => prometheus::write(&mut client, &request, &body).await,
+                    Endpoint::RemoteRead => prometheus::read(&mut client, &body).await,
+                    Endpoint::Sql => console::run(&mut client, &request, &body, self.options.member).await,
                 }
-                Endpoint::RemoteWrite => prometheus::write(&mut client, &request, &body).await,
-                Endpoint::RemoteRead => prometheus::read(&mut client, &body).await,
-                Endpoint::Sql => console::run(&mut client, &request, &body, self.options.member).await,
-            }
+            };
+            let answered: Result<Response> = work.await;
+            // The sender's next request may need this one's place under its role's connection limit.
+            client.worker.close().await;
+            answered
         });
         answered.await.map_err(|_| Error::internal("a request stopped on an internal error"))?
     }
@@ -153,8 +159,9 @@ impl Http {
         let author = console::author(request).filter(|author| matches!(endpoint, Endpoint::Sql) && *author != user);
         let mut client = self.open(request, user, &database, &origin, &gone).await?;
         let Some(author) = author else { return Ok(client) };
-        console::check_may_plan_as(&mut client, &author).await?;
-        drop(client);
+        let allowed = console::check_may_plan_as(&mut client, &author).await;
+        client.worker.close().await;
+        allowed?;
         // A session of the author's own: after SET ROLE, its functions could go back to the viewer's role.
         self.open(request, author, &database, &origin, &gone).await
     }

@@ -277,7 +277,17 @@ impl Frontdoor for Front {
     fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn Conversation>>> {
         Box::pin(async move {
             let (user, database, origin) = (startup.user.clone(), startup.database.clone(), startup.origin.clone());
-            let session = self.open(startup)?;
+            let session = match self.open(startup.clone()) {
+                Err(error) if error.code == SqlState::TOO_MANY_CONNECTIONS => None,
+                opened => Some(opened?),
+            };
+            let session = match session {
+                Some(session) => session,
+                None => {
+                    self.shared.cancels.close_resting(&user).await;
+                    self.open(startup)?
+                }
+            };
             let application = session.variables.raw("application_name");
             audit::came_in(&user, &database, application, &origin, self.shared.is_on("log_connections"));
             Ok(Box::new(session) as Box<dyn Conversation>)
