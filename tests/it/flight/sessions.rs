@@ -4,6 +4,7 @@ use super::client::Client;
 use super::{address, start};
 use crate::cluster::connect;
 use arrow::array::AsArray;
+use arrow_flight::Action;
 use arrow_flight::sql::CommandStatementQuery;
 use bytes::Bytes;
 use std::time::Duration;
@@ -103,4 +104,29 @@ async fn a_client_that_has_gone_does_not_lock_its_role_out() {
         }
     }
     panic!("the role is still at its limit");
+}
+
+/// Sets the session option `catalog`, and says whether that was accepted.
+async fn choose(client: &mut Client, database: &str) -> bool {
+    let value = [&[10, database.len() as u8][..], database.as_bytes()].concat();
+    let entry = [&[10, 7][..], b"catalog", &[18, value.len() as u8], &value].concat();
+    let action = Action::new("SetSessionOptions", [&[10, entry.len() as u8][..], &entry].concat());
+    let request = client.request(action);
+    let mut results = client.service.do_action(request).await.unwrap().into_inner();
+    results.message().await.unwrap().unwrap().body.is_empty()
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn choosing_a_database_keeps_the_role_and_the_transaction() {
+    let (_cluster, mut client) = start().await;
+    for sql in ["CREATE DATABASE other", "CREATE ROLE app", "SET ROLE app", "BEGIN", "SET LOCAL app.tenant = '7'"] {
+        client.update(sql, None).await.unwrap();
+    }
+    assert!(choose(&mut client, "postgres").await);
+    assert!(!choose(&mut client, "other").await);
+    assert_eq!(text(&mut client, "SELECT current_setting('app.tenant')", None).await, "7");
+    client.update("COMMIT", None).await.unwrap();
+    assert!(choose(&mut client, "other").await);
+    let who = "SELECT current_user::text || ' ' || current_database()::text";
+    assert_eq!(text(&mut client, who, None).await, "app other");
 }

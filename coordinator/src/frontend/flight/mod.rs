@@ -249,9 +249,19 @@ impl FlightServer for Flight {
     async fn set_option(&self, caller: &Caller, name: &str, value: String) -> Result<()> {
         let session = self.session(caller).await?;
         if name == "catalog" {
-            let moved = Arc::new(session.in_database(value, self.clock.elapsed()));
+            if value == session.database() {
+                return Ok(());
+            }
+            let moved = Arc::new(session.in_database(value, self.clock.elapsed())?);
             moved.admit(&caller.origin)?;
-            moved.check().await?;
+            match moved.check().await {
+                // The session that is replaced may hold the last place.
+                Err(error) if error.code == SqlState::TOO_MANY_CONNECTIONS => {
+                    session.close_resting().await;
+                    moved.check().await?;
+                }
+                checked => checked?,
+            }
             self.sessions.lock().insert(SessionKey::of(caller), moved);
             return Ok(());
         }

@@ -145,9 +145,22 @@ impl Session {
         }
     }
 
-    /// A new one of the same role. What this one has open is rolled back when it is dropped.
-    pub(super) fn in_database(&self, database: String, now: Duration) -> Session {
-        Session::new(Access { database, ..self.access.clone() }, now)
+    /// A new one with the same role and settings, and with the transactions that have not run a statement yet.
+    ///
+    /// # Errors
+    /// `25001` while a transaction is under way.
+    pub(super) fn in_database(&self, database: String, now: Duration) -> Result<Session> {
+        let moved = Session::new(Access { database, ..self.access.clone() }, now);
+        for (id, open) in self.transactions.lock().iter() {
+            if open.begun.load(Ordering::Relaxed) {
+                return Err(Error::new(
+                    SqlState::ACTIVE_SQL_TRANSACTION,
+                    "cannot change the database inside a transaction",
+                ));
+            }
+            moved.begin(id.clone());
+        }
+        Ok(Session { settings: self.settings.copy(), ..moved })
     }
 
     pub(super) fn user(&self) -> &str {
@@ -176,10 +189,10 @@ impl Session {
         *self.used.lock() = now;
     }
 
-    /// Whether a client of this kind gets in at all.
+    /// Whether a client of this kind gets in at all, with the session's settings.
     pub(super) async fn check(&self) -> Result<()> {
-        let worker = self.connect().await?;
-        self.idle.lock().push(worker);
+        let taken = self.take().await?;
+        self.give_back(taken);
         Ok(())
     }
 

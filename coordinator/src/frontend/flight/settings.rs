@@ -13,6 +13,11 @@ pub(super) const IDEMPOTENCY_KEY: &str = "seriatim.idempotency_key";
 pub(super) struct SharedSettings(Mutex<OwnSettings>);
 
 impl SharedSettings {
+    /// The same values, for the session that takes this one's place.
+    pub(super) fn copy(&self) -> SharedSettings {
+        SharedSettings(Mutex::new(self.0.lock().clone()))
+    }
+
     /// The settings for a conversation that is taken. An idempotency key goes to that conversation alone.
     pub(super) fn lend(&self) -> OwnSettings {
         let mut shared = self.0.lock();
