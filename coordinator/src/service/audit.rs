@@ -28,6 +28,12 @@ pub fn came_in(user: &str, database: &str, application: &str, origin: &Origin, l
     }
 }
 
+/// The console opens a session of `role` for `user`, to plan a statement in it.
+pub fn plans_as(user: &str, role: &str, database: &str, origin: &Origin) {
+    let host = host(origin);
+    tracing::debug!(target: TARGET, user, role, database, host, "planning as another role");
+}
+
 pub fn left(user: &str, database: &str, origin: &Origin, loud: bool) {
     let host = host(origin);
     match loud {

@@ -14,4 +14,19 @@ async fn statements_in_a_block_are_audited_without_their_passwords() {
     let lines = || std::fs::read_to_string(&audit).unwrap();
     secured.until(|| lines().contains("ALTER ROLE unseen SUPERUSER")).await;
     assert!(lines().contains("CREATE ROLE unseen") && !lines().contains("hush"), "{}", lines());
+
+    secured.sql(sql, "CREATE TABLE t (n int); CREATE VIEW v AS SELECT 1 AS n");
+    secured.sql(sql, "CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT 1'");
+    for statement in [
+        "ALTER TABLE t OWNER TO unseen",
+        "ALTER VIEW v OWNER TO unseen",
+        "ALTER FUNCTION f() OWNER TO unseen",
+        "ALTER FUNCTION f() SECURITY DEFINER",
+        "CREATE SCHEMA s AUTHORIZATION unseen",
+        "ALTER SCHEMA s OWNER TO postgres",
+        "ALTER DATABASE postgres OWNER TO unseen",
+    ] {
+        secured.sql(sql, statement);
+        secured.until(|| lines().contains(statement)).await;
+    }
 }

@@ -23,7 +23,7 @@ pub use server::serve;
 use super::Relay;
 use super::worker::Worker;
 use crate::service::login::Logins;
-use crate::service::{Cancels, Frontdoor, Startup};
+use crate::service::{Cancels, Frontdoor, Startup, audit};
 use axum::Router;
 use axum::response::Response;
 use axum::routing::{any, get, post};
@@ -157,11 +157,12 @@ impl Http {
             request.check_own_page(&origin)?;
         }
         let author = console::author(request).filter(|author| matches!(endpoint, Endpoint::Sql) && *author != user);
-        let mut client = self.open(request, user, &database, &origin, &gone).await?;
+        let mut client = self.open(request, user.clone(), &database, &origin, &gone).await?;
         let Some(author) = author else { return Ok(client) };
         let allowed = console::check_may_plan_as(&mut client, &author).await;
         client.worker.close().await;
         allowed?;
+        audit::plans_as(&user, &author, &database, &origin);
         // A session of the author's own: after SET ROLE, its functions could go back to the viewer's role.
         self.open(request, author, &database, &origin, &gone).await
     }

@@ -1,9 +1,12 @@
 //! Which statements `log_statement` is about, and those that change what others may do: the audit's file has these always.
 
 use super::Session;
-use super::parse::{BackupCommand, Command, Parsed, without_passwords};
+use super::parse::{BackupCommand, Command, Parsed, RelationChange, without_passwords};
 use crate::service::audit;
-use datafusion::sql::sqlparser::ast::{ObjectType, Statement};
+use datafusion::sql::sqlparser::ast::{
+    AlterFunctionAction, AlterFunctionOperation, AlterSchemaOperation, AlterTableOperation, FunctionSecurity,
+    ObjectType, SchemaName, Statement,
+};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
@@ -21,7 +24,13 @@ fn kind(command: &Command) -> Kind {
         | Command::Members(_)
         | Command::DefaultPrivileges(_)
         | Command::Backup(BackupCommand::AsOf { .. } | BackupCommand::Catalog | BackupCommand::BeginRestore)
+        | Command::DatabaseOwner { .. }
+        | Command::AlterRelation { change: RelationChange::SetOwner(_), .. }
         | Command::Owned { .. } => return Kind::Rights,
+        Command::CreateDatabase { options, .. } if options.iter().any(|option| option.name == "owner") => {
+            return Kind::Rights;
+        }
+        Command::Procedure(create) if create.security == Some(FunctionSecurity::Definer) => return Kind::Rights,
         Command::Copy { statement: Statement::Copy { to: false, .. }, .. } => return Kind::Change,
         Command::Copy { .. } | Command::Fetch { .. } | Command::Channel(_) | Command::Do { .. } => return Kind::Other,
         _ => return Kind::Definition,
@@ -56,12 +65,30 @@ fn kind(command: &Command) -> Kind {
         | Statement::CreateRole(_)
         | Statement::AlterRole { .. } => Kind::Rights,
         Statement::Drop { object_type: ObjectType::Role | ObjectType::User, .. } => Kind::Rights,
-        Statement::AlterTable(alter)
-            if alter.operations.iter().any(|one| one.to_string().ends_with("ROW LEVEL SECURITY")) =>
-        {
-            Kind::Rights
-        }
+        definition if changes_rights(definition) => Kind::Rights,
         _ => Kind::Definition,
+    }
+}
+
+/// Whether a definition names an owner, makes a function run as its owner or not, or switches row security.
+fn changes_rights(statement: &Statement) -> bool {
+    match statement {
+        Statement::AlterTable(alter) => alter.operations.iter().any(|one| {
+            matches!(one, AlterTableOperation::OwnerTo { .. }) || one.to_string().ends_with("ROW LEVEL SECURITY")
+        }),
+        Statement::AlterSchema(alter) => {
+            alter.operations.iter().any(|one| matches!(one, AlterSchemaOperation::OwnerTo { .. }))
+        }
+        Statement::AlterFunction(alter) => match &alter.operation {
+            AlterFunctionOperation::OwnerTo(_) => true,
+            AlterFunctionOperation::Actions { actions, .. } => {
+                actions.iter().any(|action| matches!(action, AlterFunctionAction::Security { .. }))
+            }
+            _ => false,
+        },
+        Statement::CreateFunction(create) => create.security == Some(FunctionSecurity::Definer),
+        Statement::CreateSchema { schema_name, .. } => !matches!(schema_name, SchemaName::Simple(_)),
+        _ => false,
     }
 }
 
