@@ -1,9 +1,10 @@
 //! The command lines of clients: where the server is and who comes in, and what `sql` and `import` can be told.
 
 use crate::client_tls::{self, SslMode};
-use anyhow::Context;
+use anyhow::{Context, bail};
 use std::path::PathBuf;
 use tokio_postgres::Client;
+use tokio_postgres::config::ChannelBinding;
 
 /// Start-up options of the sessions that back up, restore and import. They are idle while files are read and written.
 pub const NO_IDLE_TIMEOUTS: &str = "-c idle_session_timeout=0 -c idle_in_transaction_session_timeout=0";
@@ -35,7 +36,7 @@ pub struct Login {
 
 impl Login {
     /// # Errors
-    /// An address without a port.
+    /// An address without a port, or a value of `PGCHANNELBINDING` that libpq does not know.
     pub fn config(&self, application_name: &str) -> anyhow::Result<tokio_postgres::Config> {
         let mut config = tokio_postgres::Config::new();
         let address = self.sql_addr.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
@@ -45,13 +46,25 @@ impl Login {
         if let Ok(password) = std::env::var("PGPASSWORD") {
             config.password(password);
         }
+        if let Some(binding) = std::env::var_os("PGCHANNELBINDING") {
+            config.channel_binding(match binding.to_str() {
+                Some("disable") => ChannelBinding::Disable,
+                Some("prefer") => ChannelBinding::Prefer,
+                Some("require") => ChannelBinding::Require,
+                _ => bail!("PGCHANNELBINDING must be disable, prefer or require"),
+            });
+        }
         Ok(config)
     }
 
     /// # Errors
     /// When there is no server, or it does not let one in.
     pub async fn connect(&self, config: &tokio_postgres::Config) -> anyhow::Result<Client> {
-        let usual = if self.ca_file.is_some() { SslMode::VerifyFull } else { SslMode::Prefer };
+        let usual = match self.ca_file {
+            Some(_) => SslMode::VerifyFull,
+            None if std::env::var("PGREQUIRESSL").is_ok_and(|value| value.starts_with('1')) => SslMode::Require,
+            None => SslMode::Prefer,
+        };
         client_tls::connect(config, self.sslmode.unwrap_or(usual), self.ca_file.as_deref(), &self.sql_addr).await
     }
 }

@@ -42,4 +42,22 @@ fn clients_encrypt_as_libpq_does() {
     ] {
         assert_eq!(encrypted(&secured, server, mode, ca), expected, "{server} {mode:?} {ca:?}");
     }
+    for (server, name, value, gets_in) in [
+        (with_tls, "PGCHANNELBINDING", "require", true),
+        (with_tls, "PGCHANNELBINDING", "requrie", false),
+        (without_tls, "PGCHANNELBINDING", "require", false),
+        (with_tls, "PGREQUIRESSL", "1", true),
+        (without_tls, "PGREQUIRESSL", "1", false),
+    ] {
+        let mut command = binary();
+        command.env("PGPASSWORD", PASSWORD).env("HOME", secured.path("home")).env(name, value);
+        command.env_remove("PGSSLMODE").env_remove("PGSSLROOTCERT");
+        let output = command.args(["sql", "--sql-addr", &server.to_string(), "-c", "SELECT 1"]).output().unwrap();
+        assert_eq!(output.status.success(), gets_in, "{server} {name}={value}");
+    }
+    let source = format!("postgres://postgres@{with_tls}/postgres?sslmode=verify-full");
+    let mut command = binary();
+    command.env("PGPASSWORD", PASSWORD).args(["import", &source, "--sql-addr", &without_tls.to_string()]);
+    let said = command.output().unwrap().stderr;
+    assert!(String::from_utf8_lossy(&said).contains("--source-ca-file"));
 }

@@ -39,12 +39,16 @@ impl Source {
     /// When it cannot be reached, or is too old. None tells the password.
     pub async fn open(address: &str, ca_file: Option<&Path>, target_database: &str) -> anyhow::Result<Source> {
         let form = || anyhow!("the source is written postgres://user:password@host:port/database");
+        let (address, verifying) = without_verification(address);
+        if address.contains("sslrootcert=") || (verifying.is_some() && ca_file.is_none()) {
+            bail!("to check the source's certificate, name its CA with --source-ca-file");
+        }
         let mut config = address.parse::<Config>().map_err(|_| form())?;
         if let (None, Ok(password)) = (config.get_password(), std::env::var("SERIATIM_SOURCE_PASSWORD")) {
             config.password(password);
         }
         let mode = match config.get_ssl_mode() {
-            _ if ca_file.is_some() => SslMode::VerifyFull,
+            _ if ca_file.is_some() => verifying.unwrap_or(SslMode::VerifyFull),
             Asked::Disable => SslMode::Disable,
             Asked::Prefer => SslMode::Prefer,
             _ => SslMode::Require,
@@ -98,4 +102,19 @@ impl Source {
     pub async fn recover(&self) -> anyhow::Result<()> {
         self.client.batch_execute("ROLLBACK TO start").await.context("the connection to the source is lost")
     }
+}
+
+/// The client library knows no `sslmode` that checks certificates. Returns the URL with `require` in its place, and the mode.
+fn without_verification(address: &str) -> (String, Option<SslMode>) {
+    let Some((place, query)) = address.rsplit_once('?') else { return (address.to_owned(), None) };
+    let (mut parameters, mut mode) = (query.split('&').collect::<Vec<_>>(), None);
+    for parameter in &mut parameters {
+        mode = match *parameter {
+            "sslmode=verify-ca" => Some(SslMode::VerifyCa),
+            "sslmode=verify-full" => Some(SslMode::VerifyFull),
+            _ => continue,
+        };
+        *parameter = "sslmode=require";
+    }
+    (format!("{place}?{}", parameters.join("&")), mode)
 }
