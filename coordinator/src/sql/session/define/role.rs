@@ -86,8 +86,12 @@ impl Options<'_> {
     fn resolve(&self, session: &Session) -> Result<RoleAlteration> {
         let connection_limit = self.connection_limit.map(|expr| {
             let text = expr.to_string();
-            text.parse::<i32>()
-                .map_err(|_| Error::new(SqlState::SYNTAX_ERROR, format!("invalid connection limit: {text}")))
+            let invalid = |code| Error::new(code, format!("invalid connection limit: {text}"));
+            match text.parse::<i32>() {
+                Ok(limit) if limit >= -1 => Ok(limit),
+                Ok(_) => Err(invalid(SqlState::INVALID_PARAMETER_VALUE)),
+                Err(_) => Err(invalid(SqlState::SYNTAX_ERROR)),
+            }
         });
         let valid_until_us = self.valid_until.map(|expr| valid_until(session, expr)).transpose()?;
         Ok(RoleAlteration {
