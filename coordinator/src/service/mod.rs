@@ -38,3 +38,6 @@ pub use notification::{Inbox, Notification};
 pub use offer::{OfferRequest, OfferedRows};
 pub use outcome::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, RowStream, Tag};
 pub use statement::{OutputColumn, Prepared, Statement, Statements};
+
+/// The detail of a `TS170` that a missing privilege causes. TimescaleDB gives it the code of too few data nodes.
+pub const NO_USAGE_ON_NODES: &str = "Data nodes exist, but none have USAGE privilege.";

@@ -1,5 +1,6 @@
 //! Answers in JSON, and errors as the statuses by which agents decide whether to send again.
 
+use crate::service::NO_USAGE_ON_NODES;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use proto::{Error, SqlState};
@@ -28,6 +29,8 @@ pub fn failure(error: &Error) -> Response {
         _ if error.code == UNKNOWN_MEDIA => (StatusCode::UNSUPPORTED_MEDIA_TYPE, "unsupported media type"),
         (_, "28") => (StatusCode::UNAUTHORIZED, "unauthorized"),
         ("42501", _) => (StatusCode::FORBIDDEN, "forbidden"),
+        ("TS170", _) if error.detail.as_deref() == Some(NO_USAGE_ON_NODES) => (StatusCode::FORBIDDEN, "forbidden"),
+        ("TS170", _) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
         ("3D000", _) => (StatusCode::NOT_FOUND, "not found"),
         ("54000", _) => (StatusCode::PAYLOAD_TOO_LARGE, "request too large"),
         (_, "08" | "25" | "40" | "53" | "55" | "57" | "58") => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
@@ -52,4 +55,16 @@ pub fn with_challenge(mut response: Response, is_browser: bool) -> Response {
         response.headers_mut().insert("www-authenticate", HeaderValue::from_static(challenge));
     }
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn too_few_data_nodes_are_worth_a_retry_unless_a_privilege_is_missing() {
+        let error = Error::new(SqlState::INSUFFICIENT_DATA_NODES, "no data nodes can be assigned to the hypertable");
+        assert_eq!(failure(&error).status(), StatusCode::SERVICE_UNAVAILABLE);
+        assert_eq!(failure(&error.detail(NO_USAGE_ON_NODES)).status(), StatusCode::FORBIDDEN);
+    }
 }

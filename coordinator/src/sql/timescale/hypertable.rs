@@ -6,7 +6,7 @@ use super::replicas;
 use super::signature::Bound;
 use super::value::default_width;
 use crate::cluster::catalog::{CatalogChange, ColumnAlteration};
-use crate::service::Notice;
+use crate::service::{NO_USAGE_ON_NODES, Notice};
 use crate::sql::pgcatalog::{Row, Value};
 use engine::{Hypertable, TableDef};
 use proto::{Error, NodeName, Result, SqlState, TimeSlicing};
@@ -151,10 +151,7 @@ fn assigned_nodes(
         None => usable,
     };
     if chosen.is_empty() {
-        return Err(no_nodes(
-            "Data nodes exist, but none have USAGE privilege.",
-            "Grant USAGE on data nodes to attach them to the hypertable.",
-        ));
+        return Err(no_nodes(NO_USAGE_ON_NODES, "Grant USAGE on data nodes to attach them to the hypertable."));
     }
     if args.names("data_nodes").is_none() && chosen.len() < all.len() {
         let message = format!(
