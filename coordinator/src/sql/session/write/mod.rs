@@ -32,6 +32,7 @@ pub(super) mod gather;
 mod insert;
 mod merge;
 mod new_row;
+mod referring_rows;
 mod renewal;
 mod rerun;
 mod returning;
