@@ -31,12 +31,19 @@ impl Enumeration {
 
     /// SQL as a client may see it: with the names alone.
     pub fn shown(sql: &str) -> Cow<'_, str> {
+        Enumeration::shown_as(sql, &|_| None)
+    }
+
+    /// As [`Enumeration::shown`], with the names that `name_of` knows for the types' oids.
+    pub fn shown_as<'a>(sql: &'a str, name_of: &dyn Fn(u32) -> Option<String>) -> Cow<'a, str> {
         let Some((before, rest)) = sql.split_once(&format!("\"{MARK}")) else { return Cow::Borrowed(sql) };
         let Some((spelled, after)) = rest.split_once("\0\"") else { return Cow::Borrowed(sql) };
         let name = spelled.split('\0').nth(2).unwrap_or_default();
         let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
         let name = if name.chars().all(is_plain) { name.to_owned() } else { format!("\"{name}\"") };
-        Cow::Owned(format!("{before}{name}{}", Enumeration::shown(after)))
+        let oid = spelled.split('\0').next().and_then(|oid| oid.parse::<u32>().ok());
+        let name = oid.and_then(name_of).unwrap_or(name);
+        Cow::Owned(format!("{before}{name}{}", Enumeration::shown_as(after, name_of)))
     }
 
     /// Where the label stands.

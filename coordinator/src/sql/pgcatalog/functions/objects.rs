@@ -38,7 +38,10 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         Ok(name.unwrap_or_else(|| Value::text(format!("unknown (OID={})", args[0].as_int().unwrap_or(0)))))
     }),
     // Stored expressions are kept as SQL text.
-    ("pg_get_expr(text*, oid, bool?) text", |_, args| Ok(args[0].clone())),
+    ("pg_get_expr(text*, oid, bool?) text", |ctx, args| match &args[0] {
+        Value::Text(sql) => Ok(Value::text(with_type_names(ctx, sql))),
+        other => Ok(other.clone()),
+    }),
     ("pg_get_indexdef(oid, int4?, bool?) text", |ctx, args| {
         let column = args.get(1).and_then(Value::as_int).unwrap_or(0);
         let pretty = args.get(2).is_some_and(Value::is_true);
@@ -55,13 +58,13 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
             let table = ctx.catalog.tables().into_iter().find(|table| i64::from(table.id.0) == oid)?;
             table.query.as_ref().map(|query| query.sql.clone())
         };
-        let sql = view.or_else(stored);
+        let sql = view.or_else(stored).map(|sql| with_type_names(ctx, &sql));
         Ok(Value::opt_text(sql.map(|sql| format!(" {};", sql.trim().trim_end_matches(';')))))
     }),
     ("pg_get_triggerdef(oid, bool?) text", |ctx, args| {
         let pretty = args.get(1).is_some_and(Value::is_true);
         if let Some(text) = own_trigger(ctx, &args[0], pretty) {
-            return Ok(Value::text(text));
+            return Ok(Value::text(with_type_names(ctx, &text)));
         }
         let Some(table) = ctx.lookup_value("pg_trigger", "oid", &args[0], "tgrelid") else { return Ok(Value::Null) };
         let table = relation_name(ctx, &table, pretty);
@@ -201,6 +204,17 @@ fn in_path(ctx: &mut Context, relation: &str, namespace: &str, oid: &Value) -> R
     Ok(Value::Bool(ctx.search_path_oids().iter().any(|path| Some(*path) == schema.as_int())))
 }
 
+/// Stored SQL with the names of its enums, qualified where the search path would not find them.
+fn with_type_names(ctx: &Context, sql: &str) -> String {
+    let name_of = |oid: u32| {
+        let def = ctx.catalog.enums().into_iter().find(|def| def.ty.oid == oid)?;
+        let name = super::quote_ident(&def.ty.name);
+        let in_path = ctx.catalog.search_path().contains(&def.schema);
+        Some(if in_path { name } else { format!("{}.{name}", super::quote_ident(&def.schema)) })
+    };
+    Enumeration::shown_as(sql, &name_of).into_owned()
+}
+
 fn relation_name(ctx: &mut Context, oid: &Value, only_if_needed: bool) -> String {
     let regclass = engine::PgType::Regclass;
     let name = ctx.reg_text(&regclass, oid.as_int().unwrap_or(0)).unwrap_or_default();
@@ -216,10 +230,11 @@ fn index_definition(ctx: &mut Context, oid: &Value, column: i64, pretty: bool) -
     let is_it = |index: &Index| Some(i64::from(index.oid)) == oid.as_int();
     let of = |table: Arc<TableDef>| indexes(&table).into_iter().find(is_it).map(|index| (table, index));
     let Some((table, index)) = ctx.catalog.tables().into_iter().find_map(of) else { return Value::Null };
-    match usize::try_from(column) {
+    let definition = match usize::try_from(column) {
         Ok(at) if at > 0 => Value::text(index.item(&table, at - 1, false).unwrap_or_default()),
         _ => Value::text(index.definition(&table, &relation_name(ctx, &Value::Int(table.id.0.into()), pretty))),
-    }
+    };
+    Value::text(with_type_names(ctx, definition.as_str()))
 }
 
 /// `FOREIGN KEY (a) REFERENCES t(id) ON DELETE CASCADE`.
@@ -286,7 +301,7 @@ fn constraint_definition(ctx: &mut Context, oid: &Value, pretty: bool) -> Value 
     }
     if of("contype").as_str() == "c" {
         let condition = of("conbin");
-        let condition = Enumeration::shown(condition.as_str());
+        let condition = with_type_names(ctx, condition.as_str());
         return Value::text(format!("CHECK ({})", enclosed(&condition, pretty)));
     }
     let kind = if of("contype").as_str() == "p" { "PRIMARY KEY" } else { "UNIQUE" };
