@@ -39,6 +39,7 @@ pub async fn add_column(session: &mut Session, table: &TableDef, ast: &ColumnAst
     }
     let mut with_column = table.clone();
     with_column.columns.push(column);
+    time_constants::bind_generated(&mut with_column, &session.times()?)?;
     let sequences = sequence::of_table(session, &catalog, &mut with_column, numbered(ast, id)?.into_iter().collect())?;
     let place = with_column.columns.len() - 1;
     let added = &with_column.columns[place];

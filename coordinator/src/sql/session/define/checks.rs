@@ -61,7 +61,7 @@ pub fn of_constraint(constraint: &TableConstraint) -> Option<Wanted> {
 /// `42710` for a name that is taken, `42804` for what is no condition, `0A000` for a sub-query.
 pub async fn add(session: &mut Session, table: &mut TableDef, wanted: Wanted) -> Result<CheckDef> {
     let Wanted { name, mut condition } = wanted;
-    super::time_constants::bind(&mut condition, &table.columns, &session.times()?);
+    super::time_constants::bind(&mut condition, Some(&*table), &session.times()?);
     check_of_one_row(&condition, "check constraint")?;
     let expressions = RowExpressions::prepare(session, table, vec![condition.clone()]).await?;
     if *expressions.type_of(0) != PgType::Bool {

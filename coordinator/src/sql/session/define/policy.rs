@@ -157,7 +157,7 @@ async fn bound(session: &mut Session, table: &TableDef, condition: &Expr) -> Res
     let query = bind(&catalog, &session.database, &session.search_path(), &query)?.query;
     let bound = query.body.as_select().and_then(|select| select.selection.clone());
     let mut bound = bound.ok_or_else(|| Error::internal("a condition stays where it is"))?;
-    super::time_constants::bind(&mut bound, &table.columns, &session.times()?);
+    super::time_constants::bind(&mut bound, Some(table), &session.times()?);
     // Settings need not be there yet.
     let (mut typed, unset) = (bound.clone(), parsed_expr("NULL::text")?);
     let _ = visit_expressions_mut(&mut typed, |part| {
