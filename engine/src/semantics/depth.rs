@@ -91,6 +91,8 @@ impl Depth {
             "INTERSECT",
             "JOIN",
             "BETWEEN",
+            "ISNULL",
+            "NOTNULL",
             "LIKE",
             "ILIKE",
             "IS",

@@ -46,8 +46,20 @@ impl Dialect for Postgres {
         Some(operand.map(|operand| Expr::UnaryOp { op, expr: Box::new(operand) }))
     }
 
+    /// sqlparser does not know `x ISNULL`, and would take the word for an alias.
+    fn parse_infix(&self, parser: &mut Parser<'_>, expr: &Expr, _precedence: u8) -> Option<Result<Expr, ParserError>> {
+        if !is_at_isnull(parser) {
+            return None;
+        }
+        parser.advance_token();
+        Some(Ok(Expr::IsNull(Box::new(expr.clone()))))
+    }
+
     /// The operators that match patterns rank with `||`, not with `=`.
     fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Result<u8, ParserError>> {
+        if is_at_isnull(parser) {
+            return Some(Ok(self.prec_value(Precedence::Is)));
+        }
         let matches_pattern = matches!(
             parser.peek_token_ref().token,
             Token::Tilde
@@ -112,4 +124,9 @@ impl Dialect for Postgres {
         supports_numeric_literal_underscores supports_order_by_using_operator supports_select_wildcard_with_alias
         supports_set_names supports_string_escape_constant supports_unicode_string_literal supports_xml_expressions
     );
+}
+
+fn is_at_isnull(parser: &Parser<'_>) -> bool {
+    matches!(&parser.peek_token_ref().token,
+        Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("isnull"))
 }
