@@ -62,7 +62,7 @@ impl Session {
             return Ok(None);
         }
         let mut statement = match &parsed.command {
-            Command::Sql(statement) => statement.clone(),
+            Command::Sql(statement) | Command::MaterializedView { create: statement, .. } => statement.clone(),
             Command::Domain(create) => Statement::CreateTable((**create).clone()),
             _ => return Ok(None),
         };
@@ -75,6 +75,9 @@ impl Session {
         let found = types.found;
         let command = match (&parsed.command, statement) {
             (Command::Domain(_), Statement::CreateTable(create)) => Command::Domain(Box::new(create)),
+            (Command::MaterializedView { options, with_data, .. }, create) => {
+                Command::MaterializedView { create, options: options.clone(), with_data: *with_data }
+            }
             (_, statement) => Command::Sql(statement),
         };
         Ok(found.then(|| Arc::new(Parsed { command, ..parsed.clone() })))
