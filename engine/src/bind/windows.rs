@@ -9,8 +9,8 @@ use crate::functions::FUNCTIONS;
 use crate::functions::excluded::Exclusion;
 use crate::semantics::output_name;
 use datafusion::sql::sqlparser::ast::{
-    Expr, FunctionArg, FunctionArgExpr, FunctionArguments, NamedWindowDefinition, NamedWindowExpr, ObjectName, OrderBy,
-    Query, Select, Value, VisitorMut, WindowSpec, WindowType,
+    CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, NamedWindowDefinition,
+    NamedWindowExpr, ObjectName, OrderBy, Query, Select, Value, VisitorMut, WindowFrameBound, WindowSpec, WindowType,
 };
 use proto::{Error, Result, SqlState};
 use std::ops::ControlFlow;
@@ -93,6 +93,40 @@ fn count_rows(args: &mut FunctionArguments) {
     }
 }
 
+fn is_parameter(expr: &Expr) -> bool {
+    match expr {
+        Expr::Value(value) => matches!(value.value, Value::Placeholder(_)),
+        Expr::Nested(inner) | Expr::Cast { expr: inner, .. } => is_parameter(inner),
+        _ => false,
+    }
+}
+
+fn has_parameter_as_distance(window: &WindowSpec) -> bool {
+    let Some(frame) = &window.window_frame else { return false };
+    std::iter::once(&frame.start_bound).chain(&frame.end_bound).any(|bound| match bound {
+        WindowFrameBound::Preceding(Some(distance)) | WindowFrameBound::Following(Some(distance)) => {
+            is_parameter(distance)
+        }
+        _ => false,
+    })
+}
+
+/// A parameter that counts rows or groups is an integer. The planner would take it for text.
+fn type_count(call: &mut Function) {
+    let position = match relation_name(&call.name).as_ref().map(|(_, name)| name.as_str()) {
+        Some("lag" | "lead" | "nth_value") => 1,
+        Some("ntile") => 0,
+        _ => return,
+    };
+    if let FunctionArguments::List(list) = &mut call.args
+        && let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(count))) = list.args.get_mut(position)
+        && is_parameter(count)
+    {
+        let expr = Box::new(count.clone());
+        *count = Expr::Cast { kind: CastKind::Cast, expr, data_type: DataType::Integer(None), format: None };
+    }
+}
+
 impl VisitorMut for Windows {
     type Break = Error;
 
@@ -117,11 +151,17 @@ impl VisitorMut for Windows {
             None => return ControlFlow::Continue(()),
         };
         match window {
+            Ok(window) if has_parameter_as_distance(&window) => {
+                ControlFlow::Break(Error::unsupported("a parameter as the distance of a window frame"))
+            }
             Ok(mut window) => {
+                type_count(call);
                 if let Some(exclusion) = window.window_name.take().map(|name| folded(&name))
                     && let Some((_, name)) = relation_name(&call.name)
                 {
-                    let over_frames = FUNCTIONS.aggregate(&name).map(|function| function.name());
+                    // The aggregate `nth_value` needs a constant, which it does not get over a frame.
+                    let over_frames = FUNCTIONS.aggregate(&name).filter(|_| name != "nth_value");
+                    let over_frames = over_frames.map(|function| function.name());
                     match over_frames {
                         Some(name) => {
                             call.name = ObjectName::from(vec![quoted(format!("{name}{exclusion}"))]);
