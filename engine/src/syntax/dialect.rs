@@ -32,6 +32,9 @@ impl Dialect for Postgres {
 
     /// A sign binds more tightly than `^`, and the other prefix operators more loosely than `+`.
     fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
+        if is_at_keyword_as_name(parser) {
+            return Some(parser.parse_identifier().map(Expr::Identifier));
+        }
         let (op, operand_above) = match parser.peek_token_ref().token {
             Token::Minus => (UnaryOperator::Minus, Precedence::AtTz),
             Token::Plus => (UnaryOperator::Plus, Precedence::AtTz),
@@ -124,6 +127,16 @@ impl Dialect for Postgres {
         supports_numeric_literal_underscores supports_order_by_using_operator supports_select_wildcard_with_alias
         supports_set_names supports_string_escape_constant supports_unicode_string_literal supports_xml_expressions
     );
+}
+
+/// Whether `exists`, `trim` or `interval` comes next and names a column. sqlparser would read `interval FROM` as an interval.
+fn is_at_keyword_as_name(parser: &Parser<'_>) -> bool {
+    let Token::Word(word) = &parser.peek_token_ref().token else { return false };
+    match word.keyword {
+        Keyword::EXISTS | Keyword::TRIM => parser.peek_nth_token_ref(1).token != Token::LParen,
+        Keyword::INTERVAL => matches!(parser.peek_nth_token_ref(1).token, Token::Word(_) | Token::Plus | Token::Minus),
+        _ => false,
+    }
 }
 
 fn is_at_isnull(parser: &Parser<'_>) -> bool {

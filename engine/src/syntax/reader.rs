@@ -10,7 +10,16 @@ use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Tok
 const RECURSION_MAX: usize = 128;
 
 /// Keywords of other databases that sqlparser reserves in every dialect. In PostgreSQL they are ordinary names.
-const FOREIGN_KEYWORDS: &[Keyword] = &[Keyword::TOP];
+const FOREIGN_KEYWORDS: &[Keyword] = &[
+    Keyword::MEMBER,
+    Keyword::MINUS,
+    Keyword::OPEN,
+    Keyword::OUTPUT,
+    Keyword::PREWHERE,
+    Keyword::SETTINGS,
+    Keyword::SORT,
+    Keyword::TOP,
+];
 
 /// # Errors
 /// For a quote or a comment that is never closed.
