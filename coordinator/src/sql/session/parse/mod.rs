@@ -387,7 +387,7 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
         return Ok(Parsed::new(command, text, offset, only));
     }
     let trigger = trigger::with_named_arguments(tokens);
-    let rewritten = trigger.or_else(|| element::rewritten(tokens));
+    let rewritten = trigger.or_else(|| element::rewritten(tokens)).or_else(|| comment::with_plain_quotes(&significant));
     let (mut statement, only) = read(sql, rewritten.as_deref().unwrap_or(tokens), |parser| parser.parse_statement())
         .map_err(|error| unsupported::explained(&significant).unwrap_or(error))?;
     into::rewrite(&mut statement);
