@@ -36,7 +36,11 @@ pub(super) fn table(mut words: Words<'_>) -> Option<Command> {
     words.take("TABLE").then_some(())?;
     let if_not_exists = words.take_all(&["IF", "NOT", "EXISTS"]);
     let name = words.relation()?;
-    (words.take_token(&Token::LParen) && words.take("LIKE")).then_some(())?;
+    words.take_token(&Token::LParen).then_some(())?;
+    if has_like_among_others(Words { ..words }) {
+        return Some(Command::Refused { what: "LIKE together with other columns or constraints in CREATE TABLE" });
+    }
+    words.take("LIKE").then_some(())?;
     let source = words.relation()?;
     let mut copied: Vec<Copied> = Vec::new();
     while words.peek() != Some(&Token::RParen) {
@@ -50,6 +54,25 @@ pub(super) fn table(mut words: Words<'_>) -> Option<Command> {
     }
     let is_all = words.take_token(&Token::RParen) && words.is_done();
     is_all.then_some(Command::CreateLike(LikeTable { name, source, is_temporary, if_not_exists, copied }))
+}
+
+/// Behind the opening parenthesis: whether the list has several items, and one of them begins with LIKE.
+fn has_like_among_others(mut words: Words<'_>) -> bool {
+    let first_is_like = words.take("LIKE");
+    while let Some(token) = words.peek() {
+        match token {
+            Token::RParen => break,
+            Token::LParen => words.skip_parentheses(),
+            Token::Comma => {
+                words.next += 1;
+                if first_is_like || words.take("LIKE") {
+                    return true;
+                }
+            }
+            _ => words.next += 1,
+        }
+    }
+    false
 }
 
 fn options(name: &str) -> Option<Vec<Copied>> {

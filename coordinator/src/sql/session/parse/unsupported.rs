@@ -32,6 +32,10 @@ pub(super) fn explained(tokens: &[&TokenWithSpan]) -> Option<Error> {
     if [["SEARCH", "DEPTH"], ["SEARCH", "BREADTH"]].iter().any(|phrase| behind(phrase).is_some()) {
         return Some(Error::unsupported("SEARCH in a recursive query"));
     }
+    if behind(&["DROP", "DATABASE"]).is_some() && behind(&["FORCE"]).is_some() {
+        let hint = "End the database's sessions with pg_terminate_backend, and drop it without FORCE.";
+        return Some(Error::unsupported("DROP DATABASE with FORCE").hint(hint));
+    }
     of_object(Words { tokens, next: 0 }).or_else(|| unknown_namespace(tokens))
 }
 
