@@ -82,6 +82,7 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
     let next_column = id_at(columns.len());
     let mut table = TableDef { next_column, columns, ..new_table(session, schema, name) };
     bind_defaults(session, &catalog, &mut table)?;
+    super::time_constants::bind_generated(&mut table, &session.times()?)?;
     keys::of_table(session, &catalog, &mut table, wanted)?;
     let sequences = sequence::of_table(session, &catalog, &mut table, numbers)?;
     for condition in conditions {
