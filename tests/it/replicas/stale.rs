@@ -136,3 +136,37 @@ async fn a_server_from_an_old_copy_rejoins_and_empty_servers_found_nothing_besid
     }
     assert_eq!(whole(&machines, victim).await.number(COUNT).await, 200);
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_server_with_commits_that_the_majority_has_lost_is_refused() {
+    let (mut machines, copies) = (Machines::on_loopback(&BRISK), [scratch_dir(), scratch_dir()]);
+    (0..3).for_each(|machine| machines.start(machine));
+    readings(&machines.until(0, THREE_UP).await, 100).await;
+    whole(&machines, 0).await;
+    (0..2).for_each(|machine| machines.process(machine).pause());
+    (0..2).for_each(|machine| copy_dir(&machines.data_dir(machine), copies[machine].path()));
+    (0..2).for_each(|machine| machines.process(machine).resume());
+    let session = whole(&machines, 2).await;
+    session.run(&insert(101, 200)).await;
+    for number in 0..10 {
+        session.run(&format!("CREATE TABLE late{number} (n integer)")).await;
+    }
+    (0..3).for_each(|machine| machines.take(machine).kill());
+    for (machine, copy) in copies.iter().enumerate() {
+        put_back(copy.path(), &machines.data_dir(machine));
+        machines.start(machine);
+    }
+    let session = machines.until(0, "SELECT count(*) = 100 FROM t").await;
+
+    machines.start(2);
+    let mut ticks = tokio::time::interval(ASK_INTERVAL);
+    for _ in 0..40 {
+        ticks.tick().await;
+        assert_eq!(session.number(COUNT).await, 100);
+        assert_eq!(session.value(THREE_UP).await, "f");
+    }
+    machines.take(2).kill();
+    std::fs::remove_dir_all(machines.data_dir(2)).unwrap();
+    machines.start(2);
+    assert_eq!(whole(&machines, 2).await.number(COUNT).await, 100);
+}

@@ -10,6 +10,7 @@
 //! ```
 
 use super::disk::Durable;
+use super::divergence::Divergence;
 use super::elections::{Candidacy, Reports};
 use super::entries::Entries;
 use super::injected::{InjectedBug, InjectedBugs};
@@ -175,6 +176,7 @@ pub struct Core {
     /// `None` without `Options::has_reports`.
     reports: Option<Reports>,
     candidacy: Candidacy,
+    divergence: Divergence,
     bugs: InjectedBugs,
 }
 
@@ -214,6 +216,7 @@ impl Core {
             snapshots_sent: BTreeMap::new(),
             reports,
             candidacy: Candidacy::default(),
+            divergence: Divergence::default(),
             bugs,
         };
         core.hold_timeout();
@@ -226,6 +229,11 @@ impl Core {
 
     pub fn entries(&self) -> &Entries {
         self.node.store()
+    }
+
+    /// For each member that has reported, whether its log contradicts this one.
+    pub(super) fn divergence(&self) -> BTreeMap<u64, bool> {
+        self.divergence.verdicts()
     }
 
     /// Whether a step without inputs would yield something.
@@ -263,6 +271,7 @@ impl Core {
             snapshot,
         };
         self.under_way = Some(ready);
+        send.retain(|message| !self.divergence.has_diverged(message.to));
         self.note_snapshots(&send);
         Step { refused, send, persist }
     }
@@ -301,6 +310,8 @@ impl Core {
         self.hand_out(committed, &mut after);
         self.follow_role(&mut after);
         self.hold_timeout();
+        self.compare_reports();
+        after.send.retain(|message| !self.divergence.has_diverged(message.to));
         self.note_snapshots(&after.send);
         after
     }
@@ -319,6 +330,7 @@ impl Core {
                 self.node.tick();
                 self.give_up_snapshots();
             }
+            Input::Message(message) if self.divergence.has_diverged(message.from) => {}
             // The algorithm answers a message it cannot use with an error and forgets it.
             Input::Message(mut message) if self.accepts(&message) && self.allows_election(&message) => {
                 self.limit_commit(&mut message);
@@ -414,7 +426,18 @@ impl Core {
         }
     }
 
+    fn compare_reports(&mut self) {
+        let raft = &self.node.raft;
+        let leading_term = (raft.state == StateRole::Leader).then_some(raft.term);
+        self.divergence.compare(self.node.store(), leading_term);
+    }
+
     fn take_report(&mut self, member: u64, log: LogState) {
+        self.divergence.note(member, log);
+        self.compare_reports();
+        if self.divergence.has_diverged(member) {
+            return;
+        }
         let Some(reports) = &mut self.reports else { return };
         let raft = &mut self.node.raft;
         if reports.note(member, log) && log.term >= raft.term {

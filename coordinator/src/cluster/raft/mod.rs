@@ -9,7 +9,7 @@
 //! the right to propose. `simulation/` (tests only) runs three of them in one thread, on a disk, a network and a clock that
 //! fail; what they replicate there is an app's: proposals of its own, or the transactions of `crate::cluster::txn`.
 //! `elections` has the rules that keep a member with an old or empty directory from electing a leader that lacks
-//! entries.
+//! entries. `divergence` refuses a member whose committed entries contradict the own ones.
 //!
 //! Invariants
 //! - `Core` has no I/O, no clock and no chance of its own: the same inputs give the same outputs.
@@ -20,6 +20,7 @@
 
 mod core;
 mod disk;
+mod divergence;
 mod driver;
 mod elections;
 mod entries;
@@ -34,5 +35,6 @@ pub use self::core::{
     After, Apply, Core, Decided, ELECTION_TICKS, Input, Options, Persist, Proposal, Refusal, Role, Step,
 };
 pub use disk::{Disk, Durable, FORMAT, Genesis, SNAPSHOT_FILE, read_only};
+pub use divergence::DIVERGENCE_REMEDY;
 pub use driver::{Driver, DriverOptions, Leadership, Outbox, Standing, StateMachine, explained};
 pub use entries::Entries;

@@ -142,7 +142,8 @@ impl Coordinator {
             };
             let epoch = leadership.term();
             tracing::info!(member = self.driver.member(), epoch, "this coordinator leads");
-            let log = Arc::new(RaftLog { leadership: leadership.clone(), _driver: Arc::clone(&self.driver) });
+            let (driver, has_nodes) = (Arc::clone(&self.driver), self.node_port.is_some());
+            let log = Arc::new(RaftLog { leadership: leadership.clone(), driver, has_nodes });
             let mut cluster = ClusterId::NONE;
             self.rng.fill(&mut cluster.0);
             let me = (self.driver.member(), self.driver.incarnation());

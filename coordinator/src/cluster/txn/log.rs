@@ -5,7 +5,7 @@
 use super::record::{Machine, Record};
 use crate::cluster::raft::{Driver, Leadership, StateMachine, explained, read_only};
 use async_trait::async_trait;
-use proto::{Error, Result};
+use proto::{Error, NodeName, Result};
 use std::path::Path;
 use std::sync::Arc;
 use storage::{StorageError, Vfs};
@@ -47,13 +47,22 @@ pub trait DecisionLog: Send + Sync + 'static {
 
     /// Waits until nothing more can be logged, and says why.
     async fn ended(&self) -> Error;
+
+    /// Whether the node belongs to a server whose copy of the log contradicts this one. `None`: it belongs to a server
+    /// that has not reported its log yet.
+    fn has_diverged(&self, node: &NodeName) -> Option<bool> {
+        _ = node;
+        Some(false)
+    }
 }
 
 /// The log of a coordinator that leads, for as long as it does.
 pub struct RaftLog {
     pub(super) leadership: Leadership,
     /// Lives as long as somebody logs.
-    pub(super) _driver: Arc<Driver<Machine>>,
+    pub(super) driver: Arc<Driver<Machine>>,
+    /// The members are servers: member N has the data node `dnN` in its process and its directory.
+    pub(super) has_nodes: bool,
 }
 
 #[async_trait]
@@ -84,6 +93,14 @@ impl DecisionLog for RaftLog {
 
     async fn ended(&self) -> Error {
         self.leadership.ended().await
+    }
+
+    fn has_diverged(&self, node: &NodeName) -> Option<bool> {
+        let mut others = self.driver.voters().iter().copied().filter(|member| *member != self.driver.member());
+        match others.find(|member| self.has_nodes && node.as_str() == format!("dn{member}")) {
+            Some(member) => self.driver.has_diverged(member),
+            None => Some(false),
+        }
     }
 }
 

@@ -147,6 +147,8 @@ struct Waiting {
     message_bytes: usize,
     /// Of other members, for the next round.
     reports: BTreeMap<u64, LogState>,
+    /// For each member whose latest report was compared with the log, whether it contradicts the log.
+    divergence: BTreeMap<u64, bool>,
     stand_back: Option<bool>,
     /// This member's, after the last round.
     log: LogState,
@@ -232,7 +234,15 @@ impl<M: StateMachine> Driver<M> {
 
     /// Another member of the group has connected. The report counts before any message that is received afterwards.
     pub fn report(&self, member: u64, log: LogState) {
-        self.shared.waiting.lock().reports.insert(member, log);
+        let mut waiting = self.shared.waiting.lock();
+        waiting.reports.insert(member, log);
+        waiting.divergence.remove(&member);
+    }
+
+    /// Whether another member has committed entries that contradict this member's log. `None` until it has reported
+    /// and the report was compared.
+    pub fn has_diverged(&self, member: u64) -> Option<bool> {
+        self.shared.waiting.lock().divergence.get(&member).copied()
     }
 
     /// Whether this member is to leave the lead to the others at the next elections.

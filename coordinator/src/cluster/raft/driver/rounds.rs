@@ -195,7 +195,7 @@ impl<M: StateMachine> Rounds<M> {
             self.send(step.send)?;
             let durable = self.write(&step.persist)?;
             let After { send, apply, decided, role } = self.core.persisted(durable);
-            self.shared.waiting.lock().log = self.core.entries().log_state();
+            self.publish();
             self.send(send)?;
             apply.into_iter().try_for_each(|apply| self.apply(apply))?;
             self.answer(&decided);
@@ -209,6 +209,16 @@ impl<M: StateMachine> Rounds<M> {
         }
         let news = self.applied.0 > self.core.entries().snapshot_index();
         if news && self.disk.bytes() > self.log_bytes_max { self.take_snapshot() } else { Ok(()) }
+    }
+
+    /// Lets other threads see how far the log has come, and which members contradict it.
+    fn publish(&self) {
+        let mut divergence = self.core.divergence();
+        let mut waiting = self.shared.waiting.lock();
+        // A verdict does not hold for a report that has arrived since.
+        divergence.retain(|member, _| !waiting.reports.contains_key(member));
+        waiting.divergence = divergence;
+        waiting.log = self.core.entries().log_state();
     }
 
     fn send(&self, messages: Vec<Message>) -> Result<()> {

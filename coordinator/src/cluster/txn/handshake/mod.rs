@@ -15,6 +15,7 @@ use super::injected::InjectedBugs;
 use super::link::Link;
 use super::owed::Running;
 use crate::cluster::catalog::{CatalogChange, NodeDef};
+use crate::cluster::raft::DIVERGENCE_REMEDY;
 use engine::types::{TimeZone, ZoneFiles};
 use futures::future::join_all;
 use proto::{ClusterId, CommitMode, CommitSeq, DataNode, Error, NodeStatus, Reaction, ReplicaId, Result, SqlState};
@@ -25,6 +26,10 @@ use storage::failpoint;
 
 /// Chunks removed by one call.
 const DROPS_MAX: usize = 1000;
+/// How long a node with commits that the log does not know of waits for its server to report its log. The wait is
+/// bounded because a separate node may have the name of a member's.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
+const REPORT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Cluster {
     /// Asks every node how it is; calls those that are down.
@@ -39,6 +44,11 @@ impl Cluster {
             return link.set_down(Error::new(SqlState::CONNECTION_FAILURE, "the node was marked as not available"));
         }
         let before = self.running.lock().clone();
+        if link.is_up()
+            && let Err(error) = self.check_history(node)
+        {
+            return link.set_down(error);
+        }
         if link.is_up() {
             let acknowledged = self.expected_of(&link).seq;
             match link.hello().await {
@@ -82,6 +92,24 @@ impl Cluster {
         Ok(())
     }
 
+    /// The node of a server with another history has rows that this log never committed.
+    fn check_history(&self, def: &NodeDef) -> Result<()> {
+        if self.log.has_diverged(&def.name) != Some(true) {
+            return Ok(());
+        }
+        let text = format!("the server at {} has committed a different history than the leader", def.address());
+        Err(Error::new(SqlState::DATA_NODE_INVALID_CONFIG, text).hint(DIVERGENCE_REMEDY))
+    }
+
+    async fn wait_for_report(&self, def: &NodeDef) {
+        let reported = async {
+            while self.log.has_diverged(&def.name).is_none() {
+                tokio::time::sleep(REPORT_POLL_INTERVAL).await;
+            }
+        };
+        let _ = tokio::time::timeout(REPORT_TIMEOUT, reported).await;
+    }
+
     /// What a commit or abort could not tell an up node, although it never was seen down.
     async fn settle_up(&self, link: &Link, before: &Running, status: &NodeStatus) {
         let undecided = never_decided(status, before, self.leadership(), &self.owed.lock(), InjectedBugs::default());
@@ -114,6 +142,11 @@ impl Cluster {
         let expected = self.expected_of(link);
         let node = self.nodes.connector.connect(name, &def.address())?;
         let hello = within(timeouts.hello, node.hello()).await?;
+        // Commits that one node decides alone are recorded late, so only its server's log tells whether they are ours.
+        if hello.commit_seq_max > expected.seq {
+            self.wait_for_report(def).await;
+        }
+        self.check_history(def)?;
         let renewed = self.renew_if_empty(def, node.as_ref(), &hello).await?;
         if !renewed {
             check_identity(def, &hello, self.leadership())?;
