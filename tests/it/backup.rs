@@ -238,6 +238,18 @@ async fn the_newest_backup_has_one_history_whatever_directories_and_clocks_did()
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_column_that_was_added_with_a_long_default_is_restored() {
+    let (dir, source) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
+    let (place, session) = (dir.path().to_str().unwrap(), source.connect().await);
+    session.run("CREATE TABLE t AS SELECT generate_series(1, 20000) AS n").await;
+    session.run(&format!("ALTER TABLE t ADD note text DEFAULT '{}'", "n".repeat(4000))).await;
+    run(&source, &[], &["backup", place]).unwrap();
+    let target = Cluster::start_with(Shape::Embedded, &["--write-memory-mib", "64"]).await;
+    run(&target, &[], &["restore", place]).unwrap();
+    assert_eq!(target.connect().await.number("SELECT sum(length(note)) FROM t").await, 80_000_000);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn files_are_private_and_leftovers_are_removed() {
     let (dir, source) = (scratch_dir(), Cluster::start(Shape::Embedded).await);
     let place = dir.path().to_str().unwrap();

@@ -5,7 +5,7 @@ use super::layer::Damaged;
 use super::repository::Repository;
 use super::scratch::Scratch;
 use anyhow::{Context, bail};
-use arrow::array::{AsArray, RecordBatch};
+use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::TimestampMicrosecondType;
 use bytes::Bytes;
 use engine::types::{TimeContext, parse_scalar};
@@ -91,12 +91,16 @@ fn scan(store: &Store, chunk: ReplicaId, table: &TableDef) -> anyhow::Result<Chu
         let missing = column.missing.is_some().then(|| anyhow::Ok(column.missing_value()?.to_array()?)).transpose()?;
         Ok(ScanColumn { id: column.id, field: column.field().with_nullable(true), missing })
     });
-    let row_bytes = store.chunk_stats(&[chunk])?.first().map_or(1, |stats| stats.raw_bytes / stats.rows.max(1));
+    let columns = columns.collect::<anyhow::Result<Vec<_>>>()?;
+    let stored_bytes = store.chunk_stats(&[chunk])?.first().map_or(1, |stats| stats.raw_bytes / stats.rows.max(1));
+    // Rows that are older than a column do not store its value, and the scan repeats it for each of them.
+    let missing = columns.iter().filter_map(|column| column.missing.as_ref());
+    let row_bytes = stored_bytes + missing.map(|value| value.get_buffer_memory_size() as u64).sum::<u64>();
     Ok(store.scan(ScanRequest {
         chunk,
         snapshot: CommitSeq::MAX,
         txn: None,
-        columns: columns.collect::<anyhow::Result<_>>()?,
+        columns,
         predicates: Vec::new(),
         last_point: None,
         bound: None,
@@ -108,15 +112,39 @@ fn scan(store: &Store, chunk: ReplicaId, table: &TableDef) -> anyhow::Result<Chu
 /// The next batch is read while the server takes one.
 async fn send_rows(client: &Client, table: &TableDef, batches: ChunkScan) -> anyhow::Result<u64> {
     let (read, mut bodies) = tokio::sync::mpsc::channel(1);
-    let encoded = |batch: Result<RecordBatch, _>| anyhow::Ok(proto::ipc::encode_body(&batch?)?);
-    let reading =
-        tokio::task::spawn_blocking(move || batches.map(encoded).try_for_each(|body| read.blocking_send(body)).is_ok());
+    let encoded = |batch: Result<RecordBatch, _>| bodies_of(&batch?);
+    let reading = tokio::task::spawn_blocking(move || {
+        batches.map(encoded).try_for_each(|parts| read.blocking_send(parts)).is_ok()
+    });
     let mut rows = 0;
-    while let Some(body) = bodies.recv().await {
-        rows += send(client, &format!("RESTORE ROWS OF {}", table.id), body?).await?;
+    while let Some(parts) = bodies.recv().await {
+        for body in parts? {
+            rows += send(client, &format!("RESTORE ROWS OF {}", table.id), body).await?;
+        }
     }
     reading.await?;
     Ok(rows)
+}
+
+/// Encodes a batch in parts of at most `BATCH_BYTES`. The scan knows only the average size of a row, and the long ones
+/// may be next to each other.
+fn bodies_of(batch: &RecordBatch) -> anyhow::Result<Vec<Bytes>> {
+    let encoded = |batch: RecordBatch| anyhow::Ok((proto::ipc::encode_body(&batch)?, batch));
+    let (mut bodies, mut pending) = (Vec::new(), vec![encoded(batch.clone())?]);
+    while let Some((body, batch)) = pending.pop() {
+        let rows = batch.num_rows();
+        if body.len() as u64 > BATCH_BYTES && rows > 1 {
+            let first = encoded(batch.slice(0, rows / 2))?;
+            let second = encoded(batch.slice(rows / 2, rows - rows / 2))?;
+            // Each slice of a view array carries all of its buffers, so splitting does not always help.
+            if first.0.len() + second.0.len() < body.len() + body.len() / 2 {
+                pending.extend([second, first]);
+                continue;
+            }
+        }
+        bodies.push(body);
+    }
+    Ok(bodies)
 }
 
 /// Committed on return.
@@ -128,4 +156,21 @@ async fn send(client: &Client, statement: &str, bytes: Bytes) -> anyhow::Result<
     let rows = sink.finish().await?;
     client.batch_execute("COMMIT").await?;
     Ok(rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use arrow::array::{ArrayRef, StringArray};
+    use std::sync::Arc;
+
+    #[test]
+    fn long_rows_next_to_each_other_are_sent_in_several_transactions() {
+        let long = "x".repeat(1 << 20);
+        let texts = (0..1000).map(|row| if row < 980 { "short" } else { long.as_str() });
+        let column: ArrayRef = Arc::new(StringArray::from_iter_values(texts));
+        let bodies = bodies_of(&RecordBatch::try_from_iter([("body", column)]).unwrap()).unwrap();
+        assert!(bodies.iter().all(|body| body.len() as u64 <= BATCH_BYTES));
+        assert_eq!(bodies.iter().map(Bytes::len).sum::<usize>() >> 20, 20);
+    }
 }
