@@ -2,6 +2,7 @@
 
 use super::Restore;
 use super::layer::Damaged;
+use super::manifest::Entry;
 use super::repository::Repository;
 use super::scratch::Scratch;
 use anyhow::{Context, bail};
@@ -35,6 +36,13 @@ pub async fn run(args: Restore) -> anyhow::Result<()> {
         let oldest = entries.first().map(|oldest| format!(" that old: the first is {oldest}"));
         bail!("{} has no backup{}", args.repository, oldest.unwrap_or_default());
     };
+    if let Some(later) = later_by_time(&entries, entry, at_us) {
+        writeln!(
+            std::io::stderr(),
+            "warning: restoring backup {entry}, although backup {later} has a later time. Either an earlier release \
+             made that one, or a clock was wrong. To restore it instead, pass --at {later}"
+        )?;
+    }
     let manifest = repository.manifest(entry).await?;
     let (catalog, there) = (manifest.decoded()?.catalog, repository.files("chunks").await?);
     let missing = manifest.layers.values().flatten().find(|layer| !there.contains_key(*layer));
@@ -72,6 +80,12 @@ pub async fn run(args: Restore) -> anyhow::Result<()> {
     client.batch_execute("RESTORE END").await?;
     let left_out = if skipped > 0 { format!("; {skipped} damaged chunks were left out") } else { String::new() };
     Ok(writeln!(std::io::stdout(), "restored {entry}: {} chunks, {rows} rows{left_out}", chunks - skipped)?)
+}
+
+/// The latest backup up to `at_us` by its time, if that is not the chosen one.
+fn later_by_time<'a>(entries: &'a [Entry], chosen: &Entry, at_us: i64) -> Option<&'a Entry> {
+    let later = entries.iter().filter(|entry| chosen.time_us < entry.time_us && entry.time_us <= at_us);
+    later.max_by_key(|entry| entry.time_us)
 }
 
 fn instant(text: &str) -> anyhow::Result<i64> {
@@ -163,6 +177,15 @@ mod tests {
     use super::*;
     use arrow::array::{ArrayRef, StringArray};
     use std::sync::Arc;
+
+    #[test]
+    fn a_later_backup_of_an_earlier_release_is_pointed_out() {
+        let paths = ["backups/30.json.gz", "backups/20-1-7-cluster-1.json.gz"];
+        let entries = paths.map(|path| Entry::of_path(path).unwrap());
+        assert_eq!(later_by_time(&entries, &entries[1], i64::MAX), Some(&entries[0]));
+        assert_eq!(later_by_time(&entries, &entries[1], 25), None);
+        assert_eq!(later_by_time(&entries, &entries[0], i64::MAX), None);
+    }
 
     #[test]
     fn long_rows_next_to_each_other_are_sent_in_several_transactions() {
