@@ -57,6 +57,8 @@ async fn a_node_from_an_old_copy_or_with_a_cut_log_is_renewed_before_it_is_read(
     let session = cluster.settled().await;
     assert_eq!(session.number(COUNT).await, 300);
     until_whole(&session).await;
+    let log = cluster.log(Member::Coordinator(0));
+    assert!(!log.contains("accept_data_loss"), "{log}");
     verify_all(&session).await;
     cluster.kill(Member::Node(1));
     assert_eq!(session.number(COUNT).await, 300);

@@ -82,6 +82,10 @@ struct State {
     down: CancellationToken,
     /// As of its last hello.
     damaged: BTreeSet<ReplicaId>,
+    /// A handshake has ended in this leadership, well or not.
+    was_tried: bool,
+    /// The log has said that it has lost commits, and it has not been up since.
+    is_loss_logged: bool,
 }
 
 impl Link {
@@ -95,6 +99,8 @@ impl Link {
             generation: 0,
             down: CancellationToken::new(),
             damaged: BTreeSet::new(),
+            was_tried: false,
+            is_loss_logged: false,
         });
         Link { shared: Arc::new(Shared { name, timeouts, state, acknowledged: Mutex::default() }), reads: None }
     }
@@ -124,6 +130,16 @@ impl Link {
     /// Whether it was ever up in this leadership, and so refuses earlier leaders.
     pub(super) fn is_fenced(&self) -> bool {
         self.shared.state.read().generation > 0
+    }
+
+    /// Before its first handshake has ended, being down says nothing about the node.
+    pub(super) fn was_tried(&self) -> bool {
+        self.shared.state.read().was_tried
+    }
+
+    /// Whether the node's loss of commits is still to be logged. True once, until the node has been up again.
+    pub(super) fn should_log_loss(&self) -> bool {
+        !std::mem::replace(&mut self.shared.state.write().is_loss_logged, true)
     }
 
     pub fn is_damaged(&self, replica: ReplicaId) -> bool {
@@ -159,6 +175,8 @@ impl Link {
         let mut state = self.shared.state.write();
         state.flight_addr = flight_addr;
         state.generation += 1;
+        state.was_tried = true;
+        state.is_loss_logged = false;
         if state.node.is_none() {
             state.down = CancellationToken::new();
         }
@@ -170,6 +188,7 @@ impl Link {
         state.node = None;
         state.down.cancel();
         state.reason = reason;
+        state.was_tried = true;
     }
 
     fn up(&self) -> Result<(Arc<dyn DataNode>, u64, CancellationToken)> {

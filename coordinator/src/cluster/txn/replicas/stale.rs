@@ -28,10 +28,12 @@ impl Cluster {
         node: &dyn DataNode,
     ) -> Result<()> {
         let (catalog, name) = (self.catalog(), &def.name);
+        // A new leader calls all nodes at once, so those with the other replicas may be about to come up.
+        let are_all_tried = self.nodes.all().iter().all(|other| other.name() == name || other.was_tried());
         let irreplaceable = replicas_on(&catalog, name).find(|(chunk, own)| !self.is_replaceable(chunk, own));
         if let Some((chunk, _)) = irreplaceable {
             let error = stale_error(def, table_name(&catalog, chunk));
-            if link.down_reason().is_none_or(|told| told.message != error.message) {
+            if are_all_tried && link.should_log_loss() {
                 tracing::error!(node = %name, %error, hint = error.hint.as_deref(), "a data node stays down");
             }
             return Err(error);
