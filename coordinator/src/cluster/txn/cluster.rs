@@ -7,7 +7,7 @@ use super::history::History;
 use super::link::Timeouts;
 use super::listing::Progress;
 use super::locks::{Locks, Owner};
-use super::log::DecisionLog;
+use super::log::{DecisionLog, Position};
 use super::nodes::{Connector, Nodes};
 use super::numbers::Numbers;
 use super::owed::{Owed, Running};
@@ -36,6 +36,8 @@ use tokio_util::sync::CancellationToken;
 
 /// How long a new leadership waits for its nodes before it serves clients.
 const NODES_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a new leadership waits for the records of its members before it serves clients.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the others wait for a node that does not answer.
 const HORIZON_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -416,16 +418,29 @@ impl Cluster {
         let _ = self.met.set(met);
     }
 
-    fn note_members(&self) {
-        let Some(met) = self.met.get() else { return };
-        let met = met.lock().clone();
-        let mut tip = self.tip.lock();
+    /// Records the members that were met so far, so that no empty directory can take their places once clients have
+    /// written. It does not wait for members that are missing.
+    pub(super) async fn record_members(&self) {
+        if let Some(position) = self.note_members() {
+            // A log that has ended is noticed by `watch`.
+            let _ = tokio::time::timeout(MEMBERS_TIMEOUT, self.log.sync(position)).await;
+        }
+    }
+
+    /// Gives the position of the last record, if there was a new member.
+    fn note_members(&self) -> Option<Position> {
+        let met = self.met.get()?.lock().clone();
+        let (mut tip, mut last) = (self.tip.lock(), None);
         for (member, incarnation) in met {
             let record = Record::Member { member, incarnation };
-            if !tip.members.contains_key(&member) && self.log.append(&record).is_ok() {
+            if !tip.members.contains_key(&member)
+                && let Ok(position) = self.log.append(&record)
+            {
                 tip.apply(&record).expect("a member is never refused");
+                last = Some(position);
             }
         }
+        last
     }
 
     /// The answer comes when every node was called once.

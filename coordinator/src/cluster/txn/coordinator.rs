@@ -155,6 +155,9 @@ impl Coordinator {
                 Ok(cluster) => {
                     cluster.follow_members(Arc::clone(&self.met));
                     cluster.clocks.get_or_init(|| Arc::clone(&self.clocks));
+                    if self.driver.voters().len() > 1 {
+                        cluster.record_members().await;
+                    }
                     return Ok(cluster);
                 }
                 Err(error) if leadership.is_over() => tracing::warn!(%error, "a leadership ended before it began"),
