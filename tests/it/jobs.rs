@@ -47,5 +47,6 @@ async fn retention_logs_each_chunk_that_it_drops() {
     let dropped = log.lines().filter(|line| line.contains("dropped a chunk") && line.contains("job=1000"));
     let dropped = dropped.collect::<Vec<_>>();
     assert_eq!(dropped.len(), 2, "{log}");
+    assert!(dropped.iter().any(|line| line.contains("start=2000-") && line.contains("end=2001-")), "{log}");
     assert!(chunks[..2].iter().all(|chunk| dropped.iter().any(|line| line.contains(chunk.as_str()))), "{log}");
 }

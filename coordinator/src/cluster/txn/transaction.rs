@@ -12,7 +12,8 @@ use super::sequence::Snapshot;
 use super::serializable::Reads;
 use crate::cluster::catalog::{CatalogChange, CatalogState};
 use crate::cluster::ingest::Staging;
-use engine::{KeyDef, TableDef};
+use chrono::DateTime;
+use engine::{KeyDef, PgType, TableDef};
 use futures::FutureExt;
 use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId, TxnId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -332,9 +333,16 @@ impl Transaction {
         for (id, ids) in dropped {
             let Some(table) = self.base.table_by_id(id) else { continue };
             let Some(hypertable) = &table.hypertable else { continue };
+            let is_time = table.column_by_id(hypertable.time_column).is_some_and(|column| {
+                matches!(column.ty.unlimited(), PgType::Timestamptz | PgType::Timestamp | PgType::Date)
+            });
+            let shown = |bound: i64| match DateTime::from_timestamp_micros(bound) {
+                Some(time) if is_time => time.to_rfc3339(),
+                _ => bound.to_string(),
+            };
             for chunk in self.base.chunks(id).iter().filter(|chunk| ids.contains(&chunk.id)) {
-                let (name, start, end) = (chunk.name(hypertable), chunk.time.start(), chunk.time.end());
-                tracing::info!(table = %table.name, chunk = %name, start, end, job, "dropped a chunk");
+                let (name, start, end) = (chunk.name(hypertable), shown(chunk.time.start()), shown(chunk.time.end()));
+                tracing::info!(table = %table.name, chunk = %name, %start, %end, job, "dropped a chunk");
             }
         }
     }
