@@ -397,6 +397,9 @@ async fn a_bucket_serves_as_a_folder_does() {
     let noise = (0..17 << 20).map(|_| rand::random()).collect::<Vec<u8>>();
     session.run("CREATE TABLE large (noise bytea)").await;
     session.client.execute("INSERT INTO large VALUES ($1)", &[&noise]).await.unwrap();
+    let refusal =
+        run(&source, &[variables[0], variables[2], variables[3], variables[4]], &["backup", "s3://backups/db"]);
+    assert!(refusal.unwrap_err().contains("AWS_ALLOW_HTTP"));
     assert!(run(&source, &variables, &["backup", "s3://nowhere/db"]).unwrap_err().contains("NoSuchBucket"));
     run(&source, &variables, &["backup", "s3://backups/db"]).unwrap();
     session.run("DELETE FROM t WHERE v = 10").await;

@@ -72,7 +72,15 @@ impl Repository {
         // It fails only when there is one already.
         let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
         let timeout = std::env::var("AWS_TIMEOUT").unwrap_or_else(|_| REQUEST_TIMEOUT.to_owned());
-        let s3 = AmazonS3Builder::from_env()
+        let builder = AmazonS3Builder::from_env();
+        let is_plain =
+            builder.get_config_value(&AmazonS3ConfigKey::Endpoint).is_some_and(|url| url.starts_with("http://"));
+        let allow_http = builder.get_config_value(&AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp));
+        ensure!(
+            !is_plain || allow_http.as_deref() != Some("false"),
+            "the S3 endpoint is not encrypted: use https://, or set AWS_ALLOW_HTTP=true"
+        );
+        let s3 = builder
             .with_bucket_name(bucket)
             .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), timeout)
             .with_retry(RetryConfig { retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() })
