@@ -28,6 +28,9 @@ pub struct LogState {
     pub term: u64,
     /// The last entry that it knows to be committed.
     pub committed: EntryId,
+    /// Of that entry's data, unless a snapshot has replaced it. Members that start from old copies use terms again, so
+    /// term and index alone do not identify an entry.
+    pub committed_checksum: Option<u32>,
     pub last: EntryId,
 }
 

@@ -166,6 +166,7 @@ pub(super) fn peer_to(peer: PeerIdentity) -> v1::PeerIdentity {
     v1::PeerIdentity {
         term: peer.log.term,
         committed: entry(peer.log.committed),
+        committed_checksum: peer.log.committed_checksum,
         last: entry(peer.log.last),
         protocol: peer.protocol,
         node_port: peer.node_port.map(u32::from),
@@ -182,7 +183,12 @@ pub(super) fn peer_from(peer: v1::PeerIdentity) -> Result<PeerIdentity> {
         entry.map(|v1::EntryId { term, index }| EntryId { term, index }).unwrap_or_default()
     };
     Ok(PeerIdentity {
-        log: LogState { term: peer.term, committed: entry(peer.committed), last: entry(peer.last) },
+        log: LogState {
+            term: peer.term,
+            committed: entry(peer.committed),
+            committed_checksum: peer.committed_checksum,
+            last: entry(peer.last),
+        },
         protocol: peer.protocol,
         cluster,
         member: peer.member,

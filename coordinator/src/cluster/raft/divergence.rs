@@ -62,7 +62,10 @@ fn contradicts(entries: &Entries, leading_term: Option<u64>, log: LogState) -> b
     // A leader has every entry that was committed in its term or earlier.
     let must_have_it = theirs.index <= ours.index || leading_term.is_some_and(|term| log.term <= term);
     match entries.term_of(theirs.index) {
-        Some(term) if must_have_it => term != theirs.term,
+        Some(term) if must_have_it => {
+            let checksums = entries.checksum_of(theirs.index).zip(log.committed_checksum);
+            term != theirs.term || checksums.is_some_and(|(ours, theirs)| ours != theirs)
+        }
         None if must_have_it && theirs.index > entries.last() => true,
         // Terms never fall along a log.
         _ if theirs.index > ours.index => theirs.term < ours.term,
@@ -99,6 +102,14 @@ mod tests {
             }
         }
         assert!(!contradicts(&entries(), None, report(4, 30)));
+    }
+
+    #[test]
+    fn an_entry_with_the_same_term_and_index_is_compared_by_its_data() {
+        let same = entries().log_state();
+        assert!(!contradicts(&entries(), None, same));
+        let other = LogState { committed_checksum: Some(crc32c::crc32c(b"theirs")), ..same };
+        assert!(contradicts(&entries(), None, other));
     }
 
     #[test]

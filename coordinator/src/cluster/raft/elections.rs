@@ -88,7 +88,7 @@ mod tests {
     }
 
     fn log(committed: u64, last: u64) -> LogState {
-        LogState { term: 2, committed: entry(committed), last: entry(last) }
+        LogState { term: 2, committed: entry(committed), committed_checksum: None, last: entry(last) }
     }
 
     #[test]

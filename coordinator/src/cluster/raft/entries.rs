@@ -20,6 +20,8 @@ use std::collections::VecDeque;
 const ENTRIES_KEPT: u64 = 1000;
 /// What an entry counts on top of its data where sizes are limited.
 const ENTRY_OVERHEAD_BYTES: u64 = 24;
+/// How much of an entry its checksum covers. It is computed in every round, so a long entry must not cost more.
+const CHECKSUM_BYTES_MAX: usize = 1024;
 
 pub struct Entries {
     pub(super) state: HardState,
@@ -77,7 +79,12 @@ impl Entries {
     /// What the other members are told when they connect.
     pub fn log_state(&self) -> LogState {
         let entry = |index| EntryId { term: self.term_of(index).unwrap_or_default(), index };
-        LogState { term: self.state.term, committed: entry(self.commit()), last: entry(self.last()) }
+        LogState {
+            term: self.state.term,
+            committed: entry(self.commit()),
+            committed_checksum: self.checksum_of(self.commit()),
+            last: entry(self.last()),
+        }
     }
 
     pub(super) fn commit(&self) -> u64 {
@@ -89,6 +96,12 @@ impl Entries {
             0 => Some(self.truncated.1),
             offset => self.entries.get(offset as usize - 1).map(|entry| entry.term),
         }
+    }
+
+    /// `None` for an entry that is not here.
+    pub(super) fn checksum_of(&self, index: u64) -> Option<u32> {
+        let data = &self.entries.get(index.checked_sub(self.truncated.0 + 1)? as usize)?.data;
+        Some(crc32c::crc32c(&data[..data.len().min(CHECKSUM_BYTES_MAX)]))
     }
 
     /// Adds an entry; whatever was at its place and behind it was never committed, and goes.
