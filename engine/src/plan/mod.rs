@@ -2,7 +2,8 @@
 //!
 //! The life of a SELECT:
 //! 1. `Engine::prepare`: `prepare::Planner` turns the syntax tree into a logical plan; relations are looked up by name
-//!    in the session's [`Relations`], views are planned in place, parameters get types.
+//!    in the session's [`Relations`], views are planned in place, parameters get types. `statement_memory` first reserves
+//!    what a long statement needs, by the size that `expansion` estimates.
 //! 2. `Engine::run`: values replace parameters; DataFusion optimises and makes a physical plan. On the way
 //!    `provider::HypertableProvider::scan` excludes chunks (`bounds`) and leaves a `fragment::scan::ChunkScan`.
 //!    `last_point` tells scans of which only the last rows are wanted, `time_limit` those of which only the first in time,
@@ -63,8 +64,9 @@ mod tests;
 pub use context::{Nodes, QueryContext, Relation, Relations};
 pub use continuous::{Aggregates, KnownLayout, Layout, Maintenance};
 pub use direct::Direct;
-pub use engine::{Engine, Memory, Prepared, QueryResult};
+pub use engine::{Engine, Prepared, QueryResult};
 pub use explain::{ExplainOptions, Explained, PlanNode, Title, Value};
 pub(crate) use inner_plan::{is_reusable, planned_inner};
 pub use output::OutputColumn;
 pub(crate) use provider::{is_of_hypertable, unique_keys};
+pub use statement_memory::Memory;

@@ -1,11 +1,11 @@
 //! The memory of long statements: their syntax trees and their plans. Neither asks before it allocates, so each is estimated
 //! and reserved first. It is a budget of its own, so that long statements and running queries cannot starve each other.
 
-use crate::plan::engine::Memory;
+use crate::error::reveal;
 use crate::plan::expansion::expressions_count;
 use arrow::array::Array;
 use datafusion::common::ScalarValue;
-use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool};
+use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation};
 use datafusion::sql::sqlparser::ast::Statement;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
@@ -18,6 +18,18 @@ const EXPRESSION_BYTES: usize = 2700;
 const ELEMENT_BYTES: usize = 400;
 /// Smaller plans are not counted, so that small statements run even when large ones hold the whole budget.
 const COUNTED_BYTES_MIN: usize = 8 << 20;
+
+/// Memory a statement takes beside its plans, out of what all queries of the process share. Given back when dropped.
+#[derive(Debug)]
+pub struct Memory(pub(crate) MemoryReservation);
+
+impl Memory {
+    /// # Errors
+    /// `OUT_OF_MEMORY` when there is not as much left.
+    pub fn grow(&self, bytes: usize) -> Result<()> {
+        self.0.try_grow(bytes).map_err(reveal)
+    }
+}
 
 pub(crate) struct StatementMemory {
     pool: Arc<dyn MemoryPool>,

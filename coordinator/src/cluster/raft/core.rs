@@ -14,9 +14,10 @@ use super::divergence::Divergence;
 use super::elections::{Candidacy, Reports};
 use super::entries::Entries;
 use super::injected::{InjectedBug, InjectedBugs};
+use super::step::{After, Apply, Decided, Input, Persist, Proposal, Refusal, Role, Step};
 use bytes::Bytes;
 use proto::peer::{EntryId, LogState};
-use raft::prelude::{Config, Entry, EntryType, HardState, Message, MessageType, RawNode, Ready, Snapshot};
+use raft::prelude::{Config, Entry, EntryType, Message, MessageType, RawNode, Ready};
 use raft::{INVALID_ID, ProgressState, SnapshotStatus, StateRole};
 use std::collections::BTreeMap;
 
@@ -61,95 +62,6 @@ impl Options {
             has_reports: false,
         }
     }
-}
-
-#[derive(Debug, Clone)]
-pub enum Input {
-    Tick,
-    /// From another member.
-    Message(Message),
-    Propose(Proposal),
-    /// Ask for an election now: who is alone need not wait for silence.
-    Campaign,
-    /// Stop leading, if in this term: who was out of step for long enough was replaced.
-    StepDown(u64),
-    /// This member has connected, and says how far its log has come.
-    Report(u64, LogState),
-    /// Whether to leave the lead to the others from now on, as long as one of them can take it.
-    StandBack(bool),
-}
-
-#[derive(Debug, Clone)]
-pub struct Proposal {
-    /// The proposer's name for it, unique while it is undecided.
-    pub id: u64,
-    /// Not empty: an empty entry is a new leader's.
-    pub data: Bytes,
-}
-
-/// Why a proposal did not become an entry. It never will.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refusal {
-    NotLeader {
-        leader: Option<u64>,
-    },
-    /// Too much is undecided.
-    Busy,
-    TooLong,
-}
-
-#[derive(Debug)]
-pub struct Step {
-    pub refused: Vec<(u64, Refusal)>,
-    /// May be sent before `persist` is durable.
-    pub send: Vec<Message>,
-    pub persist: Persist,
-}
-
-/// What one step adds to what a member must remember.
-#[derive(Debug, Clone)]
-pub struct Persist {
-    pub(super) number: u64,
-    pub(super) state: HardState,
-    pub(super) entries: Vec<Entry>,
-    pub(super) snapshot: Option<Snapshot>,
-    /// Something is said behind it that must not be forgotten; else it may as well be lost.
-    pub(super) must_sync: bool,
-    pub(super) changed: bool,
-}
-
-#[derive(Debug, Default)]
-pub struct After {
-    pub send: Vec<Message>,
-    /// In this order, before the next step.
-    pub apply: Vec<Apply>,
-    pub decided: Vec<(u64, Decided)>,
-    /// When it changed.
-    pub role: Option<Role>,
-}
-
-#[derive(Debug)]
-pub enum Apply {
-    /// The state machine as it is at `index`, whatever it was before.
-    Restore { index: u64, state: Bytes },
-    /// Empty when it is a new leader's own.
-    Entry { index: u64, term: u64, data: Bytes },
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Decided {
-    Committed {
-        index: u64,
-    },
-    /// This member does not lead any more: it may have happened, or happen yet.
-    Unknown,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
-    Leader { term: u64 },
-    Follower { term: u64, leader: Option<u64> },
-    Candidate { term: u64 },
 }
 
 /// The algorithm draws election timeouts from the thread's own chance. Ours come from the seed, one for each term and

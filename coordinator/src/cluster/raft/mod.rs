@@ -3,7 +3,7 @@
 //! It is not the consensus algorithm itself (the `raft` crate is), knows nothing of what entries mean, and does not
 //! change its membership: voters are those the directory was made with.
 //!
-//! `core` decides: messages, ticks and proposals in; what to persist, to send and to apply out, in that order →
+//! `core` decides: messages, ticks and proposals in; what to persist, to send and to apply out, in that order (`step`) →
 //! `disk` persists: one record of `storage::Log` per step (`record`), a snapshot now and then, all of it read back at
 //! start into `entries`, the log as the algorithm sees it. `driver` owns both in a thread, and gives who leads a `Leadership`,
 //! the right to propose. `simulation/` (tests only) runs three of them in one thread, on a disk, a network and a clock that
@@ -30,11 +30,11 @@ pub(crate) mod injected;
 mod record;
 #[cfg(test)]
 pub(crate) mod simulation;
+mod step;
 
-pub use self::core::{
-    After, Apply, Core, Decided, ELECTION_TICKS, Input, Options, Persist, Proposal, Refusal, Role, Step,
-};
+pub use self::core::{Core, ELECTION_TICKS, Options};
 pub use disk::{Disk, Durable, FORMAT, Genesis, SNAPSHOT_FILE, read_only};
 pub use divergence::DIVERGENCE_REMEDY;
 pub use driver::{Driver, DriverOptions, Leadership, Outbox, Standing, StateMachine, explained};
 pub use entries::Entries;
+pub use step::{After, Apply, Decided, Input, Persist, Proposal, Refusal, Role, Step};

@@ -4,15 +4,15 @@ use super::change_map::ChangeMaps;
 use super::clocks::Clocks;
 use super::coordinator::{Coordinator, Met, Seat};
 use super::history::History;
-use super::link::Timeouts;
 use super::listing::Progress;
 use super::locks::{Locks, Owner};
 use super::log::{DecisionLog, Position};
 use super::nodes::{Connector, Nodes};
 use super::numbers::Numbers;
+use super::options::ClusterOptions;
 use super::owed::{Owed, Running};
 use super::record::{Machine, Record};
-use super::replicas::{ReplicaOptions, Replication};
+use super::replicas::Replication;
 use super::sequence::Sequence;
 use super::serializable::Changes;
 use super::transaction::Transaction;
@@ -29,7 +29,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use storage::{RESERVE_BYTES, Vfs};
+use storage::Vfs;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -40,43 +40,6 @@ const NODES_TIMEOUT: Duration = Duration::from_secs(1);
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the others wait for a node that does not answer.
 const HORIZON_TIMEOUT: Duration = Duration::from_secs(1);
-
-#[derive(Debug, Clone)]
-pub struct ClusterOptions {
-    /// How often nodes are asked how they are, and lost ones called again.
-    pub check_interval: Duration,
-    /// How often they are told which versions of rows nobody reads any more.
-    pub horizon_interval: Duration,
-    pub timeouts: Timeouts,
-    /// How long a session waits to learn how a one-round commit ended whose answer was lost.
-    pub resolve_timeout: Duration,
-    /// Bytes of log after which it is replaced by the state it adds up to.
-    pub log_bytes_max: u64,
-    /// The clock of the coordinators' group: a leader speaks every second tick, and who hears nothing for ten to twenty of
-    /// them asks for an election.
-    pub raft_tick: Duration,
-    /// Room kept on the disk of a coordinator without others for when it is full.
-    pub reserve_bytes: usize,
-    pub replicas: ReplicaOptions,
-    /// How far back transactions can read.
-    pub history: Duration,
-}
-
-impl Default for ClusterOptions {
-    fn default() -> Self {
-        ClusterOptions {
-            check_interval: Duration::from_secs(1),
-            horizon_interval: Duration::from_millis(100),
-            timeouts: Timeouts::default(),
-            resolve_timeout: Duration::from_secs(5),
-            log_bytes_max: 16 << 20,
-            raft_tick: Duration::from_millis(100),
-            reserve_bytes: RESERVE_BYTES,
-            replicas: ReplicaOptions::default(),
-            history: Duration::ZERO,
-        }
-    }
-}
 
 /// Work that comes to its end although this is dropped.
 pub(super) struct SeenThrough<T: Send + 'static> {

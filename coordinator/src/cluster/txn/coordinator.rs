@@ -2,9 +2,10 @@
 //! cluster for as long as that lasts.
 
 use super::clocks::{Clocks, Verdict};
-use super::cluster::{Cluster, ClusterOptions};
+use super::cluster::Cluster;
 use super::log::RaftLog;
 use super::nodes::Connector;
+use super::options::ClusterOptions;
 use super::record::{Machine, Record};
 use crate::cluster::catalog::CatalogState;
 use crate::cluster::raft::{Driver, DriverOptions, ELECTION_TICKS, Genesis, Outbox, Standing, StateMachine};

@@ -89,7 +89,7 @@ pub(super) async fn run(
         Format::Text => explained.lines(&plan.options),
         Format::Json => vec![explained.json(&plan.options)],
     };
-    query::rows_of_type(COLUMN, plan.format.column_type(), lines, "EXPLAIN")
+    super::text_rows::rows_of_type(COLUMN, plan.format.column_type(), lines, "EXPLAIN")
 }
 
 /// The last of several options of one name counts.

@@ -63,6 +63,7 @@ mod table_rewrite;
 mod temporary;
 #[cfg(test)]
 mod tests;
+mod text_rows;
 mod variables;
 mod write;
 

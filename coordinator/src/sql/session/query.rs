@@ -11,8 +11,7 @@ use crate::service::{Outcome, OutputColumn, RowStream, Tag};
 use crate::sql::pgcatalog::{self, Functions, Value};
 use crate::sql::session::System;
 use crate::sql::timescale::{self, Host};
-use arrow::array::{Array, ArrayRef, RecordBatch, StringArray};
-use arrow::datatypes::Schema;
+use arrow::array::Array;
 use datafusion::scalar::ScalarValue;
 use datafusion::sql::sqlparser::ast::{Expr, Statement};
 use engine::PgType;
@@ -493,18 +492,4 @@ pub(super) async fn explained(
         explained.execution = Some(took);
     }
     Ok(explained)
-}
-
-/// One text column.
-pub(super) fn text_rows(name: &str, values: Vec<String>, tag: &'static str) -> Result<Outcome> {
-    rows_of_type(name, PgType::Text, values, tag)
-}
-
-/// One column of a type that is kept as text.
-pub(super) fn rows_of_type(name: &str, ty: PgType, values: Vec<String>, tag: &'static str) -> Result<Outcome> {
-    let schema = Schema::new(vec![ty.field(name, true)]);
-    let array: ArrayRef = Arc::new(StringArray::from(values));
-    let batch = RecordBatch::try_new(Arc::new(schema), vec![array]).map_err(|e| Error::internal(e.to_string()))?;
-    let columns = vec![OutputColumn::computed(name, ty)].into();
-    Ok(Outcome::Rows { columns, stream: futures::stream::iter([Ok(batch)]).boxed(), tag: Tag::Bare(tag.into()) })
 }

@@ -18,7 +18,7 @@ use crate::plan::plan_cache::constants::{self, Marks};
 use crate::plan::plan_cache::template::{Instance, Template, Templates};
 use crate::plan::prepare::Planner;
 use crate::plan::provider::{HypertableProvider, RowsProvider};
-use crate::plan::statement_memory::StatementMemory;
+use crate::plan::statement_memory::{Memory, StatementMemory};
 use crate::plan::target::{is_brought_along, narrowed};
 use crate::plan::time_limit;
 use crate::plan::{last_point, ranked_rows};
@@ -31,7 +31,7 @@ use arrow::array::RecordBatch;
 use datafusion::common::ScalarValue;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::datasource::source_as_provider;
-use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
+use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{SessionState, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
@@ -105,18 +105,6 @@ pub struct QueryResult {
     pub stream: BoxStream<'static, Result<RecordBatch>>,
     /// The same rows without the coordinator, if that can be.
     pub direct: Option<Direct>,
-}
-
-/// Memory a statement takes beside its plans, out of what all queries of the process share. Given back when dropped.
-#[derive(Debug)]
-pub struct Memory(pub(crate) MemoryReservation);
-
-impl Memory {
-    /// # Errors
-    /// `OUT_OF_MEMORY` when there is not as much left.
-    pub fn grow(&self, bytes: usize) -> Result<()> {
-        self.0.try_grow(bytes).map_err(reveal)
-    }
 }
 
 #[derive(Clone)]

@@ -16,10 +16,10 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
-use super::core::Persist;
 use super::entries::Entries;
 use super::injected::{InjectedBug, InjectedBugs};
 use super::record;
+use super::step::Persist;
 use bytes::Bytes;
 use raft::prelude::HardState;
 use snapshot::SnapshotFile;

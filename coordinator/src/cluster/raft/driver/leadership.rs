@@ -1,7 +1,8 @@
 //! A member's right to propose, while it leads in one term.
 
 use super::Shared;
-use crate::cluster::raft::core::{PROPOSAL_BYTES_MAX, Proposal};
+use crate::cluster::raft::core::PROPOSAL_BYTES_MAX;
+use crate::cluster::raft::step::Proposal;
 use bytes::Bytes;
 use proto::{Clock, Error, Reaction, Result, SqlState};
 use std::fmt;

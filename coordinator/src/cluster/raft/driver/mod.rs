@@ -26,8 +26,9 @@ mod stuck;
 #[cfg(test)]
 mod tests;
 
-use super::core::{Core, Input, Options, Proposal, Role};
+use super::core::{Core, Options};
 use super::disk::{Disk, Genesis};
+use super::step::{Input, Proposal, Role};
 use bytes::Bytes;
 pub use leadership::Leadership;
 use parking_lot::{Condvar, Mutex, RwLock};

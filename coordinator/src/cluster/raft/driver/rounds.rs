@@ -3,8 +3,9 @@
 use super::leadership::{Leadership, LeadershipEnd, Progress, leadership_lost};
 use super::lease::{self, Heard};
 use super::{Handover, Outbox, Shared, Standing, StateMachine, shutting_down};
-use crate::cluster::raft::core::{After, Apply, Core, Decided, Input, Persist, Role};
+use crate::cluster::raft::core::Core;
 use crate::cluster::raft::disk::{Disk, Durable};
+use crate::cluster::raft::step::{After, Apply, Decided, Input, Persist, Role};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use proto::{Clock, Error, Result, SqlState};

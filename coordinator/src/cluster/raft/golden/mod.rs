@@ -4,8 +4,9 @@
 //! Nothing is random here and nothing happens by itself: a message waits until `deliver`, time passes by `tick`.
 //! A script whose answers have changed fails and prints what they are now.
 
-use super::core::{After, Apply, Core, Input, Options, Persist, Proposal, Role, Step};
+use super::core::{Core, Options};
 use super::disk::{Disk, Genesis};
+use super::step::{After, Apply, Input, Persist, Proposal, Role, Step};
 use bytes::Bytes;
 use raft::prelude::{Message, MessageType};
 use std::fmt::Write;

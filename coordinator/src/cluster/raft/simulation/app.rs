@@ -2,7 +2,7 @@
 //! machines of its own beside the members, which then fail as they do.
 
 use super::world::World;
-use crate::cluster::raft::core::{Decided, Refusal, Role};
+use crate::cluster::raft::step::{Decided, Refusal, Role};
 use bytes::Bytes;
 use storage::SimVfs;
 

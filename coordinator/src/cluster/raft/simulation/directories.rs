@@ -6,8 +6,8 @@ use super::app::App;
 use super::network::MEMBERS;
 use super::proposer::Proposer;
 use super::world::World;
-use crate::cluster::raft::core::{Input, Role};
 use crate::cluster::raft::injected::InjectedBugs;
+use crate::cluster::raft::step::{Input, Role};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use storage::SimVfs;
 

@@ -2,10 +2,11 @@
 
 use super::app::App;
 use super::network::MEMBERS;
-use crate::cluster::raft::core::{Core, Input, Options, Persist};
+use crate::cluster::raft::core::{Core, Options};
 use crate::cluster::raft::disk::{Disk, Durable, Genesis};
 use crate::cluster::raft::entries::Entries;
 use crate::cluster::raft::injected::InjectedBugs;
+use crate::cluster::raft::step::{Input, Persist};
 use bytes::Bytes;
 use std::path::Path;
 use std::sync::Arc;

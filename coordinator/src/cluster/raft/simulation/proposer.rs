@@ -6,7 +6,7 @@ use super::network::MEMBERS;
 use super::oracle::{Ledger, Oracle, proposal};
 use super::tally::Event as Counted;
 use super::world::World;
-use crate::cluster::raft::core::{Decided, Input, Proposal, Refusal, Role};
+use crate::cluster::raft::step::{Decided, Input, Proposal, Refusal, Role};
 use bytes::Bytes;
 
 #[derive(Default)]

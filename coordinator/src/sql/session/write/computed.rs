@@ -199,10 +199,7 @@ impl RowRules {
         let role = session.current_user();
         let is_same = |known: &Arc<RowRules>| {
             let functions_are_same = known.functions.iter().eq(functions.iter());
-            known.table == *table
-                && known.event.as_ref() == event
-                && functions_are_same
-                && known.role == role
+            known.table == *table && known.event.as_ref() == event && functions_are_same && known.role == role
         };
         let known = session.rules.iter().find(|known| is_same(known)).cloned();
         let rules = match known {

@@ -1,0 +1,43 @@
+//! The intervals, timeouts and sizes that a cluster runs with.
+
+use super::link::Timeouts;
+use super::replicas::ReplicaOptions;
+use std::time::Duration;
+use storage::RESERVE_BYTES;
+
+#[derive(Debug, Clone)]
+pub struct ClusterOptions {
+    /// How often nodes are asked how they are, and lost ones called again.
+    pub check_interval: Duration,
+    /// How often they are told which versions of rows nobody reads any more.
+    pub horizon_interval: Duration,
+    pub timeouts: Timeouts,
+    /// How long a session waits to learn how a one-round commit ended whose answer was lost.
+    pub resolve_timeout: Duration,
+    /// Bytes of log after which it is replaced by the state it adds up to.
+    pub log_bytes_max: u64,
+    /// The clock of the coordinators' group: a leader speaks every second tick, and who hears nothing for ten to twenty of
+    /// them asks for an election.
+    pub raft_tick: Duration,
+    /// Room kept on the disk of a coordinator without others for when it is full.
+    pub reserve_bytes: usize,
+    pub replicas: ReplicaOptions,
+    /// How far back transactions can read.
+    pub history: Duration,
+}
+
+impl Default for ClusterOptions {
+    fn default() -> Self {
+        ClusterOptions {
+            check_interval: Duration::from_secs(1),
+            horizon_interval: Duration::from_millis(100),
+            timeouts: Timeouts::default(),
+            resolve_timeout: Duration::from_secs(5),
+            log_bytes_max: 16 << 20,
+            raft_tick: Duration::from_millis(100),
+            reserve_bytes: RESERVE_BYTES,
+            replicas: ReplicaOptions::default(),
+            history: Duration::ZERO,
+        }
+    }
+}
