@@ -157,3 +157,14 @@ CREATE VIEW valid_badges WITH (security_barrier) AS SELECT * FROM badges WHERE v
 SET TIME ZONE 'Asia/Tokyo';
 CREATE VIEW tokyo AS SELECT timestamptz '1970-01-01 09:00' AS morning;
 SET TIME ZONE 'UTC';
+-- Materialized views keep their zone, and a plain hypertable reports one row of sizes.
+-- > SELECT count(*) FROM hypertable_detailed_size('tides')
+-- > SELECT extract(epoch FROM morning) FROM stored_tokyo
+-- > SELECT extract(epoch FROM hour), n FROM hourly_tides ORDER BY 1
+SET TIME ZONE 'Asia/Tokyo';
+CREATE MATERIALIZED VIEW stored_tokyo AS SELECT timestamptz '1970-01-01 09:00' AS morning;
+SET TIME ZONE 'UTC';
+REFRESH MATERIALIZED VIEW stored_tokyo;
+CREATE TABLE tides (at timestamptz NOT NULL, level integer) WITH (tsdb.hypertable, tsdb.columnstore = false);
+INSERT INTO tides VALUES ('2025-10-26 00:30+00', 1), ('2025-10-26 01:30+00', 2);
+CREATE MATERIALIZED VIEW hourly_tides WITH (timescaledb.continuous) AS SELECT time_bucket('1 hour', at, 'Europe/Vienna') AS hour, count(*) AS n FROM tides GROUP BY 1;
