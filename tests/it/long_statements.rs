@@ -86,3 +86,17 @@ async fn a_timeout_stops_planning() {
     session.run("RESET statement_timeout").await;
     assert_eq!(session.number("SELECT count(*) FROM t").await, 3001);
 }
+
+/// The danger: a pool whose connections have each prepared a bulk INSERT keeps all others out.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn idle_prepared_statements_hold_none_of_the_budget() {
+    let cluster = Cluster::start_with(Shape::Embedded, &["--query-memory-mib", "64"]).await;
+    let session = table(&cluster).await;
+    // Each needs more than a third of the budget, for its comments.
+    let sql = format!("SELECT 1 {}", "/**/".repeat(900_000));
+    let mut prepared = Vec::new();
+    for _ in 0..3 {
+        prepared.push(session.client.prepare(&sql).await.unwrap());
+    }
+    assert_eq!(session.client.query_one(&prepared[0], &[]).await.unwrap().get::<_, i32>(0), 1);
+}

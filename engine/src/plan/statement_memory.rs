@@ -2,18 +2,16 @@
 //! and reserved first. It is a budget of its own, so that long statements and running queries cannot starve each other.
 
 use crate::error::reveal;
-use crate::plan::expansion::expressions_count;
 use arrow::array::Array;
 use datafusion::common::ScalarValue;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation};
-use datafusion::sql::sqlparser::ast::Statement;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
 /// With less, a list of 100,000 items would be refused.
 const BUDGET_BYTES_MIN: usize = 512 << 20;
 /// The peak of resident memory for each expression while it is planned, measured on long lists.
-const EXPRESSION_BYTES: usize = 2700;
+const EXPRESSION_BYTES: usize = 1500;
 /// The same for an element of an array parameter, which may become a list.
 const ELEMENT_BYTES: usize = 400;
 /// Smaller plans are not counted, so that small statements run even when large ones hold the whole budget.
@@ -56,20 +54,14 @@ impl StatementMemory {
             .hint("Send shorter statements or fewer at once, load rows with COPY, or raise --query-memory-mib."))
     }
 
+    /// To be held while a statement of `expressions_count` expressions is planned with these parameters.
+    ///
     /// # Errors
     /// As `reserve`.
-    pub fn for_plan(&self, statement: &Statement) -> Result<Option<Arc<Memory>>> {
-        self.counted(expressions_count(statement).saturating_mul(EXPRESSION_BYTES))
-    }
-
-    /// # Errors
-    /// As `reserve`.
-    pub fn for_parameters(&self, params: &[ScalarValue]) -> Result<Option<Arc<Memory>>> {
+    pub fn for_planning(&self, expressions_count: usize, params: &[ScalarValue]) -> Result<Option<Memory>> {
         let elements = |value: &ScalarValue| if let ScalarValue::List(list) = value { list.values().len() } else { 0 };
-        self.counted(params.iter().map(elements).sum::<usize>() * ELEMENT_BYTES)
-    }
-
-    fn counted(&self, bytes: usize) -> Result<Option<Arc<Memory>>> {
-        (bytes >= COUNTED_BYTES_MIN).then(|| self.reserve(bytes).map(Arc::new)).transpose()
+        let of_params = params.iter().map(elements).sum::<usize>() * ELEMENT_BYTES;
+        let bytes = expressions_count.saturating_mul(EXPRESSION_BYTES).saturating_add(of_params);
+        (bytes >= COUNTED_BYTES_MIN).then(|| self.reserve(bytes)).transpose()
     }
 }

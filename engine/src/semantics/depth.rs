@@ -33,8 +33,11 @@ pub fn check_depth(sql: &str) -> Result<(), Error> {
     let mut depth = Depth { open: Vec::new(), chain: 0, below: 0, sets: 0 };
     for token in &tokens {
         depth.token(token);
-        if depth.below + depth.chain > DEPTH_MAX || depth.sets > SETS_MAX {
+        if depth.below + depth.chain > DEPTH_MAX {
             return Err(too_deep());
+        }
+        if depth.sets > SETS_MAX {
+            return Err(too_deep().hint(format!("A statement may have {SETS_MAX} UNIONs, INTERSECTs and EXCEPTs.")));
         }
     }
     Ok(())
@@ -68,7 +71,8 @@ impl Depth {
                 self.below -= surroundings;
                 self.chain = surroundings.saturating_sub(1);
             }
-            Token::Comma | Token::SemiColon => self.chain = 0,
+            Token::Comma => self.chain = 0,
+            Token::SemiColon => (self.chain, self.sets) = (0, 0),
             Token::Word(word) if word.quote_style.is_none() => self.word(&word.value),
             Token::Word(_) | Token::Number(..) | Token::Whitespace(_) | Token::Period | Token::Placeholder(_) => {}
             Token::SingleQuotedString(_) | Token::EscapedStringLiteral(_) | Token::DollarQuotedString(_) => {}
@@ -125,7 +129,7 @@ mod tests {
         {
             assert_eq!(check_depth(&deep).unwrap_err().code, SqlState::STATEMENT_TOO_COMPLEX);
         }
-        for fine in [chain(300), brackets(300), list, rows, unions(50)] {
+        for fine in [chain(300), brackets(300), list, rows, unions(50), (unions(1) + ";").repeat(200)] {
             assert!(check_depth(&fine).is_ok());
         }
     }

@@ -14,6 +14,7 @@ use crate::service::{
 };
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
+use engine::plan::Memory;
 use engine::resources::interrupt;
 use engine::types::TimeContext;
 use futures::future::BoxFuture;
@@ -51,7 +52,7 @@ impl Conversation for Session {
     }
 
     fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>> {
-        boxed_for(statement, async move {
+        boxed_for(self.reserve_for(statement), async move {
             let Some(parsed) = parsed_of(statement) else { return Ok(Prepared::empty()) };
             if !dispatch::leaves_failed_block(&parsed.command) {
                 self.block.check_usable()?;
@@ -94,7 +95,7 @@ impl Conversation for Session {
         prepared: &'a Prepared,
         mut params: Vec<ScalarValue>,
     ) -> BoxFuture<'a, Result<Outcome>> {
-        boxed_for(&prepared.statement, async move {
+        boxed_for(self.reserve_for(&prepared.statement), async move {
             let Some(parsed) = parsed_of(&prepared.statement) else {
                 return Err(Error::internal("an empty statement cannot be executed"));
             };
@@ -344,12 +345,18 @@ pub(super) fn parsed_of(statement: &Statement) -> Option<Arc<Parsed>> {
     }
 }
 
-/// A long statement takes long between two waits, so that other tasks must leave its thread.
-fn boxed_for<'a, T: 'a>(statement: &Statement, work: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, T> {
+/// A long statement needs its memory reserved, and takes long between two waits, so that other tasks must leave its thread.
+fn boxed_for<'a, T: Send + 'a>(
+    memory: Result<Option<Memory>>,
+    work: impl Future<Output = Result<T>> + Send + 'a,
+) -> BoxFuture<'a, Result<T>> {
     let work = Box::pin(work);
-    match parsed_of(statement).is_some_and(|parsed| parsed.memory.is_some()) {
-        true => Box::pin(interrupt::blocking_future(work)),
-        false => work,
+    match memory.transpose() {
+        None => work,
+        Some(memory) => Box::pin(async move {
+            let _memory = memory?;
+            interrupt::blocking_future(work).await
+        }),
     }
 }
 
@@ -376,6 +383,10 @@ fn parsed_anew(statement: &Statement, parsed: &Arc<Parsed>) -> Result<Arc<Parsed
 }
 
 impl Session {
+    fn reserve_for(&self, statement: &Statement) -> Result<Option<Memory>> {
+        parsed_of(statement).map_or(Ok(None), |parsed| parsed.reserve(&self.front.engine))
+    }
+
     /// The plan that statements of this shape share, with the values of this one.
     async fn shared(
         &mut self,

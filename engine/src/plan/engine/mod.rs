@@ -11,6 +11,7 @@ use crate::plan::continuous::{self, Maintenance};
 use crate::plan::cut::fragment;
 use crate::plan::dependencies::{Used, is_unchanged, used};
 use crate::plan::direct::Direct;
+use crate::plan::expansion::expressions_count;
 use crate::plan::explain::{self, Analyzed, ExplainOptions, Explained};
 use crate::plan::join_fallback;
 use crate::plan::output::{OutputColumn, output_columns};
@@ -58,8 +59,8 @@ pub struct Prepared {
     templates: Arc<Templates>,
     /// How its constants were to be read; `None`: as whoever runs it reads them.
     reading: Option<Reading>,
-    /// What a long plan takes.
-    _memory: Option<Arc<Memory>>,
+    /// With all that planning copies.
+    expressions_count: usize,
 }
 
 impl Prepared {
@@ -161,14 +162,25 @@ impl Engine {
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &self.runtime);
         roomy(|| {
-            let _memory = self.statements.for_plan(statement)?;
+            let expressions_count = expressions_count(statement);
+            let _memory = self.statements.for_planning(expressions_count, &[])?;
             let planned = Planner::new(&state, &scope).plan(statement, param_types)?;
             let columns = output_columns(&state, &planned.plan, &scope)?;
             let (statement, params) = (statement.clone(), planned.params);
             let (used, templates) = (scope.used().into_iter().map(used).collect(), Arc::default());
             let fresh = Some(Arc::clone(&scope));
             let reading = Some(Reading::of(&context.settings));
-            Ok(Prepared { statement, plan: planned.plan, params, columns, used, fresh, templates, reading, _memory })
+            Ok(Prepared {
+                statement,
+                plan: planned.plan,
+                params,
+                columns,
+                used,
+                fresh,
+                templates,
+                reading,
+                expressions_count,
+            })
         })
     }
 
@@ -182,7 +194,6 @@ impl Engine {
         params: &[ScalarValue],
         context: &QueryContext,
     ) -> Result<QueryResult> {
-        let _memory = self.statements.for_parameters(params)?;
         let planned = match self.planned_before(prepared, params, context)? {
             Some(planned) => planned,
             None => roomy_future(self.plan(prepared, params, context, Joins::Hashed)).await?,
@@ -284,6 +295,7 @@ impl Engine {
         context: &QueryContext,
         joins: Joins,
     ) -> Result<Planned> {
+        let _memory = self.statements.for_planning(prepared.expressions_count, params)?;
         let scope = Arc::new(scope_for(prepared, context));
         let mut state = state(&scope, &self.runtime);
         state.config_mut().options_mut().optimizer.prefer_hash_join = joins == Joins::Hashed;

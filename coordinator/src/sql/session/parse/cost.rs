@@ -13,41 +13,58 @@ const SEPARATOR_BYTES: usize = 200;
 /// Copies of a long text constant.
 const TEXT_COPIES: usize = 8;
 
+/// `CREATE OR REPLACE FUNCTION` has this many.
+const HEAD_WORDS: usize = 4;
+
 /// `None` for a text that is too short to count.
 pub fn memory_bytes(sql: &str) -> Option<usize> {
     if sql.len() < COUNTED_TEXT_BYTES_MIN {
         return None;
     }
-    let (tokens, separators) = count(sql);
+    let (tokens, separators) = count(sql, true);
     let separators = if super::values::is_plain(sql) { 0 } else { separators };
     Some(tokens * TOKEN_BYTES + separators * SEPARATOR_BYTES + sql.len() * TEXT_COPIES)
 }
 
-/// Tokens that become parts of a tree, and those that only separate them. A quoted text is one token, unless its statement is
-/// one whose texts hold code.
-fn count(sql: &str) -> (usize, usize) {
-    let (mut tokens, mut separators, mut holds_code, mut rest) = (0, 0, None, sql);
+/// Tokens that become parts of a tree, and those that only separate them. A quoted text is one token. The body of a routine is
+/// also cut into tokens at once, though parsed statement by statement, so with `opens_bodies` those count as separators.
+fn count(sql: &str, opens_bodies: bool) -> (usize, usize) {
+    let (mut tokens, mut separators, mut rest) = (0, 0, sql);
+    let (mut statement_start, mut is_routine) = (0, false);
     while let Some(first) = rest.chars().next() {
         let (length, kind) = token(rest, first);
         let token = &rest[..length];
         rest = &rest[length..];
+        if opens_bodies
+            && is_routine
+            && let Some(body) = unquoted(token)
+        {
+            let (inner_tokens, inner_separators) = count(body, false);
+            separators += inner_tokens + inner_separators;
+        }
         match first {
-            ';' => holds_code = None,
+            ';' => (statement_start, is_routine) = (tokens, false),
             ',' | '(' | ')' => separators += 1,
             _ if kind.is_none() => separators += 1,
             // The fraction of a number, and the second half of a text with a doubled quote, add no token.
             '.' => rest = rest.trim_start_matches(|c: char| c.is_ascii_digit()),
-            '\'' if rest.starts_with('\'') && holds_code == Some(false) => {}
+            '\'' if rest.starts_with('\'') => {}
             _ => {
-                let is = |word: &str| token.eq_ignore_ascii_case(word);
-                let is_code = *holds_code.get_or_insert_with(|| is("do") || is("create"));
+                let names_routine = ["do", "function", "procedure"].iter().any(|word| token.eq_ignore_ascii_case(word));
+                is_routine |= names_routine && tokens - statement_start < HEAD_WORDS;
                 tokens += 1;
-                // The body of a routine is cut into tokens at once, and parsed statement by statement.
-                separators += if is_code { length } else { 0 };
             }
         }
     }
     (tokens, separators)
+}
+
+/// What follows the opening quote of a text.
+fn unquoted(token: &str) -> Option<&str> {
+    match token.strip_prefix('$') {
+        Some(tagged) => Some(tagged.split_once('$')?.1),
+        None => token.trim_start_matches(['e', 'E']).strip_prefix('\''),
+    }
 }
 
 #[cfg(test)]
@@ -69,7 +86,17 @@ mod tests {
             "'a''b'",
             "ü",
         ] {
-            assert_eq!(count(&format!("SELECT {text},2,3")).0, 4, "{text}");
+            assert_eq!(count(&format!("SELECT {text},2,3"), true).0, 4, "{text}");
         }
+    }
+
+    #[test]
+    fn code_in_a_body_counts_and_data_in_a_text_does_not() {
+        let list = "1,".repeat(100_000);
+        let bytes = |sql: String| memory_bytes(&sql).unwrap();
+        let data = bytes(format!("SELECT '{list}'"));
+        assert!(bytes(format!("CREATE TABLE t AS SELECT '{list}'")) < 2 * data);
+        assert!(bytes(format!("DO $$ BEGIN PERFORM '{list}'; END $$")) < 2 * data);
+        assert!(bytes(format!("DO $$ BEGIN PERFORM {list}1; END $$")) > 10 * data);
     }
 }

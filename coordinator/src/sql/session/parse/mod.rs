@@ -248,13 +248,22 @@ pub struct Parsed {
     pub only: Vec<RelationName>,
     /// Where its plan may be shared.
     pub sighting: Option<Arc<Sighting>>,
-    /// What the tree of a long text takes, shared by all statements of that text.
-    pub memory: Option<Arc<Memory>>,
+    /// The memory that working on it takes, if it is part of a long text.
+    pub memory_bytes: Option<usize>,
 }
 
 impl Parsed {
     pub fn new(command: Command, text: String, offset: u32, only: Vec<RelationName>) -> Parsed {
-        Parsed { command, text, offset, only, sighting: None, memory: None }
+        Parsed { command, text, offset, only, sighting: None, memory_bytes: None }
+    }
+
+    /// To be held while it is prepared or runs. A statement that only waits holds nothing, or a pool of idle connections would
+    /// keep everybody else out.
+    ///
+    /// # Errors
+    /// `53200` when there is not enough.
+    pub fn reserve(&self, engine: &Engine) -> Result<Option<Memory>> {
+        self.memory_bytes.map(|bytes| engine.statement_memory(bytes)).transpose()
     }
 
     /// Points an error at the name or the literal it is about, as PostgreSQL does, where that is a token of the statement.
@@ -296,9 +305,9 @@ pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
 /// Also `53200` when there is not enough.
 pub fn parse_counted(engine: &Engine, sql: &str) -> Result<Vec<Parsed>> {
     let Some(bytes) = cost::memory_bytes(sql).filter(|_| sql.len() <= SQL_BYTES_MAX) else { return parse(sql) };
-    let memory = Arc::new(engine.statement_memory(bytes)?);
+    let _memory = engine.statement_memory(bytes)?;
     let mut statements = interrupt::blocking(|| parse(sql))?;
-    statements.iter_mut().for_each(|parsed| parsed.memory = Some(Arc::clone(&memory)));
+    statements.iter_mut().for_each(|parsed| parsed.memory_bytes = Some(bytes));
     Ok(statements)
 }
 

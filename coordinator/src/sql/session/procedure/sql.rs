@@ -118,6 +118,7 @@ pub async fn run_query(session: &mut Session, scope: &mut Scope, query: &Query) 
     }
     let [parsed] = <[Parsed; 1]>::try_from(parse_counted(&session.front.engine, &sql)?)
         .map_err(|_| Error::unsupported("EXECUTE of more than one statement"))?;
+    let _memory = parsed.reserve(&session.front.engine)?;
     execute(session, parsed, params).await
 }
 
@@ -125,6 +126,7 @@ pub async fn run_query(session: &mut Session, scope: &mut Scope, query: &Query) 
 pub async fn run_sql(session: &mut Session, scope: &mut Scope, sql: &str) -> Result<Answer> {
     let [parsed] = <[Parsed; 1]>::try_from(parse_counted(&session.front.engine, sql)?)
         .map_err(|_| Error::internal("a step is one statement"))?;
+    let _memory = parsed.reserve(&session.front.engine)?;
     let mut statement = match &parsed.command {
         Command::Sql(
             statement @ (Statement::Query(_)
