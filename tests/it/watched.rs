@@ -9,9 +9,10 @@ pub mod runtime {
     use std::sync::mpsc::{RecvTimeoutError, channel};
     use std::time::Duration;
 
-    const TEST_MAX: Duration = Duration::from_secs(300);
-    /// Of all scripts, on a machine that does other things as well.
-    const SCRIPTS_MAX: Duration = Duration::from_secs(900);
+    /// Four tests share the machine.
+    const TEST_MAX: Duration = Duration::from_secs(600);
+    /// Of all scripts, beside three other runs of them.
+    const SCRIPTS_MAX: Duration = Duration::from_secs(1500);
     /// They take many minutes as a whole.
     const KILLPOINTS_MAX: Duration = Duration::from_secs(1500);
     /// As long as it is told to.
@@ -51,6 +52,7 @@ pub mod runtime {
             let test_max = match name.split("::").next() {
                 Some("killpoints") => KILLPOINTS_MAX,
                 Some("slt") => SCRIPTS_MAX,
+                Some("flight") if name.contains("scripts_") => SCRIPTS_MAX,
                 Some("mixed_load") => LONG_RUN_MAX,
                 Some("replicas") if std::env::var_os("SERIATIM_FAULTS").is_some() => LONG_RUN_MAX,
                 _ => TEST_MAX,
