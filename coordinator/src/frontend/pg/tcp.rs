@@ -65,7 +65,8 @@ impl Tcp {
     }
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use super::*;
     use tokio::io::AsyncWriteExt;

@@ -170,6 +170,7 @@ fn refuse_writing_with(query: &Query) -> Result<()> {
     }
 }
 
+#[expect(clippy::large_enum_variant, reason = "kept behind one Arc")]
 pub(super) enum WritePlan {
     Insert(InsertPlan),
     Change(ChangePlan),
