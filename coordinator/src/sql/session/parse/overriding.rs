@@ -30,6 +30,10 @@ impl Overriding {
 
 /// The clause that begins here, and how many tokens it has.
 pub(super) fn clause(tokens: &[TokenWithSpan]) -> Option<(Overriding, usize)> {
+    // Callers ask at every token: skipping a run of blanks from each of them would take the square of its length.
+    if matches!(tokens.first()?.token, Token::Whitespace(_)) {
+        return None;
+    }
     let mut words = tokens.iter().enumerate().filter(|(_, token)| !matches!(token.token, Token::Whitespace(_)));
     let mut next = |wanted: &[&str]| match words.next() {
         Some((at, TokenWithSpan { token: Token::Word(word), .. })) => {
