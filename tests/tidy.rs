@@ -148,7 +148,7 @@ const HOMES: &[Home] = &[
         homes: &["storage/src/vfs", "coordinator/bin/", "engine/src/resources/spill.rs"],
     },
     Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/src/wire/"] },
-    Home { words: &["PostgreSqlDialect", "Tokenizer::new", "Parser::parse_sql"], homes: &["engine/src/syntax/"] },
+    Home { words: &["PostgreSqlDialect", "Tokenizer::new", "Parser::parse_sql"], homes: &["engine/syntax/src/"] },
     Home { words: &["pgwire::"], homes: &["coordinator/src/frontend/pg/"] },
     // Who has one can ask a node for everything, which nodes must not.
     Home { words: &["GrpcNode"], homes: &["proto/src/wire/", "coordinator/bin/"] },

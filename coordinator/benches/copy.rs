@@ -5,9 +5,9 @@
 use coordinator::cluster::ingest::copy::{CopyOptions, CopyParser};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use engine::PgType;
-use engine::types::TimeContext;
 use std::fmt::Write;
 use std::hint::black_box;
+use types::TimeContext;
 
 const ROWS: usize = 10_000;
 const METRICS: usize = 10;

@@ -1,9 +1,9 @@
 //! The system's time zone rules, read once when the process starts: an update of the system mends them at the next start.
 
-use engine::types::{TimeZone, ZoneFiles};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use types::{TimeZone, ZoneFiles};
 
 /// Where PostgreSQL takes them from on most systems.
 const DIR: &str = "/usr/share/zoneinfo";

@@ -9,11 +9,11 @@ use crate::{ColumnDef, ColumnSource, IndexItem, PgType, Settings, TableDef};
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::datatypes::Field;
-use datafusion::sql::sqlparser::ast::Ident;
 use futures::TryStreamExt;
 use proto::data_node::KEY_LABEL;
 use proto::{ColumnId, CommitSeq, DataNode, Error, NodeName, QueryId, Result};
 use serde::{Deserialize, Serialize};
+use sqlparser::ast::Ident;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -79,11 +79,9 @@ impl KeyPlan {
         };
         let values = key.expressions().chain(key.condition.as_ref().map(|_| "TRUE"));
         let items = values.enumerate().map(guarded).collect::<Vec<_>>().join(", ");
-        let sql = format!(
-            "SELECT {items} FROM \"{INCOMING}\" AS {}",
-            crate::syntax::print(&Ident::with_quote('"', &table.name))
-        );
-        let statement = crate::syntax::parser(&sql).and_then(|mut sql| sql.parse_statement());
+        let sql =
+            format!("SELECT {items} FROM \"{INCOMING}\" AS {}", syntax::print(&Ident::with_quote('"', &table.name)));
+        let statement = syntax::parser(&sql).and_then(|mut sql| sql.parse_statement());
         let statement = statement.map_err(|error| Error::internal(format!("a key does not read back: {error}")))?;
         // In one partition rows keep their order.
         let settings = Settings { partitions: 1, ..key.reading.settings() };

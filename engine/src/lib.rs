@@ -1,13 +1,15 @@
-//! The meaning of SQL: Postgres types over Arrow, functions, DataFusion set up to answer as PostgreSQL does, and the
+//! The meaning of SQL: functions, DataFusion set up to answer as PostgreSQL does, and the
 //! distribution of a plan over nodes.
 //!
 //! It is not a server and not a store: it opens no socket (nodes are reached through `proto::DataNode`), reads no file
 //! (chunks are read through `ChunkStore`), and keeps no catalog (relations are looked up through `Relations`).
 //!
-//! Folders: `types` (Postgres types and their text and binary forms) · `functions` (what DataFusion lacks) · `bind` (names
+//! The crates `types` and `syntax` lie below it.
+//!
+//! Folders: `functions` (what DataFusion lacks) · `bind` (names
 //! in a query) · `semantics` (where DataFusion and PostgreSQL differ, PostgreSQL wins) · `gapfill` (rows for empty
-//! buckets) · `subquery` (sub-queries with PostgreSQL's meaning) · `client` (results as Arrow clients get them). `syntax`
-//! reads and prints SQL, and `ast` walks over its trees. `continuous` has what continuous aggregates store, `hyperfunctions` the summaries and their accessors.
+//! buckets) · `subquery` (sub-queries with PostgreSQL's meaning) · `client` (results as Arrow clients get them).
+//! `continuous` has what continuous aggregates store, `hyperfunctions` the summaries and their accessors.
 //! `computed_key` has the unique indexes that are partial or over expressions.
 //!
 //! A query is planned by `plan` on the coordinator and cut into a `fragment` for each node, which runs it by `exec`. Both use
@@ -19,7 +21,6 @@
 //! - Arrow times are microseconds; `timestamptz` columns are `Timestamp(Microsecond, "UTC")`; text is `Utf8`.
 
 mod as_of;
-pub mod ast;
 mod bind;
 pub mod chunk;
 pub mod client;
@@ -38,9 +39,7 @@ pub mod security;
 pub mod semantics;
 pub mod settings;
 mod subquery;
-pub mod syntax;
 pub mod table;
-pub mod types;
 
 pub use chunk::{ChunkDef, Replica, ReplicaState};
 pub use hyperfunctions::is_hyperfunction;

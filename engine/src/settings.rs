@@ -1,6 +1,7 @@
 //! What a statement inherits from its session.
 
-use crate::types::Styles;
+use proto::Result;
+use types::{Styles, TimeContext, TimeZone};
 
 /// Which joins have their rows sent from node to node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -44,6 +45,15 @@ pub struct Settings {
     pub aggregates: AggregateUse,
     /// Parallel streams per process.
     pub partitions: usize,
+}
+
+impl Settings {
+    /// # Errors
+    /// 22023 when the session's zone is not known.
+    pub fn time_context(&self) -> Result<TimeContext> {
+        let zone = TimeZone::of_session(&self.time_zone)?;
+        Ok(TimeContext { zone, styles: self.styles, now_us: self.now_us })
+    }
 }
 
 impl Default for Settings {

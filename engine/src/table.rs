@@ -2,7 +2,7 @@
 //! who may change them is the catalog's business.
 
 use crate::computed_key::ComputedKey;
-use crate::types::{PgType, TimeContext, parse_scalar};
+use crate::functions::scalar_value::parse_scalar;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::common::ScalarValue;
 use proto::data_node::{FIELD_ID, UniqueKey};
@@ -10,6 +10,7 @@ use proto::{ChunkLayout, ColumnId, NodeName, TableId, TimeSlicing};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
+use types::{PgType, TimeContext};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ColumnDef {

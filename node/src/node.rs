@@ -8,7 +8,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use engine::exec::{EngineOptions, Executor};
 use engine::resources::Spill;
-use engine::types::{TimeZone, ZoneFiles};
 use futures::stream::{BoxStream, try_unfold};
 use futures::{StreamExt, TryStreamExt};
 use proto::flight::{BatchStream, TicketServer};
@@ -24,6 +23,7 @@ use std::sync::{Arc, OnceLock};
 use storage::{StorageError, Store, StoreOptions, Vfs};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
+use types::{TimeZone, ZoneFiles};
 
 #[derive(Debug, Clone)]
 pub struct NodeOptions {

@@ -9,7 +9,7 @@ use anyhow::{Context, bail};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::TimestampMicrosecondType;
 use bytes::Bytes;
-use engine::types::{TimeContext, parse_scalar};
+use engine::functions::scalar_value::parse_scalar;
 use engine::{ChunkDef, PgType, TableDef};
 use futures::SinkExt;
 use proto::{CommitSeq, ReplicaId};
@@ -17,6 +17,7 @@ use std::io::{IsTerminal, Write};
 use std::pin::pin;
 use storage::{ChunkScan, ScanColumn, ScanRequest, Store};
 use tokio_postgres::Client;
+use types::TimeContext;
 
 /// Of one transaction: far less than the smallest node keeps in memory.
 const BATCH_BYTES: u64 = 8 << 20;

@@ -5,7 +5,7 @@ use super::moment::{self, ORDERS, Order};
 use super::number::{self, Decimal};
 use super::record::Record;
 use anyhow::bail;
-use engine::types::calendar::civil_from_days;
+use types::calendar::civil_from_days;
 use unicode_normalization::{UnicodeNormalization, is_nfc};
 
 /// What stands for no value among numbers and times. Among texts it is one.

@@ -1,7 +1,7 @@
 //! Dates and times as people write them, as the ISO text that SQL reads.
 
 use super::number::simplified;
-use engine::types::calendar::days_in_month;
+use types::calendar::days_in_month;
 
 /// Which part of a date in numbers comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

@@ -1,9 +1,9 @@
 //! What became of a job's runs, and when the next one is due. No clock: whoever asks says what time it is.
 
 use crate::cluster::catalog::{CatalogChange, CatalogState, Job, JobRun, JobRuns, Span};
-use engine::types::TimeZone;
 use proto::Error;
 use std::sync::Arc;
+use types::TimeZone;
 
 /// A failing job waits at most so many schedule intervals.
 const BACKOFF_INTERVALS_MAX: i64 = 5;

@@ -8,7 +8,6 @@ use super::{
     BatchSink, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, Prepared, Statement, Statements,
 };
 use datafusion::scalar::ScalarValue;
-use engine::types::TimeContext;
 use futures::future::BoxFuture;
 use proto::tls::Origin;
 use proto::{Error, Result};
@@ -16,6 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+use types::TimeContext;
 
 /// How a session wants a lost client to be noticed. `None` is the system's default.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

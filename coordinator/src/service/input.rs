@@ -10,12 +10,12 @@ use super::{
 };
 use arrow::array::{Array, AsArray, RecordBatch};
 use datafusion::scalar::ScalarValue;
-use engine::types::TimeContext;
 use futures::future::{BoxFuture, ready};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+use types::TimeContext;
 
 /// Opens a client's session, in which all input is checked.
 ///

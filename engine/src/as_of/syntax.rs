@@ -2,10 +2,8 @@
 
 use super::logical::MARKER;
 use crate::semantics::rewrite::syntax::function;
-use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, JoinConstraint, JoinOperator, TableFactor, TableWithJoins,
-};
 use proto::{Error, Result};
+use sqlparser::ast::{BinaryOperator, Expr, JoinConstraint, JoinOperator, TableFactor, TableWithJoins};
 
 /// Behind the binding of names, which has spelled USING out.
 ///

@@ -2,27 +2,28 @@
 //! differ in nothing else.
 
 use super::scope::relation_name;
-use crate::ast::{self, Tree};
 use crate::functions::FUNCTIONS;
 use crate::functions::identity::IDENTITY;
 use crate::semantics::rewrite::call;
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, OrderByExpr, Query, Select, Value, Visitor,
     VisitorMut,
 };
 use std::ops::ControlFlow;
+use syntax::walk;
+use syntax::walk::Tree;
 
 /// Gives such calls names of their own, the same call the same one everywhere.
 pub(super) fn tell_apart(select: &mut Select, order: &mut [OrderByExpr]) {
     let mut calls = Calls { seen: Vec::new(), query_depth: 0 };
     for item in &mut select.projection {
-        let _ = ast::visit_mut(item, &mut calls);
+        let _ = walk::visit_mut(item, &mut calls);
     }
     if let Some(having) = &mut select.having {
-        let _ = ast::visit_mut(having, &mut calls);
+        let _ = walk::visit_mut(having, &mut calls);
     }
     for key in order {
-        let _ = ast::visit_mut(&mut key.expr, &mut calls);
+        let _ = walk::visit_mut(&mut key.expr, &mut calls);
     }
 }
 
@@ -101,5 +102,5 @@ fn asks(part: &impl Tree) -> bool {
             ControlFlow::Break(())
         }
     }
-    ast::visit(part, &mut Queries).is_break()
+    walk::visit(part, &mut Queries).is_break()
 }

@@ -2,9 +2,9 @@
 //! planner knows no such dependency, so those that are read become keys too, which changes no group.
 
 use super::scope::{FromClause, Source, read};
-use crate::ast;
-use datafusion::sql::sqlparser::ast::{Expr, GroupByExpr, OrderByExpr, Select, SelectItem, Visitor};
+use sqlparser::ast::{Expr, GroupByExpr, OrderByExpr, Select, SelectItem, Visitor};
 use std::ops::ControlFlow;
+use syntax::walk;
 
 /// Adds them. Names are resolved by now.
 pub(super) fn group(select: &mut Select, order: &[OrderByExpr], from: &FromClause) {
@@ -16,12 +16,12 @@ pub(super) fn group(select: &mut Select, order: &[OrderByExpr], from: &FromClaus
         return;
     }
     let mut found = Columns(Vec::new());
-    let _ = ast::visit(&select.projection, &mut found);
+    let _ = walk::visit(&select.projection, &mut found);
     if select.projection.iter().any(|item| matches!(item, SelectItem::Wildcard(_))) {
         found.0.extend(from.shown.iter().map(|shown| shown.expr.clone()));
     }
-    let _ = ast::visit(&select.having, &mut found);
-    let _ = order.iter().try_for_each(|key| ast::visit(&key.expr, &mut found));
+    let _ = walk::visit(&select.having, &mut found);
+    let _ = order.iter().try_for_each(|key| walk::visit(&key.expr, &mut found));
     let all = |source: &'_ Source| {
         let columns = source.columns.iter().flatten().map(|column| read(source, column));
         columns.collect::<Vec<_>>()

@@ -4,11 +4,11 @@ use super::expression::{Row, row, row_of_source, source_named};
 use super::scope::{Scope, relation_name};
 use crate::functions::json_build;
 use crate::semantics::rewrite;
-use datafusion::sql::sqlparser::ast::{
+use proto::Result;
+use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Query, SelectItem, SetExpr,
     Value,
 };
-use proto::Result;
 
 /// Functions that make JSON of a row.
 const JSON_OF_ROWS: &[&str] = &[

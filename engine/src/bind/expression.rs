@@ -5,19 +5,19 @@ use super::Binder;
 use super::documents::{ROW_OR_VALUE, document, document_of_query, documents};
 use super::from::{binary, row_there};
 use super::scope::{Around, Column, Scope, Source, folded, read, relation_name};
-use crate::ast;
 use crate::semantics::rewrite;
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     AccessExpr, BinaryOperator, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
     ObjectName, Query, Value, VisitorMut,
 };
-use proto::{Error, Result, SqlState};
 use std::ops::ControlFlow;
+use syntax::walk;
 
 impl Binder<'_> {
     /// `around.outer` is what the expression itself stands over.
     pub(super) fn expression(&self, expr: &mut Expr, around: &Around) -> Result<()> {
-        match ast::visit_mut(expr, &mut Names { binder: self, around, query_depth: 0 }) {
+        match walk::visit_mut(expr, &mut Names { binder: self, around, query_depth: 0 }) {
             ControlFlow::Continue(()) => Ok(()),
             ControlFlow::Break(error) => Err(error),
         }

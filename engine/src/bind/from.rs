@@ -5,11 +5,11 @@ use super::scope::{Around, Column, FromClause, Named, Scope, Shown, Source, fold
 use super::{Binder, parsed};
 use crate::functions::planned::MERGED;
 use crate::semantics::rewrite::{call, returns_values, table_factor};
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     BinaryOperator, Expr, FunctionArg, FunctionArgExpr, Join, JoinConstraint, JoinOperator, ObjectName, SelectItem,
     SetExpr, TableAlias, TableAliasColumnDef, TableFactor, TableSampleKind, TableWithJoins, Value,
 };
-use proto::{Error, Result, SqlState};
 use std::rc::Rc;
 
 /// Whose key a merged column is.

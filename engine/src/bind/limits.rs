@@ -3,10 +3,8 @@
 use super::select::position;
 use crate::semantics::returns_rows;
 use crate::semantics::rewrite::template;
-use datafusion::sql::sqlparser::ast::{
-    Expr, LimitClause, OrderByKind, Query, SelectItem, SetExpr, Value, WindowSpec, WindowType,
-};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Expr, LimitClause, OrderByKind, Query, SelectItem, SetExpr, Value, WindowSpec, WindowType};
 
 /// The keys of ORDER BY are resolved by now.
 pub(super) fn fetch(query: &mut Query) -> Result<()> {

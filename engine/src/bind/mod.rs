@@ -28,17 +28,17 @@ mod tests;
 mod windows;
 mod with;
 
-use crate::ast;
 use crate::semantics::numbered_name;
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, Result};
+use scope::{Around, Column, Columns, folded, relation_name};
+use sqlparser::ast::{
     Expr, ObjectName, OrderBy, OrderByKind, Query, Select, SelectItem, SetExpr, Statement, Value, ValueWithSpan,
     Visitor,
 };
-use proto::{Error, Result};
-use scope::{Around, Column, Columns, folded, relation_name};
 use std::cell::Cell;
 use std::collections::HashSet;
 use std::ops::ControlFlow;
+use syntax::walk;
 
 /// What is known of stored relations.
 pub trait StoredRelations {
@@ -59,7 +59,7 @@ pub trait StoredRelations {
 pub fn bind(statement: &mut Statement, relations: &dyn StoredRelations) -> Result<()> {
     let Statement::Query(query) = statement else { return Ok(()) };
     let mut names = ColumnNames { relations, queries_count: 0, names: HashSet::new(), named: HashSet::new() };
-    let _ = ast::visit(query, &mut names);
+    let _ = walk::visit(query, &mut names);
     // Without a sub-query, no name can be taken for one of another query.
     let names = if names.queries_count > 1 { names.names } else { HashSet::new() };
     let binder = Binder { relations, column_names: names, next: Cell::new(0) };
@@ -150,7 +150,7 @@ fn by_position(key: &mut Expr, columns: &Columns) -> Result<()> {
 
 /// A query of our own, as a frame for parts of the statement.
 fn parsed(sql: &str) -> Result<Query> {
-    let parser = crate::syntax::parser(sql);
+    let parser = syntax::parser(sql);
     let query = parser.and_then(|mut parser| parser.parse_query());
     query.map(|query| *query).map_err(|error| Error::internal(error.to_string()))
 }

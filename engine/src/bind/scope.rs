@@ -1,8 +1,8 @@
 //! What a name means where it stands: the relations of a FROM, the columns they show, and the queries around.
 
 use crate::semantics::output_name;
-use datafusion::sql::sqlparser::ast::{Expr, Ident, ObjectName};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Expr, Ident, ObjectName};
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::rc::Rc;

@@ -6,17 +6,18 @@ use super::expression::row_value;
 use super::from::{binary, count_rows};
 use super::scope::{Around, Column, Columns, FromClause, Scope, Shown, folded, quoted, relation_name};
 use super::{Binder, aggregates, dependent, windows};
-use crate::ast::{self, Tree};
 use crate::functions::FUNCTIONS;
 use crate::functions::identity::IDENTITY;
 use crate::semantics::rewrite::{call, name_columns};
 use crate::semantics::{numbered_name, output_name};
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     BinaryOperator, Distinct, Expr, Function, GroupByExpr, OrderBy, OrderByExpr, OrderByKind, OrderByOptions, Query,
     Select, SelectItem, SelectItemQualifiedWildcardKind, Value, ValueWithSpan, Visitor,
 };
-use proto::{Error, Result, SqlState};
 use std::ops::ControlFlow;
+use syntax::walk;
+use syntax::walk::Tree;
 
 /// Twice PostgreSQL's limit: an UPDATE of the widest table selects its old and its new row.
 const COLUMNS_MAX: usize = 2 * 1664;
@@ -368,7 +369,7 @@ fn single_group(select: &mut Select) {
 }
 
 pub(super) fn has_aggregates(part: &impl Tree) -> bool {
-    ast::visit(part, &mut Aggregates { query_depth: 0 }).is_break()
+    walk::visit(part, &mut Aggregates { query_depth: 0 }).is_break()
 }
 
 struct Aggregates {
@@ -403,7 +404,7 @@ impl Visitor for Aggregates {
 fn keep_apart(projection: &mut [SelectItem], order: &[OrderByExpr], from: &FromClause) {
     let mut read = Vec::new();
     for key in order {
-        let _ = ast::visit(&key.expr, &mut ColumnNames { names: &mut read });
+        let _ = walk::visit(&key.expr, &mut ColumnNames { names: &mut read });
     }
     for (index, item) in projection.iter_mut().enumerate() {
         if let SelectItem::ExprWithAlias { expr, alias } = item

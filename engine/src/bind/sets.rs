@@ -4,10 +4,8 @@
 use super::parsed;
 use super::scope::{Column, quoted};
 use super::select::tell_apart;
-use datafusion::sql::sqlparser::ast::{
-    Query, SetExpr, SetOperator, SetQuantifier, TableAlias, TableAliasColumnDef, TableFactor,
-};
 use proto::{Error, Result};
+use sqlparser::ast::{Query, SetExpr, SetOperator, SetQuantifier, TableAlias, TableAliasColumnDef, TableFactor};
 
 /// The number of a row among its equals.
 const NUMBER: &str = "\u{2063}number";

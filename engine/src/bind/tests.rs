@@ -17,7 +17,7 @@ impl StoredRelations for Tables {
 
 /// Without quotes, and with `#` for the mark that numbers stand behind.
 fn bound(sql: &str) -> String {
-    let mut statement = crate::syntax::statements(sql).unwrap().remove(0);
+    let mut statement = syntax::statements(sql).unwrap().remove(0);
     bind(&mut statement, &Tables).unwrap();
     statement.to_string().replace('"', "").replace('\u{2063}', "#")
 }

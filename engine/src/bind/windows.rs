@@ -4,16 +4,16 @@
 //! other ([`Exclusion::named`]), and hands it on to the functions over it.
 
 use super::scope::{folded, quoted, relation_name};
-use crate::ast;
 use crate::functions::FUNCTIONS;
 use crate::functions::excluded::Exclusion;
 use crate::semantics::output_name;
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, NamedWindowDefinition,
     NamedWindowExpr, ObjectName, OrderBy, Query, Select, Value, VisitorMut, WindowFrameBound, WindowSpec, WindowType,
 };
-use proto::{Error, Result, SqlState};
 use std::ops::ControlFlow;
+use syntax::walk;
 
 /// Spells out the windows of a SELECT and its ORDER BY.
 ///
@@ -32,9 +32,9 @@ pub(super) fn spell_out(select: &mut Select, order_by: Option<&mut OrderBy>) -> 
         };
         windows.named.push((name, window));
     }
-    let visited = match ast::visit_mut(&mut select.projection, &mut windows) {
+    let visited = match walk::visit_mut(&mut select.projection, &mut windows) {
         ControlFlow::Continue(()) => {
-            order_by.map_or(ControlFlow::Continue(()), |keys| ast::visit_mut(keys, &mut windows))
+            order_by.map_or(ControlFlow::Continue(()), |keys| walk::visit_mut(keys, &mut windows))
         }
         error => error,
     };

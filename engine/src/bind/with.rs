@@ -4,17 +4,18 @@
 use super::from::renamed;
 use super::scope::{Around, Columns, Named, folded, quoted, relation_name};
 use super::{Binder, select};
-use crate::ast::{self, Tree};
 use crate::functions::FUNCTIONS;
 use datafusion::logical_expr::Volatility;
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     Cte, CteAsMaterialized, Distinct, Expr, JoinOperator, LimitClause, ObjectName, Query, Select, SetExpr, SetOperator,
     SetQuantifier, TableFactor, TableWithJoins, Visitor, With,
 };
-use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::rc::Rc;
+use syntax::walk;
+use syntax::walk::Tree;
 
 const INVALID_RECURSION: SqlState = SqlState::new("42P19");
 
@@ -88,7 +89,7 @@ struct Changes<'a> {
 
 impl Changes<'_> {
     fn repeatable(mut self, query: &Query) -> bool {
-        ast::visit(query, &mut self).is_continue()
+        walk::visit(query, &mut self).is_continue()
     }
 }
 
@@ -134,7 +135,7 @@ impl Visitor for Changes<'_> {
 
 fn references(part: &impl Tree, name: &str) -> usize {
     let mut references = References { name, count: 0 };
-    let _ = ast::visit(part, &mut references);
+    let _ = walk::visit(part, &mut references);
     references.count
 }
 

@@ -13,13 +13,13 @@ use crate::PgType;
 use crate::error::reveal;
 use crate::functions::cast::convert;
 use crate::semantics::Zone;
-use crate::types::{ColumnText, TimeContext, numeric};
 use arrow::array::{Array, ArrayRef, AsArray, StringBuilder};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Field, TimeUnit, TimestampMicrosecondType, TimestampNanosecondType};
 use proto::{Error, Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use types::{ColumnText, TimeContext, numeric};
 
 /// Names the PostgreSQL type of a column, as Flight SQL has it.
 const TYPE_NAME: &str = "ARROW:FLIGHT:SQL:TYPE_NAME";

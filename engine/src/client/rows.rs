@@ -3,7 +3,6 @@
 use super::{Forms, client_field, outgoing};
 use crate::PgType;
 use crate::fragment::answer::cut_short;
-use crate::types::{Styles, TimeContext, TimeZone};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{Schema, SchemaRef};
 use bytes::Bytes;
@@ -12,6 +11,7 @@ use futures::{StreamExt, stream};
 use proto::{Error, FragmentMessage, FragmentRequest, FragmentStream, Result};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use types::{Styles, TimeContext, TimeZone};
 
 /// The columns of a result, and in which forms a client reads them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

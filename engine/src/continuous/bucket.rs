@@ -8,12 +8,12 @@
 use super::times::{DAY_US, time_of};
 use crate::functions::time_bucket::{ORIGIN_US, Width};
 use crate::semantics::{Zone, is_finite};
-use crate::types::TimeZone;
 use arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
 use proto::{TimeRange, TimeRanges, TimeSlicing};
 use serde::{Deserialize, Serialize};
+use types::TimeZone;
 
 const WEEK_US: i64 = 7 * DAY_US;
 /// A zone's offsets are looked at for so long a time at most.

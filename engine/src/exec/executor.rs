@@ -16,7 +16,6 @@ use crate::resources::memory::SharedMemory;
 use crate::resources::spill::Spill;
 use crate::resources::unread::{Unread, bytes_of};
 use crate::semantics::{QueryMemory, config, session_state};
-use crate::types::{Styles, TimeZone};
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use datafusion::common::Result;
@@ -38,6 +37,7 @@ use proto::{
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
+use types::{Styles, TimeZone};
 
 /// Answers are cut into batches of at most about this size: large enough to hide what a message costs, small enough for many
 /// to wait for their readers.

@@ -7,7 +7,6 @@ use super::text::text_at;
 use super::types::{Class, class, is_textual, wider_integer};
 use crate::PgType;
 use crate::semantics::text_form::to_text;
-use crate::types::PG_TYPE;
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, Int32Array, ListArray, StringArray, UInt32Array, new_null_array,
 };
@@ -21,6 +20,7 @@ use proto::{Error, SqlState};
 use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
+use types::PG_TYPE;
 
 pub const ARRAY_SUBSCRIPT: SqlState = SqlState::new("2202E");
 

@@ -8,7 +8,6 @@ use super::scalar::{Call, Function, Overload, raise, type_name};
 use super::types::{Class, INTERVAL, NUMERIC, TIME, TIMESTAMP, class, scale_of, timestamptz};
 use crate::PgType;
 use crate::semantics::{Zone, is_finite, literal, text_form};
-use crate::types::numeric::{Numbers, Numeric, NumericBuilder, to_decimals};
 use arrow::array::{
     Array, ArrayRef, AsArray, Float32Array, Float64Array, Int16Array, Int32Array, Int64Array, PrimitiveArray,
 };
@@ -21,6 +20,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Expr, ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::numeric::{Numbers, Numeric, NumericBuilder, to_decimals};
 
 macro_rules! casts {
     ($(($name:literal, $ty:expr)),* $(,)?) => {

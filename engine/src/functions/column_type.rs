@@ -2,12 +2,12 @@
 //! from different places can stand for one.
 
 use super::scalar::{Call, Function, Overload};
-use crate::types::PG_TYPE;
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use std::sync::Arc;
+use types::PG_TYPE;
 
 /// No client can send a NUL: who claimed another type than a value has would get bytes that are none of it.
 pub const COLUMN_TYPE: &str = "\0column_type";

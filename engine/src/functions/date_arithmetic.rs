@@ -3,7 +3,6 @@
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, TIME, TIMESTAMP, class, timestamptz};
 use crate::semantics::{Zone, is_finite};
-use crate::types::calendar::{DATE_MAX, DATE_MIN, TIMESTAMP_MIN, civil_from_days, days_from_civil, days_in_month};
 use arrow::array::{ArrayRef, AsArray, Date32Array, Int32Array, IntervalMonthDayNanoArray};
 use arrow::array::{PrimitiveArray, Time64MicrosecondArray, TimestampMicrosecondArray};
 use arrow::compute::{try_binary, try_unary};
@@ -16,6 +15,7 @@ use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::calendar::{DATE_MAX, DATE_MIN, TIMESTAMP_MIN, civil_from_days, days_from_civil, days_in_month};
 
 pub const DAY_US: i64 = 86_400_000_000;
 

@@ -5,7 +5,6 @@ use super::date_parts::{canonical, unknown_field, unsupported_field};
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, TIMESTAMP, class, timestamptz};
 use crate::semantics::{Zone, is_finite};
-use crate::types::calendar::{civil_from_days, days_from_civil, weekday};
 use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray};
 use arrow::datatypes::{DataType, IntervalMonthDayNano, IntervalMonthDayNanoType, TimestampMicrosecondType};
 use datafusion::common::Result;
@@ -13,6 +12,7 @@ use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::cell::Cell;
 use std::sync::Arc;
+use types::calendar::{civil_from_days, days_from_civil, weekday};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

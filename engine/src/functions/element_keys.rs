@@ -7,14 +7,14 @@ use super::canonical::canonical;
 use super::scalar::{Function, Overload, raise};
 use super::types::NUMERIC;
 use crate::PgType;
-use crate::types::jsonb_key;
-use crate::types::numeric::{Numbers, NumericBuilder};
 use arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder, ListArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use std::sync::Arc;
+use types::jsonb_key;
+use types::numeric::{Numbers, NumericBuilder};
 
 /// Takes integers and decimals too.
 pub(crate) const NUMERIC_KEYS: &str = "numeric_element_keys";

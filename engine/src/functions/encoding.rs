@@ -4,13 +4,13 @@ use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::{Class, class, is_textual};
-use crate::types::{parse_bytea, write_bytea};
 use arrow::array::{ArrayRef, AsArray, BooleanArray};
 use arrow::datatypes::{DataType, Int32Type, Int64Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::{parse_bytea, write_bytea};
 
 const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 /// Characters of a line in base64.

@@ -2,13 +2,13 @@
 
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::is_textual;
-use crate::types::Enumeration;
 use arrow::array::{ArrayRef, AsArray, Int32Array};
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ScalarUDF;
 use proto::Error;
 use std::sync::Arc;
+use types::Enumeration;
 
 /// `enum_key(label, the type as it is spelled)`.
 pub const ENUM_KEY: &str = "enum_key";

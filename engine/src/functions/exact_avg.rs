@@ -2,12 +2,12 @@
 //! as PostgreSQL gives it. Their state stays as it is, so states merge.
 
 use super::scalar::raise;
-use crate::types::numeric::{Numbers, Numeric, NumericBuilder};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
 use arrow::datatypes::UInt64Type;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 use proto::Error;
+use types::numeric::{Numbers, Numeric, NumericBuilder};
 
 /// Quotients of a state: counts, then sums.
 fn quotients(state: &[ArrayRef]) -> Result<ArrayRef> {

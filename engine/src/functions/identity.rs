@@ -2,11 +2,11 @@
 //! behind it tells equal expressions of one query apart. `canonical` has the function that gives a value equal to `x`.
 
 use super::scalar::{Function, Overload};
-use crate::types::{PG_TYPE, PgType};
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use std::sync::Arc;
+use types::{PG_TYPE, PgType};
 
 pub const IDENTITY: &str = "identity";
 /// The same for a cell of VALUES, where a `varchar` is a text like the others of its column.

@@ -8,7 +8,6 @@ use super::types::{Class, class, is_textual};
 use crate::PgType;
 use crate::functions::{FUNCTIONS, call};
 use crate::semantics::Zone;
-use crate::types::{ColumnText, DateStyle, Formatter, Styles, json_members, json_quoted, normalize_jsonb};
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
@@ -20,6 +19,7 @@ use datafusion::logical_expr::{
 };
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::{ColumnText, DateStyle, Formatter, Styles, json_members, json_quoted, normalize_jsonb};
 
 const TEXT: DataType = DataType::Utf8;
 

@@ -8,9 +8,6 @@ use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::is_textual;
 use crate::PgType;
-use crate::types::{
-    Edit, json_quoted, json_typeof, json_without_nulls, jsonb_assigned, jsonb_edited, jsonb_indented, normalize_jsonb,
-};
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
@@ -18,6 +15,9 @@ use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::{
+    Edit, json_quoted, json_typeof, json_without_nulls, jsonb_assigned, jsonb_edited, jsonb_indented, normalize_jsonb,
+};
 
 const TEXT: DataType = DataType::Utf8;
 /// `(document, name of a type)`: the number or the boolean that a cast to the type reads.

@@ -2,13 +2,13 @@
 
 use super::scalar::{Call, Function, Overload, raise};
 use crate::PgType;
-use crate::types::{PG_TYPE, limited_column};
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::Error;
 use std::sync::Arc;
+use types::{PG_TYPE, limited_column};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Function::new("limited_time", time_and_name, evaluate).field(field).udf()]

@@ -5,7 +5,6 @@ use super::arithmetic::{division_by_zero, float_out_of_range, out_of_range};
 use super::numeric;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, NUMERIC, as_decimal, class, is_exact, scale_of, wider_integer};
-use crate::types::numeric::Numeric;
 use arrow::array::{Array, ArrayRef, AsArray, Decimal128Array, Float64Array, PrimitiveArray};
 use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Decimal128Type, Field, FieldRef, Float32Type, Float64Type, Int16Type, Int32Type,
@@ -15,6 +14,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::numeric::Numeric;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

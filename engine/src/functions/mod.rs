@@ -67,6 +67,7 @@ mod registry;
 mod regression;
 pub mod row_text;
 pub mod scalar;
+pub mod scalar_value;
 pub mod sequences;
 pub mod series;
 mod spread;

@@ -4,7 +4,6 @@
 
 use super::scalar::raise;
 use super::types::NUMERIC;
-use crate::types::numeric::{Moments, Numbers, Numeric, NumericBuilder, Spread};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, ListArray, UInt64Array};
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::{DataType, Field, FieldRef, UInt64Type};
@@ -13,6 +12,7 @@ use datafusion::logical_expr::utils::format_state_name;
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 use std::collections::HashSet;
 use std::sync::Arc;
+use types::numeric::{Moments, Numbers, Numeric, NumericBuilder, Spread};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Moment {

@@ -3,13 +3,13 @@
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use crate::PgType;
-use crate::types::{money_text, parse_money};
 use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::datatypes::{DataType, Int64Type};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Accumulator, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::{money_text, parse_money};
 
 /// Also the key that money is sorted by.
 pub const CENTS: &str = "money_cents";

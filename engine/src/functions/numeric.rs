@@ -3,13 +3,13 @@
 
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, NUMERIC, class, is_exact};
-use crate::types::numeric::{Numbers, Numeric, NumericBuilder};
 use arrow::array::{Array, ArrayRef, AsArray, Int32Array};
 use arrow::datatypes::{DataType, Int32Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarUDF};
 use proto::Error;
 use std::sync::Arc;
+use types::numeric::{Numbers, Numeric, NumericBuilder};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

@@ -8,8 +8,6 @@ use super::date_arithmetic::{midnights, shift, timestamp_out_of_range};
 use super::scalar::raise;
 use super::types::{Class, class};
 use crate::semantics::Zone;
-use crate::types::TimeZone;
-use crate::types::numeric::{Numbers, Numeric};
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, Int64Array, make_comparator};
 use arrow::compute::{SortOptions, cast};
 use arrow::datatypes::{DataType, Float64Type, Int64Type, IntervalMonthDayNano};
@@ -18,6 +16,8 @@ use proto::Error;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::ops::Range;
+use types::TimeZone;
+use types::numeric::{Numbers, Numeric};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct RangeFrame {

@@ -3,12 +3,12 @@
 use super::scalar::{Call, Function, Overload};
 use crate::PgType;
 use crate::semantics::text_form::{records, structs_as_texts, to_text, to_text_as};
-use crate::types::PG_TYPE;
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use std::sync::Arc;
+use types::PG_TYPE;
 
 /// The same of a row that the planner has made, or of each in an array.
 pub const OF_STRUCT: &str = "struct_text";

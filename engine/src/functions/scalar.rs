@@ -4,7 +4,6 @@
 
 use super::output;
 use crate::semantics::{SqlOptions, Zone};
-use crate::types::{Styles, TimeZone};
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::{Result, ScalarValue};
@@ -19,6 +18,7 @@ use datafusion::logical_expr::{
 use proto::{Error, SqlState};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
+use types::{Styles, TimeZone};
 
 /// The argument types a call is coerced to, and its result type.
 pub struct Overload {

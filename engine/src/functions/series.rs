@@ -6,7 +6,6 @@ use super::date_arithmetic::{shift, timestamp_out_of_range};
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, NUMERIC, TIMESTAMP, class, scale_of, timestamptz, wider_integer};
 use crate::semantics::Zone;
-use crate::types::numeric::{Numeric, NumericBuilder};
 use arrow::array::new_empty_array;
 use arrow::array::{Array, ArrayRef, Decimal128Array, Int32Array, Int64Array, ListArray, TimestampMicrosecondArray};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
@@ -15,6 +14,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::numeric::{Numeric, NumericBuilder};
 
 /// Elements of one list; beyond that the series belongs into FROM.
 const LIST_MAX: usize = 1 << 22;

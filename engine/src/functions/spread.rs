@@ -6,7 +6,6 @@ use super::moments::{self, Moment};
 use super::scalar::{no_function, raise};
 use super::types::{Class, NUMERIC, class, is_exact};
 use super::widened::Wide;
-use crate::types::numeric;
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::Result;
 use datafusion::functions_aggregate::stddev::{stddev_pop_udaf, stddev_udaf};
@@ -16,6 +15,7 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, ReversedUDAF, Signature, Volatility,
 };
 use std::sync::Arc;
+use types::numeric;
 
 pub fn functions() -> Vec<Arc<AggregateUDF>> {
     let measure = |sample, root| Measure { sample, root };

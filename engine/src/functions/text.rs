@@ -5,7 +5,6 @@ use super::scalar::{Call, Function, Overload, raise, type_name};
 use super::types::{Class, class};
 use crate::PgType;
 use crate::semantics::text_form::{cast_to_text, to_text, to_text_as};
-use crate::types::PG_TYPE;
 use arrow::array::{Array, ArrayRef, AsArray, Int32Array, StringArray};
 use arrow::datatypes::{DataType, Field, FieldRef, Int32Type};
 use datafusion::common::Result;
@@ -13,6 +12,7 @@ use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::borrow::Cow;
 use std::sync::Arc;
+use types::PG_TYPE;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

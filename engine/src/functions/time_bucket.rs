@@ -9,7 +9,6 @@ use super::date_arithmetic::{DAY_US, midnight, shift};
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, TIMESTAMP, class, timestamptz, wider_integer};
 use crate::semantics::{Zone, is_finite};
-use crate::types::calendar::{civil_from_days, days_from_civil};
 use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray};
 use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Date32Type, Int16Type, Int32Type, Int64Type, IntervalMonthDayNano,
@@ -20,6 +19,7 @@ use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use types::calendar::{civil_from_days, days_from_civil};
 
 /// Monday 2000-01-03 00:00, microseconds since 1970.
 pub(crate) const ORIGIN_US: i64 = 946_857_600_000_000;

@@ -7,7 +7,6 @@ use super::scalar::{Call, Function, Overload, raise, session_now};
 use super::types::{Class, INTERVAL, TIME, class, timestamptz};
 use crate::PgType;
 use crate::semantics::is_finite;
-use crate::types::{TimeContext, TimeWithZone};
 use arrow::array::{ArrayRef, AsArray, Int64Array, TimestampMicrosecondArray};
 use arrow::datatypes::{
     DataType, Date32Type, FieldRef, IntervalMonthDayNanoType, Time64MicrosecondType, TimestampMicrosecondType,
@@ -16,6 +15,7 @@ use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::{TimeContext, TimeWithZone};
 
 const TEXT: DataType = DataType::Utf8;
 

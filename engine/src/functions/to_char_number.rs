@@ -1,7 +1,7 @@
 //! `to_char` of numbers: digits are put into a template's places from left to right.
 
-use crate::types::numeric::Numeric;
 use proto::{Error, SqlState};
+use types::numeric::Numeric;
 
 #[derive(Debug, Clone, PartialEq)]
 enum Item {

@@ -3,13 +3,13 @@
 use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::NUMERIC;
-use crate::types::numeric::{Numeric, NumericBuilder};
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::numeric::{Numeric, NumericBuilder};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Function::new("to_number", two_texts, to_number).udf()]

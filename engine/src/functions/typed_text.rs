@@ -4,13 +4,13 @@
 use super::scalar::{Call, Function, Overload, raise, session_now};
 use crate::PgType;
 use crate::semantics::literal;
-use crate::types::PG_TYPE;
 use arrow::array::{ArrayRef, AsArray};
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::Error;
 use std::sync::Arc;
+use types::PG_TYPE;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Function::new("typed_text", two_texts, evaluate).field(field).udf()]

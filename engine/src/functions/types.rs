@@ -6,7 +6,7 @@ pub const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 pub const TIMESTAMP: DataType = DataType::Timestamp(TimeUnit::Microsecond, None);
 pub const TIME: DataType = DataType::Time64(TimeUnit::Microsecond);
 /// A `numeric` of any scale. Decimals hold those whose scale the plan knows.
-pub const NUMERIC: DataType = crate::types::numeric::FREE;
+pub const NUMERIC: DataType = types::numeric::FREE;
 
 pub fn timestamptz() -> DataType {
     DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into()))

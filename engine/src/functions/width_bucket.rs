@@ -4,7 +4,6 @@
 use super::arithmetic::out_of_range;
 use super::scalar::{Call, Overload, raise};
 use super::types::{Class, NUMERIC, class, is_exact};
-use crate::types::numeric::{Numbers, Numeric};
 use arrow::array::{Array, ArrayRef, AsArray, Int32Array, make_comparator};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, Float64Type, Int32Type};
@@ -12,6 +11,7 @@ use datafusion::common::Result;
 use proto::{Error, SqlState};
 use std::cmp::Ordering;
 use std::sync::Arc;
+use types::numeric::{Numbers, Numeric};
 
 pub fn types(types: &[DataType]) -> Option<Overload> {
     match types {

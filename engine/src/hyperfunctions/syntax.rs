@@ -12,13 +12,14 @@ use super::aggregates;
 use super::arguments::Type;
 use super::scalars::NULL_ITEM;
 use crate::semantics::rewrite::call;
-use crate::{PgType, TableDef, ast};
-use datafusion::sql::sqlparser::ast::{
+use crate::{PgType, TableDef};
+use sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Select,
     SelectItem, SetExpr, Statement, TableAlias, TableFactor, TableFunctionArgs, Value, Visitor, VisitorMut,
 };
 use std::collections::HashMap;
 use std::ops::ControlFlow;
+use syntax::walk;
 
 /// They give a summary of the kind of their first argument.
 const PASSING: [&str; 11] = [
@@ -117,7 +118,7 @@ impl Visitor for SummaryNames {
 
 impl SummaryNames {
     pub fn add_statement(&mut self, statement: &Statement) {
-        let _ = ast::visit(statement, self);
+        let _ = walk::visit(statement, self);
     }
 
     pub fn add_table(&mut self, table: &TableDef) {
@@ -137,7 +138,7 @@ impl SummaryNames {
     }
 
     pub fn resolve(&self, statement: &mut Statement) {
-        let _ = ast::visit_mut(statement, &mut Resolver(self));
+        let _ = walk::visit_mut(statement, &mut Resolver(self));
     }
 
     /// The aggregate that has made the value, if it is a summary; empty where that is not known.

@@ -41,7 +41,7 @@ impl TimeWeight {
 
     pub fn integral(&self, unit: Option<&str>) -> Outcome<f64> {
         let unit = unit.unwrap_or("second");
-        match crate::types::parse_interval(&format!("1 {unit}")) {
+        match types::parse_interval(&format!("1 {unit}")) {
             Ok((0, 0, us)) if us > 0 => Ok(self.area / (us as f64 / 1e6)),
             _ => {
                 Err(invalid(format!("unknown unit \"{unit}\": it is microsecond, millisecond, second, minute or hour")))

@@ -13,7 +13,6 @@ use crate::plan::runtime_inputs::{KeyFilter, Outcome, RuntimeInputs, Settled, se
 use crate::plan::shuffle::ExchangeInput;
 use crate::plan::small_query::Load;
 use crate::resources::unread::{Unread, bytes_of};
-use crate::types::TimeZone;
 use bytes::Bytes;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result};
@@ -32,6 +31,7 @@ use parking_lot::Mutex;
 use proto::{Error, FragmentMessage, FragmentRequest, NodeName, ScanChunks, Shuffle, Traffic};
 use std::fmt;
 use std::sync::Arc;
+use types::TimeZone;
 
 /// Batches of one node that may wait for their consumer, if they are small.
 const BATCHES_AHEAD: usize = 4;

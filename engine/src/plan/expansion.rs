@@ -1,14 +1,14 @@
 //! How many expressions a statement has once planning has spelled it out. Planning copies some operands and every query of a
 //! WITH, so a short statement that nests them can grow exponentially.
 
-use crate::ast::visit;
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, ObjectName, Query, Statement, Visitor,
 };
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 use std::ptr;
+use syntax::walk::visit;
 
 /// DataFusion turns a list of up to this many items into comparisons.
 const SPELLED_ITEMS_MAX: usize = 3;

@@ -28,9 +28,9 @@ use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::{AggregateUDF, Expr, HigherOrderUDF, LogicalPlan, ScalarUDF, TableSource, WindowUDF};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use datafusion::sql::planner::{ParserOptions, PlannerContext, SqlToRel};
-use datafusion::sql::sqlparser::ast::Statement;
 use parking_lot::Mutex;
 use proto::{Error, SqlState};
+use sqlparser::ast::Statement;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -88,7 +88,7 @@ impl<'a> Planner<'a> {
             for (_, relation) in self.scope.used() {
                 match relation {
                     Relation::View { sql, .. } => {
-                        crate::syntax::statements(&sql).iter().flatten().for_each(|view| names.add_statement(view))
+                        syntax::statements(&sql).iter().flatten().for_each(|view| names.add_statement(view))
                     }
                     other => other.table().into_iter().for_each(|table| names.add_table(table)),
                 }
@@ -124,7 +124,7 @@ impl<'a> Planner<'a> {
         sql: &str,
         reading: Option<&crate::semantics::Reading>,
     ) -> Result<LogicalPlan> {
-        let mut statements = crate::syntax::statements(sql)?;
+        let mut statements = syntax::statements(sql)?;
         let (Some(statement), true) = (statements.pop(), statements.is_empty()) else {
             return Err(hide(Error::internal(format!("view \"{}\" is not one query", name.1))));
         };

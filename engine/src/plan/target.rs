@@ -19,9 +19,9 @@ use datafusion::common::{Column, Result, ScalarValue, TableReference};
 use datafusion::functions_aggregate::min_max::{MaxAccumulator, MinAccumulator};
 use datafusion::logical_expr::planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning};
 use datafusion::logical_expr::{Accumulator, Expr, LogicalPlan, LogicalPlanBuilder};
-use datafusion::sql::sqlparser::ast::TableFactor;
 use proto::data_node::FIELD_ID;
 use proto::{ColumnId, Error};
+use sqlparser::ast::TableFactor;
 use std::sync::Arc;
 
 pub const TARGET: &str = "\0target";
@@ -131,9 +131,8 @@ impl RelationPlanner for ChangedRows {
         relation: TableFactor,
         context: &mut dyn RelationPlannerContext,
     ) -> Result<RelationPlanning> {
-        let is_changed = |part: &datafusion::sql::sqlparser::ast::ObjectNamePart| {
-            part.as_ident().is_some_and(|ident| ident.value == CHANGED)
-        };
+        let is_changed =
+            |part: &sqlparser::ast::ObjectNamePart| part.as_ident().is_some_and(|ident| ident.value == CHANGED);
         match &relation {
             TableFactor::Table { name, .. } if matches!(&name.0[..], [part] if is_changed(part)) => {}
             _ => return Ok(RelationPlanning::Original(Box::new(relation))),

@@ -17,7 +17,7 @@ pub use policy::{PolicyCommand, PolicyDef, RowSecurity};
 use crate::TableDef;
 use datafusion::common::Result;
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::sql::sqlparser::ast::Statement;
+use sqlparser::ast::Statement;
 use std::sync::Arc;
 
 /// What a role sees of a table or view.

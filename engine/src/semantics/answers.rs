@@ -4,7 +4,7 @@
 //! `! SQLSTATE message`; then an empty line. Floats are compared as numbers (the last digit depends on the order of
 //! additions). The files were recorded with `\gdesc` and `VERBOSITY verbose`, with `TimeZone` as the file's first line says.
 
-use super::{QueryMemory, check_depth, output_columns, rewrite, session_state, syntax_error, text_form, to_error};
+use super::{QueryMemory, output_columns, rewrite, session_state, text_form, to_error};
 use crate::bind::{StoredRelations, bind};
 use crate::functions::scalar::session_zone;
 use crate::{PgType, Settings};
@@ -13,6 +13,7 @@ use arrow::datatypes::{FieldRef, Schema};
 use datafusion::physical_plan::collect;
 use proto::Error;
 use std::fmt::Write;
+use syntax::{check_depth, syntax_error};
 
 pub(crate) struct Answer {
     pub names: Vec<String>,
@@ -44,7 +45,7 @@ impl StoredRelations for NoRelations {
 
 async fn answer(sql: &str, settings: &Settings) -> Result<Answer, Error> {
     check_depth(sql)?;
-    let mut statements = crate::syntax::statements(sql).map_err(|error| syntax_error(error, sql))?;
+    let mut statements = syntax::statements(sql).map_err(|error| syntax_error(error, sql))?;
     let mut statement = statements.remove(0);
     bind(&mut statement, &NoRelations)?;
     rewrite(&mut statement, settings)?;

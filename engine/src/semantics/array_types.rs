@@ -9,7 +9,6 @@ use crate::functions::arrays::{ARRAY_SUBSCRIPT, innermost};
 use crate::functions::call;
 use crate::functions::scalar::raise;
 use crate::functions::types::{Class, class, is_exact};
-use crate::types::PG_TYPE;
 use arrow::datatypes::DataType;
 use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::tree_node::Transformed;
@@ -19,6 +18,7 @@ use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, lit}
 use proto::Error;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use types::PG_TYPE;
 
 /// `ARRAY[…]`: untyped elements take the type of the others.
 pub fn literal(elements: Vec<Expr>, schema: &DFSchema) -> Expr {

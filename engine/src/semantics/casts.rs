@@ -9,7 +9,6 @@ use crate::functions::cast::{cast_call, convert_scalar};
 use crate::functions::scalar::{raise, session_now, session_zone, type_name};
 use crate::functions::types::{Class, NUMERIC, class};
 use crate::functions::{call, json_edit};
-use crate::types::TimeContext;
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -22,6 +21,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan, Union, lit};
 use datafusion::optimizer::AnalyzerRule;
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::TimeContext;
 
 const CANNOT_COERCE: SqlState = SqlState::new("42846");
 

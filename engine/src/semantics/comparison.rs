@@ -15,8 +15,8 @@ use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::expr::{Cast, Placeholder};
 use datafusion::logical_expr::{Expr, ExprSchemable, Operator, lit};
-use datafusion::sql::sqlparser::ast::BinaryOperator;
 use proto::Error;
+use sqlparser::ast::BinaryOperator;
 use std::sync::Arc;
 
 /// The type of an expression that is text in Arrow only.

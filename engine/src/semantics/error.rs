@@ -5,7 +5,6 @@ use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 use datafusion::common::SchemaError;
 use datafusion::error::DataFusionError;
-use datafusion::sql::sqlparser::parser::ParserError;
 use proto::{Error, SqlState};
 
 /// What a client is told. An `Error` of ours that travelled inside comes out unchanged.
@@ -23,7 +22,7 @@ pub fn to_error(error: DataFusionError) -> Error {
         },
         DataFusionError::ArrowError(inner, _) => arrow(*inner),
         DataFusionError::SchemaError(inner, _) => schema(*inner),
-        DataFusionError::SQL(inner, _) => parser(*inner),
+        DataFusionError::SQL(inner, _) => syntax::parser_error(*inner),
         DataFusionError::ResourcesExhausted(text) => out_of_memory(&text),
         DataFusionError::NotImplemented(text) if text.contains("OuterReferenceColumn") => {
             Error::unsupported("a sub-select that refers to columns around it in this way")
@@ -112,45 +111,6 @@ fn schema(error: SchemaError) -> Error {
             Error::new(SqlState::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once"))
         }
     }
-}
-
-/// `sql parser error: Expected: …, found: x at Line: 1, Column: 8`.
-fn parser(error: ParserError) -> Error {
-    let text = match error {
-        ParserError::TokenizerError(text) | ParserError::ParserError(text) => text,
-        ParserError::RecursionLimitExceeded => return super::depth::too_deep(),
-    };
-    let found = text
-        .split_once("found: ")
-        .map(|(_, rest)| rest.split_once(" at Line:").map_or(rest, |(token, _)| token).trim().to_owned());
-    let message = match found.as_deref() {
-        Some("EOF" | "") => "syntax error at end of input".to_owned(),
-        Some(token) => format!("syntax error at or near \"{}\"", token.trim_matches('\'')),
-        None if text.contains("Unterminated string literal") => "unterminated quoted string".to_owned(),
-        None => format!("syntax error: {}", text.split_once(" at Line:").map_or(text.as_str(), |(head, _)| head)),
-    };
-    Error::new(SqlState::SYNTAX_ERROR, message)
-}
-
-/// As [`to_error`] for a parser's error, with the character position in `sql`.
-pub fn syntax_error(error: ParserError, sql: &str) -> Error {
-    let text = error.to_string();
-    let position = line_and_column(&text).and_then(|(line, column)| {
-        let before: usize = sql.split('\n').take(line.checked_sub(1)?).map(|l| l.chars().count() + 1).sum();
-        u32::try_from(before + column).ok()
-    });
-    let error = parser(error);
-    match position {
-        Some(position) => error.position(position),
-        None => error,
-    }
-}
-
-fn line_and_column(text: &str) -> Option<(usize, usize)> {
-    let (_, rest) = text.split_once("Line: ")?;
-    let (line, rest) = rest.split_once(", Column: ")?;
-    let digits: String = rest.chars().take_while(char::is_ascii_digit).collect();
-    Some((line.parse().ok()?, digits.parse().ok()?))
 }
 
 /// Division overflows only for the least number over -1, which tells the type.

@@ -7,13 +7,13 @@ use crate::functions::date_arithmetic::DAY_US;
 use crate::functions::range_frame::{Bound, Distance, RangeFrame};
 use crate::functions::scalar::{raise, session_now, session_zone, type_name};
 use crate::functions::types::{Class, class};
-use crate::types::numeric::Numeric;
 use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::WindowFunctionParams;
 use datafusion::logical_expr::{ExprSchemable, WindowFrame, WindowFrameBound, WindowFrameUnits};
 use proto::{Error, SqlState};
+use types::numeric::Numeric;
 
 const UTC: &str = "UTC";
 /// No change of a zone's offset has been larger.

@@ -3,11 +3,12 @@
 
 use super::Zone;
 use crate::PgType;
-use crate::types::{ColumnBuilder, parse_scalar};
+use crate::functions::scalar_value::parse_scalar;
 use arrow::array::{Array, ArrayRef, StringArray};
 use datafusion::common::ScalarValue;
 use proto::Error;
 use std::borrow::Cow;
+use types::ColumnBuilder;
 
 /// Reads text as a value of `ty`; times without an offset are in `zone`, `today` and its kin are around `now_us`.
 ///

@@ -1,6 +1,6 @@
 //! DataFusion set up to answer as PostgreSQL 15 does.
 //!
-//! A statement passes: [`check_depth`] and [`adapted`] (before parsing) · [`rewrite`] (syntax that DataFusion has no hook for, and
+//! A statement passes: `syntax::check_depth` and `syntax::adapted` (before parsing) · [`rewrite`] (syntax that DataFusion has no hook for, and
 //! PostgreSQL's column names) · DataFusion's planner with our hooks: `type_names`, `operators`, `relations` · the
 //! analyzer: `unions`, `untyped`, `windows` and `equality` before DataFusion finds common types, `casts` after · DataFusion's
 //! optimizer. Errors leave through [`to_error`].
@@ -21,7 +21,6 @@ mod casts;
 mod circular;
 mod comparison;
 mod constants;
-mod depth;
 mod equality;
 mod error;
 mod filters;
@@ -50,7 +49,6 @@ pub(crate) mod text_form;
 mod time_constants;
 mod time_with_zone;
 mod times;
-mod tokens;
 mod type_names;
 mod unions;
 mod untyped;
@@ -61,13 +59,11 @@ mod zone;
 pub use crate::functions::excluded::Exclusion;
 pub use crate::functions::variadic::ARGUMENT as VARIADIC;
 pub use casts::{assigned, with_schema_anew};
-pub use depth::{DEPTH_MAX, SQL_BYTES_MAX, check_depth};
-pub use error::{syntax_error, to_error};
+pub use error::to_error;
 pub use operators::compared;
 pub use rewrite::{call, interval_type, output_columns, returns_rows, rewrite};
 pub(crate) use rewrite::{numbered_name, output_name, without_numbers};
 pub use state::{QueryMemory, SqlOptions, coerced, config, session_state, with_sequences};
 pub use time_constants::Reading;
-pub use tokens::adapted;
 pub use type_names::{own_type, pg_type};
 pub use zone::{Zone, is_finite, offset_text};

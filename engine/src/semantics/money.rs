@@ -11,7 +11,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::Expr;
 use datafusion::logical_expr::expr_fn::cast;
-use datafusion::sql::sqlparser::ast::BinaryOperator;
+use sqlparser::ast::BinaryOperator;
 
 /// `None`: it is no arithmetic that money has.
 pub(super) fn plan(op: &BinaryOperator, pair: &Pair, schema: &DFSchema) -> Result<Option<Expr>> {

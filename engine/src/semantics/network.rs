@@ -7,7 +7,7 @@ use crate::functions::call;
 use crate::functions::scalar::{no_function_of, raise};
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::{Expr, ExprSchemable};
-use datafusion::sql::sqlparser::ast::BinaryOperator;
+use sqlparser::ast::BinaryOperator;
 
 fn is_address(expr: &Expr, schema: &DFSchema) -> bool {
     matches!(own_text(expr, schema), Some(PgType::Inet | PgType::Cidr))

@@ -6,12 +6,13 @@ use super::operands::{give_type, is_unknown};
 use crate::functions::call;
 use crate::functions::cast::cast_call;
 use crate::functions::types::{Class, NUMERIC, as_decimal, class, is_exact};
-use crate::types::numeric::{self, Numeric};
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::Cast;
 use datafusion::logical_expr::expr_fn::cast;
 use datafusion::logical_expr::{Expr, ExprSchemable, Operator};
+use types::numeric;
+use types::numeric::Numeric;
 
 /// An unknown operand as a `numeric`, and the type that it has then: a literal keeps the digits that were written.
 pub fn numeric_operand(expr: Expr) -> (Expr, DataType) {

@@ -30,8 +30,8 @@ use datafusion::logical_expr::planner::{
     ExprPlanner, PlannerResult, RawAggregateExpr, RawBinaryExpr, RawScalarExpr, RawWindowExpr,
 };
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, Operator, TypeSignature};
-use datafusion::sql::sqlparser::ast::BinaryOperator;
 use proto::{Error, SqlState};
+use sqlparser::ast::BinaryOperator;
 
 #[derive(Debug)]
 pub struct PgOperators;

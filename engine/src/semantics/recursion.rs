@@ -2,10 +2,10 @@
 
 use crate::functions::call;
 use crate::functions::column_type::COLUMN_TYPE;
-use crate::types::PG_TYPE;
 use datafusion::common::{Column, Result};
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, RecursiveQuery, lit};
 use std::sync::Arc;
+use types::PG_TYPE;
 
 pub fn alike(query: RecursiveQuery) -> Result<LogicalPlan> {
     let (first, second) = (query.static_term.schema(), query.recursive_term.schema());

@@ -23,7 +23,7 @@ use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
-use datafusion::sql::sqlparser::ast::{FunctionArg, FunctionArgExpr, TableAlias, TableFactor};
+use sqlparser::ast::{FunctionArg, FunctionArgExpr, TableAlias, TableFactor};
 use std::sync::Arc;
 
 #[derive(Debug)]
@@ -47,7 +47,7 @@ impl RelationPlanner for SetReturningFunctions {
 }
 
 /// Arguments and alias.
-type Parts = (Vec<datafusion::sql::sqlparser::ast::Expr>, Option<TableAlias>);
+type Parts = (Vec<sqlparser::ast::Expr>, Option<TableAlias>);
 
 /// `generate_series(a, b) AS x`, unnamed arguments only.
 fn series_in_from(relation: &TableFactor) -> Option<Parts> {

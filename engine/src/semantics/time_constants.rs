@@ -5,7 +5,6 @@ use super::untyped::UntypedLiterals;
 use super::{Zone, literal};
 use crate::functions::scalar::raise;
 use crate::functions::types::{Class, class};
-use crate::types::{Styles, TimeZone};
 use crate::{PgType, Settings};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Result, ScalarValue};
@@ -14,6 +13,7 @@ use datafusion::logical_expr::expr::Cast;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::AnalyzerRule;
+use types::{Styles, TimeZone};
 
 /// What of a session decides how such texts are read.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

@@ -10,7 +10,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr_fn::cast;
 use datafusion::logical_expr::{Expr, ExprSchemable, lit};
-use datafusion::sql::sqlparser::ast::BinaryOperator;
+use sqlparser::ast::BinaryOperator;
 
 fn is_one(expr: &Expr, schema: &DFSchema) -> bool {
     own_text(expr, schema) == Some(PgType::Timetz)

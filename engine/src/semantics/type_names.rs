@@ -3,15 +3,15 @@
 use crate::PgType;
 use crate::functions::raise;
 use crate::functions::types::NUMERIC;
-use crate::types::{Enumeration, IntervalFields, TimeLimits};
 use arrow::datatypes::{Field, FieldRef};
 use datafusion::common::Result;
 use datafusion::logical_expr::planner::TypePlanner;
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, SqlState};
+use sqlparser::ast::{
     ArrayElemTypeDef, DataType as SqlType, ExactNumberInfo, IntervalFields as SqlFields, TimezoneInfo,
 };
-use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::{Enumeration, IntervalFields, TimeLimits};
 
 #[derive(Debug)]
 pub struct PgTypes;

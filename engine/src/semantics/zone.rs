@@ -1,8 +1,8 @@
 //! What of a session changes how expressions read and write times: its zone, and its styles. Steps between the wall clock
 //! and UTC saturate, and the infinities of time stay where they are.
 
-use crate::types::{Formatter, Styles, TimeContext, TimeZone};
 use proto::Error;
+use types::{Formatter, Styles, TimeContext, TimeZone};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Zone {

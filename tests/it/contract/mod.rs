@@ -4,7 +4,6 @@
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray, TimestampMicrosecondArray};
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
-use engine::types::{TimeZone, ZoneFiles};
 use futures::StreamExt;
 use node::{Node, NodeOptions, OverGrpc};
 use proto::data_node::FIELD_ID;
@@ -19,6 +18,7 @@ use std::sync::Arc;
 use storage::{SimVfs, Store, StoreOptions, Vfs};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
+use types::{TimeZone, ZoneFiles};
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 pub(crate) const SEED: u64 = 11;

@@ -23,7 +23,6 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use client::{Client, unpacked};
 use engine::client::incoming;
-use engine::types::{ColumnText, TimeContext};
 use engine::{PgType, Settings};
 use futures::{TryStreamExt, stream};
 use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Runner};
@@ -31,6 +30,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use tonic::{Code, Request, Status};
+use types::{ColumnText, TimeContext};
 
 async fn start() -> (Cluster, Client) {
     let cluster = Cluster::start(Shape::Embedded).await;
@@ -340,7 +340,7 @@ impl AsyncDB for Scripted {
         let batches = self.0.read(&info).await.map_err(|status| failure(&status))?;
         let zone = self.0.rows("SHOW TimeZone", None).await.map_err(|status| failure(&status))?;
         let time_zone = zone[0].column(0).as_string::<i32>().value(0).to_owned();
-        let context = TimeContext::of_session(&Settings { time_zone, ..Settings::default() }).unwrap();
+        let context = Settings { time_zone, ..Settings::default() }.time_context().unwrap();
         let rows = batches.iter().flat_map(|batch| texts(batch, &context)).collect();
         Ok(DBOutput::Rows { types: vec![DefaultColumnType::Any; columns], rows })
     }

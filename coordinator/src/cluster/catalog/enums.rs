@@ -3,10 +3,10 @@
 use super::errors;
 use super::state::CatalogState;
 use engine::PgType;
-use engine::types::Enumeration;
 use proto::{Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use types::Enumeration;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct EnumDef {

@@ -1,8 +1,8 @@
 //! Jobs: what is done again and again, to hypertables or as users have written it, and when; and what became of their runs.
 
-use engine::types::{TimeZone, format_interval};
 use proto::TableId;
 use serde::{Deserialize, Serialize};
+use types::{TimeZone, format_interval};
 
 /// TimescaleDB keeps the numbers below for its own jobs.
 pub const FIRST_USER_JOB: u32 = 1000;

@@ -5,13 +5,13 @@ use super::statement::texts;
 use arrow::datatypes::{Field, Schema};
 use engine::PgType;
 use engine::client::client_field;
-use engine::types::Enumeration;
 use proto::flight::{ForeignKeyEntry, KeyAction, KeyEntry, TableEntry};
 use proto::{Error, Result};
 use std::collections::HashMap;
 use std::str::FromStr;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
+use types::Enumeration;
 
 /// The tables and views of users, for a query over `pg_class c` and `pg_namespace n`.
 const OF_USERS: &str = "c.relkind IN ('r', 'v', 'm') AND n.nspname NOT IN ('pg_catalog', 'information_schema', \

@@ -11,13 +11,14 @@ use bytes::Bytes;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::client::{ClientRows, Forms, client_field, incoming};
-use engine::types::{TimeContext, parse_scalar};
+use engine::functions::scalar_value::parse_scalar;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use proto::flight::{Answer, BatchStream, Part, PreparedQuery, Query};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
+use types::TimeContext;
 
 /// A result up to this size is complete before its client is answered.
 const HEAD_BYTES: usize = 1 << 20;

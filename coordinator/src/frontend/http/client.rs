@@ -6,11 +6,11 @@ use arrow::array::{AsArray, RecordBatch};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::client::incoming;
-use engine::types::TimeContext;
 use futures::TryStreamExt;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
+use types::TimeContext;
 
 pub struct Client {
     pub worker: Worker,

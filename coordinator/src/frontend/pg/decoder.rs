@@ -5,8 +5,8 @@
 //! `08P01`.
 
 use bytes::{Buf, Bytes};
-use engine::types::utf8;
 use proto::{Error, Result, SqlState};
+use types::utf8;
 
 /// A message with its body cut to size, not yet understood.
 #[derive(Debug)]

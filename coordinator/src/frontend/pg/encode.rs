@@ -1,14 +1,13 @@
-//! Values on the wire: result columns in text or binary, parameters in both. The forms themselves are `engine::types`'.
+//! Values on the wire: result columns in text or binary, parameters in both. The forms themselves are `types`'.
 
 use super::rows::Format;
 use arrow::array::ArrayRef;
 use arrow::datatypes::Field;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
-use engine::types::{
-    ColumnBinary, ColumnText, TimeContext, parse_scalar, record_fields, scalar_from_binary, utf8, write_record_binary,
-};
+use engine::functions::scalar_value::{parse_scalar, scalar_from_binary};
 use proto::{Error, Result};
+use types::{ColumnBinary, ColumnText, TimeContext, record_fields, utf8, write_record_binary};
 
 /// Writes the values of one column of one batch.
 pub(super) enum ColumnWriter {

@@ -8,10 +8,10 @@ use super::failure::Failure;
 use crate::service::{OutputColumn, RowStream, Tag};
 use arrow::array::RecordBatch;
 use bytes::BufMut;
-use engine::types::TimeContext;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use types::TimeContext;
 
 /// Clients refuse larger messages.
 const ROW_BYTES_MAX: usize = (1 << 30) - 1;

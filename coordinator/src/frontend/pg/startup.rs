@@ -10,13 +10,13 @@ use super::wire::{Inlet, Outlet};
 use crate::service::scram::{self, Exchange};
 use crate::service::{Authentication, Conversation, Frontdoor, Startup, audit};
 use bytes::Bytes;
-use engine::types::utf8;
 use pgwire::messages::startup::{
     Authentication as AuthenticationMessage, BackendKeyData, NegotiateProtocolVersion, ParameterStatus, SecretKey,
 };
 use proto::tls::Origin;
 use proto::{Error, Rng, SqlState};
 use std::collections::BTreeMap;
+use types::utf8;
 
 const CANCEL_REQUEST: (u16, u16) = (1234, 5678);
 

@@ -6,12 +6,12 @@
 use super::cast::{element, numeric_text};
 use super::schema::is_reg;
 use super::value::{RowSet, Value};
+use ::types::numeric::{Numeric, NumericBuilder};
+use ::types::{Enumeration, PG_TYPE};
 use arrow::array::*;
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::datatypes::{DataType, Field, IntervalMonthDayNano, Schema};
 use engine::PgType;
-use engine::types::numeric::{Numeric, NumericBuilder};
-use engine::types::{Enumeration, PG_TYPE};
 use proto::{Error, Result};
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ impl RowSet {
     /// `XX000` when a value is not of its column's type; never for results of this module.
     pub fn to_batch(&self) -> Result<RecordBatch> {
         let mut fields = self.columns.iter().map(|(name, ty)| field(name, ty)).collect::<Vec<_>>();
-        self.records.iter().for_each(|(at, types)| engine::types::set_record_fields(&mut fields[*at], types));
+        self.records.iter().for_each(|(at, types)| ::types::set_record_fields(&mut fields[*at], types));
         let schema = Arc::new(Schema::new(fields));
         let mut arrays = Vec::with_capacity(self.columns.len());
         for (index, field) in schema.fields().iter().enumerate() {

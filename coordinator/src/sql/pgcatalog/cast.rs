@@ -8,8 +8,9 @@ use super::tree::OutColumn;
 use super::value::{Interval, Row, Value};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
-use engine::types::{TimeLimits, parse_scalar, write_decimal, write_float8};
+use engine::functions::scalar_value::parse_scalar;
 use proto::{Error, Result, SqlState};
+use types::{TimeLimits, write_decimal, write_float8};
 
 pub(crate) fn is_text(ty: &PgType) -> bool {
     matches!(

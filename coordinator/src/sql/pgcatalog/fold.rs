@@ -10,14 +10,15 @@ use super::run::{self, Context};
 use super::schema::is_reg;
 use super::system::{NoFunctions, SystemCatalog};
 use super::value::Value;
-use datafusion::sql::sqlparser::ast::{
-    self, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Select, SelectItem,
-    SetExpr, Statement, Visitor, VisitorMut,
-};
 use engine::PgType;
-use engine::types::Formatter;
 use proto::{Error, Result};
+use sqlparser::ast;
+use sqlparser::ast::{
+    CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Select, SelectItem, SetExpr,
+    Statement, Visitor, VisitorMut,
+};
 use std::ops::ControlFlow;
+use types::Formatter;
 
 const TYPE_OF: &str = "pg_typeof";
 
@@ -45,7 +46,7 @@ pub fn fold_constant_calls(statement: &mut Statement, catalog: &dyn SystemCatalo
             }
         }
     }
-    match engine::ast::visit_mut(statement, &mut Folder { catalog }) {
+    match syntax::walk::visit_mut(statement, &mut Folder { catalog }) {
         ControlFlow::Break(error) => Err(error),
         ControlFlow::Continue(()) => Ok(types),
     }
@@ -81,7 +82,7 @@ impl VisitorMut for Folder<'_> {
 fn name_columns(select: &mut Select) {
     for item in &mut select.projection {
         if let SelectItem::UnnamedExpr(expr) = item
-            && engine::ast::visit_expressions(&*expr, |part| {
+            && syntax::walk::visit_expressions(&*expr, |part| {
                 if is_ours(part) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })
             .is_break()
@@ -145,7 +146,7 @@ fn arguments_count(call: &Function) -> usize {
 
 /// Reads no column, no table and no parameter, and calls only what this module knows.
 fn is_constant(expr: &Expr) -> bool {
-    engine::ast::visit(expr, &mut Survey).is_continue()
+    syntax::walk::visit(expr, &mut Survey).is_continue()
 }
 
 struct Survey;
@@ -170,7 +171,7 @@ impl Visitor for Survey {
 
 /// `SELECT expr`.
 pub(super) fn select_of(expr: Expr) -> ast::Query {
-    let parsed = engine::syntax::statements("SELECT NULL").ok().and_then(|mut parsed| parsed.pop());
+    let parsed = syntax::statements("SELECT NULL").ok().and_then(|mut parsed| parsed.pop());
     let Some(Statement::Query(mut query)) = parsed else { unreachable!("SELECT NULL is a query") };
     if let ast::SetExpr::Select(select) = query.body.as_mut() {
         select.projection = vec![SelectItem::UnnamedExpr(expr)];

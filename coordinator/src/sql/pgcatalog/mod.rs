@@ -47,10 +47,11 @@ pub use system::{
 pub use value::{Interval, Row, RowSet, Value};
 
 use bind::Binder;
-use datafusion::sql::sqlparser::ast::{self, Statement};
 use engine::PgType;
 use proto::{Error, Result};
 use run::Context;
+use sqlparser::ast;
+use sqlparser::ast::Statement;
 
 /// What a client is told before a statement runs.
 #[derive(Debug, Clone, PartialEq)]

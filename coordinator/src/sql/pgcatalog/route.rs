@@ -4,11 +4,9 @@
 use super::bind::ident;
 use super::functions;
 use super::schema;
-use datafusion::sql::sqlparser::ast::{
-    Expr, Function, Ident, ObjectName, ObjectNamePart, Query, Statement, TableFactor, Visitor,
-};
-use engine::ast;
+use sqlparser::ast::{Expr, Function, Ident, ObjectName, ObjectNamePart, Query, Statement, TableFactor, Visitor};
 use std::ops::ControlFlow;
+use syntax::walk;
 
 /// What a statement mentions.
 #[derive(Default)]
@@ -72,7 +70,7 @@ fn split(name: &ObjectName) -> (Option<String>, String) {
 
 fn mentions(statement: &Statement) -> Mentions {
     let mut mentions = Mentions::default();
-    let _ = ast::visit(statement, &mut mentions);
+    let _ = walk::visit(statement, &mut mentions);
     let ctes = std::mem::take(&mut mentions.ctes);
     mentions.relations.retain(|(schema, name)| schema.is_some() || !ctes.contains(name));
     mentions

@@ -1,8 +1,8 @@
-//! Times of the catalogs as text. They are written and read by `engine::types`, as all others.
+//! Times of the catalogs as text. They are written and read by `types`, as all others.
 
 use super::value::Interval;
-use engine::types::datetime::{write_date, write_time, write_timestamp, write_timestamptz};
-use engine::types::{Formatter, write_interval};
+use types::datetime::{write_date, write_time, write_timestamp, write_timestamptz};
+use types::{Formatter, write_interval};
 
 pub(crate) const DAY_US: i64 = 86_400_000_000;
 

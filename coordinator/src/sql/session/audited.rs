@@ -3,7 +3,7 @@
 use super::Session;
 use super::parse::{BackupCommand, Command, Parsed, RelationChange, without_passwords};
 use crate::service::audit;
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     AlterFunctionAction, AlterFunctionOperation, AlterSchemaOperation, AlterTableOperation, FunctionSecurity,
     ObjectType, SchemaName, Statement,
 };

@@ -10,12 +10,13 @@ use crate::cluster::txn::{CatalogBackup, Cluster};
 use crate::service::{CopyBlock, CopyFormat, CopySink, Outcome};
 use bytes::{Bytes, BytesMut};
 use datafusion::scalar::ScalarValue;
-use engine::types::{TimeContext, parse_scalar};
+use engine::functions::scalar_value::parse_scalar;
 use engine::{PgType, TableDef};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::{BATCH_BYTES_MAX, Error, FrameStream, Result, SqlState};
 use std::sync::Arc;
+use types::TimeContext;
 
 const DAY_US: i64 = 86_400_000_000;
 

@@ -4,10 +4,8 @@ use super::Session;
 use super::block::{Ending, Isolation, State};
 use super::dispatch::done;
 use crate::service::{Notice, Outcome};
-use datafusion::sql::sqlparser::ast::{
-    Set, Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode,
-};
 use proto::{Result, SqlState};
+use sqlparser::ast::{Set, Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode};
 
 pub(super) fn begin(session: &mut Session, modes: &[TransactionMode], tag: &'static str) -> Result<Outcome> {
     let now_us = session.front.clock.now_us();

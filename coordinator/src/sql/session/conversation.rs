@@ -16,7 +16,6 @@ use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::plan::Memory;
 use engine::resources::interrupt;
-use engine::types::TimeContext;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Error, Result, SqlState};
@@ -24,6 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
+use types::TimeContext;
 
 impl Conversation for Session {
     fn ended(&self) -> CancellationToken {

@@ -21,14 +21,14 @@ use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::Schema;
 use bytes::Bytes;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{CopySource, Expr, Statement};
-use engine::syntax::print;
-use engine::types::TimeContext;
 use engine::{ColumnDef, ColumnSource, TableDef};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{CopySource, Expr, Statement};
 use std::sync::Arc;
+use syntax::print;
+use types::TimeContext;
 
 pub(super) async fn run(
     session: &mut Session,
@@ -70,7 +70,7 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
             let columns = columns.join(", ");
             let columns = if columns.is_empty() { "*".to_owned() } else { columns };
             let sql = format!("SELECT {columns} FROM {}", print(table_name));
-            let parsed = engine::syntax::statements(&sql).ok().and_then(|mut parsed| parsed.pop());
+            let parsed = syntax::statements(&sql).ok().and_then(|mut parsed| parsed.pop());
             parsed.ok_or_else(|| Error::internal("a SELECT of columns reads back"))?
         }
     };

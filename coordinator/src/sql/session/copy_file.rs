@@ -2,9 +2,9 @@
 
 use super::Session;
 use crate::service::{CopyFiles, Outcome};
-use datafusion::sql::sqlparser::ast::CopyTarget;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::CopyTarget;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -11,12 +11,12 @@ use super::scroll::{Scroll, Trail};
 use crate::service::{Outcome, OutputColumn, RowStream, Tag};
 use arrow::array::RecordBatch;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{CloseCursor, Declare, DeclareType, Statement};
 use engine::PgType;
 use engine::plan::Memory;
 use futures::StreamExt;
 use futures::stream::Fuse;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{CloseCursor, Declare, DeclareType, Statement};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

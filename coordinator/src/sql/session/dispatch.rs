@@ -13,12 +13,12 @@ use super::{
 use crate::cluster::catalog::Relation;
 use crate::service::{Outcome, OutputColumn, Prepared, RowStream};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{Set, Statement};
 use engine::PgType;
-use engine::syntax::print;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Set, Statement};
 use std::sync::Arc;
+use syntax::print;
 
 /// What preparing a statement found out, kept for its execution.
 pub(super) enum Plan {

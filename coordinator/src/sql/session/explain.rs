@@ -5,10 +5,10 @@ use super::query::{self, QueryPlan};
 use super::relations::Own;
 use crate::service::{Outcome, OutputColumn};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{Statement, UtilityOption};
 use engine::PgType;
 use engine::plan::ExplainOptions;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Statement, UtilityOption};
 use std::sync::Arc;
 
 const COLUMN: &str = "QUERY PLAN";
@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<(ExplainOptions, Format)> {
-        let statement = engine::syntax::statements(&format!("EXPLAIN {text} SELECT 1")).unwrap().remove(0);
+        let statement = syntax::statements(&format!("EXPLAIN {text} SELECT 1")).unwrap().remove(0);
         let Statement::Explain { analyze, verbose, options, .. } = statement else { panic!("{text}") };
         read_options(analyze, verbose, options.as_deref().unwrap_or_default())
     }

@@ -2,11 +2,11 @@
 
 use super::define::object_name;
 use datafusion::logical_expr::Volatility;
-use datafusion::sql::sqlparser::ast::{Expr, Function, FunctionArg, FunctionArguments, Query, Visitor};
-use engine::ast::{Tree, visit, visit_expressions};
 use engine::functions::{FUNCTIONS, volatility};
 use engine::semantics::returns_rows;
+use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArguments, Query, Visitor};
 use std::ops::ControlFlow;
+use syntax::walk::{Tree, visit, visit_expressions};
 
 /// Whether the expression or a part of it is such a one.
 pub(super) fn any_part(tree: &impl Tree, is_one: impl Fn(&Expr) -> bool) -> bool {

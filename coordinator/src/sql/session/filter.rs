@@ -5,9 +5,9 @@ use super::expression::has_query;
 use super::write::RowExpressions;
 use arrow::array::{AsArray, RecordBatch};
 use arrow::compute::filter_record_batch;
-use datafusion::sql::sqlparser::ast::Expr;
 use engine::{PgType, TableDef};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::Expr;
 
 pub(super) struct RowFilter(RowExpressions);
 

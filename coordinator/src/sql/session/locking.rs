@@ -15,19 +15,19 @@ use crate::service::{Outcome, OutputColumn, Tag};
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, is_not_null, take_record_batch};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
-    Expr, Ident, JoinConstraint, JoinOperator, LimitClause, LockClause, LockType, NonBlock, Query, Select, SelectItem,
-    SetExpr, Statement, TableFactor, TableWithJoins,
-};
 use engine::PgType;
 use engine::plan::Memory;
 use engine::plan::target::ADDRESS;
-use engine::syntax::print;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState, WriteKind};
+use sqlparser::ast::{
+    Expr, Ident, JoinConstraint, JoinOperator, LimitClause, LockClause, LockType, NonBlock, Query, Select, SelectItem,
+    SetExpr, Statement, TableFactor, TableWithJoins,
+};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
+use syntax::print;
 
 /// So many locked rows are passed over in the search for free ones.
 const SKIPPED_ROWS_MAX: i64 = 1000;
@@ -148,8 +148,7 @@ fn refused(lock: &LockClause, with: &str) -> Error {
 }
 
 fn check(select: &Select, lock: &LockClause) -> Result<()> {
-    let grouped =
-        !matches!(&select.group_by, datafusion::sql::sqlparser::ast::GroupByExpr::Expressions(by, _) if by.is_empty());
+    let grouped = !matches!(&select.group_by, sqlparser::ast::GroupByExpr::Expressions(by, _) if by.is_empty());
     match () {
         () if select.distinct.is_some() => Err(refused(lock, "DISTINCT clause")),
         () if grouped => Err(refused(lock, "GROUP BY clause")),

@@ -82,7 +82,6 @@ use crate::service::{Cancels, Configuration, Notice, Statements};
 use block::{Block, Isolation};
 use cursor::Cursors;
 use engine::AggregateUse;
-use engine::types::TimeContext;
 use engine::{Settings, Shuffling, TableDef};
 use proto::{Error, Result, SqlState, TxnId};
 use std::sync::Arc;
@@ -90,6 +89,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use temporary::Temporary;
 use tokio::sync::Mutex;
+use types::TimeContext;
 
 /// The open transaction. Shared with a COPY's sink, which outlives the statement's `execute`; never held by two at once.
 pub(crate) type SharedTransaction = Arc<Mutex<Transaction>>;

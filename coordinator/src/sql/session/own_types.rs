@@ -6,15 +6,15 @@ use super::define::{bare_type, declare, object_name};
 use super::parse::{Command, Parsed};
 use super::populated;
 use crate::cluster::catalog::{CatalogState, DomainDef, EnumDef};
-use datafusion::sql::sqlparser::ast::{
+use engine::PgType;
+use proto::{Error, Result};
+use sqlparser::ast::{
     AlterColumnOperation, AlterTableOperation, ArrayElemTypeDef, ColumnDef, DataType, Expr, FunctionReturnType, Ident,
     ObjectName, ObjectNamePart, Statement, TableFactor, TypedString, VisitorMut,
 };
-use engine::PgType;
-use engine::ast::visit_mut;
-use proto::{Error, Result};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::walk::visit_mut;
 
 impl Session {
     pub(super) fn find_enum<'a>(

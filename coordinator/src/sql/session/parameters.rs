@@ -4,15 +4,15 @@ use super::Session;
 use super::parse::{Command, Parsed};
 use super::relations::{Own, find};
 use crate::cluster::catalog::{CatalogState, Relation as Found};
-use datafusion::sql::sqlparser::ast::{
+use engine::PgType;
+use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, LimitClause, Statement, TableFactor,
     Value as Literal, VisitorMut,
 };
-use engine::PgType;
-use engine::ast::{visit_expressions, visit_mut, visit_relations};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::walk::{visit_expressions, visit_mut, visit_relations};
 
 /// `$1::int` says that the parameter is an integer, `column = ANY ($1)` that it is an array of the column's type; the
 /// planner asks for both too late.

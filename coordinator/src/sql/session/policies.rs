@@ -7,10 +7,10 @@ use super::relations::read_as;
 use super::write::{parsed_expr, parsed_query, quoted};
 use crate::cluster::catalog::{CatalogState, Relation};
 use crate::sql::pgcatalog::{self, SystemCatalog};
-use datafusion::sql::sqlparser::ast::{Expr, SetExpr, Statement};
 use engine::TableDef;
 use engine::security::{PolicyCommand, PolicyDef};
 use proto::{Error, Result, SqlState, TableId};
+use sqlparser::ast::{Expr, SetExpr, Statement};
 
 /// Those of one table for one role.
 pub(super) struct Policies<'a> {
@@ -100,7 +100,7 @@ impl<'a> Policies<'a> {
         all.dedup();
         let and = |left, right| Expr::BinaryOp {
             left: Box::new(left),
-            op: datafusion::sql::sqlparser::ast::BinaryOperator::And,
+            op: sqlparser::ast::BinaryOperator::And,
             right: Box::new(right),
         };
         let mut query = selection(items, source, &self.table.name, all.into_iter().reduce(and))?;

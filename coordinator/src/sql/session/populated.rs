@@ -3,12 +3,12 @@
 use super::Session;
 use super::define::object_name;
 use crate::cluster::catalog::{CatalogState, Relation};
-use datafusion::sql::sqlparser::ast::{
+use engine::{ColumnDef, PgType};
+use proto::{Error, Result};
+use sqlparser::ast::{
     DataType, Expr, FunctionArg, FunctionArgExpr, Ident, ObjectName, TableAlias, TableAliasColumnDef, TableFactor,
     Value,
 };
-use engine::{ColumnDef, PgType};
-use proto::{Error, Result};
 
 /// In the names of all four functions.
 pub(super) const NAME: &str = "_populate_record";
@@ -59,7 +59,7 @@ fn listed(column: &ColumnDef) -> Result<TableAliasColumnDef> {
         PgType::Varchar(_) | PgType::Bpchar(_) => &PgType::Varchar(None),
         _ => &column.ty,
     };
-    let ty = engine::syntax::parser(&ty.in_sql()).and_then(|mut parser| parser.parse_data_type());
+    let ty = syntax::parser(&ty.in_sql()).and_then(|mut parser| parser.parse_data_type());
     let data_type = Some(ty.map_err(|error| Error::internal(error.to_string()))?);
     Ok(TableAliasColumnDef { name: Ident::with_quote('"', &column.name), data_type })
 }

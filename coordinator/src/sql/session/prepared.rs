@@ -8,12 +8,12 @@ use super::query::rows_of;
 use super::write::{fitted_value, sql_type};
 use crate::service::{Conversation, Outcome, OutputColumn, Prepared, Statement as WireStatement};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{Expr, Ident, Statement};
 use engine::PgType;
-use engine::syntax::print;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Expr, Ident, Statement};
 use std::sync::Arc;
+use syntax::print;
 
 /// The statement inside is shown by the text of the whole PREPARE.
 pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<str>) -> Result<Outcome> {
@@ -93,7 +93,7 @@ async fn constants(session: &mut Session, exprs: &[Expr], types: &[PgType]) -> R
 
 /// One constant expression, given as text.
 pub(super) async fn constant(session: &mut Session, text: &str, ty: &PgType) -> Result<ScalarValue> {
-    let expr = engine::syntax::parser(text).and_then(|mut parser| parser.parse_expr());
+    let expr = syntax::parser(text).and_then(|mut parser| parser.parse_expr());
     let expr = expr.map_err(|error| Error::internal(error.to_string()))?;
     let mut values = constants(session, &[expr], std::slice::from_ref(ty)).await?;
     values.pop().ok_or_else(|| Error::internal("one expression has one value"))

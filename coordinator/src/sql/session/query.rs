@@ -13,16 +13,16 @@ use crate::sql::session::System;
 use crate::sql::timescale::{self, Host};
 use arrow::array::Array;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{Expr, Statement};
 use engine::PgType;
-use engine::ast::visit_expressions;
 use engine::plan::{ExplainOptions, Explained, PlanNode, Prepared, QueryContext, Title};
 use engine::resources::interrupt::stop_if_interrupted;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Expr, Statement};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
+use syntax::walk::visit_expressions;
 
 #[expect(clippy::large_enum_variant, reason = "kept behind one Arc")]
 pub(super) enum QueryPlan {

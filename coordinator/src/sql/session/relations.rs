@@ -11,17 +11,17 @@ use super::temporary;
 use crate::cluster::catalog::{CatalogState, ColumnNames, Privilege, Relation as Found, Securable};
 use crate::cluster::txn::{ChangeView, Reads, ReplicaChoice};
 use crate::sql::pgcatalog::{self, SystemCatalog};
-use datafusion::sql::sqlparser::ast::{Expr, Ident, ObjectName, ObjectNamePart, Value};
 use engine::TableDef;
 use engine::continuous::ContinuousDef;
 use engine::functions::sequences::Sequences;
 use engine::plan::{Aggregates, Relation, Relations};
 use engine::security::{PolicyCommand, Restricted};
-use engine::syntax::print;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState, TableId, TimeRanges};
+use sqlparser::ast::{Expr, Ident, ObjectName, ObjectNamePart, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use syntax::print;
 
 /// Relations that only one statement knows, by their names (`engine::plan::target`).
 pub(super) type Own = Vec<((Option<String>, String), Relation)>;

@@ -8,8 +8,8 @@ use super::dispatch::done;
 use super::parse::fold;
 use crate::cluster::txn::Savepoint;
 use crate::service::Outcome;
-use datafusion::sql::sqlparser::ast::Ident;
 use proto::Result;
+use sqlparser::ast::Ident;
 
 pub(super) async fn open(session: &mut Session, name: &Ident) -> Result<Outcome> {
     session.block.check_open("SAVEPOINT")?;

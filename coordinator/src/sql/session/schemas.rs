@@ -2,16 +2,16 @@
 
 use crate::cluster::catalog::CatalogState;
 use crate::sql::pgcatalog;
-use datafusion::sql::sqlparser::ast::{Expr, ObjectName, Statement, TableFactor, Visitor};
-use engine::ast;
 use proto::{Error, SqlState};
+use sqlparser::ast::{Expr, ObjectName, Statement, TableFactor, Visitor};
 use std::ops::ControlFlow;
+use syntax::walk;
 
 /// `3F000` for the first function of a schema that the database has not.
 pub(super) fn missing(catalog: &CatalogState, database: &str, statement: &Statement) -> Option<Error> {
     let database = catalog.database(database).ok()?;
     let is_there = |schema: &str| pgcatalog::is_system_schema(schema) || database.schemas.contains_key(schema);
-    match ast::visit(statement, &mut Functions { is_there: &is_there }) {
+    match walk::visit(statement, &mut Functions { is_there: &is_there }) {
         ControlFlow::Break(schema) => {
             Some(Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")))
         }

@@ -13,12 +13,12 @@ use crate::service::{Notice, Outcome, OutputColumn, OwnSettings, Tag};
 use crate::sql::pgcatalog::quote_ident;
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::Schema;
-use datafusion::sql::sqlparser::ast::{
-    ContextModifier, DiscardObject, Expr, Ident, Reset, ResetStatement, Set, SetSessionAuthorizationParamKind,
-};
 use engine::PgType;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
+    ContextModifier, DiscardObject, Expr, Ident, Reset, ResetStatement, Set, SetSessionAuthorizationParamKind,
+};
 use std::sync::Arc;
 
 pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
@@ -94,7 +94,7 @@ pub(super) fn text(value: &Expr) -> String {
 }
 
 /// The value and its unit: `INTERVAL '5' HOUR` is five hours, `'+05:30' HOUR TO MINUTE` says it itself.
-fn interval_text(interval: &datafusion::sql::sqlparser::ast::Interval) -> String {
+fn interval_text(interval: &sqlparser::ast::Interval) -> String {
     let value = text(&interval.value);
     match &interval.leading_field {
         Some(unit) if value.trim().parse::<f64>().is_ok() => format!("{value} {}", unit.to_string().to_lowercase()),

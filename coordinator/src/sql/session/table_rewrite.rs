@@ -8,10 +8,10 @@ use super::relations::unchecked_name;
 use super::write::{Shape, quoted};
 use crate::cluster::catalog::CatalogChange;
 use crate::cluster::txn::locks::Mode;
-use datafusion::sql::sqlparser::ast::Statement;
 use engine::TableDef;
 use futures::StreamExt;
 use proto::{Error, Result};
+use sqlparser::ast::Statement;
 
 impl Session {
     /// `items`: what each column has afterwards, as SQL over those it has now; `changes`: what makes the table another. Nobody

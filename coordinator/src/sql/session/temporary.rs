@@ -4,8 +4,8 @@
 use super::Session;
 use crate::cluster::catalog::{CatalogChange, CatalogState, Relation, Right, Schema};
 use crate::cluster::txn::{Cluster, Transaction};
-use datafusion::sql::sqlparser::ast::OnCommit;
 use proto::{Error, Result, SqlState, TableId};
+use sqlparser::ast::OnCommit;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

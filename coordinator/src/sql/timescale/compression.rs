@@ -2,11 +2,11 @@
 
 use super::options::{OptionKey, PREFIX, TimescaleOptions};
 use crate::sql::session::fold;
-use datafusion::sql::sqlparser::ast::{Expr, Ident, OrderByExpr, OrderBySort};
-use datafusion::sql::sqlparser::parser::{Parser, ParserError};
-use datafusion::sql::sqlparser::tokenizer::Token;
 use engine::{ColumnDef, Compression, Ordering, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{Expr, Ident, OrderByExpr, OrderBySort};
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::Token;
 
 /// What a statement said; `None`: nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -99,7 +99,7 @@ fn list<T>(
     if text.trim().is_empty() {
         return Ok(Vec::new());
     }
-    let mut parser = engine::syntax::parser(text)?;
+    let mut parser = syntax::parser(text)?;
     let items = parser.parse_comma_separated(item)?;
     parser.expect_token(&Token::EOF)?;
     Ok(items)

@@ -262,7 +262,7 @@ fn configured(job: &Job, text: &str, table: Option<&TableDef>) -> Result<Action>
     let counts_units = table.and_then(TableDef::time_column).is_some_and(|(_, time)| time.ty.arrow().is_integer());
     let age = |key: &str| {
         let Some(value) = config.get(key).filter(|value| !value.is_null()) else { return Ok(None) };
-        let span = value.as_str().map(engine::types::parse_interval).transpose()?.map(|(months, days, micros)| Span {
+        let span = value.as_str().map(types::parse_interval).transpose()?.map(|(months, days, micros)| Span {
             months,
             days,
             micros,

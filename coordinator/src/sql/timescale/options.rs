@@ -5,9 +5,9 @@ use super::value::width;
 use crate::sql::pgcatalog::{Argument, Interval, Value};
 use crate::sql::session::TableOption;
 use engine::PgType;
-use engine::types::parse_interval;
 use proto::{Error, Result, SqlState, TimeSlicing};
 use std::sync::Arc;
+use types::parse_interval;
 
 pub(super) const PREFIX: &str = "timescaledb.";
 

@@ -7,10 +7,10 @@ use super::value::{instant, span};
 use crate::cluster::catalog::{Action, Age, CatalogChange, Job, Span};
 use crate::service::{Notice, Severity};
 use crate::sql::pgcatalog::{Row, Value};
-use engine::types::TimeZone;
 use engine::{Hypertable, PgType, TableDef};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use types::TimeZone;
 
 const MINUTE_US: i64 = 60_000_000;
 const DAY_US: i64 = 24 * 60 * MINUTE_US;

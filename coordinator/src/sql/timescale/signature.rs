@@ -3,8 +3,8 @@
 use super::{advisory, attachment, columnstore, compress, jobs, policies, replicas};
 use crate::sql::pgcatalog::{Argument, Row, Signature, Value};
 use engine::PgType;
-use engine::types::parse_float8;
 use proto::{Error, Result, SqlState};
+use types::parse_float8;
 
 pub struct Function {
     pub name: &'static str,

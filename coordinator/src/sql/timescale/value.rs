@@ -4,9 +4,10 @@ use crate::cluster::catalog::Span;
 use crate::sql::pgcatalog::{Argument, Interval, Value};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
-use engine::types::{TimeContext, parse_interval, parse_scalar};
+use engine::functions::scalar_value::parse_scalar;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use types::{TimeContext, parse_interval};
 
 const DAY_US: i64 = 86_400_000_000;
 /// TimescaleDB's month, where a fixed width is needed.

@@ -10,7 +10,6 @@ use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::{Class, class, is_textual};
 use crate::PgType;
-use crate::types::JsonValue;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, ListArray, NullBufferBuilder};
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::DataType;
@@ -21,6 +20,7 @@ use proto::{Error, SqlState};
 use run::{Run, Stop};
 use std::rc::Rc;
 use std::sync::Arc;
+use types::JsonValue;
 
 /// What `jsonb_path_query` returns, as a list.
 pub const FOUND: &str = "json_path_list";

@@ -2,8 +2,8 @@
 
 use super::tokens::{Token, syntax, tokens};
 use crate::functions::regexp::{Options, Regex};
-use crate::types::JsonValue;
 use proto::{Error, Result, SqlState};
+use types::JsonValue;
 
 /// Parentheses, filters and operators within each other.
 const DEPTH_MAX: usize = 100;

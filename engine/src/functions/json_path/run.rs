@@ -3,10 +3,10 @@
 
 use super::parse::{Accessor, Arithmetic, Comparison, Method, Node, Path, Predicate};
 use crate::functions::regexp::Steps;
-use crate::types::JsonValue;
-use crate::types::numeric::Numeric;
 use proto::{Error, Result, SqlState};
 use std::rc::Rc;
+use types::JsonValue;
+use types::numeric::Numeric;
 
 /// Values that a path may find, with those it finds on its way.
 const FOUND_MAX: usize = 1_000_000;
@@ -427,7 +427,7 @@ fn double(value: &JsonValue) -> Outcome<JsonValue> {
             Ok(double) if double.is_finite() => Ok(value.clone()),
             _ => invalid("numeric argument"),
         },
-        JsonValue::Text(text) => match crate::types::parse_float8(text) {
+        JsonValue::Text(text) => match types::parse_float8(text) {
             Ok(double) if double.is_finite() => Ok(JsonValue::Number(Numeric::from_f64(double))),
             _ => invalid("string argument"),
         },

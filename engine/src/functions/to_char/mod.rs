@@ -10,8 +10,6 @@ use super::scalar::{Call, Function, Overload, raise};
 use super::to_char_number::{float_text, number_text};
 use super::types::{Class, INTERVAL, NUMERIC, TIMESTAMP, class, timestamptz};
 use crate::semantics::{Zone, is_finite};
-use crate::types::TimeLimits;
-use crate::types::numeric::Numeric;
 use arrow::array::{Array, ArrayRef, AsArray, Date32Array, PrimitiveArray, StringBuilder};
 use arrow::datatypes::{DataType, Float32Type, Float64Type, IntervalMonthDayNanoType, TimestampMicrosecondType};
 use datafusion::common::Result;
@@ -19,6 +17,8 @@ use datafusion::logical_expr::ScalarUDF;
 use read::Read;
 use std::sync::Arc;
 use template::{Piece, pieces};
+use types::TimeLimits;
+use types::numeric::Numeric;
 use write::Fields;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {

@@ -4,9 +4,9 @@
 use super::super::date_arithmetic::DAY_US;
 use super::template::{Convention, Field, Piece};
 use super::write::{DAYS, MONTHS, ROMAN};
-use crate::types::TimeZone;
-use crate::types::calendar::{civil_from_days, days_from_civil, days_in_month, is_leap, weekday};
 use proto::{Error, Result, SqlState};
+use types::TimeZone;
+use types::calendar::{civil_from_days, days_from_civil, days_in_month, is_leap, weekday};
 
 /// What a text said, as it stands there; 0 is nothing, as in PostgreSQL.
 #[derive(Default)]

@@ -2,10 +2,10 @@
 
 use super::super::date_arithmetic::DAY_US;
 use super::template::{Case, Field, Piece};
-use crate::types::calendar::{civil_from_days, day_of_year, iso_week, weekday};
 use arrow::datatypes::{IntervalMonthDayNano, IntervalMonthDayNanoType};
 use proto::{Error, Result, SqlState};
 use std::fmt::Write;
+use types::calendar::{civil_from_days, day_of_year, iso_week, weekday};
 
 pub const MONTHS: [&str; 12] = [
     "January",

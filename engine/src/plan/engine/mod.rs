@@ -38,10 +38,10 @@ use datafusion::execution::{SessionState, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::SessionConfig;
-use datafusion::sql::sqlparser::ast::Statement;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Clock, Error, Result, SqlState};
+use sqlparser::ast::Statement;
 use std::sync::Arc;
 
 /// A statement whose names and types are known. Stays valid while its relations keep their shape; `run` plans it anew

@@ -19,7 +19,6 @@ use crate::plan::cut::{can_travel, fragment, ids_on};
 use crate::plan::exchange::{RemoteExec, Run};
 use crate::plan::plan_cache::constants::{Marks, values_of};
 use crate::plan::small_query::Load;
-use crate::types::Styles;
 use crate::{ChunkDef, Settings};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
@@ -31,6 +30,7 @@ use proto::{ColumnPredicate, NodeName, ScanChunks};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
+use types::Styles;
 
 type Plan = Arc<dyn ExecutionPlan>;
 

@@ -437,8 +437,8 @@ impl Cluster {
     }
 }
 
-pub fn statement(sql: &str) -> datafusion::sql::sqlparser::ast::Statement {
-    crate::syntax::statements(sql).unwrap().remove(0)
+pub fn statement(sql: &str) -> sqlparser::ast::Statement {
+    syntax::statements(sql).unwrap().remove(0)
 }
 
 /// The rows as text, sorted unless `in_order`.

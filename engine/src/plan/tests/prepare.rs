@@ -73,7 +73,7 @@ async fn catalog_rows_can_be_queried_and_joined() {
     assert_eq!(super::cluster::text(&on, true), super::cluster::text(&off, true));
 }
 
-/// Statements as clients build them. Deeper ones are refused before they are planned (`semantics::check_depth`).
+/// Statements as clients build them. Deeper ones are refused before they are planned (`syntax::check_depth`).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hundreds_of_terms_do_not_overflow_the_stack() {
     let cluster = Cluster::new(&["dn1", "dn2"]);

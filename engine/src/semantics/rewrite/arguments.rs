@@ -2,11 +2,11 @@
 
 use super::syntax::{cast, function, is_text, take, text, with_dimensions};
 use crate::functions::{gapfill, variadic};
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, SqlState};
+use sqlparser::ast::{
     Array, ArrayElemTypeDef, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
     ObjectName, ObjectNamePart, Value, ValueWithSpan,
 };
-use proto::{Error, SqlState};
 
 /// PostgreSQL's name, ours.
 const RENAMED: &[(&str, &str)] = &[("array_upper", "array_length")];

@@ -3,14 +3,14 @@
 
 use super::syntax;
 use crate::PgType;
-use crate::ast;
 use crate::functions::FUNCTIONS;
 use crate::functions::undefined::UNDEFINED;
-use datafusion::sql::sqlparser::ast::{
+use ::syntax::walk;
+use proto::{Error, SqlState};
+use sqlparser::ast::{
     DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, Ident, JoinConstraint,
     JoinOperator, ObjectName, Query, Select, Visitor,
 };
-use proto::{Error, SqlState};
 use std::ops::ControlFlow;
 
 /// Names that DataFusion's planner knows by itself.
@@ -75,7 +75,7 @@ fn plain_name(call: &Function) -> Option<String> {
 /// # Errors
 /// 42P20 for a window function in a clause that cannot have one.
 pub fn check_windows(select: &Select) -> Result<(), Error> {
-    let refuse = |expr: &Expr, clause: &str| match ast::visit(expr, &mut Windows { query_depth: 0 }) {
+    let refuse = |expr: &Expr, clause: &str| match walk::visit(expr, &mut Windows { query_depth: 0 }) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(()) => {
             Err(Error::new(SqlState::new("42P20"), format!("window functions are not allowed in {clause}")))

@@ -3,7 +3,7 @@
 
 use super::syntax::{cast, take};
 use crate::functions::planned;
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     BinaryOperator, DataType, DateTimeField, ExactNumberInfo, Expr, FunctionArg, FunctionArgExpr, FunctionArguments,
     SetExpr, UnaryOperator, Value, ValueWithSpan, Values,
 };

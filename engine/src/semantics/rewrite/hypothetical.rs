@@ -2,12 +2,12 @@
 //! of counting the rows before it, which is pushed down like any count.
 
 use super::set_returning::template;
-use crate::ast::visit_expressions;
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, SqlState};
+use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, OrderByExpr, OrderBySort, Value,
 };
-use proto::{Error, SqlState};
 use std::ops::ControlFlow;
+use syntax::walk::visit_expressions;
 
 /// # Errors
 /// 42883 for more or fewer values than keys, 0A000 for `dense_rank` by several keys and for values that are columns.

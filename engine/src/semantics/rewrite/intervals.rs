@@ -2,12 +2,10 @@
 
 use super::syntax;
 use crate::semantics::pg_type;
-use crate::types::{format_interval, parse_interval_as};
 use crate::{PgType, Settings};
-use datafusion::sql::sqlparser::ast::{
-    DataType, DateTimeField, Expr, Interval, IntervalFields as SqlFields, Value, ValueWithSpan,
-};
 use proto::{Error, SqlState};
+use sqlparser::ast::{DataType, DateTimeField, Expr, Interval, IntervalFields as SqlFields, Value, ValueWithSpan};
+use types::{format_interval, parse_interval_as};
 
 /// `interval '1' hour` reads as `'01:00:00'::interval hour`.
 pub fn cast(interval: &mut Interval, settings: &Settings) -> Result<Expr, Error> {

@@ -2,19 +2,19 @@
 //! out: `sum(v)` and `sum(v::int)` would be one. Where that matters a cast travels as `EXTRACT(labelled FROM v::int)`, and
 //! `operators` gives it an alias that tells its type. Literals are told apart by their values.
 
-use crate::ast;
 use crate::functions::FUNCTIONS;
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     DateTimeField, Expr, ExtractSyntax, Function, GroupByExpr, Ident, Query, Select, SetExpr, Statement, Value,
     ValueWithSpan, Visit, Visitor, VisitorMut,
 };
 use std::ops::ControlFlow;
+use syntax::walk;
 
 /// The field name that marks a cast.
 pub const MARK: &str = "labelled";
 
 pub fn label_casts(statement: &mut Statement) {
-    let _ = ast::visit_mut(statement, &mut Selects);
+    let _ = walk::visit_mut(statement, &mut Selects);
 }
 
 struct Selects;
@@ -26,7 +26,7 @@ impl VisitorMut for Selects {
         if let SetExpr::Select(select) = query.body.as_ref()
             && computes_columns(select)
         {
-            let _ = ast::visit_mut(&mut query.order_by, &mut Casts { query_depth: 0 });
+            let _ = walk::visit_mut(&mut query.order_by, &mut Casts { query_depth: 0 });
         }
         ControlFlow::Continue(())
     }
@@ -34,11 +34,11 @@ impl VisitorMut for Selects {
     fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
         if computes_columns(select) {
             let mut casts = Casts { query_depth: 0 };
-            let _ = ast::visit_mut(&mut select.projection, &mut casts);
-            let _ = ast::visit_mut(&mut select.group_by, &mut casts);
-            let _ = ast::visit_mut(&mut select.having, &mut casts);
-            let _ = ast::visit_mut(&mut select.distinct, &mut casts);
-            let _ = ast::visit_mut(&mut select.named_window, &mut casts);
+            let _ = walk::visit_mut(&mut select.projection, &mut casts);
+            let _ = walk::visit_mut(&mut select.group_by, &mut casts);
+            let _ = walk::visit_mut(&mut select.having, &mut casts);
+            let _ = walk::visit_mut(&mut select.distinct, &mut casts);
+            let _ = walk::visit_mut(&mut select.named_window, &mut casts);
         }
         ControlFlow::Continue(())
     }

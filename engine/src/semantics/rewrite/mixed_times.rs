@@ -2,7 +2,7 @@
 //! DataFusion's planner would settle on nanoseconds without a zone.
 
 use super::syntax;
-use datafusion::sql::sqlparser::ast::{DataType, Expr, SetExpr, TimezoneInfo, Value, Values};
+use sqlparser::ast::{DataType, Expr, SetExpr, TimezoneInfo, Value, Values};
 
 /// By what they can hold.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

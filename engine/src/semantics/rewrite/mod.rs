@@ -32,10 +32,10 @@ pub(crate) use set_returning::{returns_values, table_factor, template};
 pub use syntax::function as call;
 
 use crate::Settings;
-use crate::ast;
+use ::syntax::walk;
 use arrow::datatypes::Schema;
-use datafusion::sql::sqlparser::ast::{Expr, Query, Select, Statement, TableFactor, VisitorMut};
 use proto::Error;
+use sqlparser::ast::{Expr, Query, Select, Statement, TableFactor, VisitorMut};
 use std::ops::ControlFlow;
 
 /// Between a result column's name and the number that keeps two of the same name apart inside DataFusion.
@@ -47,7 +47,7 @@ const COUNTER: char = '\u{2063}';
 /// 0A000 for syntax that would be planned with another meaning than PostgreSQL's.
 pub fn rewrite(statement: &mut Statement, settings: &Settings) -> Result<(), Error> {
     let mut pass = Pass { settings, query_depth: 0 };
-    match ast::visit_mut(statement, &mut pass) {
+    match walk::visit_mut(statement, &mut pass) {
         ControlFlow::Continue(()) => {
             labels::label_casts(statement);
             rows::spell_out(statement);
@@ -152,11 +152,11 @@ mod tests {
     use super::*;
 
     fn names(sql: &str) -> Vec<String> {
-        let mut statement = crate::syntax::statements(sql).unwrap().remove(0);
+        let mut statement = syntax::statements(sql).unwrap().remove(0);
         rewrite(&mut statement, &Settings::default()).unwrap();
         let Statement::Query(query) = statement else { panic!("{sql}") };
         let select = query.body.as_select().unwrap();
-        let item = |item: &datafusion::sql::sqlparser::ast::SelectItem| {
+        let item = |item: &sqlparser::ast::SelectItem| {
             output_name(item.to_string().rsplit(' ').next().unwrap().trim_matches('"')).to_owned()
         };
         select.projection.iter().map(item).collect()

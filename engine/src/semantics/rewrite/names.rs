@@ -2,7 +2,7 @@
 
 use super::numbered_name;
 use crate::semantics::pg_type;
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     AccessExpr, BinaryOperator, Expr, Ident, ObjectName, Select, SelectItem, SetExpr, TableFactor, TrimWhereField,
 };
 use std::collections::HashSet;
@@ -132,7 +132,7 @@ fn name(expr: &Expr) -> Option<Name> {
 }
 
 /// `int4` for `integer`; the element's name for an array.
-fn type_name(ty: &datafusion::sql::sqlparser::ast::DataType) -> String {
+fn type_name(ty: &sqlparser::ast::DataType) -> String {
     match pg_type(ty) {
         Ok(ty) => ty.innermost().0.internal_name(),
         Err(_) => ty.to_string().to_ascii_lowercase(),

@@ -1,14 +1,12 @@
 //! Sub-queries, and rows beside them, in forms that DataFusion's planner does not know.
 
 use super::syntax::function;
-use crate::ast::visit_expressions;
 use crate::functions::identity::CELL;
 use crate::functions::subquery::ARRAY_OF_ROWS;
-use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, FunctionArguments, SelectItem, SetExpr, TableFactor, Value, ValueWithSpan,
-};
 use proto::Error;
+use sqlparser::ast::{BinaryOperator, Expr, FunctionArguments, SelectItem, SetExpr, TableFactor, Value, ValueWithSpan};
 use std::ops::ControlFlow;
+use syntax::walk::visit_expressions;
 
 /// # Errors
 /// None that a user could cause.
@@ -18,9 +16,9 @@ pub fn expression(expr: &mut Expr) -> Result<(), Error> {
         // `ARRAY(SELECT …)`
         Expr::Function(call) if matches!(call.args, FunctionArguments::Subquery(_)) => {
             let FunctionArguments::Subquery(rows) = call.args else { unreachable!("it was looked at") };
-            let internal = |error: datafusion::sql::sqlparser::parser::ParserError| Error::internal(error.to_string());
+            let internal = |error: sqlparser::parser::ParserError| Error::internal(error.to_string());
             let mut parser =
-                crate::syntax::parser("SELECT array_agg(value) FROM (SELECT 1) AS rows (value)").map_err(internal)?;
+                syntax::parser("SELECT array_agg(value) FROM (SELECT 1) AS rows (value)").map_err(internal)?;
             let mut collected = parser.parse_query().map_err(internal)?;
             if let SetExpr::Select(select) = collected.body.as_mut()
                 && let TableFactor::Derived { subquery, .. } = &mut select.from[0].relation

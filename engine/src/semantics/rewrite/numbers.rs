@@ -4,7 +4,7 @@
 //! `operators` makes it a literal again.
 
 use super::decimals::numeric;
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     CastKind, DataType, DateTimeField, Distinct, ExactNumberInfo, Expr, ExtractSyntax, Function, GroupByExpr, Ident,
     Interval, LimitClause, OrderByKind, Query, Select, UnaryOperator, Value, ValueWithSpan, WindowFrameBound,
     WindowType,

@@ -3,9 +3,7 @@
 
 use super::syntax::function;
 use crate::functions::planned;
-use datafusion::sql::sqlparser::ast::{
-    Expr, OrderBy, OrderByKind, OrderBySort, Query, UnaryOperator, Value, ValueWithSpan,
-};
+use sqlparser::ast::{Expr, OrderBy, OrderByKind, OrderBySort, Query, UnaryOperator, Value, ValueWithSpan};
 
 pub fn expression(expr: &mut Expr) {
     let take = |expr: &mut Box<Expr>| std::mem::replace(expr.as_mut(), Expr::value(Value::Null));

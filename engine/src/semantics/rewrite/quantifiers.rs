@@ -2,11 +2,9 @@
 
 use super::syntax::{function, take, text};
 use crate::functions::quantified::{ALL, ANY};
-use crate::types::split_array;
-use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Value, ValueWithSpan,
-};
 use proto::Error;
+use sqlparser::ast::{BinaryOperator, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Value, ValueWithSpan};
+use types::split_array;
 
 /// `x LIKE ANY (array)` and `x LIKE ALL (array)` as the operators they stand for. The parser takes ALL for a function.
 pub fn like(expr: &mut Expr) {

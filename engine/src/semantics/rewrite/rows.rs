@@ -1,12 +1,12 @@
 //! Rows: comparisons of row values, and the cells of VALUES.
 
 use super::operators::{distinct, not_distinct};
-use crate::ast::visit_expressions_mut;
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     BinaryOperator, CastKind, DataType, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
     SelectItem, SetExpr, Statement, UnaryOperator, Value, ValueWithSpan, Values,
 };
 use std::ops::ControlFlow;
+use syntax::walk::visit_expressions_mut;
 
 /// The planner takes `(a + 1, b)` for a row only when it is spelled `STRUCT(…)`: it looks at the first part. Before IN it
 /// must be a tuple, and gets a first part that is equal in all rows. At the end, when nobody asks for tuples any more.

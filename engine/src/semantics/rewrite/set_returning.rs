@@ -4,17 +4,17 @@
 
 use super::arguments;
 use super::syntax::{cast, function, take, text, unqualify};
-use crate::ast::{visit_expressions, visit_expressions_mut};
 use crate::functions::arrays::FLATTEN;
 use crate::functions::identity::IDENTITY;
 use crate::functions::{json_path, json_rows};
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, SqlState};
+use sqlparser::ast::{
     AccessExpr, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
     ObjectNamePart, Query, Select, SelectItem, SetExpr, TableAlias, TableAliasColumnDef, TableFactor,
     TableFunctionArgs, Value, ValueWithSpan,
 };
-use proto::{Error, SqlState};
 use std::ops::ControlFlow;
+use syntax::walk::{visit_expressions, visit_expressions_mut};
 
 /// A function over a document, with its columns: their names, and the function that makes each one's list. A column without a
 /// name is called as the function or its alias.
@@ -206,13 +206,13 @@ fn reads_columns(args: &[Expr]) -> bool {
 }
 
 pub(super) fn parsed(sql: &str) -> Result<Box<Query>, Error> {
-    let parser = crate::syntax::parser(sql);
+    let parser = syntax::parser(sql);
     parser.and_then(|mut parser| parser.parse_query()).map_err(|error| Error::internal(error.to_string()))
 }
 
 /// An expression of our own, with parts of the statement in the places of `$1 …`.
 pub(crate) fn template(sql: &str, parts: &[&Expr]) -> Result<Expr, Error> {
-    let parser = crate::syntax::parser(sql);
+    let parser = syntax::parser(sql);
     let whole = parser.and_then(|mut parser| parser.parse_expr());
     let mut whole = whole.map_err(|error| Error::internal(error.to_string()))?;
     let _ = visit_expressions_mut(&mut whole, |expr| {

@@ -2,10 +2,10 @@
 //! becomes a column of a sub-select, which the select around it leaves out.
 
 use super::set_returning::{parsed, returns_rows};
-use datafusion::sql::sqlparser::ast::{
+use proto::Error;
+use sqlparser::ast::{
     Expr, Ident, OrderBy, OrderByExpr, OrderByKind, Query, SelectItem, SetExpr, TableFactor, Value, ValueWithSpan,
 };
-use proto::Error;
 
 pub fn query(query: &mut Query) -> Result<(), Error> {
     let (SetExpr::Select(select), Some(OrderBy { kind: OrderByKind::Expressions(keys), .. })) =

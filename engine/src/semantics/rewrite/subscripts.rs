@@ -2,7 +2,7 @@
 
 use super::numbers::small_number;
 use super::syntax::function;
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     AccessExpr, Expr, Function, FunctionArgumentClause, FunctionArguments, Ident, ObjectName, Subscript, Value,
     ValueWithSpan,
 };

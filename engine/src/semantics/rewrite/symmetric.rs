@@ -1,6 +1,6 @@
 //! `x BETWEEN SYMMETRIC a AND b`, whose bounds come in either order.
 
-use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
+use sqlparser::ast::{BinaryOperator, Expr, UnaryOperator, Value};
 use std::mem;
 
 /// Spells out both orders where `tokens` has marked the lower bound.

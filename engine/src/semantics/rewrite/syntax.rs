@@ -3,13 +3,13 @@
 use super::{INTEGER_LITERAL, arguments, calls, intervals, numbers, quantifiers, set_returning, subscripts};
 use crate::Settings;
 use crate::functions::escapes::SIMILAR;
-use crate::types::{DIMENSIONS_MAX, dimensions_of};
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, SqlState};
+use sqlparser::ast::{
     AccessExpr, ArrayElemTypeDef, BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
     FunctionArgumentList, FunctionArguments, Ident, ObjectName, ObjectNamePart, TimezoneInfo, TrimWhereField,
     UnaryOperator, Value, ValueWithSpan,
 };
-use proto::{Error, SqlState};
+use types::{DIMENSIONS_MAX, dimensions_of};
 
 /// Schemas whose functions are found without a prefix.
 const FUNCTION_SCHEMAS: &[&str] =

@@ -7,15 +7,15 @@
 //! …     tuples: count of fields i16, then per field its length i32 (-1 for NULL) and its bytes
 //! …     the end: i16 -1; may be missing
 //! ```
-//! All integers big-endian. A value is as `typsend` writes it (`engine::types`).
+//! All integers big-endian. A value is as `typsend` writes it (`types`).
 
 use super::RECORD_BYTES_MAX;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::{Schema, SchemaRef};
 use engine::PgType;
-use engine::types::{ColumnBinary, ColumnBuilder, TimeContext};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use types::{ColumnBinary, ColumnBuilder, TimeContext};
 
 const SIGNATURE: &[u8; 11] = b"PGCOPY\n\xff\r\n\0";
 const HEADER_BYTES: usize = 19;

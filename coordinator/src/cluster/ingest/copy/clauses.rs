@@ -1,8 +1,8 @@
 //! COPY's options and condition, read from the statement's tokens: sqlparser knows neither the general form of an option
 //! (`name value`) nor WHERE. The rest of the statement is left to it.
 
-use datafusion::sql::sqlparser::ast::Ident;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// `name [value]`, in parentheses.
 #[derive(Debug, Clone, PartialEq)]

@@ -2,9 +2,9 @@
 //! quotes and escapes are decoded aside.
 
 use super::{Block, CopyFormat, CopyOptions};
-use engine::types::utf8;
 use proto::{Error, Result, SqlState};
 use std::ops::Range;
+use types::utf8;
 
 pub(super) struct Fields<'a> {
     text: &'a str,

@@ -1,8 +1,8 @@
 //! The options of a COPY statement, checked together as PostgreSQL checks them.
 
 use super::clauses::{CopySetting, SettingValue};
-use datafusion::sql::sqlparser::ast::{CopyLegacyCsvOption, CopyLegacyOption, Ident};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{CopyLegacyCsvOption, CopyLegacyOption, Ident};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyFormat {

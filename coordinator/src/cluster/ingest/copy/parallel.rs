@@ -7,11 +7,11 @@
 use super::{Block, BlockParser, CopyOptions, LineSplitter};
 use arrow::array::RecordBatch;
 use engine::PgType;
-use engine::types::TimeContext;
 use proto::{Error, Result};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
+use types::TimeContext;
 
 /// Clients send lines or a few KiB at a time; a block should be worth a thread's while and give a batch of some size.
 const BLOCK_BYTES_MIN: usize = 2 << 20;

@@ -6,9 +6,9 @@ use super::{Block, CopyOptions, HeaderLine};
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{Schema, SchemaRef};
 use engine::PgType;
-use engine::types::{ColumnBuilder, TimeContext, utf8};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use types::{ColumnBuilder, TimeContext, utf8};
 
 /// A batch is closed at whichever comes first.
 const BATCH_ROWS_MAX: usize = 64 << 10;

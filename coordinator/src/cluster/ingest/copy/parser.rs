@@ -4,9 +4,9 @@ use super::{BlockParser, CopyOptions, LineSplitter};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use engine::PgType;
-use engine::types::TimeContext;
 use proto::Result;
 use std::sync::Arc;
+use types::TimeContext;
 
 pub struct CopyParser {
     splitter: LineSplitter,

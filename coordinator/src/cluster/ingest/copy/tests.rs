@@ -1,15 +1,15 @@
 //! Expected values and errors are PostgreSQL 15's for the same bytes.
 
 use super::*;
-use datafusion::sql::sqlparser::ast::Statement;
 use engine::PgType;
-use engine::types::{Formatter, TimeContext};
 use proto::{Error, Result};
+use sqlparser::ast::Statement;
+use types::{Formatter, TimeContext};
 
 fn options(sql: &str) -> Result<CopyOptions> {
-    let tokens = engine::syntax::tokens(&format!("COPY t {sql}")).unwrap();
+    let tokens = syntax::tokens(&format!("COPY t {sql}")).unwrap();
     let clauses = Clauses::of(&tokens).unwrap();
-    let mut parser = engine::syntax::parser_of(clauses.rest);
+    let mut parser = syntax::parser_of(clauses.rest);
     let statement = parser.parse_statement().unwrap();
     let Statement::Copy { to, legacy_options, .. } = statement else { panic!("{statement} is no COPY") };
     let direction = if to { CopyDirection::To } else { CopyDirection::From };

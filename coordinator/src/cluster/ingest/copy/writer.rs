@@ -3,8 +3,8 @@
 use super::{CopyFormat, CopyOptions, Forced, HeaderLine};
 use arrow::array::RecordBatch;
 use engine::PgType;
-use engine::types::{ColumnText, Formatter};
 use proto::{Error, Result, SqlState};
+use types::{ColumnText, Formatter};
 
 pub struct CopyWriter {
     options: CopyOptions,

@@ -16,13 +16,13 @@ use super::link::Link;
 use super::owed::Running;
 use crate::cluster::catalog::{CatalogChange, NodeDef};
 use crate::cluster::raft::DIVERGENCE_REMEDY;
-use engine::types::{TimeZone, ZoneFiles};
 use futures::future::join_all;
 use proto::{ClusterId, CommitMode, CommitSeq, DataNode, Error, NodeStatus, Reaction, ReplicaId, Result, SqlState};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::failpoint;
+use types::{TimeZone, ZoneFiles};
 
 /// Chunks removed by one call.
 const DROPS_MAX: usize = 1000;

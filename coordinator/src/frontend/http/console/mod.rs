@@ -10,9 +10,9 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::response::Response;
 use axum::routing::get;
-use engine::types::{ColumnText, TimeContext, utf8};
 use proto::{Error, Result, SqlState};
 use serde_json::{Value, json};
+use types::{ColumnText, TimeContext, utf8};
 
 const FILES: [(&str, &str, &str); 6] = [
     ("/", "text/html", include_str!("index.html")),

@@ -12,12 +12,12 @@ use axum::response::{IntoResponse, Response};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::client::incoming;
-use engine::types::TimeContext;
 use proto::wire::prometheus::{
     Comparison, Label, Matcher, Message, Query, QueryResult, ReadRequest, ReadResponse, Sample, Series,
 };
 use proto::{Error, Result, SqlState};
 use std::collections::{BTreeMap, HashMap};
+use types::TimeContext;
 
 const MATCHERS_MAX: usize = 100;
 /// Of the compiled patterns of one query; each has an equal share.

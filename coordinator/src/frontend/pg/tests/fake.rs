@@ -6,7 +6,6 @@ use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use bytes::Bytes;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
-use engine::types::TimeContext;
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt, stream};
 use proto::{Error, Result, SqlState};
@@ -16,6 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::sync::watch;
+use types::TimeContext;
 
 pub(super) const BATCH_ROWS: u64 = 1000;
 

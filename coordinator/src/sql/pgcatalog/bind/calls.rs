@@ -6,11 +6,12 @@ use super::{Binder, Bound};
 use crate::sql::pgcatalog::functions::{self, ArgType, Args};
 use crate::sql::pgcatalog::tree::*;
 use crate::sql::pgcatalog::value::Value;
-use datafusion::sql::sqlparser::ast::{
-    self, DuplicateTreatment, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments, WindowType,
-};
 use engine::PgType;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast;
+use sqlparser::ast::{
+    DuplicateTreatment, FunctionArg, FunctionArgExpr, FunctionArgumentClause, FunctionArguments, WindowType,
+};
 use std::sync::Arc;
 
 /// Whether a function of ours may be meant. Of TimescaleDB's internal ones scripts call one, for the width of chunks.

@@ -8,9 +8,10 @@ use crate::sql::pgcatalog::functions;
 use crate::sql::pgcatalog::route::is_session_word;
 use crate::sql::pgcatalog::tree::{Expr, Fields, Op, Query};
 use crate::sql::pgcatalog::value::Value;
-use datafusion::sql::sqlparser::ast::{self, AccessExpr, Subscript};
 use engine::PgType;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast;
+use sqlparser::ast::{AccessExpr, Subscript};
 
 impl Binder<'_> {
     /// The expressions that nest deep come first, so that a level of them costs little stack.

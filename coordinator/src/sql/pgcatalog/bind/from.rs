@@ -7,11 +7,10 @@ use super::{Binder, Bound};
 use crate::sql::pgcatalog::schema;
 use crate::sql::pgcatalog::tree::*;
 use crate::sql::pgcatalog::value::Value;
-use datafusion::sql::sqlparser::ast::{
-    self, FunctionArg, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableWithJoins,
-};
 use engine::PgType;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast;
+use sqlparser::ast::{FunctionArg, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableWithJoins};
 
 impl Binder<'_> {
     pub(super) fn from(&mut self, items: &[TableWithJoins]) -> Result<Option<Source>> {

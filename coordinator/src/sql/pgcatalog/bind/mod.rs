@@ -75,7 +75,7 @@ impl<'a> Binder<'a> {
         }
     }
 
-    pub(crate) fn top(&mut self, query: &datafusion::sql::sqlparser::ast::Query) -> Result<Query> {
+    pub(crate) fn top(&mut self, query: &sqlparser::ast::Query) -> Result<Query> {
         let mut bound = self.query(query)?;
         types::settle_unknown(&mut bound);
         Ok(bound)

@@ -1,8 +1,9 @@
 //! What PostgreSQL calls a column that was not given a name.
 
 use super::types::type_of;
-use datafusion::sql::sqlparser::ast::{self, AccessExpr, ObjectName, ObjectNamePart, SelectItem, SetExpr};
 use engine::PgType;
+use sqlparser::ast;
+use sqlparser::ast::{AccessExpr, ObjectName, ObjectNamePart, SelectItem, SetExpr};
 
 /// An identifier as it is looked up: folded to lower case unless quoted.
 pub(crate) fn ident(ident: &ast::Ident) -> String {

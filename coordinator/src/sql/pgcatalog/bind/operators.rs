@@ -5,9 +5,10 @@ use crate::sql::pgcatalog::cast::{element, is_number, is_text};
 use crate::sql::pgcatalog::functions;
 use crate::sql::pgcatalog::tree::{Expr, Op};
 use crate::sql::pgcatalog::value::Value;
-use datafusion::sql::sqlparser::ast::{self, BinaryOperator, UnaryOperator};
 use engine::PgType;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast;
+use sqlparser::ast::{BinaryOperator, UnaryOperator};
 
 impl Binder<'_> {
     pub(super) fn binary(&mut self, left: &ast::Expr, op: &BinaryOperator, right: &ast::Expr) -> Result<Bound> {

@@ -7,12 +7,13 @@ use super::types::{common, retype, settle_unknown};
 use super::{Binder, Bound};
 use crate::sql::pgcatalog::tree::*;
 use crate::sql::pgcatalog::value::Value;
-use datafusion::sql::sqlparser::ast::{
-    self, Distinct as AstDistinct, GroupByExpr, LimitClause, OrderByExpr, OrderByKind, OrderBySort, SelectItem,
-    SelectItemQualifiedWildcardKind, SetExpr, SetOperator, SetQuantifier,
-};
 use engine::PgType;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast;
+use sqlparser::ast::{
+    Distinct as AstDistinct, GroupByExpr, LimitClause, OrderByExpr, OrderByKind, OrderBySort, SelectItem,
+    SelectItemQualifiedWildcardKind, SetExpr, SetOperator, SetQuantifier,
+};
 
 impl Binder<'_> {
     /// A query, with its own frame: knows what it depends on.
@@ -421,7 +422,7 @@ pub(super) fn rename(columns: &mut [OutColumn], alias: &ast::TableAlias) {
 /// Whether a query reads the table expression it defines.
 fn mentions(body: &SetExpr, name: &str) -> bool {
     use std::ops::ControlFlow;
-    let found = engine::ast::visit_relations(body, |relation| match object_name(relation).as_slice() {
+    let found = syntax::walk::visit_relations(body, |relation| match object_name(relation).as_slice() {
         [only] if only == name => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     });

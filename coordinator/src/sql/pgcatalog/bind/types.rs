@@ -5,9 +5,9 @@ use crate::sql::pgcatalog::cast::{element, is_number, is_text};
 use crate::sql::pgcatalog::schema::is_reg;
 use crate::sql::pgcatalog::tree::{Body, Expr, Query};
 use crate::sql::pgcatalog::value::Value;
-use datafusion::sql::sqlparser::ast::DataType;
 use engine::PgType;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::DataType;
 
 /// # Errors
 /// `42704`: no such type here.

@@ -7,10 +7,10 @@ use crate::cluster::catalog::FunctionDef;
 use crate::sql::pgcatalog::acl;
 use crate::sql::pgcatalog::relations::{Index, indexes, oids, serial_sequence, tables_with_partials};
 use crate::sql::pgcatalog::system::{Bytes, ListedFunction};
-use engine::types::Enumeration;
 use engine::{PgType, ReferenceAction, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::sync::Arc;
+use types::Enumeration;
 
 pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("pg_table_is_visible(oid) bool", |ctx, args| visible(ctx, "pg_class", "relname", "relnamespace", &args[0])),

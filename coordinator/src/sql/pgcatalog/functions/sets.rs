@@ -6,9 +6,9 @@ use super::super::time;
 use super::super::value::{Interval, Row, Value};
 use super::EvalSet;
 use crate::sql::pgcatalog::acl;
-use engine::types::TimeZone;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use types::TimeZone;
 
 /// Longest series; the statement's own bound on rows is close to it.
 const SERIES_MAX: usize = 1_000_000;

@@ -3,8 +3,8 @@
 use super::super::run::Context;
 use super::super::value::Value;
 use super::Eval;
-use engine::types::TimeZone;
 use proto::{Error, Result, SqlState};
+use types::TimeZone;
 
 pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     // What `+` and `-` call.

@@ -35,8 +35,8 @@ use super::schema::{self, Filler, RelationDef, is_integer};
 use super::system::SystemCatalog;
 use super::value::{Interval, Row, Value};
 use engine::PgType;
-use engine::types::parse_interval;
 use std::sync::Arc;
+use types::parse_interval;
 
 pub(crate) fn rows(def: &Arc<RelationDef>, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let fill = Filler::new(def.clone());

@@ -20,10 +20,10 @@ use super::relations;
 use super::schema::{self, RelationDef};
 use super::system::{Functions, SystemCatalog};
 use super::value::{Row, Value};
-use engine::types::{Styles, TimeContext, TimeZone};
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
 use std::sync::Arc;
+use types::{Styles, TimeContext, TimeZone};
 
 /// Rows one statement may make, intermediate ones included; far above any honest catalog query.
 const ROWS_MAX: usize = 4_000_000;

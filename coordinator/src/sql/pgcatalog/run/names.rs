@@ -4,8 +4,8 @@ use super::{Context, column_of};
 use crate::sql::pgcatalog::functions::{quote_ident, split_ident};
 use crate::sql::pgcatalog::value::{Row, Value};
 use engine::PgType;
-use engine::types::TimeLimits;
 use proto::{Error, Result, SqlState};
+use types::TimeLimits;
 
 impl Context<'_> {
     /// How a reg* value prints: `-` for zero, the number when nothing has that OID.
@@ -63,7 +63,7 @@ impl Context<'_> {
         if let Some(ty) = u32::try_from(oid).ok().and_then(PgType::from_oid) {
             // As `PgType::typmod` counts the dimensions of an array.
             let further = if matches!(ty, PgType::Array(_)) { usize::try_from(-1 - typmod).unwrap_or(0) } else { 0 };
-            let further = "[]".repeat(further.min(engine::types::DIMENSIONS_MAX));
+            let further = "[]".repeat(further.min(types::DIMENSIONS_MAX));
             return Value::text(format!("{}{further}", with_typmod(ty, typmod)));
         }
         let Some(row) = self.lookup("pg_type", "oid", &Value::Int(oid)).into_iter().next() else {

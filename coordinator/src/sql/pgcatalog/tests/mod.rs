@@ -10,7 +10,7 @@ use super::*;
 pub(super) use fake::Tutorial;
 
 pub(super) fn parse(sql: &str) -> Statement {
-    let parser = engine::syntax::parser(sql);
+    let parser = syntax::parser(sql);
     let mut statements =
         parser.and_then(|mut parser| parser.parse_statements()).unwrap_or_else(|error| panic!("{error}: {sql}"));
     statements.pop().unwrap()

@@ -11,12 +11,12 @@ use crate::cluster::catalog::{CatalogChange, Relation, errors};
 use crate::sql::session::Session;
 use crate::sql::session::parse::{TableOption, fold};
 use crate::sql::timescale::{CompressionOptions, OptionKey, TimescaleOptions};
-use datafusion::sql::sqlparser::ast::{
+use engine::{CheckDef, KeyKind, TableDef};
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     AlterColumnOperation, AlterTable, AlterTableOperation, DataType, DropBehavior, Expr, Ident, Owner,
     RenameTableNameKind, TableConstraint,
 };
-use engine::{CheckDef, KeyKind, TableDef};
-use proto::{Error, Result, SqlState};
 
 /// TimescaleDB's options in `ALTER TABLE … SET (…)`.
 const ALTERABLE: &[OptionKey] = &[

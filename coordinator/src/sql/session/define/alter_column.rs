@@ -16,11 +16,11 @@ use crate::sql::session::parse::{Command, fold, parse};
 use crate::sql::session::prepared;
 use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{self, Write, parsed_expr, quoted};
-use datafusion::sql::sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Ident};
-use engine::syntax::print;
-use engine::types::TimeContext;
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Ident};
+use syntax::print;
+use types::TimeContext;
 
 pub async fn add_column(session: &mut Session, table: &TableDef, ast: &ColumnAst, if_not_exists: bool) -> Result<()> {
     let id = table.next_column;
@@ -127,7 +127,7 @@ async fn filling(session: &mut Session, column: &ColumnDef) -> Result<Filling> {
         return Ok(Filling::None);
     }
     let text = time_constants::plain_text(&value, ty)?;
-    engine::types::parse_scalar(&column.ty, &text, &TimeContext::UTC)?;
+    engine::functions::scalar_value::parse_scalar(&column.ty, &text, &TimeContext::UTC)?;
     Ok(Filling::Same(text))
 }
 

@@ -7,12 +7,13 @@ use super::object_name;
 use crate::cluster::catalog::{CatalogState, ColumnNames, Relation};
 use crate::sql::session::parse::fold;
 use crate::sql::session::relations::{bound_name, find};
-use datafusion::sql::sqlparser::ast::ObjectName;
-use datafusion::sql::sqlparser::ast::{Expr, Ident, Query, TableAlias, TableFactor, VisitorMut, With};
-use engine::ast::{self, visit_relations};
 use proto::{Error, Result, TableId};
+use sqlparser::ast::ObjectName;
+use sqlparser::ast::{Expr, Ident, Query, TableAlias, TableFactor, VisitorMut, With};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
+use syntax::walk;
+use syntax::walk::visit_relations;
 
 pub(super) struct Bound {
     pub query: Query,
@@ -25,7 +26,7 @@ pub(super) struct Bound {
 pub(super) fn bind(catalog: &CatalogState, database: &str, path: &[String], query: &Query) -> Result<Bound> {
     let mut query = query.clone();
     let mut binder = Binder { catalog, database, path, with: Vec::new(), reads: BTreeMap::new(), columns: Vec::new() };
-    match ast::visit_mut(&mut query, &mut binder) {
+    match walk::visit_mut(&mut query, &mut binder) {
         ControlFlow::Continue(()) => Ok(Bound { query, reads: binder.reads }),
         ControlFlow::Break(error) => Err(error),
     }

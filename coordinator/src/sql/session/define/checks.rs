@@ -14,16 +14,14 @@ use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{RowExpressions, parsed_expr, quoted};
 use arrow::array::AsArray;
 use datafusion::logical_expr::Volatility;
-use datafusion::sql::sqlparser::ast::{
-    CheckConstraint, ColumnDef as ColumnAst, ColumnOption, Expr, Ident, TableConstraint, VisitorMut,
-};
-use engine::ast::{visit_expressions, visit_mut};
 use engine::semantics::returns_rows;
-use engine::syntax::print;
 use engine::{CheckDef, ColumnSource, IndexItem, PgType, TableDef, TriggerDef};
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{CheckConstraint, ColumnDef as ColumnAst, ColumnOption, Expr, Ident, TableConstraint, VisitorMut};
 use std::ops::ControlFlow;
+use syntax::print;
+use syntax::walk::{visit_expressions, visit_mut};
 
 /// A constraint as a statement asks for it.
 pub struct Wanted {

@@ -10,13 +10,13 @@ use crate::sql::session::Session;
 use crate::sql::session::expression::has_query;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::{assigns, parsed_expr, parsed_query, quoted, stored_type};
-use datafusion::sql::sqlparser::ast::{DataType, Expr, Select, SelectItem, Visitor};
-use engine::ast::visit;
-use engine::syntax::print;
 use engine::{ColumnDef, ColumnSource, KeyKind, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
+use sqlparser::ast::{DataType, Expr, Select, SelectItem, Visitor};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use syntax::print;
+use syntax::walk::visit;
 
 /// `ALTER COLUMN column TYPE ty USING using`.
 pub struct TypeChange<'a> {

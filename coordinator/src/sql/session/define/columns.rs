@@ -2,11 +2,11 @@
 
 use super::sequence::{Numbered, serial_type, settings};
 use crate::sql::session::parse::{SequenceSetting, fold};
-use datafusion::sql::sqlparser::ast::{ArrayElemTypeDef, ColumnDef as ColumnAst, ColumnOption, DataType, Expr};
-use engine::syntax::print;
 use engine::{ColumnDef, ColumnSource, PgType};
 use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{ArrayElemTypeDef, ColumnDef as ColumnAst, ColumnOption, DataType, Expr};
 use std::ops::ControlFlow;
+use syntax::print;
 
 /// Longest identifier PostgreSQL keeps; longer ones are cut there and refused here.
 const NAME_BYTES_MAX: usize = 63;
@@ -89,7 +89,7 @@ fn default_text(expr: &Expr) -> Result<Option<String>> {
 /// # Errors
 /// `0A000` for a default that names a column.
 pub fn check_no_columns(default: &Expr) -> Result<()> {
-    let found = engine::ast::visit_expressions(default, |part| match part {
+    let found = syntax::walk::visit_expressions(default, |part| match part {
         // Its names are those of its own relations.
         Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. } => ControlFlow::Break(false),
         Expr::Function(call) if call.args.to_string().contains("=>") => ControlFlow::Break(false),
@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     fn parsed(text: &str) -> Result<PgType> {
-        let mut parser = engine::syntax::parser(text).unwrap();
+        let mut parser = syntax::parser(text).unwrap();
         column_type(&parser.parse_data_type().unwrap())
     }
 

@@ -7,8 +7,8 @@ use crate::cluster::catalog::{CatalogChange, CommentTarget, Relation};
 use crate::sql::pgcatalog;
 use crate::sql::session::Session;
 use crate::sql::session::parse::Commented;
-use datafusion::sql::sqlparser::ast::{CommentObject, ObjectName};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{CommentObject, ObjectName};
 
 /// As `pg_description` names it.
 fn object(class: &str, oid: u32, part: u32) -> CommentTarget {

@@ -7,13 +7,13 @@ use crate::cluster::catalog::CatalogChange;
 use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
 use crate::sql::session::write::{RowExpressions, parsed_expr};
-use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Visitor, VisitorMut};
-use engine::ast::{visit, visit_mut};
 use engine::computed_key::{ComputedKey, KeyPlan};
 use engine::semantics::Reading;
 use engine::{IndexDef, IndexItem, KeyDef, KeyKind, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{BinaryOperator, Expr, Visitor, VisitorMut};
 use std::ops::ControlFlow;
+use syntax::walk::{visit, visit_mut};
 
 /// Whether the nodes cannot check it by the table's columns alone.
 pub fn is_needed_for(index: &IndexDef) -> bool {

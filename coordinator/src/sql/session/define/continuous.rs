@@ -10,13 +10,13 @@ use crate::sql::session::write::parsed_query;
 use crate::sql::session::{Session, TableOption, temporary};
 use crate::sql::timescale::{OptionKey, TimescaleOptions};
 use arrow::array::new_null_array;
-use datafusion::sql::sqlparser::ast::{CreateView, Statement};
 use engine::continuous::{ContinuousDef, Coverage};
 use engine::plan::{ExplainOptions, Layout, Maintenance};
 use engine::semantics::Reading;
 use engine::{ColumnDef, ColumnSource, Compression, Hypertable, Ordering, SpaceDimension, TableDef};
 use futures::TryStreamExt;
 use proto::{ColumnId, CommitSeq, Error, Result, SqlState, TableId, TimeRanges, TimeSlicing};
+use sqlparser::ast::{CreateView, Statement};
 
 /// Partials are few: their time slices are so many times as wide as the hypertable's.
 const SLICES_FACTOR: i64 = 10;

@@ -10,10 +10,8 @@ use crate::sql::pgcatalog::extensions::{AVAILABLE, served_part};
 use crate::sql::pgcatalog::is_system_schema;
 use crate::sql::session::Session;
 use crate::sql::session::parse::{DatabaseOption, fold};
-use datafusion::sql::sqlparser::ast::{
-    AlterSchema, AlterSchemaOperation, CreateExtension, DropExtension, Owner, SchemaName,
-};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{AlterSchema, AlterSchemaOperation, CreateExtension, DropExtension, Owner, SchemaName};
 use std::collections::BTreeMap;
 
 pub async fn create(

@@ -9,13 +9,13 @@ use crate::sql::session::Session;
 use crate::sql::session::expression::has_query;
 use crate::sql::session::parse::{Command, RelationChange, parse};
 use crate::sql::session::query;
-use datafusion::sql::sqlparser::ast::{
-    ColumnDef as ColumnAst, ColumnOption, CreateTable, DataType, DropBehavior, DropDomain, Ident, Statement,
-};
-use engine::syntax::print;
 use engine::{CheckDef, PgType};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
+    ColumnDef as ColumnAst, ColumnOption, CreateTable, DataType, DropBehavior, DropDomain, Ident, Statement,
+};
 use std::sync::Arc;
+use syntax::print;
 
 /// What its constraints call the value.
 const VALUE: &str = "value";

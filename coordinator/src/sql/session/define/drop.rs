@@ -4,8 +4,8 @@ use super::{foreign_keys, object_name, skip_or};
 use crate::cluster::catalog::{CatalogChange, Relation};
 use crate::service::Notice;
 use crate::sql::session::Session;
-use datafusion::sql::sqlparser::ast::ObjectName;
 use proto::{Error, Result, SqlState, TableId};
+use sqlparser::ast::ObjectName;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {

@@ -6,13 +6,13 @@ use crate::cluster::catalog::{CatalogChange, EnumDef};
 use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::parse::{RelationChange, fold};
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     AlterType, AlterTypeAddValue, AlterTypeAddValuePosition, AlterTypeOperation, AlterTypeRenameValue, ObjectName,
     UserDefinedTypeRepresentation as Representation,
 };
-use engine::types::Enumeration;
-use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use types::Enumeration;
 
 /// PostgreSQL's limit, too.
 const LABEL_BYTES_MAX: usize = 63;

@@ -13,12 +13,12 @@ use crate::sql::session::query::prepare_with;
 use crate::sql::session::relations::Own;
 use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{parsed_query, quoted};
-use datafusion::sql::sqlparser::ast::{
+use engine::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
+use sqlparser::ast::{
     ColumnDef as ColumnAst, ColumnOption, ConstraintReferenceMatchKind, DeferrableInitial, ForeignKeyConstraint,
     ReferentialAction, Statement, TableConstraint,
 };
-use engine::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};
-use proto::{ColumnId, Error, Result, SqlState, TableId};
 
 /// Those among a column's own constraints.
 pub fn of_column(ast: &ColumnAst) -> Vec<ForeignKeyConstraint> {

@@ -14,15 +14,15 @@ use crate::sql::session::temporary;
 use crate::sql::session::variables::{needs_superuser, spelled};
 use crate::sql::session::write::{Write, writes_in_with};
 use crate::sql::timescale;
-use datafusion::sql::sqlparser::ast::{
+use engine::PgType;
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     AlterFunction, AlterFunctionAction, AlterFunctionOperation, ArgMode, CreateFunction, CreateFunctionBody, DataType,
     Expr, FunctionBehavior, FunctionCalledOnNull, FunctionDefinitionSetParam, FunctionDesc, FunctionReturnType,
     FunctionSecurity, FunctionSetValue, OperateFunctionArg, ResetConfig, Statement, Value,
 };
-use engine::PgType;
-use engine::syntax::print;
-use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use syntax::print;
 
 /// PostgreSQL's limit, too.
 const ARGUMENTS_MAX: usize = 100;

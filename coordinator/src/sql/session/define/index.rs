@@ -12,12 +12,12 @@ use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::parsed_expr;
-use datafusion::sql::sqlparser::ast::{CreateIndex, Expr, OrderByExpr, OrderBySort};
 use engine::semantics::Reading;
-use engine::syntax::print;
 use engine::{IndexDef, IndexItem, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{CreateIndex, Expr, OrderByExpr, OrderBySort};
 use std::sync::Arc;
+use syntax::print;
 
 pub async fn create(session: &mut Session, create: &CreateIndex) -> Result<&'static str> {
     session.check_writable("CREATE INDEX")?;

@@ -9,11 +9,9 @@ use crate::cluster::catalog::{CatalogChange, CatalogState, errors};
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::quoted;
-use datafusion::sql::sqlparser::ast::{
-    ColumnDef as ColumnAst, ColumnOption, Expr, IndexColumn, NullsDistinctOption, TableConstraint,
-};
 use engine::{KeyDef, KeyKind, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{ColumnDef as ColumnAst, ColumnOption, Expr, IndexColumn, NullsDistinctOption, TableConstraint};
 
 /// PostgreSQL's limit on the columns of an index.
 pub const COLUMNS_MAX: usize = 32;

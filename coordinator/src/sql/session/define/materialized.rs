@@ -12,10 +12,10 @@ use crate::sql::session::parse::shown_frames;
 use crate::sql::session::relations::own_text;
 use crate::sql::session::temporary;
 use crate::sql::session::write::parsed_query;
-use datafusion::sql::sqlparser::ast::{CreateView, Statement};
 use engine::semantics::Reading;
 use engine::{StoredQuery, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{CreateView, Statement};
 
 /// # Errors
 /// Of its query; `0A000` when that reads temporary relations.

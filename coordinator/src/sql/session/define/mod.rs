@@ -60,12 +60,10 @@ use crate::cluster::catalog::{CatalogChange, Privilege, Relation, Right};
 use crate::cluster::txn::locks::Mode;
 use crate::service::{Notice, Outcome};
 use crate::sql::pgcatalog;
-use datafusion::sql::sqlparser::ast::{
-    CreateFunction, Lock, LockTableMode, ObjectName, ObjectNamePart, ObjectType, Statement,
-};
 use drop::Kind;
 use engine::TableDef;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{CreateFunction, Lock, LockTableMode, ObjectName, ObjectNamePart, ObjectType, Statement};
 
 /// That a table of the role's has the columns.
 pub(super) async fn check_columns(

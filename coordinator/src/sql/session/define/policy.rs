@@ -16,17 +16,17 @@ use crate::sql::session::policies::selection;
 use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{parsed_expr, parsed_query};
 use crate::sql::session::{Session, query};
-use datafusion::sql::sqlparser::ast::{
+use engine::TableDef;
+use engine::security::{PolicyCommand, PolicyDef};
+use proto::{Error, Result, SqlState, TableId};
+use sqlparser::ast::{
     AlterPolicy, AlterPolicyOperation, AlterTableOperation, CreatePolicy, CreatePolicyCommand, CreatePolicyType,
     DropPolicy, Expr, Ident, ObjectName, Owner, SetExpr,
 };
-use engine::TableDef;
-use engine::ast::{visit_expressions, visit_expressions_mut};
-use engine::security::{PolicyCommand, PolicyDef};
-use engine::syntax::print;
-use proto::{Error, Result, SqlState, TableId};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::print;
+use syntax::walk::{visit_expressions, visit_expressions_mut};
 
 async fn table_of(session: &mut Session, name: &ObjectName, if_exists: bool) -> Result<Option<Arc<TableDef>>> {
     let table = owned(session, &object_name(name), if_exists).await?;

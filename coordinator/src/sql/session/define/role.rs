@@ -9,13 +9,13 @@ use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::variables::{check_settable, needs_superuser};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
+use engine::PgType;
+use engine::functions::scalar_value::parse_scalar;
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     AlterRoleOperation, CreateRole, Expr, Ident, ObjectName, Password, ResetConfig, RoleOption, SetConfigValue,
     Value as Literal,
 };
-use engine::PgType;
-use engine::types::parse_scalar;
-use proto::{Error, Result, SqlState};
 
 pub async fn create(session: &mut Session, create: &CreateRole) -> Result<&'static str> {
     session.check_writable("CREATE ROLE")?;

@@ -10,11 +10,11 @@ use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::parse::{SequenceChange, SequenceCommand, SequenceSetting, qualified_name};
 use crate::sql::session::temporary;
-use datafusion::sql::sqlparser::ast::{DataType, Expr, GeneratedAs, SequenceOptions, UnaryOperator, Value as Literal};
-use engine::syntax::print;
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
+use sqlparser::ast::{DataType, Expr, GeneratedAs, SequenceOptions, UnaryOperator, Value as Literal};
 use std::sync::Arc;
+use syntax::print;
 
 /// What `serial` in the place of a type stands for.
 pub fn serial_type(ast: &DataType) -> Option<PgType> {
@@ -433,7 +433,7 @@ pub fn bound_default(session: &Session, catalog: &CatalogState, default: &Expr, 
 
 /// `nextval('name')`, with or without a cast of the name.
 fn sequence_named(expr: &Expr) -> Option<String> {
-    use datafusion::sql::sqlparser::ast::{FunctionArg, FunctionArgExpr, FunctionArguments};
+    use sqlparser::ast::{FunctionArg, FunctionArgExpr, FunctionArguments};
     let Expr::Function(call) = expr else { return None };
     if object_name(&call.name).1 != "nextval" {
         return None;

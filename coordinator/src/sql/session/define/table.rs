@@ -12,12 +12,10 @@ use crate::sql::session::query;
 use crate::sql::session::temporary;
 use crate::sql::session::write::{Shape, parsed_expr};
 use crate::sql::timescale::{Host, NewHypertable, with_host};
-use datafusion::sql::sqlparser::ast::{
-    CascadeOption, CreateTable, OnCommit, Statement, Truncate, TruncateIdentityOption,
-};
 use engine::{CheckDef, ColumnDef, ColumnSource, PgType, TableDef};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
+use sqlparser::ast::{CascadeOption, CreateTable, OnCommit, Statement, Truncate, TruncateIdentityOption};
 use std::sync::Arc;
 
 /// PostgreSQL's own limit.

@@ -6,15 +6,16 @@ use super::object_name;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::parsed_expr;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
-    BinaryOperator as Op, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Value,
-};
-use engine::ast::visit_expressions_mut;
-use engine::syntax::print;
-use engine::types::{Formatter, TimeContext, parse_scalar};
+use engine::functions::scalar_value::parse_scalar;
 use engine::{ColumnSource, PgType, TableDef};
 use proto::{Error, Result};
+use sqlparser::ast::{
+    BinaryOperator as Op, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Value,
+};
 use std::ops::ControlFlow;
+use syntax::print;
+use syntax::walk::visit_expressions_mut;
+use types::{Formatter, TimeContext};
 
 /// Functions whose arguments and result have one type.
 const UNIFORM: &[&str] = &["coalesce", "greatest", "least", "nullif"];

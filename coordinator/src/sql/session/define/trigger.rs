@@ -8,14 +8,14 @@ use crate::cluster::catalog::CatalogChange;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::{Event, Writing, check_trigger, target_columns};
-use datafusion::sql::sqlparser::ast::{
+use engine::TriggerDef;
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     CreateTrigger, DataType, DropTrigger, Expr, FunctionDesc, OperateFunctionArg, TriggerEvent, TriggerObject,
     TriggerObjectKind, TriggerPeriod,
 };
-use engine::TriggerDef;
-use engine::syntax::print;
-use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use syntax::print;
 
 pub async fn create(session: &mut Session, create: &CreateTrigger) -> Result<&'static str> {
     session.check_writable("CREATE TRIGGER")?;

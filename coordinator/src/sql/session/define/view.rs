@@ -16,13 +16,13 @@ use crate::sql::session::query;
 use crate::sql::session::relations::bound_name;
 use crate::sql::session::temporary;
 use crate::sql::session::write::quoted;
-use datafusion::sql::sqlparser::ast::{CreateTableOptions, CreateView, Expr, Query, SqlOption, Statement, Value};
 use engine::semantics::Reading;
-use engine::syntax::print;
 use engine::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
+use sqlparser::ast::{CreateTableOptions, CreateView, Expr, Query, SqlOption, Statement, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use syntax::print;
 
 pub async fn create(session: &mut Session, create: &CreateView) -> Result<&'static str> {
     session.check_writable("CREATE VIEW")?;

@@ -6,17 +6,17 @@ use crate::sql::session::define::object_name;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::parsed_expr;
 use datafusion::logical_expr::Volatility;
-use datafusion::sql::sqlparser::ast::{
-    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, ObjectName, Query, Select,
-    SelectItem, SetExpr, Value, VisitorMut,
-};
 use engine::PgType;
-use engine::ast::visit_expressions;
 use engine::functions::planned::ARGUMENT;
 use engine::functions::{FUNCTIONS, volatility};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
+    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, ObjectName, Query, Select,
+    SelectItem, SetExpr, Value, VisitorMut,
+};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::walk::visit_expressions;
 
 /// Of an argument that is written as often as the function names it.
 const REPEATED_BYTES_MAX: usize = 200;

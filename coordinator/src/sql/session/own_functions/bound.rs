@@ -6,13 +6,13 @@ use crate::sql::session::expression::keep_argument_names;
 use crate::sql::session::parse::{Command, Parsed, fold, parse};
 use crate::sql::session::query;
 use crate::sql::session::write::assigns;
-use datafusion::sql::sqlparser::ast::{Expr, Ident, Query, SetExpr, Statement, Value, VisitorMut};
 use engine::PgType;
-use engine::ast::visit_mut;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Expr, Ident, Query, SetExpr, Statement, Value, VisitorMut};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::walk::visit_mut;
 
 /// The query with `$1 …` where it names arguments. A column of that name comes first, as in PostgreSQL.
 ///

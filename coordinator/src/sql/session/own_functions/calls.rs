@@ -9,18 +9,18 @@ use crate::sql::session::Session;
 use crate::sql::session::define::object_name;
 use crate::sql::session::expression::{any_part, calls_over_rows, has_query};
 use crate::sql::session::write::{parsed_expr, parsed_query, quoted};
-use datafusion::sql::sqlparser::ast::{
+use engine::PgType;
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArguments, Ident, ObjectName, Query, Select, SelectItem,
     SetExpr, Statement, TableAlias, TableAliasColumnDef, TableFactor, TableWithJoins, VisitorMut,
 };
-use engine::PgType;
-use engine::ast::{visit_mut, visit_relations};
-use engine::syntax::print;
-use proto::{Error, Result, SqlState};
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::print;
+use syntax::walk::{visit_mut, visit_relations};
 
 /// Functions that call each other. One that calls itself has no end here.
 const DEPTH_MAX: usize = 20;

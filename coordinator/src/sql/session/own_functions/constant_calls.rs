@@ -8,13 +8,13 @@ use crate::cluster::catalog::CatalogState;
 use crate::sql::session::Session;
 use crate::sql::session::define::object_name;
 use datafusion::logical_expr::Volatility;
-use datafusion::sql::sqlparser::ast::{
+use engine::functions::volatility;
+use sqlparser::ast::{
     Expr, Function, FunctionArguments, Ident, Select, SelectItem, SetExpr, Statement, Value, VisitorMut,
 };
-use engine::ast::{visit_expressions, visit_mut};
-use engine::functions::volatility;
 use std::collections::HashMap;
 use std::ops::ControlFlow;
+use syntax::walk::{visit_expressions, visit_mut};
 
 /// Puts the parameters behind `params` in their places. They are to run in this order.
 pub(super) fn take(

@@ -4,16 +4,14 @@ use super::arguments::find;
 use crate::cluster::catalog::CatalogState;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
-use datafusion::sql::sqlparser::ast::{
-    AccessExpr, Expr, Ident, Select, SelectItem, Statement, TableFactor, VisitorMut,
-};
-use engine::ast::{visit, visit_mut};
+use sqlparser::ast::{AccessExpr, Expr, Ident, Select, SelectItem, Statement, TableFactor, VisitorMut};
 use std::ops::ControlFlow;
+use syntax::walk::{visit, visit_mut};
 
 /// Whether there were any.
 pub(super) fn spell_fields(session: &Session, catalog: &CatalogState, statement: &mut Statement) -> bool {
     struct Search<'a>(&'a Session, &'a CatalogState, Vec<String>);
-    impl datafusion::sql::sqlparser::ast::Visitor for Search<'_> {
+    impl sqlparser::ast::Visitor for Search<'_> {
         type Break = ();
 
         fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {

@@ -6,13 +6,11 @@ use crate::sql::session::define::object_name;
 use crate::sql::session::expression::{any_part, calls_volatile, is_query};
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::parsed_query;
-use datafusion::sql::sqlparser::ast::{
-    Expr, Ident, LimitClause, ObjectName, Query, SetExpr, TableFactor, Value, Visitor, VisitorMut,
-};
-use engine::ast::{Tree, visit, visit_mut};
 use proto::{Error, Result};
+use sqlparser::ast::{Expr, Ident, LimitClause, ObjectName, Query, SetExpr, TableFactor, Value, Visitor, VisitorMut};
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
+use syntax::walk::{Tree, visit, visit_mut};
 
 /// Begins the name of the relation that has a call's computed arguments.
 pub(super) const ARGUMENTS: char = '\u{2063}';

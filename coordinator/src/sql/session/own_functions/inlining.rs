@@ -12,16 +12,14 @@ use crate::sql::session::parse::procedure::{Block, Query as Asked, Step, parse_b
 use crate::sql::session::parse::{Command, fold, parse};
 use crate::sql::session::procedure::code_of;
 use crate::sql::session::write::parsed_expr;
-use datafusion::sql::sqlparser::ast::{
-    Expr, Query, Select, SelectItem, SetExpr, Statement, TableFactor, Value, Visitor, VisitorMut,
-};
 use engine::PgType;
-use engine::ast::{visit, visit_mut};
 use engine::functions::RAISE_ERROR;
-use engine::syntax::{literal, print};
 use proto::{Error, Result};
+use sqlparser::ast::{Expr, Query, Select, SelectItem, SetExpr, Statement, TableFactor, Value, Visitor, VisitorMut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
+use syntax::walk::{visit, visit_mut};
+use syntax::{literal, print};
 
 /// Of all expressions that are made on the way.
 const TEXT_BYTES_MAX: usize = 256 << 10;

@@ -27,13 +27,13 @@ use crate::sql::session::parse::{Command, Parsed};
 use crate::sql::session::write::Write;
 use calls::Calls;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{Query, Statement};
-use engine::ast::visit_relations;
 use fields::spell_fields;
 use proto::{Error, Result, SqlState, TableId};
+use sqlparser::ast::{Query, Statement};
 use std::collections::{BTreeSet, HashMap};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::walk::visit_relations;
 
 /// Functions and triggers that run statements, within each other.
 const RUNNING_MAX: usize = 30;

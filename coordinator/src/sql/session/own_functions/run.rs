@@ -12,17 +12,17 @@ use crate::sql::session::parse::{Command, Parsed, parse};
 use crate::sql::session::procedure;
 use crate::sql::session::write::{parsed_query, quoted};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
+use engine::PgType;
+use engine::resources::roomy_future;
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArguments, Ident, ObjectName, SelectItem, SetExpr, Statement,
     TableAlias, TableFactor, Value, VisitorMut,
 };
-use engine::PgType;
-use engine::ast::{visit_expressions, visit_mut};
-use engine::resources::roomy_future;
-use engine::syntax::print;
-use proto::{Error, Result, SqlState};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::print;
+use syntax::walk::{visit_expressions, visit_mut};
 
 /// Values with their types, for `$1 …`.
 pub type Parameters = Vec<(PgType, ScalarValue)>;

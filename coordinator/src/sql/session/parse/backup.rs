@@ -2,8 +2,8 @@
 
 use super::words::Words;
 use crate::cluster::catalog::BackupId;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use proto::{ChunkId, CommitSeq, TableId};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 #[derive(Debug, Clone)]
 pub enum BackupCommand {

@@ -5,10 +5,10 @@
 use super::grouping;
 use super::words::Words;
 use crate::sql::session::settings::list_value;
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use engine::semantics::VARIADIC;
-use engine::syntax::print_token;
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+use syntax::print_token;
 
 /// Before the text of an expression, and of the predicate, among the names behind `ON CONFLICT`.
 pub const CONFLICT_EXPRESSION: &str = "\0expression ";

@@ -1,8 +1,8 @@
 //! COMMENT ON what sqlparser does not read: functions with the types of their arguments, and parts of a table.
 
 use super::words::Words;
-use datafusion::sql::sqlparser::ast::FunctionDesc;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::ast::FunctionDesc;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 #[derive(Debug, Clone)]
 pub enum Commented {

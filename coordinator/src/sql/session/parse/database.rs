@@ -2,8 +2,8 @@
 
 use super::Command;
 use super::words::Words;
-use datafusion::sql::sqlparser::ast::{CreateExtension, Ident, Owner, Statement};
-use datafusion::sql::sqlparser::tokenizer::Token;
+use sqlparser::ast::{CreateExtension, Ident, Owner, Statement};
+use sqlparser::tokenizer::Token;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseOption {

@@ -1,7 +1,7 @@
 //! CREATE DOMAIN, which sqlparser reads in part: a domain is declared as a column is, and is read as one.
 
 use super::words::Words;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// `CREATE TABLE d ("value" <type> <constraints>)`; `None`: it makes something else.
 pub(super) fn as_table(significant: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {

@@ -2,8 +2,8 @@
 //! `write::element` knows.
 
 use super::spelling::keyword_of;
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::ops::Range;
 
 /// A function that only this makes: the value, and the subscript of the element that gets it.

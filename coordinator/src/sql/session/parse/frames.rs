@@ -2,11 +2,11 @@
 //! without EXCLUDE. `EXCLUDE NO OTHERS` says nothing; the others go behind the window's name, where `engine::bind` finds them.
 
 use super::fold;
-use datafusion::sql::sqlparser::ast::Ident;
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 use engine::semantics::Exclusion;
-use engine::syntax::print_token;
+use sqlparser::ast::Ident;
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
+use syntax::print_token;
 
 pub(super) fn read_frames(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let concerned = [Keyword::EXCLUDE, Keyword::PRECEDING, Keyword::FOLLOWING];
@@ -104,7 +104,7 @@ pub fn shown_frames(sql: &str) -> String {
     if !Exclusion::ALL.iter().any(|exclusion| sql.contains(&exclusion.named(""))) {
         return sql.to_owned();
     }
-    let Ok(tokens) = engine::syntax::bare_tokens(sql) else { return sql.to_owned() };
+    let Ok(tokens) = syntax::bare_tokens(sql) else { return sql.to_owned() };
     let (mut shown, mut open) = (String::new(), Vec::new());
     let mut tokens = tokens.into_iter().peekable();
     while let Some(token) = tokens.next() {

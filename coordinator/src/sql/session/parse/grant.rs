@@ -3,8 +3,8 @@
 use super::Command;
 use super::spelling::RelationName;
 use super::words::Words;
-use datafusion::sql::sqlparser::ast::{FunctionDesc, Statement};
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::ast::{FunctionDesc, Statement};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 #[derive(Debug, Clone)]
 pub struct Granting {
@@ -121,7 +121,7 @@ fn routines(words: &mut Words<'_>, to: &str) -> Option<Vec<FunctionDesc>> {
     }
     let head = ["DROP", "FUNCTION"].map(|word| TokenWithSpan::wrap(Token::make_keyword(word)));
     let tokens = head.into_iter().chain(words.tokens[start..words.next].iter().map(|token| (*token).clone()));
-    match engine::syntax::parser_of(tokens.collect()).parse_statements().ok()?.pop()? {
+    match syntax::parser_of(tokens.collect()).parse_statements().ok()?.pop()? {
         Statement::DropFunction(drop) => Some(drop.func_desc),
         _ => None,
     }

@@ -1,7 +1,7 @@
 //! `GROUP BY` with sets in sets, or with `DISTINCT`, which sqlparser does not read: all its sets are listed one by one.
 
 use super::words::Words;
-use datafusion::sql::sqlparser::tokenizer::Token;
+use sqlparser::tokenizer::Token;
 
 /// PostgreSQL's limit, too.
 const SETS_MAX: usize = 4096;

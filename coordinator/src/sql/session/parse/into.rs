@@ -1,7 +1,7 @@
 //! `SELECT … INTO t FROM …` is `CREATE TABLE t AS SELECT … FROM …`.
 
-use datafusion::sql::sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
-use datafusion::sql::sqlparser::ast::{Expr, ObjectName, SelectInto, SetExpr, Statement};
+use sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
+use sqlparser::ast::{Expr, ObjectName, SelectInto, SetExpr, Statement};
 
 pub fn rewrite(statement: &mut Statement) {
     let Statement::Query(query) = statement else { return };

@@ -2,7 +2,7 @@
 
 use super::Command;
 use super::words::Words;
-use datafusion::sql::sqlparser::tokenizer::Token;
+use sqlparser::tokenizer::Token;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LikeTable {

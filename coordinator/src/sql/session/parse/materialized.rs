@@ -2,7 +2,7 @@
 
 use super::Command;
 use super::words::Words;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// The statement without these clauses, and what they say. `None`: it makes something else.
 pub(super) fn create(tokens: &[TokenWithSpan]) -> Option<(Vec<TokenWithSpan>, Vec<super::TableOption>, bool)> {

@@ -1,8 +1,8 @@
 //! MERGE as sqlparser reads it: the source is one relation, and every INSERT has VALUES.
 
 use super::frames::is_word;
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::collections::BTreeMap;
 
 /// `USING a JOIN b ON … ON …` gets parentheses around its joins; `INSERT DEFAULT VALUES` is a row whose first column says

@@ -57,17 +57,17 @@ pub use table_action::TableAction;
 use super::notifications::ChannelCommand;
 use super::shape::Sighting;
 use crate::cluster::ingest::copy::{Clauses, CopySetting};
-use datafusion::sql::sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, Owner, Statement};
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::parser::{Parser, ParserError};
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use engine::plan::{Engine, Memory};
 use engine::resources::interrupt;
-use engine::semantics::{SQL_BYTES_MAX, adapted};
 use position::{byte_offset, named_token, near, parser_error, position, quoted_literal, slice, syntax};
 use proto::{Error, Result, SqlState};
 use spelling::{RelationName, Spelled};
+use sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, Owner, Statement};
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::sync::Arc;
+use syntax::{SQL_BYTES_MAX, adapted};
 
 /// To the column that is an identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -312,8 +312,8 @@ pub fn parse_counted(engine: &Engine, sql: &str) -> Result<Vec<Parsed>> {
 }
 
 fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
-    engine::semantics::check_depth(sql)?;
-    let tokens = engine::syntax::tokens(sql).map_err(|e| syntax(e.message, position(sql, e.location)))?;
+    syntax::check_depth(sql)?;
+    let tokens = syntax::tokens(sql).map_err(|e| syntax(e.message, position(sql, e.location)))?;
     check_numbers(sql, &tokens)?;
     check_unicode_escapes(sql, &tokens)?;
     let parts = tokens.split(|token| token.token == Token::SemiColon);
@@ -411,7 +411,7 @@ fn read<T>(
     parse: impl FnOnce(&mut Parser<'_>) -> std::result::Result<T, ParserError>,
 ) -> Result<(T, Vec<RelationName>)> {
     let Spelled { tokens: spelled, only } = spelling::spelled(tokens);
-    let mut parser = engine::syntax::parser_of(merge::read_merges(frames::read_frames(adapted(spelled))));
+    let mut parser = syntax::parser_of(merge::read_merges(frames::read_frames(adapted(spelled))));
     let read = parse(&mut parser).map_err(|error| parser_error(sql, tokens, error))?;
     match parser.peek_token() {
         TokenWithSpan { token: Token::EOF, .. } => Ok((read, only)),
@@ -458,7 +458,7 @@ pub(crate) fn statement_kinds(sql: &str) -> Result<Vec<StatementKind>> {
 /// `42602 invalid name syntax`.
 pub(crate) fn qualified_name(text: &str) -> Result<(Option<String>, String)> {
     let invalid = || Error::new(SqlState::new("42602"), "invalid name syntax");
-    let mut parser = engine::syntax::parser(text).map_err(|_| invalid())?;
+    let mut parser = syntax::parser(text).map_err(|_| invalid())?;
     let name = parser.parse_object_name(false).map_err(|_| invalid())?;
     match parser.peek_token().token {
         Token::EOF => Ok(super::define::object_name(&name)),

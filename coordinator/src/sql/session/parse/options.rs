@@ -2,8 +2,8 @@
 
 use super::TableOption;
 use super::words::Words;
-use datafusion::sql::sqlparser::ast::{CreateTableOptions, Expr, SqlOption};
-use datafusion::sql::sqlparser::tokenizer::Token;
+use sqlparser::ast::{CreateTableOptions, Expr, SqlOption};
+use sqlparser::tokenizer::Token;
 
 impl TableOption {
     /// Those of a CREATE TABLE, which `with_clause` has prepared for sqlparser.

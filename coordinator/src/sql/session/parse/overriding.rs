@@ -2,9 +2,9 @@
 //! kept where Hive has further columns.
 
 use super::frames::is_word;
-use datafusion::sql::sqlparser::ast::{Ident, Insert, SetExpr, Statement};
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use proto::{Error, Result};
+use sqlparser::ast::{Ident, Insert, SetExpr, Statement};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// What becomes of values for identity columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

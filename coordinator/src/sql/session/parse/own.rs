@@ -4,8 +4,8 @@ use super::relation::{self, RelationKind};
 use super::words::Words;
 use super::{Command, Direction, IdentityChange, database, like, materialized, rights, sequence};
 use crate::sql::session::notifications::{self, ChannelCommand};
-use datafusion::sql::sqlparser::ast::{Ident, ObjectName, Reset, ResetStatement, Statement};
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::ast::{Ident, ObjectName, Reset, ResetStatement, Statement};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// CREATE and ALTER PROCEDURE have the grammar of functions.
 pub(super) fn procedure_as_function(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {

@@ -2,8 +2,8 @@
 
 use super::plpgsql::Parser;
 use super::procedure::Step;
-use datafusion::sql::sqlparser::tokenizer::Token;
 use proto::{Error, Result};
+use sqlparser::tokenizer::Token;
 
 /// An error with this code, whose message is the value of an expression.
 pub(super) fn failure(code: &str, message: String) -> Step {

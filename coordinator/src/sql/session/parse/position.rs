@@ -1,15 +1,15 @@
 //! Where things stand in a statement's text, and syntax errors that point there.
 
 use super::secret;
-use datafusion::sql::sqlparser::parser::ParserError;
-use datafusion::sql::sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use proto::{Error, SqlState};
+use sqlparser::parser::ParserError;
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
 /// Where the literal stands that a message quotes: `invalid input syntax for type integer: "x"`. `None` when there are
 /// several, and when the value came from elsewhere.
 pub(super) fn quoted_literal(text: &str, message: &str) -> Option<u32> {
     let quoted = message.split_once('"')?.1.rsplit_once('"')?.0;
-    let tokens = engine::syntax::tokens(text).ok()?;
+    let tokens = syntax::tokens(text).ok()?;
     let is_quoted = |token: &&TokenWithSpan| match &token.token {
         Token::SingleQuotedString(literal) | Token::EscapedStringLiteral(literal) => literal == quoted,
         _ => false,
@@ -26,7 +26,7 @@ pub(super) fn named_token(text: &str, message: &str) -> Option<u32> {
         None => message.split('"').nth(1).or_else(|| message.split_whitespace().nth(1))?,
     };
     let name = name.rsplit('.').next()?;
-    let tokens = engine::syntax::tokens(text).ok()?;
+    let tokens = syntax::tokens(text).ok()?;
     let is_named =
         |token: &&TokenWithSpan| matches!(&token.token, Token::Word(word) if word.value.eq_ignore_ascii_case(name));
     let found = tokens.iter().position(|token| is_named(&token))?;

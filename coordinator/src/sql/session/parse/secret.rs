@@ -1,7 +1,7 @@
 //! Passwords out of the texts of statements. What others may see of a statement, in `pg_stat_activity`, in
 //! `pg_prepared_statements`, in a log or an error, has none.
 
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::borrow::Cow;
 
 const MASK: &str = "'********'";
@@ -25,7 +25,7 @@ fn hidden(text: &str, depth: usize) -> Option<String> {
     if depth == 0 || !mentions_password(text) {
         return None;
     }
-    let tokens = engine::syntax::tokens(text).ok()?;
+    let tokens = syntax::tokens(text).ok()?;
     let tokens = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF));
     let tokens = tokens.collect::<Vec<_>>();
     let (mut shown, mut copied) = (String::with_capacity(text.len()), 0);

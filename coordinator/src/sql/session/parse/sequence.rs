@@ -2,8 +2,8 @@
 
 use super::relation::{self, RelationChange};
 use super::words::Words;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use engine::PgType;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// An option of CREATE and ALTER SEQUENCE, and of identity columns.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -156,7 +156,7 @@ pub(super) fn in_order(tokens: &[TokenWithSpan]) -> Option<(Vec<TokenWithSpan>, 
         SequenceSetting::As(_) | SequenceSetting::Restart(_) => String::new(),
     });
     let text = format!("({})", text.collect::<Vec<_>>().join(" "));
-    let ordered = engine::syntax::bare_tokens(&text).ok()?;
+    let ordered = syntax::bare_tokens(&text).ok()?;
     Some((ordered.into_iter().map(|token| TokenWithSpan::new(token, end.span)).collect(), taken))
 }
 

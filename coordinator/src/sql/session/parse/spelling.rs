@@ -3,9 +3,9 @@
 //! there.
 
 use super::{fold, overriding, sequence};
-use datafusion::sql::sqlparser::ast::Ident;
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Word};
+use sqlparser::ast::Ident;
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 
 /// A statement as the parser is to read it.
 #[derive(Default)]

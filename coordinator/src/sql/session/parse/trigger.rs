@@ -1,8 +1,8 @@
 //! `EXECUTE FUNCTION f('a', 5)` of a trigger. The arguments are constants where sqlparser reads types; each becomes the name
 //! of one.
 
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Word};
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 
 /// `None` for other statements, and for triggers whose functions have no arguments.
 pub(super) fn with_named_arguments(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {

@@ -1,8 +1,8 @@
 //! What PostgreSQL reads and sqlparser does not, and what is not served either: the error names it, and not a token.
 
 use super::words::Words;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use proto::{Error, SqlState};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// Kinds of objects that cannot be made here.
 const KINDS: &[&str] = &[

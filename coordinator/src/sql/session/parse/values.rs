@@ -2,8 +2,8 @@
 //! sees the first of them alone. Whatever is not plain makes it a statement like any other.
 
 use super::{Command, Parsed, parse_whole};
-use datafusion::sql::sqlparser::ast::{Expr, Insert, SetExpr, Statement, UnaryOperator, Value};
-use engine::semantics::SQL_BYTES_MAX;
+use sqlparser::ast::{Expr, Insert, SetExpr, Statement, UnaryOperator, Value};
+use syntax::SQL_BYTES_MAX;
 
 /// Shorter statements gain little.
 const TEXT_BYTES_MIN: usize = 2 << 10;

@@ -1,8 +1,8 @@
 //! A cursor over the significant tokens of a statement.
 
 use super::fold;
-use datafusion::sql::sqlparser::ast::Ident;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::ast::Ident;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 pub(super) struct Words<'a> {
     pub tokens: &'a [&'a TokenWithSpan],

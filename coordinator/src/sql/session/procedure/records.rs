@@ -4,14 +4,14 @@
 use crate::sql::session::define::object_name;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::{parsed_expr, parsed_query, quoted};
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, Result};
+use sqlparser::ast::{
     AccessExpr, BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName,
     Query, Select, SelectItem, SelectItemQualifiedWildcardKind, SetExpr, Subscript, TableFactor, VisitorMut,
 };
-use engine::ast::{Tree, visit_mut};
-use engine::syntax::print;
-use proto::{Error, Result};
 use std::ops::ControlFlow;
+use syntax::print;
+use syntax::walk::{Tree, visit_mut};
 
 /// Those of a trigger, the one array that is counted from 0.
 pub const ARGUMENTS: &str = "tg_argv";

@@ -14,14 +14,14 @@ use crate::sql::session::parse::{Command, Parsed, fold, parse_counted};
 use crate::sql::timescale::Known;
 use arrow::array::{ArrayRef, RecordBatch};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{Expr, Statement, TableFactor, Value, Visitor, VisitorMut};
 use engine::PgType;
-use engine::ast::{visit, visit_mut};
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Expr, Statement, TableFactor, Value, Visitor, VisitorMut};
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
+use syntax::walk::{visit, visit_mut};
 
 #[derive(Clone)]
 pub struct Variable {
@@ -110,7 +110,7 @@ pub async fn run_query(session: &mut Session, scope: &mut Scope, query: &Query) 
         _ => return Err(Error::new(SqlState::new("22004"), "query string argument of EXECUTE is null")),
     };
     // A table that an older release wrote may hold text with NUL, which marks names that bypass privileges.
-    engine::types::utf8(sql.as_bytes())?;
+    types::utf8(sql.as_bytes())?;
     let mut params = Vec::new();
     for value in using {
         let answer = run_sql(session, scope, &format!("SELECT {value}")).await?;

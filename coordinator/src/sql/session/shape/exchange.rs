@@ -3,14 +3,15 @@
 //! and VALUES the parameter has the type of the column it goes to.
 
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
+use engine::PgType;
+use engine::functions::scalar_value::parse_scalar;
+use sqlparser::ast::{
     BinaryOperator, Expr, Insert, Select, SetExpr, Statement, UnaryOperator, Value, ValueWithSpan, VisitorMut,
 };
-use datafusion::sql::sqlparser::tokenizer::Location;
-use engine::PgType;
-use engine::ast;
-use engine::types::{TimeContext, parse_scalar};
+use sqlparser::tokenizer::Location;
 use std::ops::ControlFlow;
+use syntax::walk;
+use types::TimeContext;
 
 /// More rows of VALUES rarely come in the same number again.
 const ROWS_MAX: usize = 4;
@@ -54,7 +55,7 @@ pub(super) fn exchange(statement: &mut Statement, constants: &[Constant]) -> Vec
         Statement::Delete(delete) => delete.selection.iter_mut().for_each(|condition| exchange.condition(condition)),
         Statement::Insert(insert) => exchange.rows(insert),
         Statement::Query(_) => {
-            let _: ControlFlow<()> = ast::visit_mut(statement, &mut exchange);
+            let _: ControlFlow<()> = walk::visit_mut(statement, &mut exchange);
         }
         _ => {}
     }

@@ -15,17 +15,17 @@ use super::write::{self, WritePlan};
 use crate::cluster::catalog::CatalogState;
 use crate::service::OutputColumn;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::Statement;
-use datafusion::sql::sqlparser::tokenizer::Token;
 use engine::PgType;
-use engine::types::TimeContext;
 use exchange::{Constant, Exchanged, exchange};
 use lru::LruCache;
 use parking_lot::Mutex;
 use proto::{Error, Result};
+use sqlparser::ast::Statement;
+use sqlparser::tokenizer::Token;
 use std::fmt::{self, Write};
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Weak};
+use types::TimeContext;
 
 /// Shapes that are remembered.
 const SHAPES_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
@@ -113,7 +113,7 @@ pub(super) fn sight(session: &Session, sql: &str) -> Option<Sighting> {
     if sql.len() > TEXT_BYTES_MAX || !may_have_plan(sql) {
         return None;
     }
-    let tokens = engine::syntax::tokens(sql).ok()?;
+    let tokens = syntax::tokens(sql).ok()?;
     let user = session.current_user();
     let path = session.search_path().join(",");
     let mut key = format!("{}\0{user}\0{path}\0{}\0", session.database, session.variables.raw("TimeZone"));

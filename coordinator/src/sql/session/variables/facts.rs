@@ -2,9 +2,9 @@
 
 use super::{IDEMPOTENCY_KEY, Variables};
 use crate::service::TcpSettings;
-use engine::types::{Styles, TimeContext, TimeZone};
 use proto::Result;
 use std::time::Duration;
+use types::{Styles, TimeContext, TimeZone};
 
 #[derive(Debug, Clone)]
 pub(super) struct Facts {

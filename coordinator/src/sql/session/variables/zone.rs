@@ -4,8 +4,8 @@
 //! `-8` is `<-08>+08`.
 
 use super::check::invalid;
-use engine::types::{TimeZone, parse_interval};
 use proto::{Error, Result};
+use types::{TimeZone, parse_interval};
 
 const NAME: &str = "TimeZone";
 /// Offsets are smaller.

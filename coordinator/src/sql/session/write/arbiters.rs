@@ -3,13 +3,13 @@
 use super::assign::parsed_expr;
 use crate::sql::session::define::object_name;
 use crate::sql::session::parse::{CONFLICT_EXPRESSION, CONFLICT_PREDICATE, fold};
-use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, ConflictTarget, DataType, Expr, Ident, ObjectName, UnaryOperator, Value, VisitorMut,
-};
-use engine::ast::visit_mut;
 use engine::{IndexItem, KeyDef, KeyKind, PgType, TableDef};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
+    BinaryOperator, ConflictTarget, DataType, Expr, Ident, ObjectName, UnaryOperator, Value, VisitorMut,
+};
 use std::ops::ControlFlow;
+use syntax::walk::visit_mut;
 
 /// # Errors
 /// `42P10`, or `42704` for a constraint that is not there.

@@ -10,12 +10,12 @@ use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{Expr, Query, Statement, Value as Literal};
-use datafusion::sql::sqlparser::parser::ParserError;
-use engine::types::{ColumnBuilder, TimeContext, limited_column, numeric};
 use engine::{ColumnDef, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{Expr, Query, Statement, Value as Literal};
+use sqlparser::parser::ParserError;
 use std::sync::Arc;
+use types::{ColumnBuilder, TimeContext, limited_column, numeric};
 
 /// # Errors
 /// `42703` for a column the table does not have, `42701` for one named twice.
@@ -130,7 +130,7 @@ pub fn stored_type(ty: &PgType) -> String {
 }
 
 pub fn parsed_query(sql: &str) -> Result<Query> {
-    let mut statements = engine::syntax::statements(sql).map_err(|error| unreadable(sql, &error))?;
+    let mut statements = syntax::statements(sql).map_err(|error| unreadable(sql, &error))?;
     match statements.pop() {
         Some(Statement::Query(query)) => Ok(*query),
         _ => Err(Error::internal("a SELECT reads back as a query")),
@@ -138,7 +138,7 @@ pub fn parsed_query(sql: &str) -> Result<Query> {
 }
 
 pub fn parsed_expr(sql: &str) -> Result<Expr> {
-    let parser = engine::syntax::parser(sql);
+    let parser = syntax::parser(sql);
     parser.and_then(|mut parser| parser.parse_expr()).map_err(|error| unreadable(sql, &error))
 }
 
@@ -245,7 +245,7 @@ fn fitted_column(column: &ColumnDef, array: &ArrayRef, context: TimeContext) -> 
                 && wanted.is_nested() =>
         {
             if lists.iter().flatten().any(|list| !list.is_empty()) {
-                return Err(engine::types::other_dimensions(dimensions(lists.data_type()), dimensions(&wanted)));
+                return Err(types::other_dimensions(dimensions(lists.data_type()), dimensions(&wanted)));
             }
             let mut builder = ColumnBuilder::new(&column.ty, context, array.len());
             for list in lists.iter() {

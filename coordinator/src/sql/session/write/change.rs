@@ -22,14 +22,14 @@ use crate::sql::session::relations::Own;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
-    Delete, Expr, FromTable, Ident, SelectItem, SetExpr, Statement, TableWithJoins, Update, UpdateTableFromKind, With,
-};
 use engine::plan::{PlanNode, Title};
 use engine::security::PolicyCommand;
 use engine::{ColumnDef, ColumnSource, PgType};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{
+    Delete, Expr, FromTable, Ident, SelectItem, SetExpr, Statement, TableWithJoins, Update, UpdateTableFromKind, With,
+};
 
 /// Columns of an address, in front of all others.
 const ADDRESS: usize = 3;

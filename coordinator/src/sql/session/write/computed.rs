@@ -12,16 +12,16 @@ use crate::sql::session::front::Shared;
 use crate::sql::session::query;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
-use datafusion::sql::sqlparser::ast::{Expr, Ident, SelectItem, SetExpr, Statement};
 use engine::functions::sequences::Sequences;
 use engine::plan::target::INCOMING;
 use engine::plan::{Prepared, QueryContext, Relation, Relations};
-use engine::types::TimeContext;
 use engine::{ColumnDef, ColumnSource, PgType, TableDef, TriggerDef};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Expr, Ident, SelectItem, SetExpr, Statement};
 use std::sync::Arc;
+use types::TimeContext;
 
 /// Expressions over rows that are not stored yet.
 pub(in crate::sql::session) struct RowExpressions {

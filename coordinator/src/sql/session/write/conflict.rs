@@ -24,15 +24,13 @@ use arrow::compute::{filter_record_batch, take_record_batch};
 use arrow::datatypes::{FieldRef, Int64Type, Schema};
 use arrow::row::{OwnedRow, RowConverter, SortField};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
-    Expr, Ident, OnConflict, OnConflictAction, Query, SelectItem, SetExpr, Statement, With,
-};
 use engine::plan::target::{INCOMING, Narrowing};
 use engine::plan::{PlanNode, Relation, Value};
 use engine::security::PolicyCommand;
 use engine::{ColumnSource, KeyDef, PgType, TableDef};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{Expr, Ident, OnConflict, OnConflictAction, Query, SelectItem, SetExpr, Statement, With};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 

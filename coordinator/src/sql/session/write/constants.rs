@@ -12,15 +12,16 @@ use crate::sql::session::define::column_type;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
+use engine::functions::scalar_value::append_scalar;
+use engine::semantics::assigned;
+use engine::{ColumnDef, PgType, TableDef};
+use proto::{Error, Result};
+use sqlparser::ast::{
     CastKind, DataType, Expr, Function, FunctionArguments, Insert, ObjectNamePart, Query, SetExpr, UnaryOperator,
     Value as Literal,
 };
-use engine::semantics::assigned;
-use engine::types::numeric::Numeric;
-use engine::types::{ColumnBuilder, DecimalLimits, TimeContext, parse_decimal, parse_float4, parse_float8};
-use engine::{ColumnDef, PgType, TableDef};
-use proto::{Error, Result};
+use types::numeric::Numeric;
+use types::{ColumnBuilder, DecimalLimits, TimeContext, parse_decimal, parse_float4, parse_float8};
 
 /// How the rows of one statement become rows of its table.
 pub struct Constants {
@@ -395,19 +396,19 @@ fn append(
             return Ok(true);
         }
         Cell::Text(text) => builder.append_text(text.as_bytes())?,
-        Cell::Value(value) => builder.append_scalar(value)?,
+        Cell::Value(value) => append_scalar(builder, value)?,
         Cell::Now if *ty.unlimited() == PgType::Timestamp => {
             let local = context.zone.to_local(context.now_us).ok_or_else(|| Error::internal("now is out of range"))?;
-            builder.append_scalar(&ScalarValue::TimestampMicrosecond(Some(local), None))?;
+            append_scalar(builder, &ScalarValue::TimestampMicrosecond(Some(local), None))?;
         }
         Cell::Now => {
-            builder.append_scalar(&ScalarValue::TimestampMicrosecond(Some(context.now_us), Some("UTC".into())))?;
+            append_scalar(builder, &ScalarValue::TimestampMicrosecond(Some(context.now_us), Some("UTC".into())))?;
         }
         Cell::Param(number) => {
             let value = params.get(*number).ok_or_else(|| Error::internal("a parameter without a value"))?;
             match value.data_type() == ty.arrow() {
-                true => builder.append_scalar(value)?,
-                false => builder.append_scalar(&assigned(value, ty, context)?)?,
+                true => append_scalar(builder, value)?,
+                false => append_scalar(builder, &assigned(value, ty, context)?)?,
             }
             return Ok(value.is_null());
         }

@@ -21,13 +21,13 @@ use arrow::compute::{cast, concat_batches, filter, filter_record_batch, or};
 use arrow::datatypes::{Field, Schema};
 use arrow::error::ArrowError;
 use arrow::row::{OwnedRow, RowConverter, SortField};
-use datafusion::sql::sqlparser::ast::Statement;
 use engine::plan::Relation;
 use engine::plan::target::INCOMING;
 use engine::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
+use sqlparser::ast::Statement;
 use std::collections::HashSet;
 use std::sync::Arc;
 

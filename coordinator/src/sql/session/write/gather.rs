@@ -20,10 +20,10 @@ use crate::sql::session::dispatch::Plan;
 use crate::sql::session::parse::Command;
 use datafusion::scalar::ScalarValue;
 use engine::TableDef;
-use engine::types::TimeContext;
 use proto::Result;
 use std::any::Any;
 use std::sync::Arc;
+use types::TimeContext;
 
 /// About a batch of a query's rows. The answers held back for them take 200 KB.
 const ROWS_COUNT_MAX: usize = 8192;

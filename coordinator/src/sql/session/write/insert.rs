@@ -20,15 +20,15 @@ use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
 use arrow::array::RecordBatch;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
-    Expr, Insert, OnInsert, Parens, Query, SelectItem, SetExpr, Statement, TableFactor, TableObject, With,
-};
 use engine::plan::{PlanNode, Title};
 use engine::security::PolicyCommand;
 use engine::semantics::returns_rows;
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
+    Expr, Insert, OnInsert, Parens, Query, SelectItem, SetExpr, Statement, TableFactor, TableObject, With,
+};
 use std::sync::Arc;
 
 pub struct InsertPlan {

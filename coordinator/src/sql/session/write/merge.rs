@@ -24,16 +24,16 @@ use arrow::array::{Array, AsArray, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use arrow::datatypes::Int32Type;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
-    Expr, Ident, JoinConstraint, JoinOperator, Merge, MergeAction, MergeClause, MergeClauseKind, MergeInsertExpr,
-    MergeInsertKind, MergeUpdateKind, Query, SelectItem, SetExpr, Statement, TableWithJoins, VisitorMut, With,
-};
-use engine::ast;
 use engine::plan::{PlanNode, Title};
 use engine::{ColumnDef, PgType};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{
+    Expr, Ident, JoinConstraint, JoinOperator, Merge, MergeAction, MergeClause, MergeClauseKind, MergeInsertExpr,
+    MergeInsertKind, MergeUpdateKind, Query, SelectItem, SetExpr, Statement, TableWithJoins, VisitorMut, With,
+};
 use std::ops::ControlFlow;
+use syntax::walk;
 
 /// Columns of an address and the clause's number, in front of all others.
 const HEAD: usize = 4;
@@ -117,7 +117,7 @@ pub(super) async fn prepare(
         for clause in clauses.iter_mut().filter(|clause| !clause.is_matched) {
             let values = clause.assigned.iter_mut().map(|assigned| &mut assigned.value);
             for expr in values.chain(&mut clause.predicate) {
-                match ast::visit_mut(expr, &mut names) {
+                match walk::visit_mut(expr, &mut names) {
                     ControlFlow::Continue(()) => {}
                     ControlFlow::Break(error) => return Err(error),
                 }

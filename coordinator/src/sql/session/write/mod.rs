@@ -73,9 +73,6 @@ use arrow::compute::concat_batches;
 use arrow::datatypes::SchemaRef;
 use change::ChangePlan;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
-    Delete, FromTable, Insert, Merge, Query, SetExpr, Statement, TableFactor, TableObject, TableWithJoins, Update, With,
-};
 use engine::plan::{ExplainOptions, Explained, Memory};
 use engine::{PgType, TableDef};
 use futures::StreamExt;
@@ -84,6 +81,9 @@ use merge::MergePlan;
 use proto::{Error, Result, SqlState};
 use renewal::renew;
 use returning::Returning;
+use sqlparser::ast::{
+    Delete, FromTable, Insert, Merge, Query, SetExpr, Statement, TableFactor, TableObject, TableWithJoins, Update, With,
+};
 use std::borrow::Cow;
 
 /// A statement that writes, and the WITH in front of it.

@@ -8,10 +8,10 @@ use super::target::Target;
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::Expr;
-use engine::types::TimeContext;
 use engine::{ColumnDef, PgType, TableDef};
 use proto::{Error, Result};
+use sqlparser::ast::Expr;
+use types::TimeContext;
 
 /// Where each column of the table gets its new value from.
 pub struct NewRow {

@@ -6,9 +6,9 @@ use crate::cluster::txn::locks::Mode;
 use crate::sql::session::parse::{Command, Parsed};
 use crate::sql::session::relations::find;
 use crate::sql::session::{Session, query};
-use datafusion::sql::sqlparser::ast::Statement;
 use engine::TableDef;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::Statement;
 use std::sync::Arc;
 
 /// Each time somebody else has changed the table, or put another in its place.

@@ -14,14 +14,14 @@ use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{Expr, ObjectName, Query, SelectItem, SetExpr, Statement, Visitor, With};
-use engine::ast;
 use engine::plan::Relation;
 use engine::plan::target::{CHANGED, changed_column};
 use engine::{PgType, TableDef};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Expr, ObjectName, Query, SelectItem, SetExpr, Statement, Visitor, With};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::walk;
 
 /// A column of a relation in FROM or USING.
 #[derive(Debug, Clone)]
@@ -68,7 +68,7 @@ impl Returning {
                 true => ControlFlow::Break(()),
                 false => ControlFlow::Continue(()),
             };
-        if ast::visit_relations(&statement, is_named).is_break() {
+        if walk::visit_relations(&statement, is_named).is_break() {
             statement.with = with.cloned();
             // It runs once more here.
             if parts.clone().any(|part| calls_volatile(&*part.query)) {
@@ -128,7 +128,7 @@ fn changed(table: &Arc<TableDef>, schema: &SchemaRef, batches: Vec<RecordBatch>)
 }
 
 fn check_items(items: &[SelectItem]) -> Result<()> {
-    match ast::visit(items, &mut Items { query_depth: 0 }) {
+    match walk::visit(items, &mut Items { query_depth: 0 }) {
         ControlFlow::Break(error) => Err(error),
         ControlFlow::Continue(()) => Ok(()),
     }

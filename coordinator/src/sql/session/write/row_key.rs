@@ -6,8 +6,8 @@ use crate::sql::session::Session;
 use crate::sql::session::block::Isolation;
 use crate::sql::session::parse::fold;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Value};
 use proto::{Result, TableId};
+use sqlparser::ast::{BinaryOperator, Expr, Value};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// Equal values that are written differently have different queues, which costs time only.

@@ -7,12 +7,10 @@ use super::new_row::cast_to;
 use super::target::Target;
 use crate::sql::session::define::object_name;
 use crate::sql::session::expression::calls_volatile;
-use datafusion::sql::sqlparser::ast::{
-    Assignment, AssignmentTarget, Distinct, Expr, ObjectName, Query, Select, SetExpr, TableFactor,
-};
-use engine::syntax::print;
 use engine::{ColumnDef, PgType, TableDef};
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Assignment, AssignmentTarget, Distinct, Expr, ObjectName, Query, Select, SetExpr, TableFactor};
+use syntax::print;
 
 /// One column and its new value.
 pub struct Assigned {

@@ -7,18 +7,19 @@ use crate::sql::session::parse::fold;
 use crate::sql::session::policies::Policies;
 use crate::sql::session::relations::{Own, bound_relation, find, is_unchecked};
 use crate::sql::session::{Session, System};
-use datafusion::sql::sqlparser::ast::{
-    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Query, Select, SelectItem,
-    SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TableWithJoins, Visitor,
-};
-use engine::ast::{self, Tree, visit_relations};
 use engine::plan::Relation;
 use engine::plan::target::{ADDRESS, Narrowing, TARGET};
 use engine::security::{PolicyCommand, Restricted};
 use engine::{ColumnDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
+use sqlparser::ast::{
+    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, Query, Select, SelectItem,
+    SelectItemQualifiedWildcardKind, SetExpr, TableFactor, TableWithJoins, Visitor,
+};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::walk;
+use syntax::walk::{Tree, visit_relations};
 
 /// What is done to a table's rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -199,7 +200,7 @@ impl Target {
     /// The statement reads the columns that this part of it names. A name that may be another relation's counts.
     pub fn note_read_by(&mut self, part: &(impl Tree + ?Sized)) {
         let mut names = Names { target: self, read: Vec::new() };
-        let _ = ast::visit(part, &mut names);
+        let _ = walk::visit(part, &mut names);
         let Names { read, .. } = names;
         if !read.is_empty() {
             self.note_read(read);

@@ -9,15 +9,15 @@ use crate::sql::session::Session;
 use crate::sql::session::define::object_name;
 use crate::sql::session::parse::{Command, Parsed, fold};
 use crate::sql::session::relations::{bound_in, bound_relation};
-use datafusion::sql::sqlparser::ast::{
+use proto::{Error, Result, SqlState, TableId};
+use sqlparser::ast::{
     Assignment, AssignmentTarget, BinaryOperator, Expr, FromTable, GroupByExpr, Ident, ObjectName, ObjectNamePart,
     OnConflict, OnConflictAction, OnInsert, Query, Select, SelectItem, SetExpr, Statement, TableAliasWithoutColumns,
     TableFactor, TableObject, TableWithJoins, VisitorMut,
 };
-use engine::ast::visit_mut;
-use proto::{Error, Result, SqlState, TableId};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::walk::visit_mut;
 
 /// Views over views.
 const DEPTH_MAX: usize = 16;
@@ -256,7 +256,7 @@ impl<'a> Shown<'a> {
     }
 
     /// An expression of the statement, over the table.
-    fn over_table<T: engine::ast::Tree>(&self, tree: &mut T) -> Result<()> {
+    fn over_table<T: syntax::walk::Tree>(&self, tree: &mut T) -> Result<()> {
         if self.is_whole {
             return Ok(());
         }

@@ -14,16 +14,14 @@ use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use arrow::datatypes::Schema;
 use datafusion::scalar::ScalarValue;
-use datafusion::sql::sqlparser::ast::{
-    Cte, Expr, OnConflictAction, OnInsert, Query, SetExpr, Statement, Value, Visitor, With,
-};
-use engine::ast::{visit, visit_expressions, visit_relations};
 use engine::plan::{Memory, Relation};
 use engine::{ColumnDef, ColumnSource, PgType};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
+use sqlparser::ast::{Cte, Expr, OnConflictAction, OnInsert, Query, SetExpr, Statement, Value, Visitor, With};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use syntax::walk::{visit, visit_expressions, visit_relations};
 
 /// What the parts of a running statement know of each other.
 #[derive(Default)]
@@ -137,12 +135,12 @@ fn split(statement: &Statement) -> Result<(Vec<Part>, Statement)> {
 /// `WITH name AS (…) SELECT * FROM name`.
 fn selected(table: &Cte, name: &str, recursive: bool) -> Result<Statement> {
     let mut query = parsed_query(&format!("SELECT * FROM {}", quoted(name)))?;
-    let with_token = datafusion::sql::sqlparser::ast::helpers::attached_token::AttachedToken::empty();
+    let with_token = sqlparser::ast::helpers::attached_token::AttachedToken::empty();
     query.with = Some(With { with_token, recursive, cte_tables: vec![table.clone()] });
     Ok(Statement::Query(Box::new(query)))
 }
 
-fn names(tree: &impl engine::ast::Tree, name: &str) -> bool {
+fn names(tree: &impl syntax::walk::Tree, name: &str) -> bool {
     let found = visit_relations(tree, |relation| match object_name(relation) {
         (None, found) if found == name => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),

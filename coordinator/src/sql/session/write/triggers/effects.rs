@@ -11,13 +11,13 @@ use crate::sql::session::parse::fold;
 use crate::sql::session::parse::procedure::{Block, Step};
 use crate::sql::session::procedure::{Record, code_of, spell_out};
 use arrow::array::{Array, AsArray, RecordBatch};
-use datafusion::sql::sqlparser::ast::{Expr, Value, VisitorMut};
 use engine::TableDef;
-use engine::ast::visit_mut;
-use engine::syntax::print;
 use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Expr, Value, VisitorMut};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use syntax::print;
+use syntax::walk::visit_mut;
 
 /// Of an expression that many steps have gone into.
 const TEXT_BYTES_MAX: usize = 64 << 10;

@@ -1,5 +1,6 @@
 //! SQL text to sqlparser's trees, and back: `reader` reads text in our `dialect`, and `printer` writes a tree as text that
-//! reads back as the same tree.
+//! reads back as the same tree. Before parsing, `depth` refuses statements that are too deep, and `adapt` rewrites tokens that
+//! sqlparser does not know. `error` puts its errors in PostgreSQL's words, and [`walk`] visits its trees.
 //!
 //! It gives nothing a meaning: names and types are the planner's.
 //!
@@ -7,9 +8,16 @@
 //! - All text is read here, so that it means the same wherever it is read.
 //! - A tree that will be read again is printed by [`print()`]. sqlparser's own `Display` loses quotes.
 
+mod adapt;
+mod depth;
 mod dialect;
+mod error;
 mod printer;
 mod reader;
+pub mod walk;
 
+pub use adapt::adapted;
+pub use depth::{DEPTH_MAX, SQL_BYTES_MAX, check_depth};
+pub use error::{parser_error, syntax_error};
 pub use printer::{literal, print, print_token};
 pub use reader::{bare_tokens, parser, parser_of, statements, tokens};

@@ -2,11 +2,11 @@
 //! values in both directions.
 //!
 //! Out: `ColumnText` and `ColumnBinary` (`text`, `binary`), over a column that `values` has brought into one of few
-//! layouts. In: `ColumnBuilder` (`builder`), or `parse_scalar` for a single value. Below them, one file per family of
+//! layouts. In: `ColumnBuilder` (`builder`). Below them, one file per family of
 //! types: `plain`, `float`, `decimal` and `numeric`, `datetime` (with `calendar` and `zone`), `interval`, `limits` (of the
 //! precision of times), `json` (with `json_access`, `json_edit` and `json_value`) and `jsonb`, `money`, `network`, `array_text`.
 //!
-//! It knows no expressions and no catalog: names behind `regclass` and the like are resolved elsewhere.
+//! It knows no expressions, no DataFusion and no catalog: names behind `regclass` and the like are resolved elsewhere.
 //!
 //! Invariants
 //! - What is written is what PostgreSQL 15 writes, and reading it gives the value back.
@@ -34,14 +34,13 @@ pub mod numeric;
 mod pg_type;
 mod plain;
 mod record;
-mod scalar;
 mod text;
 mod values;
 mod zone;
 
 pub use array_text::{DIMENSIONS_MAX, dimensions_of, other_dimensions, split_array};
 pub use binary::{ColumnBinary, write_binary};
-pub use builder::ColumnBuilder;
+pub use builder::{ColumnBuilder, Datum};
 pub use datetime::{DateOrder, DateStyle, IntervalStyle, Styles, TimeContext, TimeWithZone};
 pub use decimal::{DecimalLimits, parse_decimal, write_decimal};
 pub use enumeration::Enumeration;
@@ -61,7 +60,6 @@ pub use network::Network;
 pub use pg_type::{PG_TYPE, PgType};
 pub use plain::{parse_bool, parse_bytea, parse_uuid, utf8, uuid_text, write_bytea};
 pub use record::{record_fields, set_record_fields, write_record_binary};
-pub use scalar::{parse_scalar, scalar_from_binary};
 pub use text::{ColumnText, Formatter};
 pub use zone::{NamedZone, Period, TimeZone, ZoneFiles};
 

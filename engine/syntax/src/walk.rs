@@ -1,7 +1,7 @@
 //! Walks over syntax trees. sqlparser's code for a walk is generic: for every type of visitor the compiler makes it anew, a
 //! megabyte each time. Here it is made once, for a visitor that hands every step on to another one.
 
-use datafusion::sql::sqlparser::ast::{
+use sqlparser::ast::{
     Distinct, Expr, FunctionArg, FunctionArguments, GroupByExpr, Ident, NamedWindowDefinition, ObjectName, OrderBy,
     Query, Select, SelectItem, SetExpr, Statement, TableAlias, TableFactor, TableWithJoins, ValueWithSpan, Visit,
     VisitMut, Visitor, VisitorMut,

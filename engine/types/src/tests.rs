@@ -66,8 +66,8 @@ fn postgres_agrees() {
 /// Values of every family, written as text and read again.
 mod round_trip {
     use super::*;
-    use crate::types::calendar::{DATE_MAX, DATE_MIN, TIMESTAMP_MIN, US_PER_DAY};
-    use crate::types::numeric::to_free;
+    use crate::calendar::{DATE_MAX, DATE_MIN, TIMESTAMP_MIN, US_PER_DAY};
+    use crate::numeric::to_free;
     use arrow::array::{
         ArrayRef, BinaryArray, BooleanArray, Date32Array, Decimal128Array, Float32Array, Float64Array, Int64Array,
         IntervalMonthDayNanoArray, StringArray, Time64MicrosecondArray, TimestampMicrosecondArray,
@@ -116,7 +116,7 @@ mod round_trip {
         /// The fast path agrees with the standard library.
         #[test]
         fn short_decimals(text in "-?[0-9]{1,9}(\\.[0-9]{0,8})?") {
-            prop_assert_eq!(crate::types::parse_float8(&text).unwrap().to_bits(), text.parse::<f64>().unwrap().to_bits());
+            prop_assert_eq!(crate::parse_float8(&text).unwrap().to_bits(), text.parse::<f64>().unwrap().to_bits());
         }
 
         #[test]

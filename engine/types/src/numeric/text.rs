@@ -1,8 +1,8 @@
 //! The text and binary forms of a `numeric`, and the way to floats and back.
 
 use super::{Decimal, Integer, Numeric, SCALE_MAX, WHOLE_DIGITS_MAX, out_of_range};
-use crate::types::float::{parse_float4, parse_float8};
-use crate::types::plain::trim;
+use crate::float::{parse_float4, parse_float8};
+use crate::plain::trim;
 use proto::{Error, Result, SqlState};
 
 const POSITIVE: u16 = 0;

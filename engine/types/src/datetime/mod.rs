@@ -15,8 +15,6 @@ mod write;
 
 use super::text::Formatter;
 use super::zone::TimeZone;
-use crate::Settings;
-use proto::Result;
 
 pub(super) use digits::displacement;
 pub(super) use fields::Fault;
@@ -37,13 +35,6 @@ pub struct TimeContext {
 
 impl TimeContext {
     pub const UTC: TimeContext = TimeContext { zone: TimeZone::UTC, styles: Styles::ISO, now_us: 0 };
-
-    /// # Errors
-    /// 22023 when the session's zone is not known.
-    pub fn of_session(settings: &Settings) -> Result<TimeContext> {
-        let zone = TimeZone::of_session(&settings.time_zone)?;
-        Ok(TimeContext { zone, styles: settings.styles, now_us: settings.now_us })
-    }
 
     /// How the same session writes.
     pub fn formatter(&self) -> Formatter {

@@ -4,9 +4,9 @@
 //! quote stands before it. And it writes `- -1` as `--1`, which begins a comment. Text whose quotes are all doubled passes
 //! through it unchanged, so the tree is prepared that way first.
 
-use crate::ast::{Tree, visit_mut};
-use datafusion::sql::sqlparser::ast::{CastKind, Expr, Ident, UnaryOperator, Value, ValueWithSpan, VisitorMut};
-use datafusion::sql::sqlparser::tokenizer::Token;
+use crate::walk::{Tree, visit_mut};
+use sqlparser::ast::{CastKind, Expr, Ident, UnaryOperator, Value, ValueWithSpan, VisitorMut};
+use sqlparser::tokenizer::Token;
 use std::fmt::Display;
 use std::mem;
 use std::ops::ControlFlow;
@@ -86,7 +86,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn parsed(sql: &str) -> Expr {
-        crate::syntax::parser(sql).unwrap().parse_expr().unwrap()
+        crate::parser(sql).unwrap().parse_expr().unwrap()
     }
 
     proptest! {

@@ -1,10 +1,10 @@
 //! Text to tokens, and tokens to a parser.
 
 use super::dialect::Postgres;
-use datafusion::sql::sqlparser::ast::Statement;
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::parser::{Parser, ParserError};
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, TokenizerError};
+use sqlparser::ast::Statement;
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, TokenizerError};
 
 /// Nested parentheses, sub-queries and operators that the parser follows before it gives up.
 const RECURSION_MAX: usize = 128;

@@ -27,7 +27,9 @@ use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
 mod from_binary;
-mod from_scalar;
+mod from_datum;
+
+pub use from_datum::Datum;
 
 pub struct ColumnBuilder {
     ty: PgType,

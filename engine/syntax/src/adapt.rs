@@ -1,7 +1,7 @@
 //! Pieces of PostgreSQL's syntax that sqlparser does not know, written so that it does: `trim(trailing FROM x)`,
 //! `substring(x SIMILAR p ESCAPE e)`, `BETWEEN SYMMETRIC` and `interval(3) '…'`.
 
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
+use sqlparser::tokenizer::{Token, TokenWithSpan, Whitespace};
 
 /// Stands before the lower bound of `BETWEEN SYMMETRIC`; PostgreSQL has no such operator. `rewrite` takes it out.
 const SYMMETRIC: Token = Token::DoubleExclamationMark;

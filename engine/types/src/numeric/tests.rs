@@ -1,7 +1,7 @@
 //! `answers.txt` holds what a PostgreSQL 15 said: operation, two arguments and the result or the SQLSTATE, tabs between.
 
 use super::{Moments, Numeric, Spread};
-use crate::types::float::write_float8;
+use crate::float::write_float8;
 use proto::Result;
 
 /// The result as text, or the error's SQLSTATE.

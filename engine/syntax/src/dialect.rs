@@ -1,10 +1,10 @@
 //! sqlparser's dialect for PostgreSQL, corrected where it cuts operators and ranks them differently from PostgreSQL.
 
-use datafusion::sql::sqlparser::ast::{Expr, UnaryOperator};
-use datafusion::sql::sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::parser::{Parser, ParserError};
-use datafusion::sql::sqlparser::tokenizer::Token;
+use sqlparser::ast::{Expr, UnaryOperator};
+use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::Token;
 use std::any::TypeId;
 
 const BASE: PostgreSqlDialect = PostgreSqlDialect {};

@@ -1,7 +1,7 @@
 //! Records in binary. They are kept as texts, `(1,public,"a b",t)`; the types of their fields stand in the metadata of the
 //! column, where they are known.
 
-use super::{PgType, TimeContext, parse_scalar, write_binary};
+use super::{ColumnBuilder, PgType, TimeContext, write_binary};
 use arrow::datatypes::Field;
 use proto::{Error, Result};
 
@@ -33,7 +33,9 @@ pub fn write_record_binary(text: &str, types: &[PgType], context: &TimeContext, 
             out.extend_from_slice(&(-1_i32).to_be_bytes());
             continue;
         };
-        let array = parse_scalar(ty, value, context)?.to_array().map_err(|error| Error::internal(error.to_string()))?;
+        let mut builder = ColumnBuilder::new(ty, *context, 1);
+        builder.append_text(value.as_bytes())?;
+        let array = builder.finish();
         let mut bytes = Vec::new();
         write_binary(&array, 0, ty, &mut bytes)?;
         out.extend_from_slice(&(bytes.len() as i32).to_be_bytes());

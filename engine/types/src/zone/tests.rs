@@ -1,7 +1,7 @@
 //! Answers of PostgreSQL 15 about offsets, abbreviations and names.
 
 use super::*;
-use crate::types::calendar::days_from_civil;
+use crate::calendar::days_from_civil;
 
 const HOUR: i64 = 3600 * US_PER_SECOND;
 

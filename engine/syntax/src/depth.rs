@@ -1,8 +1,8 @@
 //! How deep a statement may be. Parser, planner and optimizer recurse over expressions; the limit keeps the deepest
 //! statement well inside the stack of a query thread.
 
-use datafusion::sql::sqlparser::tokenizer::Token;
 use proto::{Error, SqlState};
+use sqlparser::tokenizer::Token;
 
 /// Levels of an expression tree: brackets, and operators chained without brackets.
 pub const DEPTH_MAX: usize = 400;
@@ -27,7 +27,7 @@ pub fn check_depth(sql: &str) -> Result<(), Error> {
     if sql.len() <= DEPTH_MAX {
         return Ok(());
     }
-    let Ok(tokens) = crate::syntax::bare_tokens(sql) else {
+    let Ok(tokens) = crate::bare_tokens(sql) else {
         return Ok(());
     };
     let mut depth = Depth { open: Vec::new(), chain: 0, below: 0, sets: 0 };
