@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     fn names(sql: &str) -> Vec<String> {
-        let mut statement = syntax::statements(sql).unwrap().remove(0);
+        let mut statement = ::syntax::statements(sql).unwrap().remove(0);
         rewrite(&mut statement, &Settings::default()).unwrap();
         let Statement::Query(query) = statement else { panic!("{sql}") };
         let select = query.body.as_select().unwrap();
