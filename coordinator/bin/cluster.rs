@@ -17,7 +17,7 @@ use coordinator::frontend::flight::Flight;
 use coordinator::frontend::http::{Http, HttpOptions};
 use coordinator::frontend::pg::{self, ServeOptions};
 use coordinator::service::{Cancels, CopyFiles};
-use coordinator::sql::session::{Front, FrontOptions, Gate};
+use coordinator::sql::session::{Gate, SqlServer, SqlServerOptions};
 use engine::exec::EngineOptions;
 use engine::plan::Engine;
 use engine::resources::{Spill, Workers};
@@ -113,7 +113,7 @@ impl Cluster {
             gate: Arc::clone(&gate),
             local: local.clone(),
             cancels: serve_options.cancels.clone(),
-            front_options: FrontOptions {
+            front_options: SqlServerOptions {
                 trust: options.trust,
                 port: sql_addr.port(),
                 partitions: threads,
@@ -226,7 +226,7 @@ struct LeaderLoop {
     gate: Arc<Gate>,
     local: Arc<LocalNodes>,
     cancels: Arc<Cancels>,
-    front_options: FrontOptions,
+    front_options: SqlServerOptions,
     world: World,
     spill: Option<Spill>,
     workers: Arc<Workers>,
@@ -284,7 +284,7 @@ impl LeaderLoop {
     }
 
     /// As soon as it can be had; `None` when the leadership or the process ends before.
-    async fn open_front(&self, core: &Arc<txn::Cluster>) -> anyhow::Result<Option<Front>> {
+    async fn open_front(&self, core: &Arc<txn::Cluster>) -> anyhow::Result<Option<SqlServer>> {
         loop {
             match self.front(core).await {
                 Ok(front) => return Ok(Some(front)),
@@ -306,7 +306,7 @@ impl LeaderLoop {
     }
 
     /// The door of a new leadership.
-    async fn front(&self, core: &Arc<txn::Cluster>) -> anyhow::Result<Front> {
+    async fn front(&self, core: &Arc<txn::Cluster>) -> anyhow::Result<SqlServer> {
         if self.options.attach {
             self.local.attach(core).await?;
         }
@@ -317,7 +317,7 @@ impl LeaderLoop {
         let engine_options = EngineOptions { memory_bytes: self.options.query_memory_bytes, spill: self.spill.clone() };
         let engine = Engine::new(&engine_options, clock.clone()).on(self.workers.clone());
         let (cancels, front_options) = (self.cancels.clone(), self.front_options.clone());
-        let front = Front::new(core.clone(), engine, clock.clone(), rng.clone(), cancels, front_options);
+        let front = SqlServer::new(core.clone(), engine, clock.clone(), rng.clone(), cancels, front_options);
         let password = match &self.options.superuser_password {
             None if !front.has_superuser_password() => security::password(&self.options.data_dir),
             given => given.clone(),

@@ -4,7 +4,7 @@ use crate::options::ClusterOptions;
 use crate::serve::{World, bind, guard_address};
 use crate::server::cannot_open;
 use anyhow::Context;
-use coordinator::cluster::txn::{self, Connector, NewNode};
+use coordinator::cluster::txn::{self, NewNode, NodeConnector};
 use engine::exec::EngineOptions;
 use node::{Node, NodeOptions, OverGrpc};
 use proto::tls::Encryption;
@@ -91,7 +91,7 @@ impl LocalNodes {
 }
 
 /// Built-in nodes directly, all others over gRPC.
-impl Connector for LocalNodes {
+impl NodeConnector for LocalNodes {
     fn connect(&self, name: &NodeName, address: &str) -> proto::Result<Arc<dyn DataNode>> {
         match self.nodes.get(name) {
             Some(node) => Ok(node.clone()),

@@ -15,8 +15,8 @@
 //! that nodes send each other: `queries::Queries::publish` here, `Node::fetch` by the others.
 
 mod chunks;
+mod flight_tickets;
 mod node;
-mod offers;
 mod peers;
 mod queries;
 

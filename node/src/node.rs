@@ -1,7 +1,7 @@
 //! The node itself: the verbs of `DataNode` on a store, and what other nodes may ask.
 
 use crate::chunks::Chunks;
-use crate::offers::Offers;
+use crate::flight_tickets::Offers;
 use crate::queries::Queries;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;

@@ -47,7 +47,7 @@ pub async fn connect(login: &Login, time_zone: &str) -> anyhow::Result<Client> {
 }
 
 /// What the server said.
-pub fn told(error: &tokio_postgres::Error) -> anyhow::Error {
+pub fn server_error(error: &tokio_postgres::Error) -> anyhow::Error {
     match error.as_db_error() {
         Some(db) => {
             let detail = db.detail().map(|detail| format!(" ({detail})")).unwrap_or_default();
@@ -71,7 +71,7 @@ pub async fn target(client: &Client, name: &str, plans: &[Plan], create: bool) -
     let full = format!("{}.{}", quoted(&schema), quoted(&table));
     let columns = "SELECT column_name::text, data_type::text FROM information_schema.columns \
                    WHERE table_schema = $1 AND table_name = $2 AND is_generated = 'NEVER' ORDER BY ordinal_position";
-    let known = client.query(columns, &[&schema, &table]).await.map_err(|error| told(&error))?;
+    let known = client.query(columns, &[&schema, &table]).await.map_err(|error| server_error(&error))?;
     let known = known.iter().map(|row| (row.get(0), row.get(1))).collect::<Vec<(String, String)>>();
     if !known.is_empty() {
         return Ok(Target { name: full, columns: known });
@@ -81,11 +81,11 @@ pub async fn target(client: &Client, name: &str, plans: &[Plan], create: bool) -
     }
     let columns = widest(plans);
     let items = columns.iter().map(|(name, ty)| format!("{} {ty}", quoted(name))).collect::<Vec<_>>().join(", ");
-    client.batch_execute(&format!("CREATE TABLE {full} ({items})")).await.map_err(|error| told(&error))?;
+    client.batch_execute(&format!("CREATE TABLE {full} ({items})")).await.map_err(|error| server_error(&error))?;
     if let Some((time, _)) = columns.iter().find(|(_, ty)| ty == "timestamptz") {
         let relation = full.replace('\'', "''");
         let sql = format!("SELECT create_hypertable('{relation}', '{}')", time.replace('\'', "''"));
-        client.batch_execute(&sql).await.map_err(|error| told(&error))?;
+        client.batch_execute(&sql).await.map_err(|error| server_error(&error))?;
     }
     Ok(Target { name: full, columns })
 }
@@ -166,14 +166,14 @@ pub async fn load(
     again: bool,
 ) -> anyhow::Result<u64> {
     let client = connect(login, zone).await?;
-    client.batch_execute(NOTES).await.map_err(|error| told(&error))?;
+    client.batch_execute(NOTES).await.map_err(|error| server_error(&error))?;
     let contents = plan.contents.digest.clone();
     if again {
         let forget = "DELETE FROM seriatim_imports WHERE contents = $1 AND target = $2";
-        client.execute(forget, &[&contents, &target.name]).await.map_err(|error| told(&error))?;
+        client.execute(forget, &[&contents, &target.name]).await.map_err(|error| server_error(&error))?;
     }
     let noted = "SELECT part FROM seriatim_imports WHERE contents = $1 AND target = $2";
-    let noted = client.query(noted, &[&contents, &target.name]).await.map_err(|error| told(&error))?;
+    let noted = client.query(noted, &[&contents, &target.name]).await.map_err(|error| server_error(&error))?;
     let noted = noted.iter().map(|row| row.get(0)).collect::<BTreeSet<i64>>();
     if noted.contains(&WHOLE) {
         return Ok(0);
@@ -217,12 +217,12 @@ pub async fn load(
         }
     }
     if is_watched {
-        whisper("\r\u{1b}[K");
+        print_progress("\r\u{1b}[K");
     }
     reader.await.context("the reader stopped")??;
     let whole = "INSERT INTO seriatim_imports (contents, target, part, rows) VALUES ($1, $2, $3, $4)";
     let rows = i64::try_from(plan.rows).unwrap_or(i64::MAX);
-    client.execute(whole, &[&contents, &target.name, &WHOLE, &rows]).await.map_err(|error| told(&error))?;
+    client.execute(whole, &[&contents, &target.name, &WHOLE, &rows]).await.map_err(|error| server_error(&error))?;
     Ok(done.load(Ordering::Relaxed))
 }
 
@@ -278,7 +278,7 @@ async fn copy(client: &Client, plan: &Plan, contents: &str, target: &str, part: 
         let last = part.rows.last().map_or(0, |row| row.line);
         let line = plan.line();
         let lines = place.map_or_else(|| format!("{line}s {first} to {last}"), |at| format!("{line} {at}"));
-        told(&error).context(format!("{file}, {lines}"))
+        server_error(&error).context(format!("{file}, {lines}"))
     })
 }
 
@@ -316,11 +316,11 @@ fn progress(plan: &Plan, done: u64, elapsed: Duration) {
     let of = plan.rows.max(1);
     let bar = (0..WIDTH).map(|at| if at * of < done * WIDTH { '#' } else { '.' }).collect::<String>();
     let rate = done as f64 / elapsed.as_secs_f64().max(0.001);
-    whisper(&format!("\r[{bar}] {:3}%  {done} rows, {rate:.0}/s ", done * 100 / of));
+    print_progress(&format!("\r[{bar}] {:3}%  {done} rows, {rate:.0}/s ", done * 100 / of));
 }
 
 /// To the terminal; whether anybody reads it is no matter.
-pub fn whisper(text: &str) {
+pub fn print_progress(text: &str) {
     let mut out = std::io::stderr().lock();
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
 }

@@ -1,7 +1,7 @@
 //! A conversation at work for a call, and what may end that work.
 
 use crate::service::cancel::{Cancellation, Registration, canceled};
-use crate::service::{Conversation, Outcome};
+use crate::service::{Outcome, SqlSession};
 use proto::{Error, Result, SqlState};
 use tokio::runtime::Handle;
 use tokio::sync::OwnedSemaphorePermit;
@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 /// When it is dropped, it is closed in the background.
 pub(super) struct Worker {
     /// `None` once it is closed.
-    conversation: Option<Box<dyn Conversation>>,
+    sql_session: Option<Box<dyn SqlSession>>,
     registration: Registration,
     terminated: CancellationToken,
     _seats: Vec<OwnedSemaphorePermit>,
@@ -25,12 +25,12 @@ impl Drop for Worker {
 
 impl Worker {
     pub(super) fn new(
-        conversation: Box<dyn Conversation>,
+        sql_session: Box<dyn SqlSession>,
         registration: Registration,
         terminated: CancellationToken,
         seats: Vec<OwnedSemaphorePermit>,
     ) -> Worker {
-        Worker { conversation: Some(conversation), registration, terminated, _seats: seats }
+        Worker { sql_session: Some(sql_session), registration, terminated, _seats: seats }
     }
 
     /// Returns when the conversation no longer counts against any limit.
@@ -42,23 +42,23 @@ impl Worker {
     }
 
     fn start_closing(&mut self) -> Option<JoinHandle<()>> {
-        let (mut conversation, runtime) = (self.conversation.take()?, Handle::try_current().ok()?);
-        Some(runtime.spawn(async move { conversation.close().await }))
+        let (mut sql_session, runtime) = (self.sql_session.take()?, Handle::try_current().ok()?);
+        Some(runtime.spawn(async move { sql_session.close().await }))
     }
 
     /// Whether nothing can be run here any more.
     pub(super) fn is_over(&mut self) -> bool {
-        self.terminated.is_cancelled() || self.conversation().ended().is_cancelled()
+        self.terminated.is_cancelled() || self.sql_session().ended().is_cancelled()
     }
 
-    pub(super) fn conversation(&mut self) -> &mut dyn Conversation {
-        &mut **self.conversation.as_mut().expect("it is closed when it is dropped")
+    pub(super) fn sql_session(&mut self) -> &mut dyn SqlSession {
+        &mut **self.sql_session.as_mut().expect("it is closed when it is dropped")
     }
 
     /// What may end the next statement. Its timeout runs from here.
     pub(super) fn watch(&mut self, gone: &CancellationToken) -> Watch {
-        let timeout = self.conversation().statement_timeout();
-        let ended = self.conversation().ended();
+        let timeout = self.sql_session().statement_timeout();
+        let ended = self.sql_session().ended();
         Watch {
             cancellation: Cancellation::start(self.registration.running.start(), timeout),
             gone: gone.clone(),
@@ -70,11 +70,11 @@ impl Worker {
     /// Runs a statement without rows that cannot wait for anything of the client's.
     pub(super) async fn command(&mut self, sql: &str, gone: &CancellationToken) -> Result<String> {
         let mut watch = self.watch(gone);
-        let conversation = self.conversation();
+        let sql_session = self.sql_session();
         let work = async {
-            let statement = conversation.parse(sql)?.pop().ok_or_else(|| Error::internal("an empty command"))?;
-            let prepared = conversation.prepare(&statement, &[]).await?;
-            match conversation.execute(&prepared, Vec::new()).await? {
+            let statement = sql_session.parse(sql)?.pop().ok_or_else(|| Error::internal("an empty command"))?;
+            let prepared = sql_session.prepare(&statement, &[]).await?;
+            match sql_session.execute(&prepared, Vec::new()).await? {
                 Outcome::Done { tag } => Ok(tag),
                 _ => Err(Error::internal("a command with rows")),
             }
@@ -82,11 +82,11 @@ impl Worker {
         // A COMMIT is not interrupted: somebody has to know how it ended.
         let done = if sql.starts_with("COMMIT") { work.await } else { watch.guard(work).await };
         let done = match done {
-            Ok(tag) => conversation.sync().await.map(|()| tag),
+            Ok(tag) => sql_session.sync().await.map(|()| tag),
             failed => failed,
         };
         if done.is_err() {
-            conversation.fail().await;
+            sql_session.fail().await;
         }
         done
     }

@@ -5,8 +5,8 @@
 //! privileges.
 
 use super::{
-    BatchSink, Conversation, Frontdoor, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn,
-    OwnSettings, Prepared, Startup, Statement, Statements, TcpSettings, TransactionStatus,
+    BatchSink, Connector, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings,
+    Prepared, SqlSession, Startup, Statement, Statements, TcpSettings, TransactionStatus,
 };
 use arrow::array::{Array, AsArray, RecordBatch};
 use datafusion::scalar::ScalarValue;
@@ -20,13 +20,13 @@ use types::TimeContext;
 /// Opens a client's session, in which all input is checked.
 ///
 /// # Errors
-/// `22021` for a NUL character in `startup`, and those of [`Frontdoor::connect`].
-pub async fn connect(front: &dyn Frontdoor, startup: Startup) -> Result<Box<dyn Conversation>> {
+/// `22021` for a NUL character in `startup`, and those of [`Connector::connect`].
+pub async fn connect(front: &dyn Connector, startup: Startup) -> Result<Box<dyn SqlSession>> {
     check_text(&startup.user)?;
     check_text(&startup.database)?;
     startup.options.iter().try_for_each(|(name, value)| check_text(name).and_then(|()| check_text(value)))?;
-    let conversation = front.connect(startup).await?;
-    Ok(Box::new(Checked(conversation)))
+    let sql_session = front.connect(startup).await?;
+    Ok(Box::new(Checked(sql_session)))
 }
 
 fn nul_character() -> Error {
@@ -63,10 +63,10 @@ fn has_nul(array: &dyn Array) -> bool {
 }
 
 /// A conversation that checks its input before it passes it on.
-struct Checked(Box<dyn Conversation>);
+struct Checked(Box<dyn SqlSession>);
 
 #[deny(clippy::missing_trait_methods, reason = "a default method would hide the session's own")]
-impl Conversation for Checked {
+impl SqlSession for Checked {
     fn parse(&mut self, sql: &str) -> Result<Vec<Statement>> {
         check_text(sql)?;
         self.0.parse(sql)
@@ -113,8 +113,8 @@ impl Conversation for Checked {
         self.0.write_gathered()
     }
 
-    fn offer_rows(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
-        self.0.offer_rows(wanted)
+    fn publish_endpoints(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
+        self.0.publish_endpoints(wanted)
     }
 
     fn sync(&mut self) -> BoxFuture<'_, Result<()>> {
@@ -149,12 +149,12 @@ impl Conversation for Checked {
         self.0.ended()
     }
 
-    fn era(&self) -> u64 {
-        self.0.era()
+    fn savepoint_generation(&self) -> u64 {
+        self.0.savepoint_generation()
     }
 
-    fn is_alive(&self, era: u64) -> bool {
-        self.0.is_alive(era)
+    fn is_alive(&self, generation: u64) -> bool {
+        self.0.is_alive(generation)
     }
 
     fn statements(&mut self) -> &mut Statements {

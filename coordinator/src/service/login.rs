@@ -3,7 +3,7 @@
 //! The access rules judge every call by where that call comes from. A [`Login`] therefore admits nobody by itself: a front end
 //! that keeps one, behind a token for example, calls [`Login::check`] each time that it is used.
 
-use super::{Authentication, Frontdoor, audit};
+use super::{Authentication, Connector, audit};
 use lru::LruCache;
 use parking_lot::Mutex;
 use proto::tls::Origin;
@@ -31,7 +31,7 @@ impl Logins {
     /// `28000`, `28P01`; `57P03` where nobody is let in.
     pub async fn check(
         &self,
-        front: &dyn Frontdoor,
+        front: &dyn Connector,
         user: &str,
         password: Option<String>,
         database: &str,
@@ -90,7 +90,7 @@ impl Login {
     /// # Errors
     /// `28000` if the rules refuse the call, or ask for a password that was not given or has changed; `57P03` where nobody is
     /// let in.
-    pub fn check(&self, front: &dyn Frontdoor, database: &str, origin: &Origin) -> Result<()> {
+    pub fn check(&self, front: &dyn Connector, database: &str, origin: &Origin) -> Result<()> {
         let refusal = |text: &str| Err(Error::new(SqlState::INVALID_AUTHORIZATION, text));
         match (front.authentication(&self.user, database, origin), &self.verifier) {
             (Authentication::Refuse(error), _) => Err(error),

@@ -3,7 +3,7 @@
 use super::dice::Dice;
 use async_trait::async_trait;
 use bytes::Bytes;
-use coordinator::cluster::txn::Connector;
+use coordinator::cluster::txn::NodeConnector;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use node::{Node, NodeOptions};
@@ -122,7 +122,7 @@ pub struct Network {
     pub own: u64,
 }
 
-impl Connector for Network {
+impl NodeConnector for Network {
     fn connect(&self, name: &NodeName, _: &str) -> Result<Arc<dyn DataNode>> {
         let machine = self.machines.iter().find(|machine| machine.name == *name).expect("one of the three");
         let process = machine.process().as_ref().map(Arc::downgrade).unwrap_or_default();

@@ -7,7 +7,7 @@ use coordinator::cluster::catalog::{CatalogState, ReplicaChange};
 use coordinator::cluster::txn::{Cluster, ClusterOptions, NewNode};
 use coordinator::frontend::pg::{ServeOptions, serve};
 use coordinator::service::{Cancels, Configuration};
-use coordinator::sql::session::{Front, FrontOptions};
+use coordinator::sql::session::{SqlServer, SqlServerOptions};
 use engine::exec::EngineOptions;
 use engine::plan::Engine;
 use proto::{ReplicaId, SystemClock, SystemRng};
@@ -71,7 +71,7 @@ async fn lead(network: &Network, disk: SimVfs) -> Leader {
     let (cluster, listener) = (cluster.await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
     let (port, stop) = (listener.local_addr().unwrap().port(), CancellationToken::new());
     let configuration = Arc::new(Configuration::trusting());
-    let options = FrontOptions {
+    let options = SqlServerOptions {
         trust: true,
         port,
         partitions: 1,
@@ -81,7 +81,7 @@ async fn lead(network: &Network, disk: SimVfs) -> Leader {
         configuration,
     };
     let engine = Engine::new(&EngineOptions::default(), clock.clone());
-    let front = Front::new(Arc::clone(&cluster), engine, clock, rng.clone(), Cancels::new(rng.clone()), options);
+    let front = SqlServer::new(Arc::clone(&cluster), engine, clock, rng.clone(), Cancels::new(rng.clone()), options);
     tokio::spawn(serve(listener, Arc::new(front), ServeOptions::new(rng), stop.clone()));
     Leader { cluster, port, generation, disk, stop }
 }

@@ -1,7 +1,7 @@
 //! The rows of a table, one slice of time after the other. After an interruption a slice stays that has as many rows as at the
 //! source, and every other is emptied and copied again.
 
-use super::super::load::{told, whisper};
+use super::super::load::{print_progress, server_error};
 use super::source::Source;
 use super::target::Target;
 use anyhow::{Context, bail};
@@ -78,7 +78,8 @@ fn slices(column: &str, bounds: &[&str]) -> Vec<String> {
 }
 
 async fn count(client: &Client, rows: &str) -> anyhow::Result<u64> {
-    let row = client.query_one(&format!("SELECT count(*) FROM {rows}"), &[]).await.map_err(|error| told(&error))?;
+    let row =
+        client.query_one(&format!("SELECT count(*) FROM {rows}"), &[]).await.map_err(|error| server_error(&error))?;
     Ok(row.get::<_, i64>(0).unsigned_abs())
 }
 
@@ -96,12 +97,12 @@ pub async fn copy(source: &Source, target: &Target, table: &Table) -> anyhow::Re
     if !resumed && count(&target.client, name).await? > 0 {
         bail!("the table here has other rows; empty it, or leave it as it is with --skip");
     }
-    target.note(&begun).await.map_err(|error| told(&error))?;
+    target.note(&begun).await.map_err(|error| server_error(&error))?;
     let only = if table.has_parts { "" } else { "ONLY " };
     let (mut total, is_watched) = (0, std::io::stderr().is_terminal());
     for (done, slice) in table.slices.iter().enumerate() {
         if is_watched {
-            whisper(&format!("\rslice {} of {}, {total} rows \r", done + 1, table.slices.len()));
+            print_progress(&format!("\rslice {} of {}, {total} rows \r", done + 1, table.slices.len()));
         }
         let (ours, theirs) = (format!("{name} WHERE {slice}"), format!("{only}{name} WHERE {slice}"));
         let there = if resumed { count(&target.client, &ours).await? } else { 0 };
@@ -110,37 +111,37 @@ pub async fn copy(source: &Source, target: &Target, table: &Table) -> anyhow::Re
             continue;
         }
         if there > 0 {
-            target.client.execute(&format!("DELETE FROM {ours}"), &[]).await.map_err(|error| told(&error))?;
+            target.client.execute(&format!("DELETE FROM {ours}"), &[]).await.map_err(|error| server_error(&error))?;
         }
         let rows = source.client.copy_out(&format!("COPY (SELECT {columns} FROM {theirs}) TO STDOUT")).await;
-        let rows = rows.map_err(|error| told(&error)).context("the source")?;
+        let rows = rows.map_err(|error| server_error(&error)).context("the source")?;
         total += pass_on(rows, &target.client, &format!("COPY {name} ({columns}) FROM STDIN")).await?;
     }
     let found = count(&target.client, name).await?;
     if found != total {
         bail!("{total} were brought, and the table has {found}: somebody else writes to it");
     }
-    target.note(&whole).await.map_err(|error| told(&error))?;
+    target.note(&whole).await.map_err(|error| server_error(&error))?;
     Ok(Some(total))
 }
 
 /// The source sends a message for each row.
 async fn pass_on(rows: CopyOutStream, client: &Client, statement: &str) -> anyhow::Result<u64> {
-    let mut rows = pin!(rows.map_err(|error| told(&error).context("the source")));
+    let mut rows = pin!(rows.map_err(|error| server_error(&error).context("the source")));
     let (mut count, mut next) = (0, rows.try_next().await?);
     while next.is_some() {
-        let mut sink = pin!(client.copy_in::<_, Bytes>(statement).await.map_err(|error| told(&error))?);
+        let mut sink = pin!(client.copy_in::<_, Bytes>(statement).await.map_err(|error| server_error(&error))?);
         let (mut sent, mut message) = (0, BytesMut::new());
         while let Some(row) = next.take_if(|_| sent < TRANSACTION_BYTES) {
             sent += row.len();
             message.extend_from_slice(&row);
             if message.len() >= MESSAGE_BYTES {
-                sink.send(message.split().freeze()).await.map_err(|error| told(&error))?;
+                sink.send(message.split().freeze()).await.map_err(|error| server_error(&error))?;
             }
             next = rows.try_next().await?;
         }
-        sink.send(message.freeze()).await.map_err(|error| told(&error))?;
-        count += sink.finish().await.map_err(|error| told(&error))?;
+        sink.send(message.freeze()).await.map_err(|error| server_error(&error))?;
+        count += sink.finish().await.map_err(|error| server_error(&error))?;
     }
     Ok(count)
 }
@@ -169,14 +170,14 @@ pub async fn refresh(source: &Source, target: &Target, Aggregate { name, bucket 
         return Ok(());
     }
     let refresh = format!("CALL refresh_continuous_aggregate({}, NULL, NULL)", literal(name));
-    target.client.batch_execute(&refresh).await.map_err(|error| told(&error))?;
+    target.client.batch_execute(&refresh).await.map_err(|error| server_error(&error))?;
     let first = target.client.query_one(&format!("SELECT min({bucket})::text FROM {name}"), &[]).await;
-    let first = first.map_err(|error| told(&error))?.get::<_, Option<String>>(0);
+    let first = first.map_err(|error| server_error(&error))?.get::<_, Option<String>>(0);
     let rows = |up_to| {
         first.as_ref().map_or_else(|| name.clone(), |first| format!("{name} WHERE {bucket} {up_to} {}", literal(first)))
     };
     match count(&source.client, &rows("<")).await.context("the source")? {
-        0 => target.note(&what).await.map_err(|error| told(&error)),
+        0 => target.note(&what).await.map_err(|error| server_error(&error)),
         // The first bucket here may have lost some of its raw rows, too.
         lost => bail!(
             "the source has {lost} older rows, whose raw rows it has dropped; \\copy (SELECT * FROM {}) saves them",

@@ -1,6 +1,6 @@
 //! The database that is brought over, at one snapshot. Nothing is written to it.
 
-use super::super::load::told;
+use super::super::load::server_error;
 use crate::client_tls::{self, SslMode};
 use anyhow::{Context, anyhow, bail};
 use std::path::Path;
@@ -60,8 +60,8 @@ impl Source {
         let place = format!("{host}:{}", config.get_ports().first().unwrap_or(&5432));
         config.application_name("seriatim import");
         let client = client_tls::connect(&config, mode, ca_file, &place).await?;
-        client.batch_execute(SETTINGS).await.map_err(|error| told(&error))?;
-        let facts = client.query_one(FACTS, &[]).await.map_err(|error| told(&error))?;
+        client.batch_execute(SETTINGS).await.map_err(|error| server_error(&error))?;
+        let facts = client.query_one(FACTS, &[]).await.map_err(|error| server_error(&error))?;
         let (database, postgres, timescaledb): (&str, &str, Option<&str>) = (facts.get(0), facts.get(1), facts.get(2));
         let major =
             |version: &str| version.split(|c: char| !c.is_ascii_digit()).next().and_then(|n| n.parse::<u32>().ok());
@@ -72,7 +72,7 @@ impl Source {
             .replace("{roles}", if facts.get(3) { "pg_authid" } else { "pg_roles" })
             .replace("{chunks}", if timescaledb.is_some() { CHUNKS } else { "0" });
         let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; SELECT 1; SAVEPOINT start";
-        client.batch_execute(begin).await.map_err(|error| told(&error))?;
+        client.batch_execute(begin).await.map_err(|error| server_error(&error))?;
         Ok(Source {
             name: format!("postgres://{place}/{database}"),
             version: format!(
@@ -92,7 +92,7 @@ impl Source {
     /// The source's.
     pub async fn ask(&self, query: &str) -> anyhow::Result<Vec<Row>> {
         let query = format!("{}{query}", self.objects);
-        self.client.query(&query, &[&self.target_database]).await.map_err(|error| told(&error))
+        self.client.query(&query, &[&self.target_database]).await.map_err(|error| server_error(&error))
     }
 
     /// Goes on at the same snapshot after a statement has failed.

@@ -1,6 +1,6 @@
 //! The database that takes another, and its notes of what is done: each in the transaction that did it.
 
-use super::super::load::{self, NOTES, told};
+use super::super::load::{self, NOTES, server_error};
 use super::steps::Step;
 use crate::client::Login;
 use anyhow::Context;
@@ -22,9 +22,9 @@ impl Target {
     pub async fn open(login: &Login, source: &str) -> anyhow::Result<Target> {
         let client = load::connect(login, "UTC").await?;
         let prepare = format!("SET search_path = public; SET DateStyle = 'ISO'; SET statement_timeout = 0; {NOTES}");
-        client.batch_execute(&prepare).await.map_err(|error| told(&error))?;
+        client.batch_execute(&prepare).await.map_err(|error| server_error(&error))?;
         let done = client.query("SELECT target FROM seriatim_imports WHERE contents = $1", &[&source]).await;
-        let done = done.map_err(|error| told(&error))?.iter().map(|row| row.get(0)).collect();
+        let done = done.map_err(|error| server_error(&error))?.iter().map(|row| row.get(0)).collect();
         Ok(Target { client, source: source.to_owned(), done })
     }
 
@@ -65,7 +65,7 @@ impl Target {
         // Of several statements the others would be missing.
         let exists = error.code().is_some_and(|code| EXISTS.contains(&code.code()))
             && (step.statements.len() == 1 || error.code().is_some_and(|code| code.code() == "TS110"));
-        Ok(if exists { Ok(()) } else { Err(told(&error).to_string()) })
+        Ok(if exists { Ok(()) } else { Err(server_error(&error).to_string()) })
     }
 
     async fn transaction(&self, step: &Step) -> Result<(), tokio_postgres::Error> {

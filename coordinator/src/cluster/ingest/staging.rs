@@ -353,7 +353,7 @@ impl Staging {
 
     /// As `flush`, at the end of a statement: what it wrote may stay for the end of the transaction that comes next, if that
     /// is a matter of one node, or of replicas whose primaries have judged it.
-    pub(crate) async fn settle(&mut self) -> Result<()> {
+    pub(crate) async fn end_statement(&mut self) -> Result<()> {
         match self.is_last_statement && (self.lanes.len() == 1 || self.lanes.values().all(|lane| lane.is_replicated)) {
             true => self.arrived().await,
             false => self.flush().await,

@@ -79,7 +79,7 @@ impl Cluster {
         transaction.change(CatalogChange::BeginRestore(Box::new(fitted)))?;
         self.skip_ids_of(transaction.catalog());
         transaction.commit().await?;
-        self.numbers.reset();
+        self.sequence_cache.reset();
         Ok(())
     }
 }

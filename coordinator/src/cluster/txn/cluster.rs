@@ -7,13 +7,13 @@ use super::history::History;
 use super::listing::Progress;
 use super::locks::{Locks, Owner};
 use super::log::{DecisionLog, Position};
-use super::nodes::{Connector, Nodes};
-use super::numbers::Numbers;
+use super::nodes::{NodeConnector, Nodes};
 use super::options::ClusterOptions;
 use super::owed::{Owed, Running};
 use super::record::{Machine, Record};
 use super::replicas::Replication;
 use super::sequence::Sequence;
+use super::sequence_cache::SequenceCache;
 use super::serializable::Changes;
 use super::transaction::Transaction;
 use crate::cluster::catalog::{Catalog, CatalogChange, CatalogState};
@@ -95,7 +95,7 @@ pub struct Cluster {
     pub(super) nodes: Nodes,
     pub(super) new_chunks: NewChunks,
     pub(crate) key_values: KeyValues,
-    pub(super) numbers: Numbers,
+    pub(super) sequence_cache: SequenceCache,
     pub(super) history: Mutex<History>,
     pub(super) replication: Replication,
     next_oid: AtomicU32,
@@ -123,7 +123,7 @@ impl Cluster {
         clock: Arc<dyn Clock>,
         rng: Arc<dyn Rng>,
         dir: &Path,
-        connector: Arc<dyn Connector>,
+        connector: Arc<dyn NodeConnector>,
         options: ClusterOptions,
     ) -> Result<Arc<Cluster>> {
         Coordinator::open(vfs, clock, rng, dir, Seat::alone(), connector, options)?.lead().await
@@ -141,7 +141,7 @@ impl Cluster {
         mut machine: Machine,
         epoch: u64,
         identity: ClusterId,
-        connector: Arc<dyn Connector>,
+        connector: Arc<dyn NodeConnector>,
     ) -> Result<Arc<Cluster>> {
         if machine.catalog.cluster() == ClusterId::NONE {
             let record = Record::Found { cluster: identity };
@@ -165,7 +165,7 @@ impl Cluster {
         log: Arc<dyn DecisionLog>,
         machine: Machine,
         epoch: u64,
-        connector: Arc<dyn Connector>,
+        connector: Arc<dyn NodeConnector>,
     ) -> Cluster {
         let catalog = Arc::clone(&machine.catalog);
         let mut owed = Owed::default();
@@ -193,7 +193,7 @@ impl Cluster {
             owed: Mutex::new(owed),
             nodes,
             new_chunks: NewChunks::new(&catalog),
-            numbers: Numbers::default(),
+            sequence_cache: SequenceCache::default(),
             next_oid: AtomicU32::new(catalog.next_oid()),
             next_hypertable: AtomicU32::new(catalog.next_hypertable()),
             next_job: AtomicU32::new(catalog.next_job()),
@@ -361,9 +361,9 @@ impl Cluster {
     ///
     /// # Errors
     /// Why nothing can be committed any more.
-    pub async fn assured(&self) -> Result<()> {
+    pub async fn wait_for_lease(&self) -> Result<()> {
         self.check()?;
-        self.log.assured().await
+        self.log.wait_for_lease().await
     }
 
     /// Waits until nothing can be committed here any more: another coordinator leads, or the log has failed.

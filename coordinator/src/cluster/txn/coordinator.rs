@@ -4,7 +4,7 @@
 use super::clocks::{Clocks, Verdict};
 use super::cluster::Cluster;
 use super::log::RaftLog;
-use super::nodes::Connector;
+use super::nodes::NodeConnector;
 use super::options::ClusterOptions;
 use super::record::{Machine, Record};
 use crate::cluster::catalog::CatalogState;
@@ -56,7 +56,7 @@ pub struct Coordinator {
     pub(super) clock: Arc<dyn Clock>,
     clocks: Arc<Clocks>,
     rng: Arc<dyn Rng>,
-    connector: Arc<dyn Connector>,
+    connector: Arc<dyn NodeConnector>,
     options: ClusterOptions,
 }
 
@@ -81,7 +81,7 @@ impl Coordinator {
         rng: Arc<dyn Rng>,
         dir: &Path,
         seat: Seat,
-        connector: Arc<dyn Connector>,
+        connector: Arc<dyn NodeConnector>,
         options: ClusterOptions,
     ) -> Result<Coordinator> {
         let log_bytes_max = options.log_bytes_max;
@@ -230,7 +230,7 @@ impl Coordinator {
         let found = self.found.lock().clone();
         let Some(PeerIdentity { member, incarnation, .. }) = found.into_values().find(is_new) else { return Ok(()) };
         // A leader without a majority would leave a record that replaces the member after its disk is back.
-        cluster.assured().await?;
+        cluster.wait_for_lease().await?;
         tracing::warn!(member, "a member has a new data directory: it takes the place of the lost one");
         *self.replacing.lock() = Some(member);
         let replaced =

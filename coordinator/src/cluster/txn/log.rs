@@ -3,7 +3,7 @@
 //! The directory is `raft::Disk`'s; the state in its snapshot is a `Machine` as JSON, an entry a `Record` as JSON.
 
 use super::record::{Machine, Record};
-use crate::cluster::raft::{Driver, Leadership, StateMachine, explained, read_only};
+use crate::cluster::raft::{Driver, Leadership, StateMachine, read_only, with_hint};
 use async_trait::async_trait;
 use proto::{Error, NodeName, Result};
 use std::path::Path;
@@ -40,7 +40,7 @@ pub trait DecisionLog: Send + Sync + 'static {
     ///
     /// # Errors
     /// Nothing more can be logged.
-    async fn assured(&self) -> Result<()>;
+    async fn wait_for_lease(&self) -> Result<()>;
 
     /// Logs nothing more: whoever logs next begins with what is durable.
     fn resign(&self, reason: &Error);
@@ -83,8 +83,8 @@ impl DecisionLog for RaftLog {
         self.leadership.hurry();
     }
 
-    async fn assured(&self) -> Result<()> {
-        self.leadership.assured().await
+    async fn wait_for_lease(&self) -> Result<()> {
+        self.leadership.wait_for_lease().await
     }
 
     fn resign(&self, reason: &Error) {
@@ -124,7 +124,7 @@ impl StateMachine for Machine {
 /// # Errors
 /// The first thing that a start would stumble over; 55000 while a coordinator runs on the directory.
 pub fn verify(vfs: &dyn Vfs, dir: &Path) -> Result<()> {
-    let entries = read_only(vfs, dir).map_err(explained)?;
+    let entries = read_only(vfs, dir).map_err(with_hint)?;
     let damaged = |reason: String| Error::from(StorageError::damaged(&dir.join(CATALOG), 0, reason));
     let mut machine = <Machine as StateMachine>::decode(entries.snapshot_state()).map_err(damaged)?;
     for (index, data) in entries.since_snapshot() {

@@ -12,7 +12,7 @@
 //!
 //! `clocks` compares the wall clocks of the group's members.
 //!
-//! `numbers` are what sequences give, which no transaction takes back. `change_map` notes which times each commit has changed.
+//! `sequence_cache` are what sequences give, which no transaction takes back. `change_map` notes which times each commit has changed.
 //!
 //! Whoever meets rows that another transaction changes waits for its end in `locks`, where table and advisory locks are,
 //! too.
@@ -48,7 +48,6 @@ pub(crate) mod locks;
 mod log;
 mod membership;
 mod nodes;
-mod numbers;
 mod options;
 mod owed;
 mod peers;
@@ -57,6 +56,7 @@ mod repeats;
 mod replicas;
 mod savepoint;
 mod sequence;
+mod sequence_cache;
 mod serializable;
 #[cfg(test)]
 mod simulation;
@@ -74,7 +74,7 @@ pub use listing::{ListedTransaction, Phase};
 pub(crate) use locks::Waiter;
 pub use log::{CATALOG, DecisionLog, Position, RaftLog, verify};
 pub use membership::{DEFAULT_NODE_PORT, NewNode};
-pub use nodes::{Connector, Nodes};
+pub use nodes::{NodeConnector, Nodes};
 pub use options::ClusterOptions;
 pub use peers::Peers;
 pub use record::{Decision, Machine, Record};

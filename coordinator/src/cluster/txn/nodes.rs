@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Supplied by the binary: gRPC to another process, or the node itself in this one.
-pub trait Connector: Send + Sync + 'static {
+pub trait NodeConnector: Send + Sync + 'static {
     /// A handle to the node at `address` (`host:port`); it may connect on first use.
     fn connect(&self, name: &NodeName, address: &str) -> Result<Arc<dyn DataNode>>;
 
@@ -22,13 +22,13 @@ pub trait Connector: Send + Sync + 'static {
 }
 
 pub struct Nodes {
-    pub(super) connector: Arc<dyn Connector>,
+    pub(super) connector: Arc<dyn NodeConnector>,
     timeouts: Timeouts,
     links: RwLock<BTreeMap<NodeName, Link>>,
 }
 
 impl Nodes {
-    pub(super) fn new(connector: Arc<dyn Connector>, timeouts: Timeouts) -> Nodes {
+    pub(super) fn new(connector: Arc<dyn NodeConnector>, timeouts: Timeouts) -> Nodes {
         Nodes { connector, timeouts, links: RwLock::default() }
     }
 

@@ -245,8 +245,8 @@ impl Transaction {
 
     /// Waits until the nodes have everything that was written so far, and have found nothing wrong with it. Behind the last
     /// statement `commit` may find that out, too.
-    pub async fn settle(&mut self) -> Result<()> {
-        self.staging.settle().await?;
+    pub async fn flush(&mut self) -> Result<()> {
+        self.staging.end_statement().await?;
         self.check_holders()
     }
 
@@ -308,7 +308,7 @@ impl Transaction {
             CatalogChange::CreateSequence(sequence) => Some(sequence.id),
             _ => None,
         });
-        let moved = created.filter_map(|id| Some((id, self.cluster.numbers.position(id)?))).collect::<Vec<_>>();
+        let moved = created.filter_map(|id| Some((id, self.cluster.sequence_cache.position(id)?))).collect::<Vec<_>>();
         let change = |(sequence, position)| self.change(CatalogChange::MoveSequence { sequence, position });
         moved.into_iter().try_for_each(change)
     }

@@ -4,7 +4,7 @@ use super::session::{Place, Session};
 use super::settings::IDEMPOTENCY_KEY;
 use super::statement::prepared;
 use crate::frontend::quoted;
-use crate::service::{Conversation, Outcome, TransactionStatus};
+use crate::service::{Outcome, SqlSession, TransactionStatus};
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use engine::client::{column_type, incoming};
@@ -46,16 +46,16 @@ pub(super) async fn run(
     }
 }
 
-async fn command(conversation: &mut dyn Conversation, sql: &str) -> Result<()> {
-    let prepared = prepared(conversation, sql).await?.ok_or_else(|| Error::internal("an empty command"))?;
-    match conversation.execute(&prepared, Vec::new()).await? {
+async fn command(sql_session: &mut dyn SqlSession, sql: &str) -> Result<()> {
+    let prepared = prepared(sql_session, sql).await?.ok_or_else(|| Error::internal("an empty command"))?;
+    match sql_session.execute(&prepared, Vec::new()).await? {
         Outcome::Done { .. } => Ok(()),
         _ => Err(Error::internal("a command with rows")),
     }
 }
 
 async fn written(place: &mut Place, target: &Ingest, mut rows: BatchStream, key: Option<String>) -> Result<u64> {
-    let conversation = place.worker().conversation();
+    let sql_session = place.worker().sql_session();
     let Some(first) = rows.try_next().await? else {
         // Without a batch there are no columns to make a table of.
         return match target.mode {
@@ -65,17 +65,17 @@ async fn written(place: &mut Place, target: &Ingest, mut rows: BatchStream, key:
     };
     // Only now: a key that no write uses up would name the client's next transaction.
     if let Some(key) = key {
-        if conversation.transaction_status() != TransactionStatus::Idle {
+        if sql_session.transaction_status() != TransactionStatus::Idle {
             let text = "an idempotency key is for an ingest with a transaction of its own";
             return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, text));
         }
-        command(conversation, &format!("SET {IDEMPOTENCY_KEY} = '{}'", key.replace('\'', "''"))).await?;
+        command(sql_session, &format!("SET {IDEMPOTENCY_KEY} = '{}'", key.replace('\'', "''"))).await?;
     }
     let schema = first.schema();
-    define(conversation, target, &schema).await?;
+    define(sql_session, target, &schema).await?;
     let names = schema.fields().iter().map(|field| field.name().clone()).collect::<Vec<_>>();
-    let context = conversation.time_context();
-    let mut sink = conversation.ingest(target.schema.as_deref(), &target.table, names).await?;
+    let context = sql_session.time_context();
+    let mut sink = sql_session.ingest(target.schema.as_deref(), &target.table, names).await?;
     let mut next = Some(first);
     while let Some(batch) = next {
         if batch.num_columns() != sink.columns().len() {
@@ -98,13 +98,13 @@ async fn written(place: &mut Place, target: &Ingest, mut rows: BatchStream, key:
 }
 
 /// Makes the table, where that is asked for.
-async fn define(conversation: &mut dyn Conversation, target: &Ingest, schema: &SchemaRef) -> Result<()> {
+async fn define(sql_session: &mut dyn SqlSession, target: &Ingest, schema: &SchemaRef) -> Result<()> {
     let schema_name = target.schema.as_ref().map_or(String::new(), |schema| format!("{}.", quoted(schema)));
     let name = format!("{schema_name}{}", quoted(&target.table));
     let existing = match target.mode {
         IngestMode::Append => return Ok(()),
         IngestMode::Replace => {
-            command(conversation, &format!("DROP TABLE IF EXISTS {name}")).await?;
+            command(sql_session, &format!("DROP TABLE IF EXISTS {name}")).await?;
             ""
         }
         IngestMode::Create => "",
@@ -114,5 +114,5 @@ async fn define(conversation: &mut dyn Conversation, target: &Ingest, schema: &S
         Ok(format!("{} {}", quoted(field.name()), column_type(field.data_type())?))
     };
     let columns = schema.fields().iter().map(column).collect::<Result<Vec<_>>>()?.join(", ");
-    command(conversation, &format!("CREATE TABLE {existing}{name} ({columns})")).await
+    command(sql_session, &format!("CREATE TABLE {existing}{name} ({columns})")).await
 }

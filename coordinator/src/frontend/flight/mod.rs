@@ -24,7 +24,7 @@ mod statement;
 
 use crate::frontend::quoted;
 use crate::service::login::{DEFAULT_USER, Logins};
-use crate::service::{Cancels, Frontdoor};
+use crate::service::{Cancels, Connector};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -53,7 +53,7 @@ const RESTING_AFTER: Duration = Duration::from_secs(1);
 
 pub struct Flight {
     logins: Logins,
-    front: Arc<dyn Frontdoor>,
+    front: Arc<dyn Connector>,
     cancels: Arc<Cancels>,
     rng: Arc<dyn Rng>,
     clock: Arc<dyn Clock>,
@@ -104,7 +104,7 @@ async fn close_resting(sessions: Weak<Sessions>, role: String, now: Duration) {
 
 impl Flight {
     pub fn new(
-        front: Arc<dyn Frontdoor>,
+        front: Arc<dyn Connector>,
         cancels: Arc<Cancels>,
         rng: Arc<dyn Rng>,
         clock: Arc<dyn Clock>,

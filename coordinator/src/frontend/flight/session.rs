@@ -8,7 +8,7 @@ use super::settings::SharedSettings;
 use super::statement::PreparedStatement;
 use crate::frontend::worker::Worker;
 use crate::service::login::Login;
-use crate::service::{Cancels, Frontdoor, OwnSettings, Startup, TransactionStatus, audit};
+use crate::service::{Cancels, Connector, OwnSettings, Startup, TransactionStatus, audit};
 use bytes::Bytes;
 use engine::client::Forms;
 use parking_lot::Mutex;
@@ -35,7 +35,7 @@ const BY_SQL: Bytes = Bytes::new();
 /// Who is let in, and where.
 #[derive(Clone)]
 pub(super) struct Access {
-    pub front: Arc<dyn Frontdoor>,
+    pub front: Arc<dyn Connector>,
     pub cancels: Arc<Cancels>,
     pub seats: Arc<Semaphore>,
     pub login: Login,
@@ -90,7 +90,7 @@ impl Transaction {
     /// Rolls it back if the client has not called for longer than `idle_in_transaction_session_timeout`.
     fn time_out(&self, unused_for: Duration) {
         let Ok(mut taken) = self.taken.try_lock() else { return };
-        let timeout = taken.as_mut().and_then(|taken| taken.worker.conversation().idle_timeout());
+        let timeout = taken.as_mut().and_then(|taken| taken.worker.sql_session().idle_timeout());
         if timeout.is_some_and(|timeout| unused_for > timeout) {
             self.close_rows(true);
             *taken = None;
@@ -100,7 +100,7 @@ impl Transaction {
     /// A statement has failed while its rows were read.
     pub(super) async fn fail(&self) {
         if let Some(taken) = &mut *self.taken.lock().await {
-            taken.worker.conversation().fail().await;
+            taken.worker.sql_session().fail().await;
         }
     }
 
@@ -225,8 +225,8 @@ impl Session {
             origin: origin.clone(),
             pid: registration.pid,
         };
-        let conversation = front.connect(startup).await?;
-        Ok(Worker::new(conversation, registration, terminated, vec![seat, place]))
+        let sql_session = front.connect(startup).await?;
+        Ok(Worker::new(sql_session, registration, terminated, vec![seat, place]))
     }
 
     /// A conversation that rests, or a new one, with the session's current settings.
@@ -242,7 +242,7 @@ impl Session {
             }
         };
         let settings = self.settings.lend();
-        worker.conversation().replace_own_settings(&settings).map_err(|error| {
+        worker.sql_session().replace_own_settings(&settings).map_err(|error| {
             error.hint("This session has a role or a setting that it may no longer have. Open a new session.")
         })?;
         Ok(Taken { worker, settings })
@@ -251,8 +251,8 @@ impl Session {
     /// Lets a conversation rest whose transaction has ended. The settings that it has changed hold for later calls. One
     /// that is still in a transaction, because its ROLLBACK was cancelled, is closed instead.
     fn give_back(&self, Taken { mut worker, settings }: Taken) {
-        if worker.conversation().transaction_status() == TransactionStatus::Idle {
-            self.settings.merge(&settings, worker.conversation().own_settings());
+        if worker.sql_session().transaction_status() == TransactionStatus::Idle {
+            self.settings.merge(&settings, worker.sql_session().own_settings());
             self.idle.lock().push(worker);
         }
     }
@@ -298,12 +298,12 @@ impl Session {
     /// # Errors
     /// Of the commit.
     pub(super) async fn done(&self, mut place: Place, wrote: bool, tag: &str) -> Result<()> {
-        let synced = place.worker().conversation().sync().await;
+        let synced = place.worker().sql_session().sync().await;
         if let Err(error) = synced {
             self.failed(place).await;
             return Err(error);
         }
-        let status = place.worker().conversation().transaction_status();
+        let status = place.worker().sql_session().transaction_status();
         match place {
             Place::Own(taken) if status == TransactionStatus::Idle => self.give_back(taken),
             Place::Own(taken) => {
@@ -328,7 +328,7 @@ impl Session {
 
     /// A statement has failed, and what it did is taken back.
     pub(super) async fn failed(&self, mut place: Place) {
-        place.worker().conversation().fail().await;
+        place.worker().sql_session().fail().await;
         if let Place::Own(taken) = place {
             self.give_back(taken);
         }

@@ -4,7 +4,7 @@ use super::placeholders::numbered;
 use super::results::{AGE_MAX, Owner, Rest, Results};
 use super::session::{Place, Session};
 use crate::frontend::worker::{Watch, Worker};
-use crate::service::{Conversation, OfferRequest, OfferedRows, Outcome, OutputColumn, Prepared, RowStream, Tag};
+use crate::service::{OfferRequest, OfferedRows, Outcome, OutputColumn, Prepared, RowStream, SqlSession, Tag};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{Schema, SchemaRef};
 use bytes::Bytes;
@@ -53,14 +53,14 @@ impl PreparedStatement {
 }
 
 /// The only statement of a text. `None` for an empty one.
-pub(super) async fn prepared(conversation: &mut dyn Conversation, sql: &str) -> Result<Option<Prepared>> {
-    let mut statements = conversation.parse(&numbered(sql))?;
+pub(super) async fn prepared(sql_session: &mut dyn SqlSession, sql: &str) -> Result<Option<Prepared>> {
+    let mut statements = sql_session.parse(&numbered(sql))?;
     let Some(statement) = statements.pop().filter(|statement| !statement.is_empty()) else { return Ok(None) };
     if !statements.is_empty() {
         let text = "cannot run several commands as one statement";
         return Err(Error::new(SqlState::SYNTAX_ERROR, text).hint("Send them one after the other."));
     }
-    conversation.prepare(&statement, &[]).await.map(Some)
+    sql_session.prepare(&statement, &[]).await.map(Some)
 }
 
 fn rows_of(columns: &[OutputColumn], forms: Forms) -> ClientRows {
@@ -80,7 +80,7 @@ pub(super) async fn prepare(
 ) -> Result<PreparedQuery> {
     let mut place = session.place(transaction.as_ref()).await?;
     let mut watch = place.worker().watch(&gone);
-    let prepared = match watch.guard(prepared(place.worker().conversation(), &sql)).await {
+    let prepared = match watch.guard(prepared(place.worker().sql_session(), &sql)).await {
         Ok(prepared) => prepared.unwrap_or_else(Prepared::empty),
         Err(error) => {
             session.failed(place).await;
@@ -160,11 +160,11 @@ fn only_reads(tag: &Tag) -> bool {
     matches!(tag, Tag::Counted(tag) if matches!(&**tag, "SELECT" | "FETCH"))
 }
 
-async fn execute(conversation: &mut dyn Conversation, sql: &str, bound: &[RecordBatch]) -> Result<Ran> {
+async fn execute(sql_session: &mut dyn SqlSession, sql: &str, bound: &[RecordBatch]) -> Result<Ran> {
     let nothing =
         Ran { columns: [].into(), head: Vec::new(), rest: None, rows_count: 0, tag: String::new(), wrote: false };
-    let Some(prepared) = prepared(conversation, sql).await? else { return Ok(nothing) };
-    let context = conversation.time_context();
+    let Some(prepared) = prepared(sql_session, sql).await? else { return Ok(nothing) };
+    let context = sql_session.time_context();
     let runs = match bound {
         [] if prepared.params.is_empty() => vec![Vec::new()],
         [] => {
@@ -182,7 +182,7 @@ async fn execute(conversation: &mut dyn Conversation, sql: &str, bound: &[Record
     }
     let (mut ran, last) = (nothing, runs.len().saturating_sub(1));
     for (number, values) in runs.into_iter().enumerate() {
-        match conversation.execute(&prepared, values).await? {
+        match sql_session.execute(&prepared, values).await? {
             Outcome::Done { tag } => {
                 ran.rows_count += counted(&tag);
                 ran.wrote |= !matches!(tag.as_str(), "SET" | "RESET" | "BEGIN" | "SAVEPOINT" | "RELEASE");
@@ -221,7 +221,7 @@ async fn ran(
 ) -> Result<(Place, Watch, Ran)> {
     let worker: &mut Worker = place.worker();
     let mut watch = worker.watch(gone);
-    match watch.guard(execute(worker.conversation(), sql, bound)).await {
+    match watch.guard(execute(worker.sql_session(), sql, bound)).await {
         Ok(ran) => Ok((place, watch, ran)),
         Err(error) => {
             session.failed(place).await;
@@ -240,7 +240,7 @@ pub(super) async fn run(
     let (sql, transaction, bound) = asked(&session, query)?;
     let place = session.place(transaction.as_ref()).await?;
     let (mut place, watch, ran) = ran(&session, place, &sql, &bound, &gone).await?;
-    let context = place.worker().conversation().time_context();
+    let context = place.worker().sql_session().time_context();
     let rows = rows_of(&ran.columns, session.forms());
     let schema = rows.schema();
     // Of several runs, one for each row of parameters, only the last could be read there.
@@ -252,7 +252,7 @@ pub(super) async fn run(
             lifetime: AGE_MAX,
             reads_all_parts: session.reads_all_parts(),
         };
-        if let Some(offered) = place.worker().conversation().offer_rows(wanted).await {
+        if let Some(offered) = place.worker().sql_session().publish_endpoints(wanted).await {
             drop(ran.rest);
             let mut parts = Vec::with_capacity(offered.len());
             for OfferedRows { ticket, node, rows } in offered {
@@ -312,7 +312,7 @@ pub(super) async fn update(
     let (sql, transaction, bound) = asked(&session, query)?;
     let mut place = session.place(transaction.as_ref()).await?;
     let mut watch = place.worker().watch(&gone);
-    let changed = watch.guard(changed(place.worker().conversation(), &sql, bound, rows)).await;
+    let changed = watch.guard(changed(place.worker().sql_session(), &sql, bound, rows)).await;
     match changed {
         Ok((rows_count, tag)) => {
             session.done(place, true, tag_of(&tag)).await?;
@@ -327,7 +327,7 @@ pub(super) async fn update(
 
 /// Runs for each row of parameters. Rows of an INSERT are gathered and written together.
 async fn changed(
-    conversation: &mut dyn Conversation,
+    sql_session: &mut dyn SqlSession,
     sql: &str,
     bound: Vec<RecordBatch>,
     rows: Option<BatchStream>,
@@ -340,7 +340,7 @@ async fn changed(
         next = rows.try_next().await?;
     }
     if next.is_none() {
-        let mut ran = execute(conversation, sql, &[]).await?;
+        let mut ran = execute(sql_session, sql, &[]).await?;
         while let Some(rest) = &mut ran.rest {
             match rest.try_next().await? {
                 Some(batch) => ran.rows_count += batch.num_rows() as u64,
@@ -349,26 +349,26 @@ async fn changed(
         }
         return Ok((ran.rows_count, ran.tag));
     }
-    let Some(prepared) = prepared(conversation, sql).await? else { return Ok((0, String::new())) };
-    let (context, mut rows_count, mut tag, mut waits) = (conversation.time_context(), 0, String::new(), false);
+    let Some(prepared) = prepared(sql_session, sql).await? else { return Ok((0, String::new())) };
+    let (context, mut rows_count, mut tag, mut waits) = (sql_session.time_context(), 0, String::new(), false);
     while let Some(batch) = next {
         for values in parameters(&prepared, &batch, &context)? {
-            let mut gathered = conversation.gather(&prepared, &values).await?;
+            let mut gathered = sql_session.gather(&prepared, &values).await?;
             if gathered.is_none() && std::mem::take(&mut waits) {
-                conversation.write_gathered().await?;
-                gathered = conversation.gather(&prepared, &values).await?;
+                sql_session.write_gathered().await?;
+                gathered = sql_session.gather(&prepared, &values).await?;
             }
             if let Some(gathered) = gathered {
                 rows_count += counted(&gathered.tag);
                 waits = true;
                 if gathered.is_full {
-                    conversation.write_gathered().await?;
+                    sql_session.write_gathered().await?;
                     waits = false;
                 }
                 tag = gathered.tag;
                 continue;
             }
-            match conversation.execute(&prepared, values).await? {
+            match sql_session.execute(&prepared, values).await? {
                 Outcome::Done { tag: done } => {
                     rows_count += counted(&done);
                     tag = done;
@@ -387,7 +387,7 @@ async fn changed(
         next = rows.try_next().await?;
     }
     if waits {
-        conversation.write_gathered().await?;
+        sql_session.write_gathered().await?;
     }
     Ok((rows_count, tag))
 }
@@ -405,7 +405,7 @@ pub(super) async fn texts(session: &Session, sql: &str, gone: &CancellationToken
             }
         }
     }
-    let context = place.worker().conversation().time_context();
+    let context = place.worker().sql_session().time_context();
     session.done(place, false, "").await?;
     let mut rows = Vec::new();
     for batch in &ran.head {

@@ -24,7 +24,7 @@ pub type Reader<'a> = &'a mut (dyn FnMut(&RecordBatch, &[OutputColumn], &TimeCon
 impl Client {
     /// Statements of our own, in the transaction that `end` ends.
     pub async fn query(&mut self, sql: &str, parameters: Vec<ScalarValue>, reader: Reader<'_>) -> Result<()> {
-        for statement in self.worker.conversation().parse(sql)? {
+        for statement in self.worker.sql_session().parse(sql)? {
             self.execute(&statement, parameters.clone(), reader).await?;
         }
         Ok(())
@@ -54,19 +54,19 @@ impl Client {
         parameters: Vec<ScalarValue>,
         reader: Reader<'_>,
     ) -> Result<(String, Arc<[OutputColumn]>)> {
-        let (mut watch, conversation) = (self.worker.watch(&self.gone), self.worker.conversation());
+        let (mut watch, sql_session) = (self.worker.watch(&self.gone), self.worker.sql_session());
         let work = async {
-            let prepared = conversation.prepare(statement, &[]).await?;
+            let prepared = sql_session.prepare(statement, &[]).await?;
             if prepared.params.len() != parameters.len() {
                 return Err(Error::new(
                     SqlState::new("42P02"),
                     "the statement has parameters: write values in their places",
                 ));
             }
-            match conversation.execute(&prepared, parameters).await? {
+            match sql_session.execute(&prepared, parameters).await? {
                 Outcome::Done { tag } => Ok((tag, [].into())),
                 Outcome::Rows { columns, mut stream, tag } => {
-                    let (context, mut rows_count) = (conversation.time_context(), 0);
+                    let (context, mut rows_count) = (sql_session.time_context(), 0);
                     while let Some(batch) = stream.try_next().await? {
                         rows_count += batch.num_rows() as u64;
                         // What writes runs to its end.
@@ -85,11 +85,11 @@ impl Client {
     /// Commits what was `done`, unless that has failed.
     pub async fn end<T>(&mut self, done: Result<T>) -> Result<T> {
         let done = match done {
-            Ok(value) => self.worker.conversation().sync().await.map(|()| value),
+            Ok(value) => self.worker.sql_session().sync().await.map(|()| value),
             failed => failed,
         };
         if done.is_err() {
-            self.worker.conversation().fail().await;
+            self.worker.sql_session().fail().await;
         }
         done
     }

@@ -23,7 +23,7 @@ pub use server::serve;
 use super::Relay;
 use super::worker::Worker;
 use crate::service::login::Logins;
-use crate::service::{Cancels, Frontdoor, Startup, audit};
+use crate::service::{Cancels, Connector, Startup, audit};
 use axum::Router;
 use axum::response::Response;
 use axum::routing::{any, get, post};
@@ -43,7 +43,7 @@ const WAIT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
 pub struct HttpOptions {
-    pub front: Arc<dyn Frontdoor>,
+    pub front: Arc<dyn Connector>,
     pub cancels: Arc<Cancels>,
     pub clock: Arc<dyn Clock>,
     /// This coordinator's number, and how many there are.
@@ -183,9 +183,9 @@ impl Http {
             "application_name".to_owned(),
             request.header("user-agent").unwrap_or_default().chars().take(63).collect(),
         )];
-        let conversation =
+        let sql_session =
             front.connect(Startup { user, database, options: options.into(), origin, pid: registration.pid }).await?;
-        Ok(Client { worker: Worker::new(conversation, registration, terminated, vec![seat]), gone })
+        Ok(Client { worker: Worker::new(sql_session, registration, terminated, vec![seat]), gone })
     }
 }
 

@@ -55,9 +55,9 @@ fn busy(table: &str) -> Error {
 /// # Errors
 /// `42P01` if there is no such table, `42809` if the name is something else's; `55000` while the cluster takes no writes.
 pub async fn columns(client: &mut Client, table: &str) -> Result<Vec<OutputColumn>> {
-    let conversation = client.worker.conversation();
-    let found = conversation.ingest(Some(SCHEMA), table, Vec::new()).await.map(|sink| sink.columns().to_vec());
-    conversation.fail().await;
+    let sql_session = client.worker.sql_session();
+    let found = sql_session.ingest(Some(SCHEMA), table, Vec::new()).await.map(|sink| sink.columns().to_vec());
+    sql_session.fail().await;
     // A view is refused with the same code as a write during a restore, which is worth sending again.
     if found.as_ref().is_err_and(|error| error.code == SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE) {
         let sql = format!(
@@ -152,11 +152,11 @@ pub async fn store(client: &mut Client, tables: &[Points], idempotency_key: Opti
 
 impl Points {
     async fn append(&self, client: &mut Client) -> Result<()> {
-        let (mut watch, conversation) = (client.worker.watch(&client.gone), client.worker.conversation());
+        let (mut watch, sql_session) = (client.worker.watch(&client.gone), client.worker.sql_session());
         let (names, context) =
-            (self.columns.iter().map(|(column, _)| column.name.clone()).collect(), conversation.time_context());
+            (self.columns.iter().map(|(column, _)| column.name.clone()).collect(), sql_session.time_context());
         let written = async {
-            let mut sink = conversation.ingest(Some(SCHEMA), &self.table, names).await?;
+            let mut sink = sql_session.ingest(Some(SCHEMA), &self.table, names).await?;
             let mut arrays = Vec::new();
             for ((_, values), column) in self.columns.iter().zip(sink.columns()) {
                 arrays.push((column.name.clone(), incoming(values, &column.ty, &context)?));
@@ -176,7 +176,7 @@ impl Points {
     }
 
     async fn upsert_rows(&self, client: &mut Client, first: usize, count: usize) -> Result<()> {
-        let context = client.worker.conversation().time_context();
+        let context = client.worker.sql_session().time_context();
         let (mut names, mut sources, mut updates, mut arrays) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for (column, values) in &self.columns {
             let name = quoted(&column.name);

@@ -7,18 +7,18 @@
 //! - Output is flushed at ReadyForQuery, Flush, an error, before waiting for COPY data, and when much has gathered; never per
 //!   message.
 //! - After an error in an extended message nothing is answered until Sync.
-//! - Every error has passed through `Conversation::fail` before the client learns of it.
+//! - Every error has passed through `SqlSession::fail` before the client learns of it.
 
-use super::attention::Attention;
 use super::decoder::{Frame, Frontend, is_extended};
 use super::extended::Portals;
 use super::failure::{End, Failure};
+use super::interrupts::Interrupts;
 use super::report::{Gravity, error_response, notice_response, ready_for_query, row_description};
 use super::rows::{Format, Progress, RowSource};
 use super::wire::{Inlet, Outlet};
 use crate::service::cancel::Running;
 use crate::service::{
-    Conversation, Inbox, Notice, Notification, Outcome, Prepared, Statement, TcpSettings, TransactionStatus,
+    Inbox, Notice, Notification, Outcome, Prepared, SqlSession, Statement, TcpSettings, TransactionStatus,
 };
 use datafusion::scalar::ScalarValue;
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse, NotificationResponse};
@@ -30,7 +30,7 @@ use tokio_util::sync::CancellationToken;
 pub(super) struct Connection {
     pub(super) inlet: Inlet,
     pub(super) outlet: Outlet,
-    pub(super) conversation: Box<dyn Conversation>,
+    pub(super) sql_session: Box<dyn SqlSession>,
     /// Ends this connection: the server's shutdown or `pg_terminate_backend`.
     pub(super) shutdown: CancellationToken,
     /// Fired by a cancel request that comes while the current message is worked on.
@@ -61,17 +61,17 @@ impl Connection {
     pub(super) fn new(
         inlet: Inlet,
         outlet: Outlet,
-        mut conversation: Box<dyn Conversation>,
+        mut sql_session: Box<dyn SqlSession>,
         shutdown: CancellationToken,
         running: Arc<Running>,
         message_bytes_max: usize,
     ) -> Connection {
         let inbox = Arc::<Inbox>::default();
-        conversation.deliver_to(inbox.clone());
+        sql_session.deliver_to(inbox.clone());
         Connection {
             inlet,
             outlet,
-            conversation,
+            sql_session,
             shutdown,
             cancel: CancellationToken::new(),
             inbox,
@@ -95,7 +95,7 @@ impl Connection {
         self.take_promises_back();
         // Streams first: they may hold what `close` wants to release.
         self.portals.clear();
-        self.conversation.close().await;
+        self.sql_session.close().await;
         (self.outlet, end)
     }
 
@@ -143,7 +143,7 @@ impl Connection {
     async fn next_frame(&mut self) -> Result<Frame, End> {
         let rests = self.rests.take();
         let is_idle = rests == Some(TransactionStatus::Idle);
-        let timeout = rests.and_then(|_| self.conversation.idle_timeout());
+        let timeout = rests.and_then(|_| self.sql_session.idle_timeout());
         let mut expired = std::pin::pin!(async move {
             match timeout {
                 Some(timeout) => tokio::time::sleep(timeout).await,
@@ -180,8 +180,8 @@ impl Connection {
             Frontend::Execute { portal, rows_max } => self.execute_portal(portal, rows_max).await,
             Frontend::Close(target) => self.close(&target),
             Frontend::Flush => {
-                let mut attention = self.attention();
-                attention.watch(&mut self.inlet, self.outlet.flush()).await??;
+                let mut interrupts = self.interrupts();
+                interrupts.watch(&mut self.inlet, self.outlet.flush()).await??;
                 Ok(Then::Continue)
             }
             Frontend::Sync => {
@@ -200,8 +200,8 @@ impl Connection {
     /// None of them is answered: the error takes the place of the first.
     pub(super) async fn release(&mut self) -> Result<(), Failure> {
         let Some(mark) = self.held.take() else { return Ok(()) };
-        let mut attention = self.attention();
-        let written = attention.watch(&mut self.inlet, self.conversation.write_gathered()).await;
+        let mut interrupts = self.interrupts();
+        let written = interrupts.watch(&mut self.inlet, self.sql_session.write_gathered()).await;
         let written = written.and_then(|written| Ok(written?));
         written.inspect_err(|_| self.outlet.take_back(mark))
     }
@@ -218,7 +218,7 @@ impl Connection {
     async fn simple_query(&mut self, sql: &str) -> Result<(), Failure> {
         self.unnamed = None;
         self.portals.remove("");
-        let statements = self.conversation.parse(sql)?;
+        let statements = self.sql_session.parse(sql)?;
         let Some(last) = statements.len().checked_sub(1) else {
             self.end_group().await?;
             self.outlet.feed(&EmptyQueryResponse::new())?;
@@ -237,21 +237,21 @@ impl Connection {
 
     /// Returns the command tag. `alone`: the query string has no other statement.
     async fn simple_statement(&mut self, statement: &Statement, alone: bool) -> Result<String, Failure> {
-        let mut attention = self.attention();
-        let prepared = attention.watch(&mut self.inlet, self.conversation.prepare(statement, &[])).await??;
+        let mut interrupts = self.interrupts();
+        let prepared = interrupts.watch(&mut self.inlet, self.sql_session.prepare(statement, &[])).await??;
         if !prepared.params.is_empty() {
             return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1").into());
         }
-        match self.run(&prepared, Vec::new(), &mut attention, alone).await? {
+        match self.run(&prepared, Vec::new(), &mut interrupts, alone).await? {
             Outcome::Rows { columns, stream, tag } => {
                 self.outlet.feed(&row_description(&columns, |_| Format::Text.code()))?;
                 let formats = vec![Format::Text; columns.len()];
                 let mut source = RowSource::new(columns, stream, tag);
-                let progress = self.send_rows(&mut source, &formats, None, &mut attention).await?;
+                let progress = self.send_rows(&mut source, &formats, None, &mut interrupts).await?;
                 assert!(progress == Progress::Finished, "rows without a limit are sent to their end");
                 Ok(source.tag())
             }
-            other => self.finish_without_rows(other, &mut attention).await,
+            other => self.finish_without_rows(other, &mut interrupts).await,
         }
     }
 
@@ -260,17 +260,17 @@ impl Connection {
         &mut self,
         prepared: &Prepared,
         params: Vec<ScalarValue>,
-        attention: &mut Attention,
+        interrupts: &mut Interrupts,
         alone: bool,
     ) -> Result<Outcome, Failure> {
-        if alone && self.conversation.transaction_status() == TransactionStatus::Idle {
-            self.conversation.announce_sync();
-            let outcome = self.execute(prepared, params.clone(), attention).await?;
-            if !matches!(outcome, Outcome::Done { .. }) || self.conversation.sync_alone().await? {
+        if alone && self.sql_session.transaction_status() == TransactionStatus::Idle {
+            self.sql_session.announce_sync();
+            let outcome = self.execute(prepared, params.clone(), interrupts).await?;
+            if !matches!(outcome, Outcome::Done { .. }) || self.sql_session.sync_alone().await? {
                 return Ok(outcome);
             }
         }
-        self.execute(prepared, params, attention).await
+        self.execute(prepared, params, interrupts).await
     }
 
     /// Interrupted unless it must not be.
@@ -278,15 +278,15 @@ impl Connection {
         &mut self,
         prepared: &Prepared,
         params: Vec<ScalarValue>,
-        attention: &mut Attention,
+        interrupts: &mut Interrupts,
     ) -> Result<Outcome, Failure> {
-        let era = self.conversation.era();
-        let execution = self.conversation.execute(prepared, params);
+        let generation = self.sql_session.savepoint_generation();
+        let execution = self.sql_session.execute(prepared, params);
         let outcome = match prepared.statement.interruptible {
-            true => attention.watch(&mut self.inlet, execution).await??,
+            true => interrupts.watch(&mut self.inlet, execution).await??,
             false => execution.await?,
         };
-        if self.conversation.era() != era {
+        if self.sql_session.savepoint_generation() != generation {
             self.close_dead_portals();
         }
         self.follow_tcp_settings()?;
@@ -298,13 +298,13 @@ impl Connection {
     pub(super) async fn finish_without_rows(
         &mut self,
         outcome: Outcome,
-        attention: &mut Attention,
+        interrupts: &mut Interrupts,
     ) -> Result<String, Failure> {
         match outcome {
             Outcome::Done { tag } => Ok(tag),
-            Outcome::CopyIn(sink) => self.copy_in(sink, attention).await,
+            Outcome::CopyIn(sink) => self.copy_in(sink, interrupts).await,
             Outcome::CopyOut { columns_count, format, stream } => {
-                self.copy_out(columns_count, format, stream, attention).await
+                self.copy_out(columns_count, format, stream, interrupts).await
             }
             Outcome::Rows { .. } => unreachable!("rows are sent by the caller"),
         }
@@ -312,8 +312,8 @@ impl Connection {
 
     /// The end of a query string or Sync: ends the implicit transaction. Portals do not outlive a transaction.
     async fn end_group(&mut self) -> Result<(), Failure> {
-        self.portals.end_of_transaction(self.conversation.transaction_status());
-        let committed = self.conversation.sync().await;
+        self.portals.end_of_transaction(self.sql_session.transaction_status());
+        let committed = self.sql_session.sync().await;
         match &committed {
             Ok(()) => self.promised = None,
             Err(_) => self.take_promises_back(),
@@ -331,34 +331,34 @@ impl Connection {
         }
     }
 
-    pub(super) fn attention(&self) -> Attention {
-        Attention::start(self.shutdown.clone(), self.cancel.clone(), self.conversation.statement_timeout())
+    pub(super) fn interrupts(&self) -> Interrupts {
+        Interrupts::start(self.shutdown.clone(), self.cancel.clone(), self.sql_session.statement_timeout())
     }
 
-    pub(super) async fn read_frame(&mut self, attention: &mut Attention) -> Result<Frame, Failure> {
-        Ok(attention.guard(self.inlet.frame(self.message_bytes_max)).await??)
+    pub(super) async fn read_frame(&mut self, interrupts: &mut Interrupts) -> Result<Frame, Failure> {
+        Ok(interrupts.guard(self.inlet.frame(self.message_bytes_max)).await??)
     }
 
     pub(super) fn feed_notices(&mut self) -> Result<(), Error> {
-        let notices = self.conversation.take_notices();
+        let notices = self.sql_session.take_notices();
         notices.iter().try_for_each(|notice| self.outlet.feed(&notice_response(notice)))
     }
 
     async fn failed(&mut self, error: &Error) -> Result<(), End> {
-        self.conversation.fail().await;
+        self.sql_session.fail().await;
         self.close_dead_portals();
         self.feed_notices()?;
         Ok(self.outlet.feed(&error_response(error, Gravity::Error))?)
     }
 
     fn close_dead_portals(&mut self) {
-        let conversation = &self.conversation;
-        self.portals.keep(|era| conversation.is_alive(era));
+        let sql_session = &self.sql_session;
+        self.portals.keep(|generation| sql_session.is_alive(generation));
     }
 
     /// Gives the socket the session's settings when they have changed, and warns the client if that fails.
     fn follow_tcp_settings(&mut self) -> Result<(), Error> {
-        let settings = self.conversation.tcp_settings();
+        let settings = self.sql_session.tcp_settings();
         if std::mem::replace(&mut self.tcp_settings, settings) == settings {
             return Ok(());
         }
@@ -374,10 +374,10 @@ impl Connection {
     async fn ready(&mut self) -> Result<(), End> {
         self.follow_tcp_settings()?;
         self.feed_notices()?;
-        for (name, value) in self.conversation.take_parameter_changes() {
+        for (name, value) in self.sql_session.take_parameter_changes() {
             self.outlet.feed(&ParameterStatus::new(name, value))?;
         }
-        let status = self.conversation.transaction_status();
+        let status = self.sql_session.transaction_status();
         self.rests = Some(status);
         if status == TransactionStatus::Idle {
             self.feed_notifications()?;

@@ -1,9 +1,9 @@
 //! COPY over the wire, in the simple and the extended protocol alike. What the bytes mean is the session's business.
 
-use super::attention::Attention;
 use super::connection::Connection;
 use super::decoder::Frontend;
 use super::failure::{End, Failure};
+use super::interrupts::Interrupts;
 use crate::service::{CopyFormat, CopySink, CopyStream};
 use bytes::BufMut;
 use futures::StreamExt;
@@ -22,18 +22,18 @@ impl Connection {
     pub(super) async fn copy_in(
         &mut self,
         mut sink: Box<dyn CopySink>,
-        attention: &mut Attention,
+        interrupts: &mut Interrupts,
     ) -> Result<String, Failure> {
         let (columns, format) = (sink.columns_count(), code(sink.format()));
         self.outlet.feed(&CopyInResponse::new(format as i8, columns as i16, vec![format; columns]))?;
-        attention.watch(&mut self.inlet, self.outlet.flush()).await??;
+        interrupts.watch(&mut self.inlet, self.outlet.flush()).await??;
         loop {
-            let frame = self.read_frame(attention).await?;
+            let frame = self.read_frame(interrupts).await?;
             let kind = frame.kind;
             match Frontend::decode(frame)? {
-                Frontend::CopyData(bytes) => attention.watch(&mut self.inlet, sink.write(bytes)).await??,
+                Frontend::CopyData(bytes) => interrupts.watch(&mut self.inlet, sink.write(bytes)).await??,
                 Frontend::CopyDone => {
-                    let rows_count = attention.watch(&mut self.inlet, sink.finish()).await??;
+                    let rows_count = interrupts.watch(&mut self.inlet, sink.finish()).await??;
                     return Ok(format!("COPY {rows_count}"));
                 }
                 Frontend::CopyFail { message } => {
@@ -57,12 +57,12 @@ impl Connection {
         columns_count: usize,
         format: CopyFormat,
         mut stream: CopyStream,
-        attention: &mut Attention,
+        interrupts: &mut Interrupts,
     ) -> Result<String, Failure> {
         let format = code(format);
         self.outlet.feed(&CopyOutResponse::new(format as i8, columns_count as i16, vec![format; columns_count]))?;
         let mut rows_count = 0;
-        while let Some(block) = attention.watch(&mut self.inlet, stream.next()).await? {
+        while let Some(block) = interrupts.watch(&mut self.inlet, stream.next()).await? {
             let block = block?;
             rows_count += block.rows_count;
             let mut start = 0;
@@ -73,7 +73,7 @@ impl Connection {
                 out.put_slice(&block.bytes[start..end]);
                 start = end;
                 if self.outlet.is_full() {
-                    attention.watch(&mut self.inlet, self.outlet.flush()).await??;
+                    interrupts.watch(&mut self.inlet, self.outlet.flush()).await??;
                 }
             }
             assert_eq!(start, block.bytes.len(), "a COPY block ends where its last message does");

@@ -22,7 +22,7 @@ const DUPLICATE_CURSOR: SqlState = SqlState::new("42P03");
 
 /// A statement with its parameters and result formats.
 pub(super) struct Portal {
-    era: u64,
+    generation: u64,
     prepared: Prepared,
     formats: Vec<Format>,
     state: State,
@@ -60,9 +60,9 @@ impl Portals {
         self.0.clear();
     }
 
-    /// Closes those of other eras.
+    /// Closes those of other generations.
     pub(super) fn keep(&mut self, is_alive: impl Fn(u64) -> bool) {
-        self.0.retain(|_, portal| is_alive(portal.era));
+        self.0.retain(|_, portal| is_alive(portal.generation));
     }
 
     /// Inside a transaction block portals stay.
@@ -94,9 +94,9 @@ impl Connection {
     pub(super) async fn parse(&mut self, name: String, sql: &str, param_types: &[u32]) -> Result<Then, Failure> {
         match name.is_empty() {
             true => self.unnamed = None,
-            false => self.conversation.statements().check_free(&name)?,
+            false => self.sql_session.statements().check_free(&name)?,
         }
-        let mut statements = self.conversation.parse(sql)?;
+        let mut statements = self.sql_session.parse(sql)?;
         let statement = statements.pop().unwrap_or_else(Statement::empty);
         if !statements.is_empty() {
             let message = "cannot insert multiple commands into a prepared statement";
@@ -105,14 +105,14 @@ impl Connection {
         let prepared = match statement.is_empty() {
             true => Prepared::empty(),
             false => {
-                let mut attention = self.attention();
-                let preparation = self.conversation.prepare(&statement, param_types);
-                attention.watch(&mut self.inlet, preparation).await??
+                let mut interrupts = self.interrupts();
+                let preparation = self.sql_session.prepare(&statement, param_types);
+                interrupts.watch(&mut self.inlet, preparation).await??
             }
         };
         match name.is_empty() {
             true => self.unnamed = Some(prepared),
-            false => self.conversation.statements().insert(&name, prepared)?,
+            false => self.sql_session.statements().insert(&name, prepared)?,
         }
         self.feed_notices()?;
         self.outlet.feed(&ParseComplete::new())?;
@@ -121,7 +121,7 @@ impl Connection {
 
     fn statement(&mut self, name: &str) -> Result<Prepared> {
         if !name.is_empty() {
-            return self.conversation.statements().get(name).cloned();
+            return self.sql_session.statements().get(name).cloned();
         }
         self.unnamed.clone().ok_or_else(|| {
             Error::new(SqlState::INVALID_SQL_STATEMENT_NAME, "unnamed prepared statement does not exist")
@@ -144,8 +144,8 @@ impl Connection {
                 return Err(Error::new(SqlState::PROTOCOL_VIOLATION, message).into());
             }
         };
-        let era = self.conversation.era();
-        self.portals.insert(bind.portal, Portal { era, prepared, formats, state: State::Bound(params) })?;
+        let generation = self.sql_session.savepoint_generation();
+        self.portals.insert(bind.portal, Portal { generation, prepared, formats, state: State::Bound(params) })?;
         self.outlet.feed(&BindComplete::new())?;
         Ok(Then::Continue)
     }
@@ -164,7 +164,7 @@ impl Connection {
                 prepared.params.len()
             )));
         }
-        let context = self.conversation.time_context();
+        let context = self.sql_session.time_context();
         let values = bind.params.iter().zip(formats).zip(prepared.params.iter()).zip(1..);
         let read = values.map(|(((value, format), ty), number)| {
             let read = read_param(ty, format, value.as_deref(), &context);
@@ -187,7 +187,7 @@ impl Connection {
                     self.feed_columns(columns.as_deref(), |place| formats[place].code())?;
                 }
                 None => {
-                    let columns = self.conversation.cursor_columns(name).ok_or_else(|| no_portal(name))?;
+                    let columns = self.sql_session.cursor_columns(name).ok_or_else(|| no_portal(name))?;
                     self.feed_columns(Some(&columns), |_| Format::Text.code())?;
                 }
             },
@@ -203,12 +203,12 @@ impl Connection {
     }
 
     pub(super) async fn execute_portal(&mut self, name: String, rows_max: Option<u64>) -> Result<Then, Failure> {
-        let Some(Portal { era, prepared, formats, state }) = self.portals.remove(&name) else {
+        let Some(Portal { generation, prepared, formats, state }) = self.portals.remove(&name) else {
             return self.execute_cursor(&name, rows_max).await;
         };
         if prepared.statement.is_empty() {
             self.outlet.feed(&EmptyQueryResponse::new())?;
-            self.portals.insert(name, Portal { era, prepared, formats, state })?;
+            self.portals.insert(name, Portal { generation, prepared, formats, state })?;
             return Ok(Then::Continue);
         }
         // Then there is nothing to gather, and nothing before it that its commit would end too.
@@ -217,23 +217,23 @@ impl Connection {
             && !alone
             && let Some(Gathered { tag, is_full }) = self.gather(&prepared, params).await?
         {
-            let status = self.conversation.transaction_status();
+            let status = self.sql_session.transaction_status();
             self.complete(tag, status)?;
-            self.portals.insert(name, Portal { era, prepared, formats, state: State::Finished(None) })?;
+            self.portals.insert(name, Portal { generation, prepared, formats, state: State::Finished(None) })?;
             if is_full {
                 self.release().await?;
             }
             return Ok(Then::Continue);
         }
-        let mut attention = self.attention();
-        let status_before = self.conversation.transaction_status();
+        let mut interrupts = self.interrupts();
+        let status_before = self.sql_session.transaction_status();
         let outcome = match state {
-            State::Bound(params) => match self.run(&prepared, params, &mut attention, alone).await? {
+            State::Bound(params) => match self.run(&prepared, params, &mut interrupts, alone).await? {
                 Outcome::Rows { columns, stream, tag } => {
                     check_plan_kept(&prepared, &columns)?;
                     Ok(RowSource::new(columns, stream, tag))
                 }
-                other => Err(self.finish_without_rows(other, &mut attention).await?),
+                other => Err(self.finish_without_rows(other, &mut interrupts).await?),
             },
             State::Suspended(source) => Ok(source),
             State::Finished(Some(tag)) => Err(tag),
@@ -243,7 +243,7 @@ impl Connection {
             }
         };
         let state = match outcome {
-            Ok(mut source) => match self.send_rows(&mut source, &formats, rows_max, &mut attention).await? {
+            Ok(mut source) => match self.send_rows(&mut source, &formats, rows_max, &mut interrupts).await? {
                 Progress::Suspended => {
                     self.outlet.feed(&PortalSuspended::new())?;
                     State::Suspended(source)
@@ -260,10 +260,10 @@ impl Connection {
             }
         };
         // COMMIT and ROLLBACK close all portals, this one among them.
-        let status = self.conversation.transaction_status();
+        let status = self.sql_session.transaction_status();
         match status_before != TransactionStatus::Idle && status == TransactionStatus::Idle {
             true => self.portals.clear(),
-            false => self.portals.insert(name, Portal { era, prepared, formats, state })?,
+            false => self.portals.insert(name, Portal { generation, prepared, formats, state })?,
         }
         Ok(Then::Continue)
     }
@@ -271,14 +271,14 @@ impl Connection {
     /// A cursor that SQL's DECLARE made is a portal too; its rows are text.
     async fn execute_cursor(&mut self, name: &str, rows_max: Option<u64>) -> Result<Then, Failure> {
         self.release().await?;
-        let mut attention = self.attention();
-        let fetched = self.conversation.execute_cursor(name, rows_max);
-        let Some(Outcome::Rows { columns, stream, .. }) = attention.watch(&mut self.inlet, fetched).await?? else {
+        let mut interrupts = self.interrupts();
+        let fetched = self.sql_session.execute_cursor(name, rows_max);
+        let Some(Outcome::Rows { columns, stream, .. }) = interrupts.watch(&mut self.inlet, fetched).await?? else {
             return Err(no_portal(name).into());
         };
         let formats = vec![Format::Text; columns.len()];
         let mut source = RowSource::new(columns, stream, Tag::Counted("SELECT".into()));
-        self.send_rows(&mut source, &formats, None, &mut attention).await?;
+        self.send_rows(&mut source, &formats, None, &mut interrupts).await?;
         match rows_max.is_some_and(|max| source.sent_count() >= max) {
             true => self.outlet.feed(&PortalSuspended::new())?,
             false => self.outlet.feed(&CommandComplete::new(source.tag()))?,
@@ -289,10 +289,10 @@ impl Connection {
     /// `None`: the statement is to be run, and nothing is held back.
     async fn gather(&mut self, prepared: &Prepared, params: &[ScalarValue]) -> Result<Option<Gathered>, Failure> {
         let mark = self.outlet.mark();
-        let mut gathered = self.conversation.gather(prepared, params).await?;
+        let mut gathered = self.sql_session.gather(prepared, params).await?;
         if gathered.is_none() && self.held.is_some() {
             self.release().await?;
-            gathered = self.conversation.gather(prepared, params).await?;
+            gathered = self.sql_session.gather(prepared, params).await?;
         }
         if gathered.is_some() {
             self.held.get_or_insert(mark);
@@ -303,7 +303,7 @@ impl Connection {
     /// Outside a block before and behind it: what the statement did is not committed yet.
     fn complete(&mut self, tag: String, status_before: TransactionStatus) -> Result<()> {
         self.feed_notices()?;
-        match (status_before, self.conversation.transaction_status()) {
+        match (status_before, self.sql_session.transaction_status()) {
             (TransactionStatus::Idle, TransactionStatus::Idle) => {
                 let mark = (self.outlet.flushes_count(), self.outlet.mark());
                 self.promised.get_or_insert(mark);
@@ -319,10 +319,10 @@ impl Connection {
     pub(super) fn close(&mut self, target: &Target) -> Result<Then, Failure> {
         match target {
             Target::Statement(name) if name.is_empty() => self.unnamed = None,
-            Target::Statement(name) => drop(self.conversation.statements().remove(name)),
+            Target::Statement(name) => drop(self.sql_session.statements().remove(name)),
             Target::Portal(name) => {
                 if self.portals.remove(name).is_none() {
-                    self.conversation.close_cursor(name);
+                    self.sql_session.close_cursor(name);
                 }
             }
         }

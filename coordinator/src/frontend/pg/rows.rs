@@ -1,10 +1,10 @@
 //! Record batches as DataRow messages: column writers are prepared once per batch, rows are written straight into the
 //! outlet, and the stream behind is polled only when the client has taken what was written.
 
-use super::attention::Attention;
 use super::connection::Connection;
 use super::encode::ColumnWriter;
 use super::failure::Failure;
+use super::interrupts::Interrupts;
 use crate::service::{OutputColumn, RowStream, Tag};
 use arrow::array::RecordBatch;
 use bytes::BufMut;
@@ -102,15 +102,15 @@ impl Connection {
         source: &mut RowSource,
         formats: &[Format],
         rows_max: Option<u64>,
-        attention: &mut Attention,
+        interrupts: &mut Interrupts,
     ) -> Result<Progress, Failure> {
-        let context = self.conversation.time_context();
+        let context = self.sql_session.time_context();
         source.sent_count = 0;
         let left = |source: &RowSource| rows_max.map_or(u64::MAX, |max| max - source.sent_count);
         while left(source) > 0 {
             let (batch, start) = match source.rest.take() {
                 Some(rest) => rest,
-                None => match attention.watch(&mut self.inlet, source.stream.next()).await? {
+                None => match interrupts.watch(&mut self.inlet, source.stream.next()).await? {
                     Some(batch) => (batch?, 0),
                     None => {
                         self.feed_notices()?;
@@ -123,7 +123,7 @@ impl Connection {
             for row in start..end {
                 rows.write(row, self.outlet.output())?;
                 if self.outlet.is_full() {
-                    attention.watch(&mut self.inlet, self.outlet.flush()).await??;
+                    interrupts.watch(&mut self.inlet, self.outlet.flush()).await??;
                 }
             }
             source.sent_count += (end - start) as u64;

@@ -10,7 +10,7 @@ use super::tcp::Tcp;
 use super::wire::{Inlet, Outlet};
 use crate::frontend::Relay;
 use crate::service::cancel::{Cancels, Registration};
-use crate::service::{Conversation, Frontdoor};
+use crate::service::{Connector, SqlSession};
 use bytes::BytesMut;
 use proto::tls::{Arrivals, Origin, Socket, Tls};
 use proto::wire::{ClientProtocol, FlightConnection, Tunneled};
@@ -75,7 +75,7 @@ impl ServeOptions {
 /// Serves until `shutdown` fires and every connection has ended. Running statements are stopped, clients told `57P01`.
 pub async fn serve(
     listener: TcpListener,
-    front: Arc<dyn Frontdoor>,
+    front: Arc<dyn Connector>,
     options: ServeOptions,
     shutdown: CancellationToken,
 ) {
@@ -125,7 +125,7 @@ fn report_panic(ended: Result<(), tokio::task::JoinError>) {
 }
 
 struct Server {
-    front: Arc<dyn Frontdoor>,
+    front: Arc<dyn Connector>,
     options: ServeOptions,
     seats: Arc<Semaphore>,
     flight_seats: Arc<Semaphore>,
@@ -210,12 +210,12 @@ impl Server {
         let (outlet, end) = match arrival {
             Ok(Some(arrived)) => {
                 drop(admission);
-                let Arrived { conversation, registration, seat } = arrived;
+                let Arrived { sql_session, registration, seat } = arrived;
                 let running = Arc::clone(&registration.running);
                 let message_bytes_max = self.options.message_bytes_max;
-                let over = conversation.ended();
+                let over = sql_session.ended();
                 let stop = shutdown.clone();
-                let connection = Connection::new(inlet, outlet, conversation, shutdown, running, message_bytes_max);
+                let connection = Connection::new(inlet, outlet, sql_session, shutdown, running, message_bytes_max);
                 let mut serving = pin!(connection.serve());
                 let ended = tokio::select! {
                     ended = &mut serving => ended,
@@ -270,8 +270,8 @@ impl Server {
         };
         let registration = self.options.cancels.register(greeting.secret_bytes, shutdown.clone());
         let (pid, secret) = (registration.pid, &registration.secret);
-        let conversation = startup::welcome(outlet, &*self.front, greeting, origin, pid, secret).await?;
-        Ok(Some(Arrived { conversation, registration, seat }))
+        let sql_session = startup::welcome(outlet, &*self.front, greeting, origin, pid, secret).await?;
+        Ok(Some(Arrived { sql_session, registration, seat }))
     }
 
     /// Who it is, proven; and a seat.
@@ -298,7 +298,7 @@ impl Server {
 
 /// A client that was let in.
 struct Arrived {
-    conversation: Box<dyn Conversation>,
+    sql_session: Box<dyn SqlSession>,
     registration: Registration,
     seat: OwnedSemaphorePermit,
 }

@@ -8,7 +8,7 @@ use super::decoder::Body;
 use super::failure::End;
 use super::wire::{Inlet, Outlet};
 use crate::service::scram::{self, Exchange};
-use crate::service::{Authentication, Conversation, Frontdoor, Startup, audit};
+use crate::service::{Authentication, Connector, SqlSession, Startup, audit};
 use bytes::Bytes;
 use pgwire::messages::startup::{
     Authentication as AuthenticationMessage, BackendKeyData, NegotiateProtocolVersion, ParameterStatus, SecretKey,
@@ -149,7 +149,7 @@ fn words(text: &str) -> Vec<String> {
 pub(super) async fn authenticate(
     inlet: &mut Inlet,
     outlet: &mut Outlet,
-    front: &dyn Frontdoor,
+    front: &dyn Connector,
     greeting: &Greeting,
     origin: &Origin,
     rng: &dyn Rng,
@@ -216,20 +216,20 @@ async fn sasl(
 /// Opens the session and tells the client about it. Ends before ReadyForQuery, which the conversation sends.
 pub(super) async fn welcome(
     outlet: &mut Outlet,
-    front: &dyn Frontdoor,
+    front: &dyn Connector,
     greeting: Greeting,
     origin: Origin,
     pid: i32,
     secret: &[u8],
-) -> Result<Box<dyn Conversation>, End> {
+) -> Result<Box<dyn SqlSession>, End> {
     let Greeting { user, database, options, .. } = greeting;
-    let mut conversation = front.connect(Startup { user, database, options, origin, pid }).await?;
-    for (name, value) in conversation.take_parameter_changes() {
+    let mut sql_session = front.connect(Startup { user, database, options, origin, pid }).await?;
+    for (name, value) in sql_session.take_parameter_changes() {
         outlet.feed(&ParameterStatus::new(name, value))?;
     }
     let secret_key = SecretKey::Bytes(Bytes::copy_from_slice(secret));
     outlet.feed(&BackendKeyData::new(pid, secret_key))?;
-    Ok(conversation)
+    Ok(sql_session)
 }
 
 #[cfg(test)]

@@ -257,7 +257,7 @@ pub trait SystemCatalog {
         Vec::new()
     }
     /// The user's.
-    fn own_functions(&self) -> Vec<Arc<FunctionDef>> {
+    fn routines(&self) -> Vec<Arc<FunctionDef>> {
         Vec::new()
     }
     /// What `pg_proc` lists besides these and PostgreSQL's own; their oids follow from their order.

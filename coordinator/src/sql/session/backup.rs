@@ -63,7 +63,7 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
 }
 
 async fn go_back(session: &mut Session, begins: bool, time: &str) -> Result<Outcome> {
-    let time_us = instant(time, session.front.clock.now_us(), &session.times()?);
+    let time_us = instant(time, session.server.clock.now_us(), &session.times()?);
     // Also when the time is refused: what follows must fail, not read the present.
     let outcome = if begins { control::begin(session, &[], "BEGIN") } else { done("SET") };
     session.block.check_open("AS OF SYSTEM TIME")?;

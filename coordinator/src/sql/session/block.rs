@@ -2,7 +2,7 @@
 //! and the statements that move between these states. No I/O: the session acts on what this says.
 
 use super::privileges::HiddenKeys;
-use super::variables::Variables;
+use super::settings::Variables;
 use crate::cluster::txn;
 use proto::{Error, Result, SqlState};
 use std::collections::BTreeMap;
@@ -90,18 +90,18 @@ pub struct Block {
     /// Settings under SET LOCAL and what the session had set before; `None` is "nothing".
     local: BTreeMap<String, Option<String>>,
     savepoints: Vec<Savepoint>,
-    /// Counts savepoints and the ways back to them. What the client opens (a cursor) belongs to the era in which it does.
-    era: u64,
+    /// Counts savepoints and the ways back to them. What the client opens (a cursor) belongs to the generation in which it does.
+    generation: u64,
     /// Behind those of the transaction before, where this one follows it at once.
-    first_era: u64,
+    first_generation: u64,
 }
 
 /// A name for a place in the transaction.
 struct Savepoint {
     name: String,
     place: txn::Savepoint,
-    /// The first era behind it, and the first one since it was last gone back to.
-    eras: (u64, u64),
+    /// The first generation behind it, and the first one since it was last gone back to.
+    generations: (u64, u64),
     kept: Arc<Kept>,
 }
 
@@ -161,17 +161,17 @@ impl Block {
         !self.savepoints.is_empty()
     }
 
-    pub fn era(&self) -> u64 {
-        self.era
+    pub fn savepoint_generation(&self) -> u64 {
+        self.generation
     }
 
-    /// Whether what was opened in the era is still open.
-    pub fn is_alive(&self, era: u64) -> bool {
-        let gone = |savepoint: &Savepoint| (savepoint.eras.0..savepoint.eras.1).contains(&era);
+    /// Whether what was opened in the generation is still open.
+    pub fn is_alive(&self, generation: u64) -> bool {
+        let gone = |savepoint: &Savepoint| (savepoint.generations.0..savepoint.generations.1).contains(&generation);
         match self.state {
             State::Idle => false,
-            _ if era < self.first_era => false,
-            State::Failed => self.savepoints.last().is_some_and(|last| era < last.eras.0),
+            _ if generation < self.first_generation => false,
+            State::Failed => self.savepoints.last().is_some_and(|last| generation < last.generations.0),
             State::Implicit | State::Open => !self.savepoints.iter().any(gone),
         }
     }
@@ -182,8 +182,8 @@ impl Block {
         let kept = Kept { variables: variables.clone(), local: self.local.clone(), read_only };
         let same = self.savepoints.last().filter(|last| *last.kept == kept).map(|last| Arc::clone(&last.kept));
         let kept = same.unwrap_or_else(|| Arc::new(kept));
-        self.era += 1;
-        self.savepoints.push(Savepoint { name, place, eras: (self.era, self.era), kept });
+        self.generation += 1;
+        self.savepoints.push(Savepoint { name, place, generations: (self.generation, self.generation), kept });
     }
 
     /// The youngest of that name, as the others take it.
@@ -202,9 +202,9 @@ impl Block {
     /// ROLLBACK TO: the savepoint stays, those behind it go, and a failed block is mended.
     pub fn go_back(&mut self, savepoint: usize, variables: &mut Variables) {
         self.savepoints.truncate(savepoint + 1);
-        self.era += 1;
+        self.generation += 1;
         let target = &mut self.savepoints[savepoint];
-        target.eras.1 = self.era;
+        target.generations.1 = self.generation;
         variables.clone_from(&target.kept.variables);
         self.local.clone_from(&target.kept.local);
         self.characteristics.read_only = target.kept.read_only;
@@ -242,11 +242,11 @@ impl Block {
         *self = Block { state, characteristics, first: characteristics, now_us, before, ..Block::default() };
     }
 
-    /// AND CHAIN: a block like the one that has just ended, whose last era was `era`.
-    pub fn chain(&mut self, characteristics: Characteristics, era: u64, variables: &Variables, now_us: i64) {
+    /// AND CHAIN: a block like the one that has just ended, whose last generation was `generation`.
+    pub fn chain(&mut self, characteristics: Characteristics, generation: u64, variables: &Variables, now_us: i64) {
         self.start(State::Open, variables, now_us);
         (self.characteristics, self.first) = (characteristics, characteristics);
-        (self.era, self.first_era) = (era + 1, era + 1);
+        (self.generation, self.first_generation) = (generation + 1, generation + 1);
     }
 
     /// What `AND CHAIN` hands on. A failed block has gone back to what it began with, but behind a savepoint only that part
@@ -376,11 +376,11 @@ mod tests {
         let (mut variables, mut block) = (Variables::default(), Block::default());
         block.begin(&variables, 0);
         block.set_isolation(Isolation::RepeatableRead).unwrap();
-        let (characteristics, era) = (block.characteristics_to_chain(), block.era());
+        let (characteristics, generation) = (block.characteristics_to_chain(), block.savepoint_generation());
         block.end(Ending::Commit, &mut variables);
-        block.chain(characteristics, era, &variables, 0);
+        block.chain(characteristics, generation, &variables, 0);
         assert_eq!((block.state, block.characteristics.isolation), (State::Open, Isolation::RepeatableRead));
-        assert!(!block.is_alive(era) && block.is_alive(block.era()));
+        assert!(!block.is_alive(generation) && block.is_alive(block.savepoint_generation()));
         block.set_read_only(true).unwrap();
         block.fail();
         assert_eq!(block.characteristics_to_chain(), characteristics);
@@ -403,7 +403,7 @@ mod tests {
         block.begin(&variables, 0);
         let open = |block: &mut Block, name: &str, variables: &Variables| {
             block.open_savepoint(name.to_owned(), txn::Savepoint::START, variables);
-            block.era()
+            block.savepoint_generation()
         };
         let outer = open(&mut block, "a", &variables);
         variables.set("work_mem", "8MB").unwrap();
@@ -415,11 +415,11 @@ mod tests {
         let at = block.find_savepoint("a").unwrap();
         block.go_back(at, &mut variables);
         assert_eq!((at, block.state, variables.show("work_mem").unwrap()), (1, State::Open, "8MB".to_owned()));
-        assert!(block.is_alive(outer) && !block.is_alive(inner) && block.is_alive(block.era()));
+        assert!(block.is_alive(outer) && !block.is_alive(inner) && block.is_alive(block.savepoint_generation()));
         block.release(1);
         block.go_back(0, &mut variables);
         assert_eq!(variables.show("work_mem").unwrap(), "4MB");
-        assert!(block.is_alive(0) && !block.is_alive(outer) && block.is_alive(block.era()));
+        assert!(block.is_alive(0) && !block.is_alive(outer) && block.is_alive(block.savepoint_generation()));
         block.end(Ending::Commit, &mut variables);
         assert!(!block.has_savepoints() && !block.is_alive(0));
     }

@@ -8,7 +8,7 @@ use proto::{Result, SqlState};
 use sqlparser::ast::{Set, Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode};
 
 pub(super) fn begin(session: &mut Session, modes: &[TransactionMode], tag: &'static str) -> Result<Outcome> {
-    let now_us = session.front.clock.now_us();
+    let now_us = session.server.clock.now_us();
     if !session.block.begin(&session.variables, now_us) {
         let code = SqlState::ACTIVE_SQL_TRANSACTION;
         session.notice(Notice::warning(code, "there is already a transaction in progress"));
@@ -92,11 +92,12 @@ async fn end(session: &mut Session, ending: Ending, chain: bool, what: &str) -> 
         let code = SqlState::NO_ACTIVE_SQL_TRANSACTION;
         session.notice(Notice::warning(code, "there is no transaction in progress"));
     }
-    let (characteristics, era) = (session.block.characteristics_to_chain(), session.block.era());
+    let (characteristics, generation) =
+        (session.block.characteristics_to_chain(), session.block.savepoint_generation());
     session.end(ending).await?;
     if chain {
-        let now_us = session.front.clock.now_us();
-        session.block.chain(characteristics, era, &session.variables, now_us);
+        let now_us = session.server.clock.now_us();
+        session.block.chain(characteristics, generation, &session.variables, now_us);
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use super::filter::RowFilter;
 use super::parse::fold;
 use super::privileges::HiddenKeys;
 use super::write::{
-    self, Event, RowExpressions, RowRules, Shape, Writing, applied, fitted, is_constant, parsed_expr, quoted,
+    self, Event, RowCoercion, RowExpressions, RowRules, Writing, applied, fitted, is_constant, parsed_expr, quoted,
     target_columns,
 };
 use crate::cluster::catalog::Relation;
@@ -49,7 +49,7 @@ pub(super) async fn run(
         (true, source) => copy_out(session, source, form).await,
         (false, CopySource::Table { table_name, columns }) => {
             let names = columns.iter().map(fold).collect();
-            copy_in(session, &super::define::object_name(table_name), names, form, condition).await
+            copy_in(session, &super::ddl::object_name(table_name), names, form, condition).await
         }
         (false, CopySource::Query(_)) => Err(Error::new(SqlState::SYNTAX_ERROR, "COPY from a query is not possible")),
     }?;
@@ -65,7 +65,7 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
         CopySource::Table { table_name, columns } => {
             let mut columns = columns.iter().map(print).collect::<Vec<_>>();
             if columns.is_empty() {
-                columns = given_columns(session, &super::define::object_name(table_name)).await;
+                columns = given_columns(session, &super::ddl::object_name(table_name)).await;
             }
             let columns = columns.join(", ");
             let columns = if columns.is_empty() { "*".to_owned() } else { columns };
@@ -265,10 +265,10 @@ impl Target {
     async fn store(&mut self, batch: &RecordBatch) -> Result<()> {
         let mut batch = self.completed(batch)?;
         if let Some((places, expressions)) = &self.defaults.each {
-            let shape = Shape::new(&self.table, self.context);
+            let coercion = RowCoercion::new(&self.table, self.context);
             let mut columns = batch.columns().to_vec();
             for (place, values) in places.iter().zip(expressions.values(&batch).await?) {
-                columns[*place] = shape.column(*place, &values)?;
+                columns[*place] = coercion.column(*place, &values)?;
             }
             let whole = RecordBatch::try_new(batch.schema(), columns);
             batch = whole.map_err(|error| Error::internal(error.to_string()))?;
@@ -302,7 +302,7 @@ impl Target {
 
     async fn finish(self) -> Result<u64> {
         if !self.table.keys.is_empty() {
-            let settled = self.transaction.lock().await.settle().await;
+            let settled = self.transaction.lock().await.flush().await;
             settled.map_err(|error| self.hidden_keys.conceal(error))?;
         }
         Ok(self.rows_count)

@@ -19,7 +19,7 @@ impl<'a> CopyFile<'a> {
     /// # Errors
     /// `42501` for a program, for who is no superuser, and on a server without files for COPY.
     pub(super) async fn of(session: &mut Session, target: &'a CopyTarget) -> Result<Option<CopyFile<'a>>> {
-        let detail = match (target, session.front.options.copy_files.clone()) {
+        let detail = match (target, session.server.options.copy_files.clone()) {
             (CopyTarget::Stdin | CopyTarget::Stdout, _) => return Ok(None),
             (CopyTarget::Program { .. }, _) => "The server runs no programs for its clients.",
             _ if !session.is_superuser().await => "Only superusers may use files of the server.",

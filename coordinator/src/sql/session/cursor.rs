@@ -36,7 +36,7 @@ pub struct Declared {
     pub made_us: i64,
     pub columns: Arc<[OutputColumn]>,
     /// Of the block, when it was declared.
-    pub era: u64,
+    pub generation: u64,
     /// WITH HOLD.
     pub holdable: bool,
     /// `None`: neither SCROLL nor NO SCROLL.
@@ -156,9 +156,9 @@ impl Cursors {
         self.open.remove(name).map(|_| ()).ok_or_else(|| no_cursor(name))
     }
 
-    /// Closes those declared in other eras.
+    /// Closes those declared in other generations.
     pub fn keep(&mut self, is_alive: impl Fn(u64) -> bool) {
-        self.open.retain(|_, cursor| cursor.held || is_alive(cursor.declared.era));
+        self.open.retain(|_, cursor| cursor.held || is_alive(cursor.declared.generation));
     }
 
     /// The transaction is about to commit: those that outlive it read the rest of their rows.
@@ -320,10 +320,11 @@ pub(super) async fn declare(
         return Err(Error::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
     }
     let (columns, stream) = query::rows(session, plan, params).await?;
-    let made_us = session.front.clock.now_us();
-    let (era, scrollable) = (session.block.era(), *scroll);
-    let declared = Declared { name: fold(name), text: text.clone(), made_us, columns, era, holdable, scrollable };
-    let engine = &session.front.engine;
+    let made_us = session.server.clock.now_us();
+    let (generation, scrollable) = (session.block.savepoint_generation(), *scroll);
+    let declared =
+        Declared { name: fold(name), text: text.clone(), made_us, columns, generation, holdable, scrollable };
+    let engine = &session.server.engine;
     session.cursors.declare(declared, stream, || engine.memory("rows of a cursor"))?;
     done("DECLARE CURSOR")
 }

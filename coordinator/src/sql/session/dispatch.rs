@@ -5,10 +5,10 @@ use super::locking::LockingPlan;
 use super::notifications::ChannelCommand;
 use super::parse::{Command, Parsed, deferrable};
 use super::query::QueryPlan;
-use super::shape::{Shape, SharedPlan};
+use super::statement_cache::{Shape, SharedPlan};
 use super::{
-    Session, backup, control, copy, cursor, define, explain, label, locking, notifications, own_functions, prepared,
-    procedure, query, savepoint, settings, write,
+    Session, backup, control, copy, cursor, ddl, explain, label, locking, notifications, prepared, procedure, query,
+    routines, savepoint, setting_statements, write,
 };
 use crate::cluster::catalog::Relation;
 use crate::service::{Outcome, OutputColumn, Prepared, RowStream};
@@ -118,7 +118,7 @@ pub(super) async fn prepare(session: &mut Session, parsed: &Parsed, declared: &[
                 return Ok(Typed { params, columns, plan: Plan::Locking(Arc::new(plan)) });
             }
             let plan = query::prepare(session, statement, declared).await;
-            let plan = plan.map_err(|error| write::explained_writing(statement, error))?;
+            let plan = plan.map_err(|error| write::with_nested_write_hint(statement, error))?;
             Typed { params: plan.params(), columns: Some(plan.columns()), plan: Plan::Query(Arc::new(plan)) }
         }
         Statement::Explain { .. } => {
@@ -129,7 +129,7 @@ pub(super) async fn prepare(session: &mut Session, parsed: &Parsed, declared: &[
             let plan = cursor::prepare(session, stmts, declared).await?;
             Typed { params: plan.params(), columns: None, plan: Plan::Cursor(Arc::new(plan)) }
         }
-        Statement::ShowVariable { variable } => Typed::utility(Some(settings::show_columns(variable))),
+        Statement::ShowVariable { variable } => Typed::utility(Some(setting_statements::show_columns(variable))),
         Statement::Execute { .. } => Typed::utility(prepared::execute_columns(session, statement)),
         _ => Typed::utility(None),
     })
@@ -189,67 +189,61 @@ pub(super) async fn execute(
         (Command::Fetch { cursor, direction, moves }, _) => {
             Box::pin(cursor::fetch(session, cursor, *direction, *moves)).await
         }
-        (Command::Grant(granting), _) => Box::pin(define::grant::run(session, granting)).await,
-        (Command::Members(granting), _) => {
-            Box::pin(define::grant::run(session, granting)).await.and(done("ALTER ROLE"))
-        }
+        (Command::Grant(granting), _) => Box::pin(ddl::grant::run(session, granting)).await,
+        (Command::Members(granting), _) => Box::pin(ddl::grant::run(session, granting)).await.and(done("ALTER ROLE")),
         (Command::Constraints { names, deferred }, _) => {
             Box::pin(write::set_constraints(session, names.as_deref(), *deferred)).await.and(done("SET CONSTRAINTS"))
         }
         (Command::TableAction { table, if_exists, action }, _) => {
-            Box::pin(define::table_action(session, table, *if_exists, action)).await.and(done("ALTER TABLE"))
+            Box::pin(ddl::table_action(session, table, *if_exists, action)).await.and(done("ALTER TABLE"))
         }
-        (Command::DefaultPrivileges(alter), _) => Box::pin(define::default_privileges(session, alter)).await,
-        (Command::Owned { roles, to, cascade }, _) => {
-            Box::pin(define::owned(session, roles, to.as_ref(), *cascade)).await
-        }
+        (Command::DefaultPrivileges(alter), _) => Box::pin(ddl::default_privileges(session, alter)).await,
+        (Command::Owned { roles, to, cascade }, _) => Box::pin(ddl::owned(session, roles, to.as_ref(), *cascade)).await,
         (Command::TableOptions { table, if_exists, options }, _) => {
-            Box::pin(define::set_table_options(session, table, *if_exists, options)).await
+            Box::pin(ddl::set_table_options(session, table, *if_exists, options)).await
         }
         (Command::MaterializedView { create, options, with_data }, _) => {
-            Box::pin(define::materialized_view(session, create, options, *with_data)).await
+            Box::pin(ddl::materialized_view(session, create, options, *with_data)).await
         }
         (Command::AggregateOptions { view, if_exists, options }, _) => {
-            Box::pin(define::alter_aggregate(session, view, *if_exists, options)).await?;
+            Box::pin(ddl::alter_aggregate(session, view, *if_exists, options)).await?;
             done("ALTER MATERIALIZED VIEW")
         }
         (Command::Refresh { view, concurrently, with_data }, _) => {
-            done(Box::pin(define::refresh(session, view, *concurrently, *with_data)).await?)
+            done(Box::pin(ddl::refresh(session, view, *concurrently, *with_data)).await?)
         }
         (Command::Label { provider, table, label }, _) => {
             Box::pin(label::set(session, provider.as_deref(), table, label)).await
         }
         (Command::Identity { table, if_exists, column, changes }, _) => {
-            done(Box::pin(define::alter_identity(session, table, *if_exists, column, changes)).await?)
+            done(Box::pin(ddl::alter_identity(session, table, *if_exists, column, changes)).await?)
         }
-        (Command::Comment { object, text }, _) => {
-            done(Box::pin(define::comment_on(session, object, text.clone())).await?)
-        }
+        (Command::Comment { object, text }, _) => done(Box::pin(ddl::comment_on(session, object, text.clone())).await?),
         (Command::CreateDatabase { name, if_not_exists, options }, _) => {
-            done(Box::pin(define::create_database(session, name.clone(), *if_not_exists, options)).await?)
+            done(Box::pin(ddl::create_database(session, name.clone(), *if_not_exists, options)).await?)
         }
         (Command::DatabaseOwner { name, owner }, _) => {
-            done(Box::pin(define::set_database_owner(session, name, owner)).await?)
+            done(Box::pin(ddl::set_database_owner(session, name, owner)).await?)
         }
-        (Command::Domain(create), _) => done(Box::pin(define::create_domain(session, create)).await?),
-        (Command::Procedure(create), _) => done(Box::pin(define::procedure(session, create)).await?),
+        (Command::Domain(create), _) => done(Box::pin(ddl::create_domain(session, create)).await?),
+        (Command::Procedure(create), _) => done(Box::pin(ddl::procedure(session, create)).await?),
         (Command::Do { block }, _) => Box::pin(procedure::run(session, block)).await,
-        (Command::Sequence { name, command }, _) => Box::pin(define::sequence(session, name, command)).await,
+        (Command::Sequence { name, command }, _) => Box::pin(ddl::sequence(session, name, command)).await,
         (Command::AlterRelation { kind, name, if_exists, change }, _) => {
-            done(Box::pin(define::alter_relation(session, *kind, name, *if_exists, change)).await?)
+            done(Box::pin(ddl::alter_relation(session, *kind, name, *if_exists, change)).await?)
         }
         (Command::AlterView { name, if_exists, change }, _) => {
-            done(Box::pin(define::alter_view(session, name, *if_exists, change)).await?)
+            done(Box::pin(ddl::alter_view(session, name, *if_exists, change)).await?)
         }
-        (Command::CreateLike(like), _) => Box::pin(define::create_like(session, like)).await,
+        (Command::CreateLike(like), _) => Box::pin(ddl::create_like(session, like)).await,
         (Command::ColumnStorage { table, if_exists, columns }, _) => {
-            Box::pin(define::check_columns(session, table, *if_exists, columns)).await?;
+            Box::pin(ddl::check_columns(session, table, *if_exists, columns)).await?;
             done("ALTER TABLE")
         }
         (Command::Backup(command), _) => Box::pin(backup::run(session, command)).await,
         (Command::Channel(command), _) => notifications::run(session, command),
         (Command::Maintenance { tag, relations }, _) => {
-            Box::pin(define::check_exist(session, relations)).await?;
+            Box::pin(ddl::check_exist(session, relations)).await?;
             done(*tag)
         }
         (Command::Refused { what }, _) => Err(Error::unsupported(what)),
@@ -288,10 +282,10 @@ async fn execute_sql(session: &mut Session, statement: &Statement) -> Result<Out
         Statement::Rollback { savepoint: Some(name), .. } => savepoint::rollback_to(session, name).await,
         Statement::Savepoint { name } => savepoint::open(session, name).await,
         Statement::ReleaseSavepoint { name } => savepoint::release(session, name).await,
-        Statement::Set(set) => settings::set(session, set).await,
-        Statement::ShowVariable { variable } => settings::show(session, variable),
-        Statement::Reset(reset) => settings::reset(session, reset).await,
-        Statement::Discard { object_type } => settings::discard(session, object_type).await,
+        Statement::Set(set) => setting_statements::set(session, set).await,
+        Statement::ShowVariable { variable } => setting_statements::show(session, variable),
+        Statement::Reset(reset) => setting_statements::reset(session, reset).await,
+        Statement::Discard { object_type } => setting_statements::discard(session, object_type).await,
         Statement::Execute { .. } => Box::pin(prepared::execute(session, statement)).await,
         Statement::Deallocate { name, .. } => prepared::deallocate(session, name),
         Statement::Close { cursor } => cursor::close(session, cursor),
@@ -299,12 +293,12 @@ async fn execute_sql(session: &mut Session, statement: &Statement) -> Result<Out
             let plan = explain::prepare(session, statement, &[]).await?;
             explain::run(session, statement, &plan, &[]).await
         }
-        Statement::Call(call) => match Box::pin(own_functions::call(session, call)).await? {
+        Statement::Call(call) => match Box::pin(routines::call(session, call)).await? {
             Some(outcome) => Ok(outcome),
             None => query::call(session, statement).await,
         },
-        Statement::Lock(lock) => define::lock(session, lock).await,
-        other => match define::run(session, other).await? {
+        Statement::Lock(lock) => ddl::lock(session, lock).await,
+        other => match ddl::run(session, other).await? {
             Some(outcome) => Ok(outcome),
             None => Err(unknown(other)),
         },

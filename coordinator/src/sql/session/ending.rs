@@ -3,7 +3,7 @@
 use super::block::Ending;
 use super::{Session, temporary, write};
 use crate::cluster::txn::Transaction;
-use crate::sql::session::variables::IDEMPOTENCY_KEY;
+use crate::sql::session::settings::IDEMPOTENCY_KEY;
 use proto::metrics::METRICS;
 use proto::{Error, Result};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ impl Session {
         let role = self.current_user().to_owned();
         let ended = self.end_with(ending).await;
         if self.current_user() != role {
-            let catalog = self.front.cluster.catalog();
+            let catalog = self.server.cluster.catalog();
             self.note_superuser(&catalog);
         }
         ended
@@ -23,7 +23,7 @@ impl Session {
 
     async fn end_with(&mut self, ending: Ending) -> Result<()> {
         let settled = match ending {
-            Ending::Commit => self.settle().await,
+            Ending::Commit => self.before_commit().await,
             Ending::Rollback => Ok(()),
         };
         self.pending_keys.lock().clear();
@@ -48,11 +48,11 @@ impl Session {
     }
 
     /// What must be done, or can still fail, before the rows are committed.
-    async fn settle(&mut self) -> Result<()> {
-        temporary::settle(self).await?;
-        Box::pin(write::settle(self, true)).await?;
+    async fn before_commit(&mut self) -> Result<()> {
+        temporary::run_on_commit(self).await?;
+        Box::pin(write::run_deferred_checks(self, true)).await?;
         self.subscription.check_room()?;
-        let engine = &self.front.engine;
+        let engine = &self.server.engine;
         self.cursors.hold(|| engine.memory("rows of a cursor")).await
     }
 
@@ -78,10 +78,10 @@ impl Session {
     /// else it would name the next one, which is another.
     async fn commit_rows(&mut self, mut transaction: Transaction, wrote: bool) -> Result<()> {
         if !wrote || !self.variables.has_idempotency_key() {
-            let started = transaction.has_changes().then(|| self.front.clock.elapsed());
+            let started = transaction.has_changes().then(|| self.server.clock.elapsed());
             transaction.commit().await?;
             if let Some(started) = started {
-                METRICS.commits.add(self.front.clock.elapsed().saturating_sub(started));
+                METRICS.commits.add(self.server.clock.elapsed().saturating_sub(started));
             }
             return Ok(());
         }

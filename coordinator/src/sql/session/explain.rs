@@ -2,7 +2,7 @@
 
 use super::Session;
 use super::query::{self, QueryPlan};
-use super::relations::Own;
+use super::relations::LocalRelations;
 use crate::service::{Outcome, OutputColumn};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
@@ -79,9 +79,9 @@ pub(super) async fn run(
     params: &[ScalarValue],
 ) -> Result<Outcome> {
     let explained = match (&plan.query, statement) {
-        (Some(query), _) => query::explained(session, query, params, &Own::default(), &plan.options).await?,
+        (Some(query), _) => query::explain(session, query, params, &LocalRelations::default(), &plan.options).await?,
         (None, Statement::Explain { statement, .. }) => {
-            super::write::explained(session, statement, &plan.options).await?
+            super::write::explain(session, statement, &plan.options).await?
         }
         _ => return Err(Error::internal("not an EXPLAIN")),
     };

@@ -1,6 +1,6 @@
 //! What is to be known of an expression before it is copied, or written into another query: there it must mean the same.
 
-use super::define::object_name;
+use super::ddl::object_name;
 use datafusion::logical_expr::Volatility;
 use engine::functions::{FUNCTIONS, volatility};
 use engine::semantics::returns_rows;

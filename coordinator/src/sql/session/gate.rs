@@ -1,9 +1,9 @@
 //! The door while leadership comes and goes: open when this coordinator leads, else it says who does. All front ends
 //! come in here, so this is where their sessions get the checks of `service::input`.
 
-use super::front::{Front, Load};
+use super::server::{Load, SqlServer};
 use crate::cluster::txn::Coordinator;
-use crate::service::{Authentication, Conversation, Frontdoor, Startup, input};
+use crate::service::{Authentication, Connector, SqlSession, Startup, input};
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use proto::tls::Origin;
@@ -12,36 +12,36 @@ use std::sync::Arc;
 
 pub struct Gate {
     coordinator: Arc<Coordinator>,
-    front: RwLock<Option<Arc<Front>>>,
+    server: RwLock<Option<Arc<SqlServer>>>,
 }
 
 impl Gate {
     /// Closed.
     pub fn new(coordinator: Arc<Coordinator>) -> Gate {
-        Gate { coordinator, front: RwLock::new(None) }
+        Gate { coordinator, server: RwLock::new(None) }
     }
 
-    /// Clients come in through `front` from now on.
-    pub fn open(&self, front: Arc<Front>) {
-        *self.front.write() = Some(front);
+    /// Clients come in through `server` from now on.
+    pub fn open(&self, server: Arc<SqlServer>) {
+        *self.server.write() = Some(server);
     }
 
     /// Turns clients away from now on; those inside are the front's.
     pub fn close(&self) {
-        *self.front.write() = None;
+        *self.server.write() = None;
     }
 
     pub fn is_open(&self) -> bool {
-        self.front.read().is_some()
+        self.server.read().is_some()
     }
 
     /// `None` while clients are turned away.
     pub fn load(&self) -> Option<Load> {
-        self.front.read().as_ref().map(|front| front.load())
+        self.server.read().as_ref().map(|server| server.load())
     }
 
-    fn front(&self) -> Result<Arc<Front>> {
-        self.front.read().clone().ok_or_else(|| self.refusal())
+    fn front(&self) -> Result<Arc<SqlServer>> {
+        self.server.read().clone().ok_or_else(|| self.refusal())
     }
 
     /// Clients that know several coordinators try the next one on 57P03.
@@ -58,26 +58,26 @@ impl Gate {
     }
 }
 
-impl Frontdoor for Gate {
+impl Connector for Gate {
     fn note_password<'a>(&'a self, user: &'a str, origin: &'a Origin, right: bool) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            if let Ok(front) = self.front() {
-                front.note_password(user, origin, right).await;
+            if let Ok(server) = self.front() {
+                server.note_password(user, origin, right).await;
             }
         })
     }
 
     fn authentication(&self, user: &str, database: &str, origin: &Origin) -> Authentication {
         match self.front() {
-            Ok(front) => front.authentication(user, database, origin),
+            Ok(server) => server.authentication(user, database, origin),
             Err(refusal) => Authentication::Refuse(refusal),
         }
     }
 
-    fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn Conversation>>> {
+    fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn SqlSession>>> {
         Box::pin(async move {
-            let front = self.front()?;
-            input::connect(&*front, startup).await
+            let server = self.front()?;
+            input::connect(&*server, startup).await
         })
     }
 }

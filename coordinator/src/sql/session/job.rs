@@ -1,13 +1,13 @@
 //! What jobs do in a session: one of their own, or that of whoever calls `run_job`. In both they run as their owner.
 
-use super::front::{Front, Shared};
 use super::parse::{Parsed, parse};
+use super::server::{Shared, SqlServer};
 use super::write::quoted;
 use super::{Commits, Refresh, Session, procedure};
 use crate::cluster::catalog::{Action, Age, CatalogChange, Job};
 use crate::cluster::txn::locks::{Mode, Object, Wanted};
 use crate::jobs::{JobRunner, Success, due_chunks};
-use crate::service::{Conversation, Startup};
+use crate::service::{SqlSession, Startup};
 use arrow::array::RecordBatch;
 use engine::ChunkDef;
 use futures::future::BoxFuture;
@@ -31,7 +31,7 @@ impl JobRunner for JobSessions {
                 origin: Default::default(),
                 pid: registration.pid,
             };
-            let mut session = Front::sharing(&self.0).open(startup)?;
+            let mut session = SqlServer::sharing(&self.0).open(startup)?;
             session.refresh().await?;
             session.enter();
             session.note_activity(&format!("CALL run_job({})", job.id));

@@ -4,7 +4,7 @@ use super::dispatch::done;
 use super::parse::{Command, parse};
 use super::query::rows_of;
 use super::write::quoted;
-use super::{Session, define};
+use super::{Session, ddl};
 use crate::service::Outcome;
 use crate::sql::timescale::HypertableLabel;
 use futures::StreamExt;
@@ -23,7 +23,7 @@ pub(super) async fn set(
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
     }
     if let Ok(crate::sql::timescale::AggregateLabel { materialized_only, reading }) = serde_json::from_str(label) {
-        Box::pin(define::adopt_aggregate(session, table, materialized_only, reading)).await?;
+        Box::pin(ddl::adopt_aggregate(session, table, materialized_only, reading)).await?;
         return done("SECURITY LABEL");
     }
     let table = table.0.iter().chain([&table.1]).map(|part| quoted(part)).collect::<Vec<_>>().join(".");
@@ -36,7 +36,7 @@ pub(super) async fn set(
                 }
             }
             Command::TableOptions { table, if_exists, options } => {
-                Box::pin(define::set_table_options(session, table, *if_exists, options)).await?;
+                Box::pin(ddl::set_table_options(session, table, *if_exists, options)).await?;
             }
             _ => return Err(Error::internal("a label stands for queries and options")),
         }

@@ -4,9 +4,9 @@
 //! What FROM names is locked, not what views and sub-queries read.
 
 use super::Session;
-use super::define::object_name;
+use super::ddl::object_name;
 use super::query::{self, QueryPlan};
-use super::relations::Own;
+use super::relations::LocalRelations;
 use super::write::{Start, Target, Writing, is_unchanged, parsed_expr};
 use crate::cluster::catalog::Relation;
 use crate::cluster::ingest::{Addresses, Met};
@@ -247,8 +247,8 @@ pub(super) async fn run(
 
 /// # Errors
 /// `42501`; of policies.
-async fn relations(session: &mut Session, targets: &[(Target, WriteKind)]) -> Result<Own> {
-    let mut own = Own::new();
+async fn relations(session: &mut Session, targets: &[(Target, WriteKind)]) -> Result<LocalRelations> {
+    let mut own = LocalRelations::new();
     for (target, _) in targets {
         target.check_rights(session).await?;
         own.extend(target.own(session).await?);
@@ -276,9 +276,9 @@ async fn attempt(
 ) -> Result<(Memory, Vec<RecordBatch>)> {
     let own = relations(session, &plan.targets).await?;
     // These may be changed by the time they are tried, and would make the statement begin again.
-    let held = if plan.skips_by_turns() { session.front.cluster.locks().row_queues.taken() } else { HashSet::new() };
+    let held = if plan.skips_by_turns() { session.server.cluster.locks().row_queues.taken() } else { HashSet::new() };
     let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
-    let memory = session.front.engine.memory("locked rows");
+    let memory = session.server.engine.memory("locked rows");
     let mut batches = Vec::new();
     while let Some(batch) = stream.next().await {
         let batch = batch?;
@@ -315,7 +315,7 @@ async fn lock(session: &mut Session, plan: &LockingPlan, batches: &[RecordBatch]
             found.push(addresses.chosen(&first)?);
         }
         let locked = match transaction.claim(&target.table, &Addresses::all(&found), *kind).await {
-            Ok(()) => transaction.settle().await,
+            Ok(()) => transaction.flush().await,
             refused => refused,
         };
         locked.map_err(|error| match error.code {
@@ -391,7 +391,7 @@ async fn candidates(
     if !plan.skips_by_turns() || addresses.len() != batch.num_rows() {
         return Ok(rows.take(count).map(|row| (row as u32, None)).collect());
     }
-    let (queues, transaction) = (Arc::clone(&session.front.cluster.locks().row_queues), session.transaction());
+    let (queues, transaction) = (Arc::clone(&session.server.cluster.locks().row_queues), session.transaction());
     let transaction = transaction.lock().await;
     // A join may show one row several times.
     let mut own = HashSet::new();

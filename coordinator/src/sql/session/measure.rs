@@ -1,6 +1,6 @@
 //! What a statement took and gave, for monitoring.
 
-use super::front::Shared;
+use super::server::Shared;
 use crate::service::{Outcome, RowStream, Tag};
 use crate::sql::pgcatalog::SlowQuery;
 use engine::resources::bytes_of;
@@ -19,7 +19,7 @@ const TEXT_BYTES_MAX: usize = 16 << 10;
 
 /// A statement under way. It has ended when this is dropped, also by a cancel.
 pub(super) struct Measure {
-    front: Arc<Shared>,
+    server: Arc<Shared>,
     pid: i32,
     /// It has no passwords.
     text: Arc<str>,
@@ -27,12 +27,12 @@ pub(super) struct Measure {
 }
 
 impl Measure {
-    pub fn start(front: &Arc<Shared>, pid: i32, text: &Arc<str>) -> Measure {
-        Measure { front: Arc::clone(front), pid, text: Arc::clone(text), started: front.clock.elapsed() }
+    pub fn start(server: &Arc<Shared>, pid: i32, text: &Arc<str>) -> Measure {
+        Measure { server: Arc::clone(server), pid, text: Arc::clone(text), started: server.clock.elapsed() }
     }
 
     fn elapsed(&self) -> Duration {
-        self.front.clock.elapsed().saturating_sub(self.started)
+        self.server.clock.elapsed().saturating_sub(self.started)
     }
 
     /// Counts the statement: at once, or when its last row is taken.
@@ -54,18 +54,18 @@ impl Drop for Measure {
     fn drop(&mut self) {
         let duration = self.elapsed();
         let who = || {
-            self.front.activity.lock().get(&self.pid).map(|session| (session.user.clone(), session.database.clone()))
+            self.server.activity.lock().get(&self.pid).map(|session| (session.user.clone(), session.database.clone()))
         };
         let Some((user, database)) = (duration >= SLOW_FROM).then(who).flatten() else { return };
         let (text, mut slow) =
-            (self.text[..self.text.floor_char_boundary(TEXT_BYTES_MAX)].into(), self.front.slow_queries.lock());
+            (self.text[..self.text.floor_char_boundary(TEXT_BYTES_MAX)].into(), self.server.slow_queries.lock());
         slow.truncate(SLOW_QUERIES_MAX - 1);
         slow.push_front(SlowQuery {
             user,
             database,
             text,
             duration,
-            started_us: self.front.clock.now_us() - duration.as_micros() as i64,
+            started_us: self.server.clock.now_us() - duration.as_micros() as i64,
         });
     }
 }

@@ -1,10 +1,10 @@
-//! One client's conversation: its identity, settings, transaction block, prepared statements and cursors.
+//! One client's session: its identity, settings, transaction block, prepared statements and cursors.
 //!
-//! `front` lets clients in · `parse` text to statements · `variables` which settings there are · `block` the transaction
+//! `server` lets clients in · `parse` text to statements · `settings` which settings there are · `block` the transaction
 //! block, `ending` its end · `dispatch` a statement to whoever runs it: `query` (SELECT; `nodes` is how it reaches them), `explain`, `write/` (INSERT, UPDATE, DELETE),
 //! `copy` (`filter` is its WHERE, `copy_file` its files), `locking` (SELECT … FOR UPDATE), `cursor`, `control` (BEGIN, COMMIT), `savepoint`, `sequences`,
-//! `notifications` (LISTEN, NOTIFY), `settings` (SET, SHOW), `prepared` (PREPARE, EXECUTE), `procedure/` (DO), `label` (what a dump says of hypertables), and the
-//! definitions in `define/` (tables, roles, databases, grants); `temporary` tables; `policies` row-level security; `table_locks`; `table_rewrite` all rows of a table anew;
+//! `notifications` (LISTEN, NOTIFY), `setting_statements` (SET, SHOW), `prepared` (PREPARE, EXECUTE), `procedure/` (DO), `label` (what a dump says of hypertables), and the
+//! definitions in `ddl/` (tables, roles, databases, grants); `temporary` tables; `policies` row-level security; `table_locks`; `table_rewrite` all rows of a table anew;
 //! `backup` the past, backups and restores; `continuous/` refreshes and retention of continuous aggregates; `job` what jobs run;
 //! `expression` facts about one that is to be copied.
 //!
@@ -12,7 +12,7 @@
 //!
 //! Invariants
 //! - Every statement runs inside a transaction, the block's or an implicit one that `sync` ends.
-//! - A password never gets past `define::role`, which turns it into a verifier, and no text of a statement that others may
+//! - A password never gets past `ddl::role`, which turns it into a verifier, and no text of a statement that others may
 //!   see has one.
 //! - A session is in the list of open ones as long as its `Presence` lives.
 
@@ -21,17 +21,16 @@ mod backup;
 mod block;
 mod continuous;
 mod control;
-mod conversation;
 mod copy;
 mod copy_file;
 mod cursor;
-mod define;
+mod ddl;
 mod dispatch;
 mod ending;
+mod endpoints;
 mod explain;
 mod expression;
 mod filter;
-mod front;
 mod gate;
 mod job;
 mod label;
@@ -39,9 +38,6 @@ mod locking;
 mod measure;
 mod nodes;
 mod notifications;
-mod offer;
-mod own_functions;
-mod own_types;
 mod parameters;
 mod parse;
 mod policies;
@@ -51,12 +47,16 @@ mod privileges;
 mod procedure;
 mod query;
 mod relations;
+mod routines;
 mod savepoint;
 mod schemas;
 mod scroll;
 mod sequences;
+mod server;
+mod setting_statements;
 mod settings;
-mod shape;
+mod sql_session;
+mod statement_cache;
 mod system;
 mod table_locks;
 mod table_rewrite;
@@ -64,16 +64,16 @@ mod temporary;
 #[cfg(test)]
 mod tests;
 mod text_rows;
-mod variables;
+mod user_types;
 mod write;
 
 pub(crate) use continuous::{Commits, Refresh};
-pub use front::{Front, FrontOptions, Load};
 pub use gate::Gate;
 pub(crate) use job::Upkeep;
 pub(crate) use parse::{TableOption, fold, qualified_name, statement_kinds};
+pub use server::{Load, SqlServer, SqlServerOptions};
+pub use settings::{SERVER_VERSION, Variables, check_setting};
 pub(crate) use system::{System, bytes_of};
-pub use variables::{SERVER_VERSION, Variables, check_setting};
 
 use crate::cluster::catalog::{CatalogState, Relation};
 use crate::cluster::txn::locks::{Owner, Term, Wanted};
@@ -95,8 +95,8 @@ use types::TimeContext;
 pub(crate) type SharedTransaction = Arc<Mutex<Transaction>>;
 
 pub struct Session {
-    front: Arc<front::Shared>,
-    presence: front::Presence,
+    server: Arc<server::Shared>,
+    presence: server::Presence,
     /// Who logged in.
     login_user: String,
     database: String,
@@ -108,13 +108,13 @@ pub struct Session {
     statements: Statements,
     cursors: Cursors,
     /// Rows of statements that are not written yet.
-    group: Option<write::gather::Group>,
+    group: Option<write::insert_batching::Group>,
     temporary: Temporary,
     /// Whether a statement that may change something ran in the open transaction.
     wrote: AtomicBool,
-    alone: write::Alone,
+    autocommit: write::Autocommit,
     /// Of the last SELECT, until its transaction ends.
-    source: Option<offer::Source>,
+    source: Option<endpoints::Source>,
     notices: Vec<Notice>,
     subscription: notifications::Subscription,
     /// How long the rows of the current statement are held back.
@@ -129,7 +129,7 @@ pub struct Session {
     fired: Arc<parking_lot::Mutex<write::Fired>>,
     /// Of a statement with others in its WITH, while it runs.
     parts: write::WithParts,
-    functions: own_functions::Queries,
+    functions: routines::Queries,
     /// How many statements of procedures, functions and triggers are under way, one within the other.
     procedures_depth: u32,
     /// Of the tables it wrote to last.
@@ -174,7 +174,7 @@ impl Session {
 
     /// The open transaction, begun now if there is none.
     pub(crate) fn transaction(&mut self) -> SharedTransaction {
-        let (cluster, owner) = (&self.front.cluster, self.lock_owner());
+        let (cluster, owner) = (&self.server.cluster, self.lock_owner());
         self.transaction.get_or_insert_with(|| Arc::new(Mutex::new(cluster.begin_for(owner)))).clone()
     }
 
@@ -229,15 +229,15 @@ impl Session {
     }
 
     pub(crate) fn cluster(&self) -> &Arc<Cluster> {
-        &self.front.cluster
+        &self.server.cluster
     }
 
     pub(crate) fn configuration(&self) -> &Configuration {
-        &self.front.options.configuration
+        &self.server.options.configuration
     }
 
     pub(crate) fn cancels(&self) -> &Cancels {
-        &self.front.cancels
+        &self.server.cancels
     }
 
     pub(crate) fn database(&self) -> &str {
@@ -246,7 +246,7 @@ impl Session {
 
     /// `set_config`: as SET, with its checks; `None` resets.
     pub(crate) async fn assign(&mut self, name: &str, value: Option<String>, local: bool) -> Result<()> {
-        settings::assign(self, name, value, local).await
+        setting_statements::assign(self, name, value, local).await
     }
 
     pub(crate) fn shown(&self, name: &str) -> Result<String> {
@@ -271,7 +271,7 @@ impl Session {
 
     /// A new object's oid.
     pub(crate) fn new_oid(&self) -> u32 {
-        self.front.cluster.new_oid()
+        self.server.cluster.new_oid()
     }
 
     /// # Errors
@@ -288,9 +288,9 @@ impl Session {
 
     /// Whether the session's role may stop the session with this process number.
     pub(crate) fn may_stop(&self, pid: i32) -> bool {
-        let catalog = self.front.cluster.catalog();
+        let catalog = self.server.cluster.catalog();
         let user = self.current_user();
-        let owner = self.front.activity.lock().get(&pid).map(|other| other.user.clone());
+        let owner = self.server.activity.lock().get(&pid).map(|other| other.user.clone());
         catalog.role(user).is_ok_and(|role| role.superuser)
             || owner.is_some_and(|owner| {
                 let held = catalog.inherited(user);
@@ -314,7 +314,7 @@ impl Session {
         match self.find(catalog, &name) {
             Some(Relation::Table(table)) => Ok(table.clone()),
             Some(_) => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", name.1))),
-            None => Err(define::no_relation(&name)),
+            None => Err(ddl::no_relation(&name)),
         }
     }
 
@@ -333,7 +333,7 @@ impl Session {
             None => relations::by_partials(catalog, &self.database, name.0.as_deref(), &name.1)
                 .cloned()
                 .map(Some)
-                .ok_or_else(|| define::no_relation(&name)),
+                .ok_or_else(|| ddl::no_relation(&name)),
         }
     }
 
@@ -355,20 +355,20 @@ impl Session {
             user,
             database: self.database.clone(),
             push_down: self.variables.is_on("enable_partitionwise_aggregate"),
-            shuffle: match self.variables.raw(variables::SHUFFLE) {
+            shuffle: match self.variables.raw(settings::SHUFFLE) {
                 "on" => Shuffling::On,
                 "off" => Shuffling::Off,
                 _ => Shuffling::Auto,
             },
-            aggregates: match self.variables.raw(variables::USE_AGGREGATES) {
+            aggregates: match self.variables.raw(settings::USE_AGGREGATES) {
                 // Whatever of the hypertable changes would keep it from committing.
                 _ if self.block.characteristics.isolation == Isolation::Serializable => AggregateUse::Off,
                 "on" => AggregateUse::On,
                 "exact" => AggregateUse::Exact,
                 _ => AggregateUse::Off,
             },
-            unnest: self.variables.is_on(variables::UNNEST),
-            partitions: self.front.partitions,
+            unnest: self.variables.is_on(settings::UNNEST),
+            partitions: self.server.partitions,
         }
     }
 
@@ -376,7 +376,7 @@ impl Session {
     /// `25006` in a read-only transaction; `55000` during a restore, because running it again would undo the write.
     pub(crate) fn check_writable(&self, what: &str) -> Result<()> {
         self.check_not_read_only(what)?;
-        self.front.cluster.catalog().check_not_restoring()?;
+        self.server.cluster.catalog().check_not_restoring()?;
         self.wrote.store(true, Ordering::Relaxed);
         Ok(())
     }

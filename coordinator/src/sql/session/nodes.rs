@@ -47,7 +47,7 @@ pub(super) fn with_failover(
     params: &[ScalarValue],
     mut context: QueryContext,
 ) -> RowStream {
-    let (front, prepared, params) = (Arc::clone(&session.front), prepared.clone(), params.to_vec());
+    let (server, prepared, params) = (Arc::clone(&session.server), prepared.clone(), params.to_vec());
     let begun = async move {
         for _ in 0..FAILOVERS_MAX {
             match rows.next().await {
@@ -56,9 +56,9 @@ pub(super) fn with_failover(
                 Some(first) => return Ok(stream::iter([first]).chain(rows).boxed()),
             }
             drop(rows);
-            front.cluster.nodes().probe().await;
-            context.query = front.next_query();
-            rows = Box::pin(front.engine.run(&prepared, &params, &context)).await?.stream;
+            server.cluster.nodes().probe().await;
+            context.query = server.next_query();
+            rows = Box::pin(server.engine.run(&prepared, &params, &context)).await?.stream;
         }
         Ok::<_, Error>(rows)
     };

@@ -59,7 +59,7 @@ pub(super) struct Subscription {
     /// `None`: its client cannot be told anything between statements.
     inbox: Option<Arc<Inbox>>,
     listening: BTreeSet<String>,
-    /// Since the transaction began, each with the era it belongs to.
+    /// Since the transaction began, each with the generation it belongs to.
     changes: Vec<(u64, Change)>,
     sent: Vec<(u64, Arc<Notification>)>,
     /// Those in `sent`: the same one is sent once.
@@ -95,7 +95,7 @@ impl Subscription {
         self.listening.iter().map(String::as_str)
     }
 
-    fn change(&mut self, era: u64, change: Change) -> Result<()> {
+    fn change(&mut self, generation: u64, change: Change) -> Result<()> {
         if self.inbox.is_none() {
             return Err(Error::unsupported("LISTEN over Arrow Flight"));
         }
@@ -104,13 +104,13 @@ impl Subscription {
             let text = format!("a session cannot listen to more than {CHANNELS_MAX} channels");
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
         }
-        self.changes.push((era, change));
+        self.changes.push((generation, change));
         Ok(())
     }
 
     /// # Errors
     /// `22023` for a channel or a payload that cannot be, `54000` for too much in one transaction.
-    fn notify(&mut self, era: u64, channel: &str, payload: &str) -> Result<()> {
+    fn notify(&mut self, generation: u64, channel: &str, payload: &str) -> Result<()> {
         let invalid = |text: &str| Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
         if channel.is_empty() {
             return invalid("channel name cannot be empty");
@@ -127,14 +127,14 @@ impl Subscription {
             return Ok(());
         }
         self.sent_bytes += notification.bytes();
-        self.sent.push((era, notification));
+        self.sent.push((generation, notification));
         if self.sent_bytes > UNREAD_BYTES_MAX { Err(full()) } else { Ok(()) }
     }
 
     /// Behind the way back to a savepoint.
     pub fn keep(&mut self, is_alive: impl Fn(u64) -> bool) {
-        self.changes.retain(|(era, _)| is_alive(*era));
-        self.sent.retain(|(era, _)| is_alive(*era));
+        self.changes.retain(|(generation, _)| is_alive(*generation));
+        self.sent.retain(|(generation, _)| is_alive(*generation));
         self.known = self.sent.iter().map(|(_, sent)| sent.clone()).collect();
         self.sent_bytes = self.known.iter().map(|sent| sent.bytes()).sum();
     }
@@ -219,22 +219,22 @@ fn full() -> Error {
 }
 
 pub(super) fn run(session: &mut Session, command: &ChannelCommand) -> Result<Outcome> {
-    let era = session.block.era();
+    let generation = session.block.savepoint_generation();
     let subscription = &mut session.subscription;
     match command {
         ChannelCommand::Listen(channel) => {
-            subscription.change(era, Change::Listen(channel.clone()))?;
+            subscription.change(generation, Change::Listen(channel.clone()))?;
             done("LISTEN")
         }
         ChannelCommand::Unlisten(channel) => {
             // Without one to listen with there is nothing to end.
             if subscription.inbox.is_some() {
-                subscription.change(era, Change::Unlisten(channel.clone()))?;
+                subscription.change(generation, Change::Unlisten(channel.clone()))?;
             }
             done("UNLISTEN")
         }
         ChannelCommand::Notify { channel, payload } => {
-            subscription.notify(era, channel, payload)?;
+            subscription.notify(generation, channel, payload)?;
             done("NOTIFY")
         }
     }
@@ -246,7 +246,7 @@ impl Session {
     /// # Errors
     /// As NOTIFY.
     pub(crate) fn notify(&mut self, channel: &str, payload: &str) -> Result<()> {
-        self.subscription.notify(self.block.era(), channel, payload)
+        self.subscription.notify(self.block.savepoint_generation(), channel, payload)
     }
 
     /// `pg_listening_channels`.
@@ -302,7 +302,7 @@ mod tests {
         a.notify(0, "c", "kept").unwrap();
         a.notify(1, "c", "lost").unwrap();
         a.change(1, Change::Unlisten(None)).unwrap();
-        a.keep(|era| era == 0);
+        a.keep(|generation| generation == 0);
         a.notify(2, "c", "lost").unwrap();
         a.commit();
         assert_eq!(taken(&inbox), ["1 c kept", "1 c lost"]);

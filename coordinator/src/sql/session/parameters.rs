@@ -2,7 +2,7 @@
 
 use super::Session;
 use super::parse::{Command, Parsed};
-use super::relations::{Own, find};
+use super::relations::{LocalRelations, find};
 use crate::cluster::catalog::{CatalogState, Relation as Found};
 use engine::PgType;
 use sqlparser::ast::{
@@ -19,14 +19,14 @@ use syntax::walk::{visit_expressions, visit_mut, visit_relations};
 pub(super) fn type_parameters(
     session: &Session,
     catalog: &CatalogState,
-    own: &Own,
+    own: &LocalRelations,
     statement: &Statement,
     declared: &mut Vec<Option<PgType>>,
 ) {
     let path = session.search_path();
     let mut columns: BTreeMap<String, PgType> = BTreeMap::new();
     let _: ControlFlow<()> = visit_relations(statement, |name| {
-        let (schema, name) = super::define::object_name(name);
+        let (schema, name) = super::ddl::object_name(name);
         if let Some(Found::Table(table)) = find(catalog, &session.database, &path, schema.as_deref(), &name) {
             columns.extend(table.columns.iter().map(|column| (column.name.clone(), column.ty.clone())));
         }
@@ -43,7 +43,7 @@ pub(super) fn type_parameters(
     }
     let _: ControlFlow<()> = visit_expressions(statement, |expr| {
         if let Expr::Cast { expr, data_type, .. } = expr
-            && let Ok(ty) = super::define::column_type(data_type)
+            && let Ok(ty) = super::ddl::column_type(data_type)
         {
             declare(expr, ty.without_modifiers(), declared);
         }
@@ -103,7 +103,7 @@ pub(super) fn without_void(parsed: &Parsed, declared: &[Option<PgType>]) -> Opti
     }
     let Command::Sql(mut statement) = parsed.command.clone() else { return None };
     let _ = visit_mut(&mut statement, &mut Calls(declared));
-    Some(Arc::new(Parsed { command: Command::Sql(statement), sighting: None, ..parsed.clone() }))
+    Some(Arc::new(Parsed { command: Command::Sql(statement), cache_key: None, ..parsed.clone() }))
 }
 
 pub(super) fn declare(expr: &Expr, ty: PgType, declared: &mut Vec<Option<PgType>>) {

@@ -1,7 +1,7 @@
 //! `json_populate_recordset(NULL::readings, $1)` in FROM is `json_to_recordset($1)` with the columns of that table or view.
 
 use super::Session;
-use super::define::object_name;
+use super::ddl::object_name;
 use crate::cluster::catalog::{CatalogState, Relation};
 use engine::{ColumnDef, PgType};
 use proto::{Error, Result};

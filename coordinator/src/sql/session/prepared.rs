@@ -1,12 +1,12 @@
 //! PREPARE, EXECUTE, DEALLOCATE; and constant expressions, whose values they and others need.
 
 use super::Session;
-use super::conversation::parsed_of;
 use super::dispatch::{self, Plan, done};
 use super::parse::{Command, Parsed, fold};
 use super::query::rows_of;
+use super::sql_session::parsed_of;
 use super::write::{fitted_value, sql_type};
-use crate::service::{Conversation, Outcome, OutputColumn, Prepared, Statement as WireStatement};
+use crate::service::{Outcome, OutputColumn, Prepared, SqlSession, Statement as WireStatement};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use futures::StreamExt;
@@ -22,9 +22,9 @@ pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<s
     };
     let name = fold(name);
     session.statements.check_free(&name)?;
-    let types = data_types.iter().map(|ty| super::define::column_type(ty).map(|ty| ty.oid()));
+    let types = data_types.iter().map(|ty| super::ddl::column_type(ty).map(|ty| ty.oid()));
     let types = types.collect::<Result<Vec<_>>>()?;
-    let parsed = Parsed { command: Command::Sql((**statement).clone()), sighting: None, ..around.clone() };
+    let parsed = Parsed { command: Command::Sql((**statement).clone()), cache_key: None, ..around.clone() };
     let wire = WireStatement {
         text: text.clone(),
         interruptible: dispatch::is_interruptible(&parsed.command),
@@ -39,7 +39,7 @@ fn executed<'a>(session: &'a Session, statement: &Statement) -> Result<&'a Prepa
     let Statement::Execute { name: Some(name), .. } = statement else {
         return Err(Error::unsupported("EXECUTE without a name"));
     };
-    session.statements.get(&super::define::object_name(name).1)
+    session.statements.get(&super::ddl::object_name(name).1)
 }
 
 pub(super) fn execute_columns(session: &Session, statement: &Statement) -> Option<Vec<OutputColumn>> {

@@ -1,11 +1,11 @@
 //! SELECT: catalog queries go to `pgcatalog`, all others to the engine.
 
 use super::Session;
+use super::endpoints::Source;
 use super::nodes::{ClusterNodes, with_failover};
-use super::offer::Source;
 use super::parameters::type_parameters;
 use super::parse::{Command, Parsed, parse};
-use super::relations::{Own, StatementRelations, find, is_bound};
+use super::relations::{LocalRelations, StatementRelations, find, is_bound};
 use crate::cluster::catalog::{CatalogState, Relation as Found};
 use crate::service::{Outcome, OutputColumn, RowStream, Tag};
 use crate::sql::pgcatalog::{self, Functions, Value};
@@ -76,7 +76,7 @@ pub(super) async fn prepare(
     statement: &Statement,
     declared: &[Option<PgType>],
 ) -> Result<QueryPlan> {
-    prepare_with(session, statement, declared, &Own::default()).await
+    prepare_with(session, statement, declared, &LocalRelations::default()).await
 }
 
 /// With relations of the statement's own.
@@ -84,7 +84,7 @@ pub(super) async fn prepare_with(
     session: &mut Session,
     statement: &Statement,
     declared: &[Option<PgType>],
-    own: &Own,
+    own: &LocalRelations,
 ) -> Result<QueryPlan> {
     prepared(session, statement, declared, own).await
 }
@@ -104,7 +104,7 @@ pub(super) async fn prepare_shared(
 /// Whether a plan's relations are what they were when it was made.
 pub(super) async fn is_current(session: &mut Session, catalog: &Arc<CatalogState>, plan: &QueryPlan) -> bool {
     let QueryPlan::Engine { prepared, .. } = plan else { return false };
-    let context = context(session, catalog, &Own::default()).await;
+    let context = context(session, catalog, &LocalRelations::default()).await;
     context.is_ok_and(|(context, _)| prepared.is_current(&context))
 }
 
@@ -114,7 +114,7 @@ async fn prepared(
     session: &mut Session,
     statement: &Statement,
     declared: &[Option<PgType>],
-    own: &Own,
+    own: &LocalRelations,
 ) -> Result<QueryPlan> {
     let catalog = session.catalog().await;
     if !own.is_empty() || !is_catalog_query(session, &catalog, statement) {
@@ -164,15 +164,15 @@ async fn by_engine(
     catalog: &Arc<CatalogState>,
     statement: &Statement,
     declared: &[Option<PgType>],
-    own: &Own,
+    own: &LocalRelations,
 ) -> Result<QueryPlan> {
     let (context, relations) = context(session, catalog, own).await?;
     let (mut folded, mut types) = (statement.clone(), declared.to_vec());
     type_parameters(session, catalog, &session.parts.beside(own), &folded, &mut types);
     let system = System::new(session, catalog.clone());
-    let explained = |error| explained_set_config(statement, error);
+    let explained = |error| with_set_config_hint(statement, error);
     let outputs = pgcatalog::fold_constant_calls(&mut folded, &system).map_err(explained)?;
-    let prepared = session.front.engine.prepare(&folded, &types, &context);
+    let prepared = session.server.engine.prepare(&folded, &types, &context);
     stop_if_interrupted().await;
     let prepared = prepared.map_err(explained).map_err(with_catalog_limit)?;
     relations.check_readable(session.current_user())?;
@@ -206,9 +206,9 @@ fn with_catalog_limit(error: Error) -> Error {
 
 /// The engine runs on data nodes too, so it cannot change a session's settings. Its own error would only say that the function
 /// or the setting is unknown.
-fn explained_set_config(statement: &Statement, error: Error) -> Error {
+fn with_set_config_hint(statement: &Statement, error: Error) -> Error {
     let sets = |part: &Expr| match part {
-        Expr::Function(call) if super::define::object_name(&call.name).1 == "set_config" => ControlFlow::Break(()),
+        Expr::Function(call) if super::ddl::object_name(&call.name).1 == "set_config" => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     };
     if !is_unknown(&error) || visit_expressions(statement, sets).is_continue() {
@@ -245,7 +245,7 @@ fn output_column(catalog: &CatalogState, column: &engine::plan::OutputColumn) ->
 pub(super) async fn context(
     session: &mut Session,
     catalog: &Arc<CatalogState>,
-    own: &Own,
+    own: &LocalRelations,
 ) -> Result<(QueryContext, Arc<StatementRelations<System>>)> {
     let settings = session.settings();
     let (snapshot, txn) = session.snapshot().await?;
@@ -260,9 +260,9 @@ pub(super) async fn context(
         settings,
         relations: relations.clone(),
         snapshot: snapshot.seq(),
-        nodes: Arc::new(ClusterNodes { cluster: session.front.cluster.clone(), reads }),
+        nodes: Arc::new(ClusterNodes { cluster: session.server.cluster.clone(), reads }),
         txn,
-        query: session.front.next_query(),
+        query: session.server.next_query(),
     };
     Ok((context, relations))
 }
@@ -273,7 +273,7 @@ pub(super) async fn context(
 /// Of rows still on their way to the nodes.
 pub(super) async fn surroundings(session: &mut Session) -> Result<(System, QueryContext)> {
     let catalog = session.catalog().await;
-    let (context, _) = context(session, &catalog, &Own::default()).await?;
+    let (context, _) = context(session, &catalog, &LocalRelations::default()).await?;
     Ok((System::new(session, catalog), context))
 }
 
@@ -285,7 +285,7 @@ pub(super) async fn run(
     params: &[ScalarValue],
     columns: Option<Arc<[OutputColumn]>>,
 ) -> Result<Outcome> {
-    let (described, stream, source) = rows_and_source(session, plan, params, &Own::default()).await?;
+    let (described, stream, source) = rows_and_source(session, plan, params, &LocalRelations::default()).await?;
     session.source = source;
     Ok(Outcome::Rows { columns: columns.unwrap_or(described), stream, tag: Tag::Counted("SELECT".into()) })
 }
@@ -296,7 +296,7 @@ pub(super) async fn rows(
     plan: &QueryPlan,
     params: &[ScalarValue],
 ) -> Result<(Arc<[OutputColumn]>, RowStream)> {
-    rows_with(session, plan, params, &Own::default()).await
+    rows_with(session, plan, params, &LocalRelations::default()).await
 }
 
 /// As [`rows`], of a query prepared with relations of the statement's own.
@@ -304,7 +304,7 @@ pub(super) async fn rows_with(
     session: &mut Session,
     plan: &QueryPlan,
     params: &[ScalarValue],
-    own: &Own,
+    own: &LocalRelations,
 ) -> Result<(Arc<[OutputColumn]>, RowStream)> {
     let (columns, stream, _) = rows_and_source(session, plan, params, own).await?;
     Ok((columns, stream))
@@ -314,7 +314,7 @@ async fn rows_and_source(
     session: &mut Session,
     plan: &QueryPlan,
     params: &[ScalarValue],
-    own: &Own,
+    own: &LocalRelations,
 ) -> Result<(Arc<[OutputColumn]>, RowStream, Option<Source>)> {
     match plan {
         QueryPlan::Catalog { statement, columns, params: types } => {
@@ -347,7 +347,7 @@ async fn rows_and_source(
             };
             let prepared = anew.as_ref().unwrap_or(prepared);
             let (context, relations) = context(session, &catalog, own).await?;
-            let result = session.front.engine.run(prepared, params, &context).await?;
+            let result = session.server.engine.run(prepared, params, &context).await?;
             relations.check_readable(session.current_user())?;
             // A cursor is read long after its statement. The context knows no more than a number, for plans keep it.
             let (snapshot, _) = session.snapshot().await?;
@@ -374,7 +374,7 @@ impl Folded {
         session: &mut Session,
         catalog: &Arc<CatalogState>,
         columns: &[OutputColumn],
-        own: &Own,
+        own: &LocalRelations,
     ) -> Result<Option<Prepared>> {
         let mut folded = self.original.clone();
         pgcatalog::fold_constant_calls(&mut folded, &System::new(session, catalog.clone()))?;
@@ -447,7 +447,7 @@ pub(super) async fn columns_of(session: &mut Session, sql: &str) -> Result<Vec<P
 pub(super) async fn check_types(session: &mut Session, mut statement: Statement) -> Result<Vec<PgType>> {
     let (system, context) = surroundings(session).await?;
     pgcatalog::fold_constant_calls(&mut statement, &system)?;
-    let prepared = session.front.engine.prepare(&statement, &[], &context);
+    let prepared = session.server.engine.prepare(&statement, &[], &context);
     stop_if_interrupted().await;
     Ok(prepared?.columns().iter().map(|column| column.ty.clone()).collect())
 }
@@ -465,29 +465,29 @@ pub(super) async fn call(session: &mut Session, statement: &Statement) -> Result
 ///
 /// # Errors
 /// As [`run`].
-pub(super) async fn explained(
+pub(super) async fn explain(
     session: &mut Session,
     plan: &QueryPlan,
     params: &[ScalarValue],
-    own: &Own,
+    own: &LocalRelations,
     options: &ExplainOptions,
 ) -> Result<Explained> {
     if let QueryPlan::Engine { prepared, .. } = plan {
         let catalog = session.catalog().await;
         let (context, relations) = context(session, &catalog, own).await?;
-        let explained = session.front.engine.explain(prepared, params, &context, options).await?;
+        let explained = session.server.engine.explain(prepared, params, &context, options).await?;
         return relations.check_readable(session.current_user()).map(|()| explained);
     }
     let mut explained =
         Explained { root: PlanNode::new(Title::new("Catalog Scan")), planning: Duration::ZERO, execution: None };
     if options.analyze {
-        let started = session.front.clock.elapsed();
+        let started = session.server.clock.elapsed();
         let (_, mut stream) = rows_with(session, plan, params, own).await?;
         let mut rows_count = 0;
         while let Some(batch) = stream.next().await {
             rows_count += batch?.num_rows() as u64;
         }
-        let took = session.front.clock.elapsed().saturating_sub(started);
+        let took = session.server.clock.elapsed().saturating_sub(started);
         explained.root.ran(rows_count, options.timing.then_some(took));
         explained.execution = Some(took);
     }

@@ -24,10 +24,10 @@ use std::sync::Arc;
 use syntax::print;
 
 /// Relations that only one statement knows, by their names (`engine::plan::target`).
-pub(super) type Own = Vec<((Option<String>, String), Relation)>;
+pub(super) type LocalRelations = Vec<((Option<String>, String), Relation)>;
 
 pub(super) struct StatementRelations<S> {
-    own: Own,
+    own: LocalRelations,
     catalog: Arc<CatalogState>,
     database: String,
     search_path: Vec<String>,
@@ -51,7 +51,7 @@ impl<S: SystemCatalog> StatementRelations<S> {
         system: S,
         (replicas, changes): (ReplicaChoice, ChangeView),
     ) -> Self {
-        let (own, named, failure) = (Own::default(), Mutex::default(), Mutex::default());
+        let (own, named, failure) = (LocalRelations::default(), Mutex::default(), Mutex::default());
         let (database, reads, sequences) = (database.to_owned(), None, None);
         StatementRelations {
             own,
@@ -81,7 +81,7 @@ impl<S: SystemCatalog> StatementRelations<S> {
         StatementRelations { sequences: Some(sequences), ..self }
     }
 
-    pub fn with_own(self, own: Own) -> Self {
+    pub fn with_own(self, own: LocalRelations) -> Self {
         StatementRelations { own, ..self }
     }
 

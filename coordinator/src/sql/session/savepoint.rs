@@ -48,22 +48,22 @@ pub(super) async fn go_back(session: &mut Session, at: usize) -> Result<()> {
     }
     session.block.go_back(at, &mut session.variables);
     let block = &session.block;
-    session.cursors.keep(|era| block.is_alive(era));
-    session.subscription.keep(|era| block.is_alive(era));
+    session.cursors.keep(|generation| block.is_alive(generation));
+    session.subscription.keep(|generation| block.is_alive(generation));
     Ok(())
 }
 
 pub(super) async fn release(session: &mut Session, name: &Ident) -> Result<Outcome> {
     session.block.check_open("RELEASE SAVEPOINT")?;
     let at = session.block.find_savepoint(&fold(name))?;
-    settle_and_release(session, at).await?;
+    flush_and_release(session, at).await?;
     done("RELEASE")
 }
 
 /// As long as the savepoint is there, what fails on its way can be taken back.
-pub(super) async fn settle_and_release(session: &mut Session, at: usize) -> Result<()> {
+pub(super) async fn flush_and_release(session: &mut Session, at: usize) -> Result<()> {
     if let Some(transaction) = &session.transaction {
-        transaction.lock().await.settle().await?;
+        transaction.lock().await.flush().await?;
     }
     session.block.release(at);
     Ok(())

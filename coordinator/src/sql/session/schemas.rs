@@ -25,7 +25,7 @@ struct Functions<'a> {
 
 impl Functions<'_> {
     fn check(&self, name: &ObjectName) -> ControlFlow<String> {
-        match super::define::object_name(name).0 {
+        match super::ddl::object_name(name).0 {
             Some(schema) if !(self.is_there)(&schema) => ControlFlow::Break(schema),
             _ => ControlFlow::Continue(()),
         }

@@ -46,7 +46,7 @@ fn wait<T>(work: impl Future<Output = T>) -> T {
 impl Session {
     pub(super) fn sequences(&self, catalog: &Arc<CatalogState>) -> Arc<dyn Sequences> {
         Arc::new(SessionSequences {
-            cluster: self.front.cluster.clone(),
+            cluster: self.server.cluster.clone(),
             catalog: Arc::clone(catalog),
             database: self.database.clone(),
             search_path: self.search_path(),

@@ -2,11 +2,11 @@
 //! the nodes when a query wants them.
 
 use super::cursor::Declared;
-use super::front::Shared;
 use super::privileges;
 use super::relations::{shown_query, with_names};
+use super::server::Shared;
+use super::settings::SERVER_VERSION;
 use super::temporary::with_own;
-use super::variables::SERVER_VERSION;
 use super::{Session, Variables};
 use crate::cluster::catalog::{
     CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition,
@@ -29,7 +29,7 @@ use std::sync::{Arc, OnceLock};
 
 pub(crate) struct System {
     catalog: Arc<CatalogState>,
-    front: Arc<Shared>,
+    server: Arc<Shared>,
     /// At the start of the statement. Its privileges decide what the catalogs show.
     current_user: String,
     database: String,
@@ -47,7 +47,7 @@ impl System {
     pub(crate) fn new(session: &Session, catalog: Arc<CatalogState>) -> System {
         System {
             catalog,
-            front: session.front.clone(),
+            server: session.server.clone(),
             current_user: session.current_user().to_owned(),
             database: session.database.clone(),
             variables: Mutex::new(session.variables_now()),
@@ -71,7 +71,7 @@ impl System {
             let runtime = tokio::runtime::Handle::current();
             let tables = self.catalog.tables().filter(|table| table.database == self.database);
             let chunks = tables.flat_map(|table| self.catalog.chunks(table.id).iter()).collect();
-            tokio::task::block_in_place(|| runtime.block_on(self.front.cluster.nodes().stats(chunks)))
+            tokio::task::block_in_place(|| runtime.block_on(self.server.cluster.nodes().stats(chunks)))
         })
     }
 
@@ -143,7 +143,7 @@ impl SystemCatalog for System {
 
     fn sequences(&self) -> Vec<(Arc<SequenceDef>, SequencePosition)> {
         let own = self.catalog.sequences().filter(|sequence| sequence.database == self.database);
-        own.map(|sequence| (Arc::clone(sequence), self.front.cluster.number_position(sequence))).collect()
+        own.map(|sequence| (Arc::clone(sequence), self.server.cluster.number_position(sequence))).collect()
     }
 
     fn functions(&self) -> Vec<ListedFunction> {
@@ -235,7 +235,7 @@ impl SystemCatalog for System {
                 port: node.port,
                 dbname: node.database.clone(),
                 available: node.available,
-                up: self.front.cluster.node_up(&node.name),
+                up: self.server.cluster.node_up(&node.name),
                 acl: (!node.usage.is_empty()).then(|| {
                     let granted =
                         node.usage.iter().map(|grantee| format!("{}=U/{}", privileges::name_of(grantee), node.owner));
@@ -269,7 +269,7 @@ impl SystemCatalog for System {
         self.catalog.has_extension(&self.database, "timescaledb")
     }
 
-    fn own_functions(&self) -> Vec<Arc<FunctionDef>> {
+    fn routines(&self) -> Vec<Arc<FunctionDef>> {
         self.catalog.functions(&self.database).cloned().collect()
     }
 
@@ -352,7 +352,7 @@ impl SystemCatalog for System {
     }
 
     fn started_us(&self) -> i64 {
-        self.front.started_us
+        self.server.started_us
     }
 
     fn table_bytes(&self, table: TableId) -> Bytes {
@@ -370,7 +370,7 @@ impl SystemCatalog for System {
     }
 
     fn locks(&self) -> Vec<ListedLock> {
-        let listed = self.front.cluster.locks().everything().into_iter().map(|(wanted, granted)| {
+        let listed = self.server.cluster.locks().everything().into_iter().map(|(wanted, granted)| {
             let database = match &wanted.object {
                 Object::Transaction(_) | Object::Row(_) => None,
                 Object::Table(table) => self.catalog.table_by_id(*table).map(|table| table.database.clone()),
@@ -383,11 +383,11 @@ impl SystemCatalog for System {
     }
 
     fn replica(&self, chunk: &ChunkDef, replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
-        (self.front.cluster.replica_status(chunk, replica), self.stats().get(&replica.id).copied())
+        (self.server.cluster.replica_status(chunk, replica), self.stats().get(&replica.id).copied())
     }
 
     fn transactions(&self) -> Vec<ListedTransaction> {
-        self.front.cluster.transactions()
+        self.server.cluster.transactions()
     }
 
     fn acl(&self, oid: u32, column: Option<usize>) -> Option<Vec<String>> {
@@ -399,7 +399,7 @@ impl SystemCatalog for System {
     }
 
     fn access_lines(&self) -> Vec<Line> {
-        self.front.options.configuration.access_lines()
+        self.server.options.configuration.access_lines()
     }
 
     fn may_read(&self, relation: &str) -> bool {
@@ -409,11 +409,11 @@ impl SystemCatalog for System {
 
     fn slow_queries(&self) -> Vec<SlowQuery> {
         let sees = sees_statements(&self.catalog, &self.current_user);
-        self.front.slow_queries.lock().iter().filter(|query| sees(&query.user)).cloned().collect()
+        self.server.slow_queries.lock().iter().filter(|query| sees(&query.user)).cloned().collect()
     }
 
     fn activity(&self) -> Vec<Activity> {
-        let (sees, activity) = (sees_statements(&self.catalog, &self.current_user), self.front.activity.lock());
+        let (sees, activity) = (sees_statements(&self.catalog, &self.current_user), self.server.activity.lock());
         let rows = activity.iter().map(|(pid, session)| Activity {
             pid: *pid,
             user: session.user.clone(),

@@ -17,7 +17,7 @@ impl Session {
     /// `55P03`, at once when it must not wait; `40P01` for a deadlock.
     pub(crate) async fn lock_table(&mut self, table: &TableDef, mode: Mode, waits: bool) -> Result<()> {
         let term = self.transaction_term().await;
-        let (locks, limit) = (self.front.cluster.locks().clone(), self.lock_timeout());
+        let (locks, limit) = (self.server.cluster.locks().clone(), self.lock_timeout());
         let object = Object::Table(table.id);
         let wanted = Wanted { owner: self.lock_owner(), object, mode, term };
         if waits {

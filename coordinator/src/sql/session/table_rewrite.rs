@@ -5,7 +5,7 @@ use super::Session;
 use super::parse::{Command, parse};
 use super::query::{self, QueryPlan};
 use super::relations::unchecked_name;
-use super::write::{Shape, quoted};
+use super::write::{RowCoercion, quoted};
 use crate::cluster::catalog::CatalogChange;
 use crate::cluster::txn::locks::Mode;
 use engine::TableDef;
@@ -66,12 +66,12 @@ impl Session {
         }
         let catalog = self.catalog().await;
         let hypertable = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
-        let (shape, transaction) = (Shape::new(hypertable, self.times()?), self.transaction());
+        let (coercion, transaction) = (RowCoercion::new(hypertable, self.times()?), self.transaction());
         let mut count = 0;
         while let Some(batch) = rows.next().await {
-            count += transaction.lock().await.write(hypertable, shape.fit(&batch?)?).await?;
+            count += transaction.lock().await.write(hypertable, coercion.fit(&batch?)?).await?;
         }
-        transaction.lock().await.settle().await?;
+        transaction.lock().await.flush().await?;
         Ok(count)
     }
 }

@@ -106,7 +106,7 @@ pub(super) fn remember(session: &mut Session, table: TableId, on_commit: OnCommi
 }
 
 /// Before a commit: what `ON COMMIT` asked for.
-pub(super) async fn settle(session: &mut Session) -> Result<()> {
+pub(super) async fn run_on_commit(session: &mut Session) -> Result<()> {
     if session.temporary.on_commit.is_empty() {
         return Ok(());
     }
@@ -138,7 +138,7 @@ pub(super) async fn discard(session: &mut Session) -> Result<()> {
 /// When the session ends. What cannot go now goes when a coordinator leads again.
 pub(super) async fn end(session: &mut Session) {
     let Some(schema) = session.temporary.schema.take() else { return };
-    let mut transaction = session.front.cluster.begin();
+    let mut transaction = session.server.cluster.begin();
     let dropped = match drop_schema(&mut transaction, &session.database, &schema) {
         Ok(()) => transaction.commit().await.map(drop),
         Err(error) => Err(error),

@@ -1,7 +1,7 @@
 //! Pipelines of prepared INSERTs on the wire: what is answered in which order, and how many writes they cost. Savepoints
 //! when nodes refuse rows or are lost.
 
-use super::{Front, FrontOptions};
+use super::{SqlServer, SqlServerOptions};
 use crate::cluster::txn::tests::World;
 use crate::frontend::pg::tests::raw::{Message, Raw, V3, kinds, message, startup};
 use crate::frontend::pg::{ServeOptions, serve};
@@ -18,11 +18,11 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-async fn front() -> (World, Front) {
+async fn front() -> (World, SqlServer) {
     let (world, cluster, _) = World::with_table(1).await;
     let (clock, rng) = (Arc::new(SystemClock::new()), Arc::new(SystemRng));
     let engine = Engine::new(&EngineOptions::default(), clock.clone());
-    let options = FrontOptions {
+    let options = SqlServerOptions {
         trust: true,
         port: 0,
         partitions: 1,
@@ -32,16 +32,16 @@ async fn front() -> (World, Front) {
         configuration: Arc::new(crate::service::Configuration::trusting()),
     };
     let cancels = Cancels::new(rng.clone());
-    (world, Front::new(cluster, engine, clock, rng, cancels, options))
+    (world, SqlServer::new(cluster, engine, clock, rng, cancels, options))
 }
 
 /// A client of a coordinator over two nodes that only count.
 async fn client() -> (World, Raw) {
-    let (world, front) = front().await;
+    let (world, server) = front().await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap();
     let options = ServeOptions::new(Arc::new(SystemRng));
-    tokio::spawn(serve(listener, Arc::new(front), options, CancellationToken::new()));
+    tokio::spawn(serve(listener, Arc::new(server), options, CancellationToken::new()));
     let mut raw = Raw::connect(addr).await;
     raw.send(&startup(V3, b"user\0postgres\0")).await;
     raw.until_ready().await;
@@ -53,11 +53,11 @@ async fn client() -> (World, Raw) {
 /// Whatever ends a session, a panic too, drops it. One that stayed in the list would keep its database from being dropped.
 #[tokio::test]
 async fn a_session_that_is_gone_is_not_listed() {
-    let (_world, front) = front().await;
+    let (_world, server) = front().await;
     let (user, database) = ("postgres".to_owned(), "postgres".to_owned());
     let startup = Startup { user, database, options: BTreeMap::new(), origin: Default::default(), pid: 7 };
-    let session = front.open(startup).unwrap();
-    let shared = Arc::clone(&session.front);
+    let session = server.open(startup).unwrap();
+    let shared = Arc::clone(&session.server);
     assert_eq!(shared.activity.lock().len(), 1);
     drop(session);
     assert!(shared.activity.lock().is_empty());

@@ -38,7 +38,7 @@ impl CompressionOptions {
     /// # Errors
     /// `TS001` for a plain table, `42701` for a column named twice,
     /// `42883` for a column without an order.
-    pub(crate) fn settle(self, table: &TableDef) -> Result<Option<Compression>> {
+    pub(crate) fn resolve(self, table: &TableDef) -> Result<Option<Compression>> {
         let Some(hypertable) = &table.hypertable else {
             let message = format!("table \"{}\" is not a hypertable", table.name);
             return Err(Error::new(SqlState::HYPERTABLE_NOT_EXIST, message));

@@ -74,7 +74,7 @@ impl NewHypertable {
             arguments.map(|(name, value)| Argument { name: Some(name.to_owned()), value, ty: PgType::Unknown });
         host.call(None, "create_hypertable", &arguments)?;
         let (table, hypertable) = host.hypertable(Some(&name))?;
-        let compression = CompressionOptions::parse(&table, options)?.unwrap_or_default().settle(&table)?;
+        let compression = CompressionOptions::parse(&table, options)?.unwrap_or_default().resolve(&table)?;
         if compression.is_none() {
             return Ok(());
         }

@@ -107,7 +107,7 @@ impl Leadership {
     ///
     /// # Errors
     /// What ended the leadership. It ends soon if that cannot be had.
-    pub async fn assured(&self) -> Result<()> {
+    pub async fn wait_for_lease(&self) -> Result<()> {
         let is_assured = |progress: &Progress| {
             let in_time = |clock: &Arc<dyn Clock>| clock.elapsed() < progress.assured_until;
             progress.end.is_some() || self.clock.as_ref().is_none_or(in_time)

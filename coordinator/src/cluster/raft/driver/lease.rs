@@ -2,7 +2,7 @@
 //!
 //! A heartbeat carries the leader's clock, and its answer brings it back. Who answered votes for nobody else until an
 //! election timeout later; when a majority did, nobody else leads for so long. Time counts from when the heartbeat was
-//! sent, on the leader's clock, however long the answer took. It is what catalogs may be read on (`Leadership::assured`);
+//! sent, on the leader's clock, however long the answer took. It is what catalogs may be read on (`Leadership::wait_for_lease`);
 //! rows need none of it, because nodes refuse who was replaced.
 //!
 //! The watchdog has a thread of its own: that of the rounds may sit in a write which does not end, on a disk that is full

@@ -174,7 +174,7 @@ impl<M: StateMachine> Driver<M> {
         genesis: impl FnOnce() -> Genesis,
     ) -> Result<Driver<M>> {
         let log_options = LogOptions { segment_bytes_max: options.segment_bytes_max, ..LogOptions::default() };
-        let (disk, entries) = Disk::open(Arc::clone(&vfs), dir, log_options, genesis).map_err(explained)?;
+        let (disk, entries) = Disk::open(Arc::clone(&vfs), dir, log_options, genesis).map_err(with_hint)?;
         let (member, incarnation, voters) = (disk.member(), disk.incarnation(), entries.voters().to_vec());
         let corrupt = |reason| Error::new(SqlState::DATA_CORRUPTED, format!("the catalog cannot be read: {reason}"));
         let machine = Arc::new(RwLock::new(M::decode(entries.snapshot_state()).map_err(corrupt)?));
@@ -326,7 +326,7 @@ fn shutting_down() -> Error {
 }
 
 /// What to do about a directory that cannot be opened, where there is something.
-pub fn explained(error: StorageError) -> Error {
+pub fn with_hint(error: StorageError) -> Error {
     let hint = match &error {
         StorageError::Format { .. } => {
             "Coordinator directories of another version are not migrated: make a new cluster and load the data again."

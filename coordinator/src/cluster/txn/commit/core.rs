@@ -172,7 +172,7 @@ impl Commit {
             (State::Placing, Input::Placed(Ok(seq))) => self.placed(seq),
             (State::Recording(seq), Input::Recorded(Ok(()))) => self.recorded(seq),
             (State::Recording(_), Input::Recorded(Err(error))) => self.record_lost(error),
-            (State::Telling { seq, waiting }, Input::Told(node, told)) => self.told(seq, waiting, node, told),
+            (State::Telling { seq, waiting }, Input::Told(node, told)) => self.on_told(seq, waiting, node, told),
             (State::Committing(seq), Input::Committed { outcome, node_up }) => self.committed(seq, outcome, node_up),
             (State::Committing(seq), Input::Declined) => {
                 self.state = State::Settling;
@@ -304,7 +304,7 @@ impl Commit {
     }
 
     /// One that does not acknowledge is down, so that no reader meets it undecided, and is told before it is up.
-    fn told(
+    fn on_told(
         &mut self,
         seq: CommitSeq,
         mut waiting: BTreeSet<NodeName>,

@@ -40,7 +40,7 @@ const RESOLVE_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) async fn run(mut txn: Transaction) -> Result<CommitSeq> {
     txn.staging.close();
     txn.begin_commit();
-    let settled = settle(&mut txn, Rows::ToCommit).await;
+    let settled = send_rows(&mut txn, Rows::ToCommit).await;
     let mut ending = Ending::new(&mut txn);
     let outputs = ending.commit.step(settled);
     let repeated = Arc::clone(&ending.repeated);
@@ -57,7 +57,7 @@ pub(super) async fn run(mut txn: Transaction) -> Result<CommitSeq> {
 pub(super) async fn abort(txn: &mut Transaction) {
     txn.staging.give_up_waiting();
     txn.staging.forget_unsent();
-    let settled = settle(txn, Rows::Sent).await;
+    let settled = send_rows(txn, Rows::Sent).await;
     let mut ending = Ending::new(txn);
     let outputs = match settled {
         Input::LeadershipLost => ending.commit.step(settled),
@@ -75,7 +75,7 @@ enum Rows {
 }
 
 /// Waits until its rows are on their nodes: not on a node that hangs when there is nothing more to commit here.
-async fn settle(txn: &mut Transaction, rows: Rows) -> Input {
+async fn send_rows(txn: &mut Transaction, rows: Rows) -> Input {
     let cluster = Arc::clone(&txn.cluster);
     let arrived = async {
         match rows {
@@ -136,7 +136,7 @@ impl<'a> Ending<'a> {
                         failpoint::soon("c8");
                         return answer;
                     }
-                    Output::SendRows => self.inputs.push_back(settle(self.txn, Rows::All).await),
+                    Output::SendRows => self.inputs.push_back(send_rows(self.txn, Rows::All).await),
                     output => self.perform(output),
                 }
             }

@@ -53,7 +53,7 @@ impl Cluster {
             let acknowledged = self.expected_of(&link).seq;
             match link.hello().await {
                 Ok(status) => match self.check_same(node, &status, acknowledged) {
-                    Ok(()) => return self.settle_up(&link, &before, &status).await,
+                    Ok(()) => return self.resend_decisions(&link, &before, &status).await,
                     Err(error) => {
                         tracing::warn!(node = %link.name(), %error, "a data node is another than it was");
                         link.set_down(error);
@@ -111,7 +111,7 @@ impl Cluster {
     }
 
     /// What a commit or abort could not tell an up node, although it never was seen down.
-    async fn settle_up(&self, link: &Link, before: &Running, status: &NodeStatus) {
+    async fn resend_decisions(&self, link: &Link, before: &Running, status: &NodeStatus) {
         let undecided = never_decided(status, before, self.leadership(), &self.owed.lock(), InjectedBugs::default());
         for txn in undecided {
             tracing::info!(node = %link.name(), %txn, "aborting a transaction that was never decided");

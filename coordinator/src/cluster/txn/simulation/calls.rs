@@ -162,7 +162,7 @@ impl World<Transactions> {
                 Err(_) => leader.links.entry(node).or_default().up = false,
             },
             Purpose::Hello { before } => match answer {
-                Ok(Reply::Status(status)) => self.settle_up(member, &node, &before, &status),
+                Ok(Reply::Status(status)) => self.resend_decisions(member, &node, &before, &status),
                 _ => self.checked(member, &node),
             },
             Purpose::Greet { before } => match answer {

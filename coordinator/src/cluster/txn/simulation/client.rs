@@ -255,7 +255,7 @@ impl World<Transactions> {
         } else {
             names.iter().for_each(|node| self.send_block(member, txn, node, false));
         }
-        self.settle(member, txn);
+        self.await_calls(member, txn);
     }
 
     /// Rows that were kept back are wanted before the end.
@@ -305,11 +305,11 @@ impl World<Transactions> {
             self.give_up_waiting(member, txn);
         }
         self.send_block(member, txn, node, true);
-        self.settle(member, txn);
+        self.await_calls(member, txn);
     }
 
     /// All calls are over before the transaction ends.
-    fn settle(&mut self, member: usize, txn: TxnId) {
+    fn await_calls(&mut self, member: usize, txn: TxnId) {
         let open = self.open(member, txn);
         if !open.under_way.is_empty() || open.asked {
             return;
@@ -344,7 +344,7 @@ impl World<Transactions> {
             Err(_) => (Told::NotCommitted, "transaction refused"),
         };
         self.app.counts.count(what);
-        self.app.history.told(txn, told);
+        self.app.history.record_answer(txn, told);
         if matches!(told, Told::Committed(_)) && open.begun_healed && open.participants.len() > 1 {
             self.app.committed_again = true;
         }
@@ -357,7 +357,7 @@ impl World<Transactions> {
         let open = leader.open.remove(&txn).expect("it was open");
         let told = if open.asked && !open.changes_mind { Told::Unknown } else { Told::NotCommitted };
         self.app.counts.count("client lost its leader");
-        self.app.history.told(txn, told);
+        self.app.history.record_answer(txn, told);
         self.free(open.client);
     }
 

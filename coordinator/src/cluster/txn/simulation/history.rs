@@ -96,7 +96,7 @@ impl History {
         self.attempt(txn).unlocked_at.get_or_insert(snapshot);
     }
 
-    pub(super) fn told(&mut self, txn: TxnId, told: Told) {
+    pub(super) fn record_answer(&mut self, txn: TxnId, told: Told) {
         let attempt = self.attempt(txn);
         assert_eq!(attempt.told, Told::Nothing, "{txn} was answered twice");
         attempt.told = told;

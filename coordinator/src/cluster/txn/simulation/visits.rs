@@ -43,8 +43,8 @@ impl World<Transactions> {
         (link.checked, link.recovery) = (false, None);
     }
 
-    /// As `Cluster::settle_up`.
-    pub(super) fn settle_up(&mut self, member: usize, node: &NodeName, before: &Running, status: &NodeStatus) {
+    /// As `Cluster::resend_decisions`.
+    pub(super) fn resend_decisions(&mut self, member: usize, node: &NodeName, before: &Running, status: &NodeStatus) {
         let bugs = self.app.bugs;
         let leader = self.app.leaders[member].as_mut().expect("it looked");
         let strays = never_decided(status, before, (CLUSTER, leader.epoch), &leader.owed, bugs);

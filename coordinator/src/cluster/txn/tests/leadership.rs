@@ -87,8 +87,8 @@ impl DecisionLog for PanickingLog {
         self.0.flush();
     }
 
-    async fn assured(&self) -> Result<()> {
-        self.0.assured().await
+    async fn wait_for_lease(&self) -> Result<()> {
+        self.0.wait_for_lease().await
     }
 
     fn resign(&self, reason: &Error) {

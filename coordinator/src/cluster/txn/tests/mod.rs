@@ -10,7 +10,7 @@ mod retries;
 mod savepoints;
 mod stale;
 
-use super::{Cluster, ClusterOptions, Connector, NewNode, Timeouts, Transaction};
+use super::{Cluster, ClusterOptions, NewNode, NodeConnector, Timeouts, Transaction};
 use crate::cluster::catalog::CatalogChange;
 use crate::cluster::catalog::tests::conditions;
 use arrow::array::{ArrayRef, Float64Array, Int32Array, RecordBatch, TimestampMicrosecondArray};
@@ -78,7 +78,7 @@ impl World {
             replicas: super::ReplicaOptions::default(),
         };
         let (vfs, rng) = (Arc::new(self.vfs.clone()), Arc::new(SeededRng(AtomicU64::new(7))));
-        let connector = Arc::clone(&self.network) as Arc<dyn Connector>;
+        let connector = Arc::clone(&self.network) as Arc<dyn NodeConnector>;
         Cluster::open(vfs, Arc::new(FixedClock), rng, Path::new("/coordinator"), connector, options).await
     }
 
@@ -158,6 +158,6 @@ pub(super) async fn insert(cluster: &Arc<Cluster>, table: &TableDef, devices: &[
 pub(super) async fn begin_insert(cluster: &Arc<Cluster>, table: &TableDef) -> Transaction {
     let mut txn = cluster.begin();
     txn.write(table, rows(table, [NEW_YEAR_US].into_iter(), &DEVICES)).await.unwrap();
-    txn.settle().await.unwrap();
+    txn.flush().await.unwrap();
     txn
 }

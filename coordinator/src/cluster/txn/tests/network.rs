@@ -1,6 +1,6 @@
 //! Nodes in memory, reached by their addresses, that fail on demand.
 
-use crate::cluster::txn::Connector;
+use crate::cluster::txn::NodeConnector;
 use async_trait::async_trait;
 use parking_lot::Mutex;
 use proto::ipc::decode_body;
@@ -36,7 +36,7 @@ struct Faults {
     death: Option<(u64, Death)>,
 }
 
-impl Connector for Network {
+impl NodeConnector for Network {
     fn connect(&self, _: &NodeName, address: &str) -> Result<Arc<dyn DataNode>> {
         let node = self.nodes.lock().get(address).cloned();
         node.map(|node| node as Arc<dyn DataNode>).ok_or_else(|| lost(Reaction::Retry))

@@ -45,7 +45,7 @@ async fn a_refused_row_goes_with_its_savepoint() {
         let savepoint = txn.savepoint().await.unwrap();
         world.dn2.refuse_rows(Error::new(SqlState::UNIQUE_VIOLATION, "a duplicate"));
         let refused = match write(&mut txn, &table, 0, &DEVICES).await {
-            Ok(_) => txn.settle().await,
+            Ok(_) => txn.flush().await,
             Err(error) => Err(error),
         };
         assert_eq!(refused.unwrap_err().code, SqlState::UNIQUE_VIOLATION);
@@ -64,7 +64,7 @@ async fn a_savepoint_answers_for_the_rows_before_it() {
     let (world, cluster, table) = World::with_table(3).await;
     let mut txn = cluster.begin();
     write(&mut txn, &table, 0, &DEVICES).await.unwrap();
-    txn.settle().await.unwrap();
+    txn.flush().await.unwrap();
     world.dn2.refuse_rows(Error::new(SqlState::DISK_FULL, "no space left on device"));
     write(&mut txn, &table, 0, &DEVICES).await.unwrap();
     assert_eq!(txn.savepoint().await.unwrap_err().code, SqlState::DISK_FULL);

@@ -65,19 +65,19 @@ pub async fn run(
 ) -> Result<Response> {
     let done = last_result(client, utf8(body)?, request.parameter("explain").is_some()).await;
     let mut result = client.end(done).await?;
-    let conversation = client.worker.conversation();
-    if conversation.transaction_status() != TransactionStatus::Idle {
+    let sql_session = client.worker.sql_session();
+    if sql_session.transaction_status() != TransactionStatus::Idle {
         let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "the transaction was left open, and is rolled back");
         return Err(error.hint("Each run has a session of its own: end it with COMMIT."));
     }
-    result["notices"] = conversation.take_notices().into_iter().map(|notice| notice.message).collect();
+    result["notices"] = sql_session.take_notices().into_iter().map(|notice| notice.message).collect();
     (result["leader"], result["coordinators"]) = (leader.into(), coordinators.into());
     Ok(in_json(StatusCode::OK, &result))
 }
 
 async fn last_result(client: &mut Client, sql: &str, explains: bool) -> Result<Value> {
     let statements =
-        client.worker.conversation().parse(&[if explains { "EXPLAIN (FORMAT JSON) " } else { "" }, sql].concat())?;
+        client.worker.sql_session().parse(&[if explains { "EXPLAIN (FORMAT JSON) " } else { "" }, sql].concat())?;
     if explains {
         if statements.len() != 1 {
             return Err(Error::new(SqlState::SYNTAX_ERROR, "only one statement can be explained"));

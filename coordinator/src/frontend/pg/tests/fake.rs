@@ -58,22 +58,22 @@ impl Stream for TracedStream {
 }
 
 /// Roles: `trusty` needs no password, `alice` has `secret`; database `gone` does not exist.
-pub(super) struct Front {
+pub(super) struct SqlServer {
     pub(super) log: Log,
     /// Batches taken from the streams of all sessions.
     pub(super) batches_polled: Arc<AtomicU64>,
     alice: Verifier,
 }
 
-impl Front {
-    pub(super) fn new() -> Arc<Front> {
+impl SqlServer {
+    pub(super) fn new() -> Arc<SqlServer> {
         let log = Log(Arc::new(watch::Sender::default()));
         let alice = Verifier::from_password("secret", &proto::SystemRng);
-        Arc::new(Front { log, batches_polled: Arc::default(), alice })
+        Arc::new(SqlServer { log, batches_polled: Arc::default(), alice })
     }
 }
 
-impl Frontdoor for Front {
+impl Connector for SqlServer {
     fn authentication(&self, user: &str, _database: &str, _origin: &proto::tls::Origin) -> Authentication {
         match user {
             "trusty" => Authentication::Trust,
@@ -82,7 +82,7 @@ impl Frontdoor for Front {
         }
     }
 
-    fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn Conversation>>> {
+    fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn SqlSession>>> {
         Box::pin(async move {
             if startup.database == "gone" {
                 return Err(Error::new(SqlState::INVALID_CATALOG_NAME, "database \"gone\" does not exist"));
@@ -107,7 +107,7 @@ impl Frontdoor for Front {
                 changes: REPORTED_PARAMETERS.iter().map(|name| ((*name).to_owned(), value(name))).collect(),
                 timeout: None,
                 doomed: false,
-            }) as Box<dyn Conversation>)
+            }) as Box<dyn SqlSession>)
         })
     }
 }
@@ -162,7 +162,7 @@ fn division_by_zero() -> Error {
     Error::new(SqlState::DIVISION_BY_ZERO, "division by zero")
 }
 
-impl Conversation for Session {
+impl SqlSession for Session {
     fn parse(&mut self, sql: &str) -> Result<Vec<Statement>> {
         if let Some(place) = sql.find('!') {
             let error = Error::new(SqlState::SYNTAX_ERROR, "syntax error at or near \"!\"");

@@ -1,11 +1,11 @@
 //! Message by message.
 
-use super::fake::Front;
+use super::fake::SqlServer;
 use super::raw::{Message, Raw, V3, kinds, message, startup};
 use super::{start, start_with, within};
 use crate::frontend::pg::connection::Connection;
 use crate::frontend::pg::wire::{Inlet, Outlet};
-use crate::service::{Frontdoor, Startup};
+use crate::service::{Connector, Startup};
 use parking_lot::Mutex;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -236,7 +236,7 @@ async fn answers_are_written_at_flush_and_sync_only() {
         origin: Default::default(),
         pid: 1,
     };
-    let mut session = Front::new().connect(startup).await.unwrap();
+    let mut session = SqlServer::new().connect(startup).await.unwrap();
     session.take_parameter_changes();
     let connection = Connection::new(inlet, outlet, session, CancellationToken::new(), Default::default(), 1 << 20);
     within(connection.serve()).await;

@@ -7,7 +7,7 @@ mod login;
 pub(crate) mod raw;
 
 use super::{ServeOptions, serve};
-use fake::Front;
+use fake::SqlServer;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 struct TestServer {
     addr: SocketAddr,
-    front: Arc<Front>,
+    front: Arc<SqlServer>,
     shutdown: CancellationToken,
     task: JoinHandle<()>,
 }
@@ -31,7 +31,7 @@ async fn start_with(change: impl FnOnce(&mut ServeOptions)) -> TestServer {
     let addr = listener.local_addr().unwrap();
     let mut options = ServeOptions::new(Arc::new(proto::SystemRng));
     change(&mut options);
-    let (front, shutdown) = (Front::new(), CancellationToken::new());
+    let (front, shutdown) = (SqlServer::new(), CancellationToken::new());
     let task = tokio::spawn(serve(listener, Arc::clone(&front) as _, options, shutdown.clone()));
     TestServer { addr, front, shutdown, task }
 }

@@ -317,14 +317,14 @@ fn listed(ctx: &Context, oid: &Value) -> Option<ListedFunction> {
 }
 
 fn own(ctx: &Context, oid: &Value) -> Option<Arc<FunctionDef>> {
-    ctx.catalog.own_functions().into_iter().find(|own| Some(i64::from(own.oid)) == oid.as_int())
+    ctx.catalog.routines().into_iter().find(|own| Some(i64::from(own.oid)) == oid.as_int())
 }
 
 fn own_trigger(ctx: &mut Context, oid: &Value, pretty: bool) -> Option<String> {
     let tables = ctx.catalog.tables();
     let all = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table, trigger)));
     let (table, trigger) = all.into_iter().find(|(_, trigger)| Some(i64::from(trigger.oid)) == oid.as_int())?;
-    let function = ctx.catalog.own_functions().into_iter().find(|own| own.oid == trigger.function)?;
+    let function = ctx.catalog.routines().into_iter().find(|own| own.oid == trigger.function)?;
     let of = table.columns.iter().filter(|column| trigger.columns.contains(&column.id));
     let of = of.map(|column| super::quote_ident(&column.name)).collect::<Vec<_>>().join(", ");
     let update = if of.is_empty() { "UPDATE".to_owned() } else { format!("UPDATE OF {of}") };

@@ -43,7 +43,7 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 /// The oids of all that comments may be about and that is still there.
 fn commented(catalog: &dyn SystemCatalog) -> BTreeSet<u32> {
     let mut there = classes(catalog).iter().map(|class| class.oid).collect::<BTreeSet<_>>();
-    there.extend(catalog.own_functions().iter().map(|own| own.oid));
+    there.extend(catalog.routines().iter().map(|own| own.oid));
     there.extend(catalog.enums().iter().map(|own| own.ty.oid));
     there.extend(catalog.domains().iter().map(|own| own.oid));
     for table in catalog.tables() {

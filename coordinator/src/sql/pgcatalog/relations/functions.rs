@@ -36,7 +36,7 @@ pub(super) fn outside_pg_catalog(catalog: &dyn SystemCatalog) -> Vec<Value> {
     let (Some(oid), Some(namespace)) = (def.index_of("oid"), def.index_of("pronamespace")) else { return Vec::new() };
     let rows = procedures(&Filler::new(def), catalog).into_iter();
     let rows = rows.filter(|row| row[namespace].as_int() != Some(i64::from(super::oids::PG_CATALOG)));
-    let own = catalog.own_functions().iter().map(|own| i64::from(own.oid)).collect::<BTreeSet<_>>();
+    let own = catalog.routines().iter().map(|own| i64::from(own.oid)).collect::<BTreeSet<_>>();
     let rows = rows.filter(|row| row[oid].as_int().is_none_or(|oid| !own.contains(&oid)));
     rows.map(|row| row[oid].clone()).collect()
 }
@@ -90,7 +90,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         rows.push(row);
     }
     let roles = Names::roles(catalog);
-    for own in catalog.own_functions() {
+    for own in catalog.routines() {
         let language = if own.language == "sql" { SQL } else { PLPGSQL };
         let mut row = procedure(int(own.oid), &own.name, &own.schema, language);
         let given = || own.arguments.iter().map(|argument| (&argument.name, &argument.ty, 'i'));

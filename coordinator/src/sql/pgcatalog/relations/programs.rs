@@ -21,7 +21,7 @@ fn result(own: &FunctionDef) -> Option<String> {
 }
 
 pub(super) fn routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.own_functions().into_iter().map(|own| {
+    let rows = catalog.routines().into_iter().map(|own| {
         let database = || Value::text(catalog.current_database());
         let is_own = own.owner == catalog.current_user();
         fill.row([
@@ -63,7 +63,7 @@ fn order(table: &TableDef, trigger: &TriggerDef, event: &str) -> i64 {
 
 /// One for each event.
 pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (functions, mut rows) = (catalog.own_functions(), Vec::new());
+    let (functions, mut rows) = (catalog.routines(), Vec::new());
     let database = || Value::text(catalog.current_database());
     for table in catalog.tables() {
         for trigger in &table.triggers {

@@ -66,7 +66,7 @@ impl Partials {
 
     pub async fn query(&self, session: &mut Session, query: Maintenance) -> Result<RowStream> {
         let (_, context) = query::surroundings(session).await?;
-        Box::pin(session.front.engine.maintain(&self.aggregate, &query, &context)).await
+        Box::pin(session.server.engine.maintain(&self.aggregate, &query, &context)).await
     }
 
     /// The buckets at these times in which the source has rows that the aggregate counts.
@@ -124,7 +124,7 @@ impl Partials {
         } else if has_bug("refresh-point-without-partials") {
             self.coverage.stale = TimeRanges::default();
         }
-        session.transaction().lock().await.settle().await?;
+        session.transaction().lock().await.flush().await?;
         let view = self.aggregate.view;
         let version = session.catalog().await.aggregate(view)?.coverage.version;
         let (split, kept) = (self.coverage.split.coarsened(RANGES_MAX), self.coverage.kept());

@@ -4,7 +4,7 @@
 
 use super::grouping;
 use super::words::Words;
-use crate::sql::session::settings::list_value;
+use crate::sql::session::setting_statements::list_value;
 use engine::semantics::VARIADIC;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};

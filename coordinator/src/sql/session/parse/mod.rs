@@ -1,5 +1,5 @@
 //! SQL text to statements. The PostgreSQL grammar is sqlparser's; the few statements it refuses (a `GRANT` on a foreign
-//! server, one role to another, …) are read from the same tokens by `own`, and the few spellings by `spelling`. `into` makes
+//! server, one role to another, …) are read from the same tokens by `utility`, and the few spellings by `spelling`. `into` makes
 //! `CREATE TABLE AS` of `SELECT … INTO`. `sequence`, `database` and `like` read definitions whose options come in any order,
 //! `backup` what reads the past, `relation` what changes names and owners. `frames`, `merge`, `trigger`, `domain`, `comment` and `element` (`SET a[1] = x`) turn
 //! what sqlparser does not read into what it does, as do `clauses` and `grouping`. `table_action` reads the rest of ALTER TABLE.
@@ -23,7 +23,6 @@ mod materialized;
 mod merge;
 mod options;
 mod overriding;
-mod own;
 mod plpgsql;
 mod plpgsql_errors;
 mod position;
@@ -36,6 +35,7 @@ mod spelling;
 mod table_action;
 mod trigger;
 mod unsupported;
+mod utility;
 mod values;
 mod words;
 
@@ -55,7 +55,7 @@ pub use sequence::{SequenceChange, SequenceCommand, SequenceSetting};
 pub use table_action::TableAction;
 
 use super::notifications::ChannelCommand;
-use super::shape::Sighting;
+use super::statement_cache::CacheKey;
 use crate::cluster::ingest::copy::{Clauses, CopySetting};
 use engine::plan::{Engine, Memory};
 use engine::resources::interrupt;
@@ -183,7 +183,7 @@ pub enum Command {
     },
     /// `CREATE TABLE t (LIKE other INCLUDING ALL)`.
     CreateLike(LikeTable),
-    /// `COPY` without what is in `settings` and `condition`.
+    /// `COPY` without what is in `setting_statements` and `condition`.
     Copy {
         statement: Statement,
         settings: Vec<CopySetting>,
@@ -247,14 +247,14 @@ pub struct Parsed {
     /// Relations that it named with ONLY.
     pub only: Vec<RelationName>,
     /// Where its plan may be shared.
-    pub sighting: Option<Arc<Sighting>>,
+    pub cache_key: Option<Arc<CacheKey>>,
     /// The memory that working on it takes, if it is part of a long text.
     pub memory_bytes: Option<usize>,
 }
 
 impl Parsed {
     pub fn new(command: Command, text: String, offset: u32, only: Vec<RelationName>) -> Parsed {
-        Parsed { command, text, offset, only, sighting: None, memory_bytes: None }
+        Parsed { command, text, offset, only, cache_key: None, memory_bytes: None }
     }
 
     /// To be held while it is prepared or runs. A statement that only waits holds nothing, or a pool of idle connections would
@@ -349,7 +349,8 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     let significant = significant.collect::<Vec<_>>();
     let text = slice(sql, &significant);
     let offset = significant.first().map_or(0, |first| position(sql, first.span.start) - 1);
-    if let Some(command) = own::command(&significant).or_else(|| backup::command(&significant).map(Command::Backup)) {
+    if let Some(command) = utility::command(&significant).or_else(|| backup::command(&significant).map(Command::Backup))
+    {
         return Ok(Parsed::new(command, text, offset, Vec::new()));
     }
     let rewritten = clauses::rewritten(&significant);
@@ -375,7 +376,7 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
         let Statement::CreateTable(create) = statement else { return Err(syntax("this is no domain", offset)) };
         return Ok(Parsed::new(Command::Domain(Box::new(create)), text, offset, only));
     }
-    if let Some(function) = own::procedure_as_function(tokens) {
+    if let Some(function) = utility::procedure_as_function(tokens) {
         let (statement, only) = read(sql, &function, |parser| parser.parse_statement())?;
         let command = match statement {
             Statement::CreateFunction(create) => Command::Procedure(Box::new(create)),
@@ -398,7 +399,7 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     let trigger = trigger::with_named_arguments(tokens);
     let rewritten = trigger.or_else(|| element::rewritten(tokens)).or_else(|| comment::with_plain_quotes(&significant));
     let (mut statement, only) = read(sql, rewritten.as_deref().unwrap_or(tokens), |parser| parser.parse_statement())
-        .map_err(|error| unsupported::explained(&significant).unwrap_or(error))?;
+        .map_err(|error| unsupported::refusal(&significant).unwrap_or(error))?;
     into::rewrite(&mut statement);
     overriding::keep(&mut statement, tokens)?;
     Ok(Parsed::new(Command::Sql(statement), text, offset, only))
@@ -461,7 +462,7 @@ pub(crate) fn qualified_name(text: &str) -> Result<(Option<String>, String)> {
     let mut parser = syntax::parser(text).map_err(|_| invalid())?;
     let name = parser.parse_object_name(false).map_err(|_| invalid())?;
     match parser.peek_token().token {
-        Token::EOF => Ok(super::define::object_name(&name)),
+        Token::EOF => Ok(super::ddl::object_name(&name)),
         _ => Err(invalid()),
     }
 }

@@ -21,7 +21,7 @@ const KINDS: &[&str] = &[
 ];
 
 /// For a statement that sqlparser has refused; `None`: its syntax error stands.
-pub(super) fn explained(tokens: &[&TokenWithSpan]) -> Option<Error> {
+pub(super) fn refusal(tokens: &[&TokenWithSpan]) -> Option<Error> {
     let behind = |phrase: &[&str]| {
         let mut places = (0..tokens.len()).map(|next| Words { tokens, next });
         places.find_map(|mut words| words.take_all(phrase).then_some(words))

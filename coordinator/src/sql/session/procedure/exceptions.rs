@@ -13,7 +13,7 @@ use proto::{Error, Result, SqlState};
 pub async fn run_guarded(session: &mut Session, scope: &mut Scope, block: &Block) -> Result<Flow> {
     let place = savepoint::open_unnamed(session).await?;
     let error = match run_steps(session, scope, &block.body).await {
-        Ok(flow) => match savepoint::settle_and_release(session, place).await {
+        Ok(flow) => match savepoint::flush_and_release(session, place).await {
             Ok(()) => return Ok(flow),
             Err(error) => error,
         },
@@ -116,7 +116,7 @@ fn catches(name: &str, error: &Error) -> Result<bool> {
 }
 
 /// What GET STACKED DIAGNOSTICS says of an error.
-pub fn told(error: &Error, item: &str) -> Result<String> {
+pub fn diagnostic(error: &Error, item: &str) -> Result<String> {
     let place = error.place.as_deref();
     let text = match item {
         "returned_sqlstate" => Some(error.code.as_str()),

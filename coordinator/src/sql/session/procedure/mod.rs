@@ -18,7 +18,7 @@ use crate::cluster::catalog::FunctionDef;
 use crate::service::Outcome;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
-use exceptions::{raise, run_guarded, told};
+use exceptions::{diagnostic, raise, run_guarded};
 use futures::future::BoxFuture;
 use proto::{Error, Result, SqlState};
 use sql::{Returns, Scope, Variable, run_query, run_sql};
@@ -221,7 +221,7 @@ async fn run_step(session: &mut Session, scope: &mut Scope, step: &Step) -> Resu
                 return Err(Error::new(SqlState::new("0Z002"), text));
             };
             for (variable, item) in items {
-                let text = told(&error, item)?.replace('\'', "''");
+                let text = diagnostic(&error, item)?.replace('\'', "''");
                 assign(session, scope, variable, &format!("'{text}'")).await?;
             }
         }

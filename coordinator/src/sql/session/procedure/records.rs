@@ -1,7 +1,7 @@
 //! Records as a whole: `OLD.*`, `NEW IS DISTINCT FROM OLD`, `to_jsonb(NEW)`. Each is spelled out as its fields, which are then
 //! read like others.
 
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::{parsed_expr, parsed_query, quoted};
 use proto::{Error, Result};

@@ -54,7 +54,7 @@ impl FunctionRows {
 /// # Errors
 /// Of its statements.
 pub async fn call_rows(session: &mut Session, def: &FunctionDef, values: Vec<ScalarValue>) -> Result<RecordBatch> {
-    let memory = session.front.engine.memory("rows of a function");
+    let memory = session.server.engine.memory("rows of a function");
     let mut found = FunctionRows { columns: def.columns.clone(), rows: Vec::new(), memory };
     if !def.returns_set && !def.has_out {
         let value = call(session, def, values).await?;

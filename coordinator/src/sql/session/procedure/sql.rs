@@ -5,12 +5,12 @@ use super::rows::FunctionRows;
 use crate::service::{Outcome, OutputColumn, Prepared, Statement as Text};
 use crate::sql::pgcatalog::call_as_query;
 use crate::sql::session::Session;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::dispatch::{self, Typed};
 use crate::sql::session::expression::keep_argument_names;
-use crate::sql::session::own_functions::Parameters;
 use crate::sql::session::parse::procedure::Query;
 use crate::sql::session::parse::{Command, Parsed, fold, parse_counted};
+use crate::sql::session::routines::Parameters;
 use crate::sql::timescale::Known;
 use arrow::array::{ArrayRef, RecordBatch};
 use datafusion::scalar::ScalarValue;
@@ -116,17 +116,17 @@ pub async fn run_query(session: &mut Session, scope: &mut Scope, query: &Query) 
         let answer = run_sql(session, scope, &format!("SELECT {value}")).await?;
         params.push((answer.columns[0].ty.clone(), answer.row(0)?.swap_remove(0)));
     }
-    let [parsed] = <[Parsed; 1]>::try_from(parse_counted(&session.front.engine, &sql)?)
+    let [parsed] = <[Parsed; 1]>::try_from(parse_counted(&session.server.engine, &sql)?)
         .map_err(|_| Error::unsupported("EXECUTE of more than one statement"))?;
-    let _memory = parsed.reserve(&session.front.engine)?;
+    let _memory = parsed.reserve(&session.server.engine)?;
     execute(session, parsed, params).await
 }
 
 /// Names of variables in a statement become its parameters. What may be a column of its tables, too, is refused.
 pub async fn run_sql(session: &mut Session, scope: &mut Scope, sql: &str) -> Result<Answer> {
-    let [parsed] = <[Parsed; 1]>::try_from(parse_counted(&session.front.engine, sql)?)
+    let [parsed] = <[Parsed; 1]>::try_from(parse_counted(&session.server.engine, sql)?)
         .map_err(|_| Error::internal("a step is one statement"))?;
-    let _memory = parsed.reserve(&session.front.engine)?;
+    let _memory = parsed.reserve(&session.server.engine)?;
     let mut statement = match &parsed.command {
         Command::Sql(
             statement @ (Statement::Query(_)
@@ -280,7 +280,7 @@ pub async fn execute(session: &mut Session, parsed: Parsed, mut params: Paramete
     session.audit_nested(&parsed);
     session.refresh().await?;
     let parsed = Arc::new(parsed);
-    let parsed = session.with_own_types(&parsed).await?.unwrap_or(parsed);
+    let parsed = session.with_user_types(&parsed).await?.unwrap_or(parsed);
     let parsed = session.with_values_of_functions(&parsed, &mut params).await?.unwrap_or(parsed);
     session.check_stored(&parsed).await?;
     let declared = params.iter().map(|(ty, _)| Some(ty.clone())).collect::<Vec<_>>();
@@ -288,9 +288,9 @@ pub async fn execute(session: &mut Session, parsed: Parsed, mut params: Paramete
     let statement = Text { text: parsed.text.as_str().into(), interruptible: true, body: None };
     let columns = columns.map(Arc::from);
     let prepared =
-        Prepared { statement, params: types.into(), columns, made_us: session.front.clock.now_us(), body: None };
+        Prepared { statement, params: types.into(), columns, made_us: session.server.clock.now_us(), body: None };
     let values = params.into_iter().map(|(_, value)| value).collect();
-    let memory = session.front.engine.memory("rows of a DO block");
+    let memory = session.server.engine.memory("rows of a DO block");
     let depth = session.procedures_depth;
     session.procedures_depth += 1;
     let outcome = Box::pin(dispatch::execute(session, &parsed, Some(&plan), &prepared, values)).await;

@@ -1,7 +1,7 @@
 //! Which unique keys an `ON CONFLICT` means.
 
 use super::assign::parsed_expr;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::parse::{CONFLICT_EXPRESSION, CONFLICT_PREDICATE, fold};
 use engine::{IndexItem, KeyDef, KeyKind, PgType, TableDef};
 use proto::{Error, Result, SqlState};

@@ -2,7 +2,7 @@
 //! and the form in which a column keeps them.
 
 use crate::sql::pgcatalog::is_reg;
-use crate::sql::session::define::{column_type, new_column};
+use crate::sql::session::ddl::{column_type, new_column};
 use crate::sql::session::parameters::declare;
 use crate::sql::session::parse::fold;
 use crate::sql::session::query::QueryPlan;
@@ -179,14 +179,14 @@ pub fn cast_cell(expr: &mut Expr, target: &ColumnDef) -> Result<()> {
 }
 
 /// Brings batches to the form in which a table's rows are stored.
-pub struct Shape<'a> {
+pub struct RowCoercion<'a> {
     table: &'a TableDef,
     context: TimeContext,
 }
 
-impl Shape<'_> {
-    pub fn new(table: &TableDef, context: TimeContext) -> Shape<'_> {
-        Shape { table, context }
+impl RowCoercion<'_> {
+    pub fn new(table: &TableDef, context: TimeContext) -> RowCoercion<'_> {
+        RowCoercion { table, context }
     }
 
     /// The table's columns, all of which may be NULL: that is checked later.
@@ -209,7 +209,7 @@ impl Shape<'_> {
     }
 }
 
-/// As [`Shape::fit`], for some columns of a table.
+/// As [`RowCoercion::fit`], for some columns of a table.
 ///
 /// # Errors
 /// `22001`, `22P02`, … where a value does not fit its column.
@@ -220,7 +220,7 @@ pub fn fitted(columns: &[ColumnDef], batch: &RecordBatch, context: TimeContext) 
     fitted.map_err(|error| Error::internal(error.to_string()))
 }
 
-/// As [`Shape::fit`], for a variable: a text gets the length of its type.
+/// As [`RowCoercion::fit`], for a variable: a text gets the length of its type.
 ///
 /// # Errors
 /// `22001` for one that is too long.

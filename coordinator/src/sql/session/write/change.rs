@@ -1,7 +1,7 @@
 //! UPDATE and DELETE: a query over the table and the relations of FROM or USING yields `chunk, part, row` of each row that
 //! is meant, for UPDATE then the row as it is to be, and what RETURNING needs beside.
 
-use super::assign::{Shape, check_types, parsed_expr, parsed_query, quoted};
+use super::assign::{RowCoercion, check_types, parsed_expr, parsed_query, quoted};
 use super::computed::{RowRules, begin};
 use super::constants::is_constant;
 use super::foreign_keys::{referred_columns, take_away};
@@ -18,7 +18,7 @@ use crate::cluster::txn::Transaction;
 use crate::sql::session::Session;
 use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::Own;
+use crate::sql::session::relations::LocalRelations;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use datafusion::scalar::ScalarValue;
@@ -72,14 +72,14 @@ impl ChangePlan {
     }
 
     /// The rows as they were, if triggers want to know.
-    fn old(&self, batch: &RecordBatch, shape: &Shape<'_>) -> Result<Option<RecordBatch>> {
+    fn old(&self, batch: &RecordBatch, coercion: &RowCoercion<'_>) -> Result<Option<RecordBatch>> {
         if !self.has_old {
             return Ok(None);
         }
         let first = self.located() + self.referred.len();
         let columns = (first..first + self.target.table.columns.len()).collect::<Vec<_>>();
         let old = batch.project(&columns).map_err(|error| Error::internal(error.to_string()))?;
-        shape.fit(&old).map(Some)
+        coercion.fit(&old).map(Some)
     }
 
     /// For other sessions too.
@@ -151,7 +151,7 @@ impl Scope<'_> {
     pub async fn columns(
         &self,
         session: &mut Session,
-        own: &Own,
+        own: &LocalRelations,
         declared: &[Option<PgType>],
     ) -> Result<Vec<FromColumn>> {
         if self.from.is_empty() {
@@ -252,7 +252,7 @@ async fn check_assigned(
     scope: &Scope<'_>,
     target: &Target,
     assigned: &[&Assigned],
-    own: &Own,
+    own: &LocalRelations,
     declared: &[Option<PgType>],
 ) -> Result<()> {
     let columns = assigned.iter().map(|assigned| assigned.column.clone()).collect::<Vec<ColumnDef>>();
@@ -302,7 +302,7 @@ fn old(target: &Target, event: &Event) -> Result<Vec<Expr>> {
 struct Parts {
     event: Event,
     target: Target,
-    own: Own,
+    own: LocalRelations,
     items: Vec<Expr>,
     new: NewRow,
     sets_key: bool,
@@ -369,7 +369,7 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
         Writing::Insert | Writing::Delete | Writing::Merge => RowChecks::default(),
     };
     let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
-    let shape = Shape::new(table, context);
+    let coercion = RowCoercion::new(table, context);
     let mut kept = Kept::new(session, plan.returning.is_some());
     if rules.as_ref().is_some_and(|rules| rules.triggers().runs_before_rows()) {
         // What they write is not to be met here.
@@ -396,9 +396,9 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
         if addresses.len() == 0 {
             continue;
         }
-        let mut old = plan.old(&batch, &shape)?;
+        let mut old = plan.old(&batch, &coercion)?;
         let mut new = match plan.writing {
-            Writing::Update => Some(plan.new.rows(&shape, &read(plan, &batch)?, &constants)?),
+            Writing::Update => Some(plan.new.rows(&coercion, &read(plan, &batch)?, &constants)?),
             Writing::Insert | Writing::Delete | Writing::Merge => None,
         };
         // Rows that go matter to triggers only.
@@ -445,7 +445,7 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
     drop(stream);
     let mut transaction = transaction.lock().await;
     stage(&mut transaction, plan, &waiting).await?;
-    transaction.settle().await?;
+    transaction.flush().await?;
     Ok(Done { rows, kept })
 }
 

@@ -1,15 +1,15 @@
 //! What is computed for each row before it is stored: defaults of its own, generated columns, `CHECK` constraints. The engine
 //! computes them over the rows themselves, batch by batch. Triggers stand before them.
 
-use super::assign::{Shape, parsed_expr, parsed_query, quoted, stored_type};
+use super::assign::{RowCoercion, parsed_expr, parsed_query, quoted, stored_type};
 use super::conflict::{NUMBER, numbered, numbers};
 use super::foreign_keys::PendingKeys;
 use super::triggers::{Event, Fired, Left, Triggers, beside_old};
 use crate::cluster::catalog::FunctionDef;
 use crate::sql::pgcatalog;
 use crate::sql::session::Session;
-use crate::sql::session::front::Shared;
 use crate::sql::session::query;
+use crate::sql::session::server::Shared;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use engine::functions::sequences::Sequences;
@@ -25,7 +25,7 @@ use types::TimeContext;
 
 /// Expressions over rows that are not stored yet.
 pub(in crate::sql::session) struct RowExpressions {
-    front: Arc<Shared>,
+    server: Arc<Shared>,
     prepared: Arc<Prepared>,
     context: QueryContext,
     /// What sub-queries among them read.
@@ -104,14 +104,14 @@ impl RowExpressions {
         let rows = numbered(&beside_old(&empty, has_old.then_some(&empty))?)?;
         let context =
             QueryContext { relations: Arc::new(Incoming { rows, others: others.clone(), sequences }), ..context };
-        let prepared = Arc::new(session.front.engine.prepare(&statement, &[], &context)?);
-        Ok(RowExpressions { front: session.front.clone(), prepared, context, others })
+        let prepared = Arc::new(session.server.engine.prepare(&statement, &[], &context)?);
+        Ok(RowExpressions { server: session.server.clone(), prepared, context, others })
     }
 
     /// The same for a later statement of the session.
     pub async fn again(&self, session: &mut Session) -> Result<RowExpressions> {
         let (_, context) = query::surroundings(session).await?;
-        Ok(RowExpressions { front: self.front.clone(), prepared: Arc::clone(&self.prepared), context, others: None })
+        Ok(RowExpressions { server: self.server.clone(), prepared: Arc::clone(&self.prepared), context, others: None })
     }
 
     /// The type of an expression, by its place.
@@ -127,8 +127,8 @@ impl RowExpressions {
         let sequences = self.context.relations.sequences();
         let incoming = Arc::new(Incoming { rows: numbered(rows)?, others: self.others.clone(), sequences });
         // A query of its own: the one that was prepared has looked its rows up, and there were none.
-        let context = QueryContext { relations: incoming, query: self.front.next_query(), ..self.context.clone() };
-        let result = self.front.engine.run(&self.prepared, &[], &context).await?;
+        let context = QueryContext { relations: incoming, query: self.server.next_query(), ..self.context.clone() };
+        let result = self.server.engine.run(&self.prepared, &[], &context).await?;
         let (mut stream, mut batches) = (result.stream, Vec::new());
         while let Some(batch) = stream.next().await {
             batches.push(batch?);
@@ -164,7 +164,7 @@ pub(in crate::sql::session) struct RowRules {
     checks: Option<RowExpressions>,
     pending: Arc<Mutex<PendingKeys>>,
     fired: Arc<Mutex<Fired>>,
-    front: Arc<Shared>,
+    server: Arc<Shared>,
 }
 
 impl RowRules {
@@ -255,7 +255,7 @@ impl RowRules {
             checks,
             pending: Arc::clone(&session.pending_keys),
             fired: Arc::clone(&session.fired),
-            front: Arc::clone(&session.front),
+            server: Arc::clone(&session.server),
         })
     }
 
@@ -279,7 +279,7 @@ impl RowRules {
             checks,
             pending: Arc::clone(&self.pending),
             fired: Arc::clone(&self.fired),
-            front: Arc::clone(&self.front),
+            server: Arc::clone(&self.server),
         })
     }
 
@@ -333,12 +333,12 @@ impl RowRules {
         old: Option<&RecordBatch>,
         new: Option<RecordBatch>,
     ) -> Result<Left> {
-        let (is_delete, shape) = (new.is_none(), Shape::new(&self.table, self.context));
+        let (is_delete, coercion) = (new.is_none(), RowCoercion::new(&self.table, self.context));
         let is_empty = |rows: &RecordBatch| rows.num_rows() == 0;
         if let Some(rows) = new.as_ref().or(old).filter(|rows| is_empty(rows)) {
             return Ok(Left { rows: rows.clone(), places: None });
         }
-        let left = self.triggers.before(session, old, new, &shape).await?;
+        let left = self.triggers.before(session, old, new, &coercion).await?;
         match is_delete {
             true => Ok(left),
             false => Ok(Left { rows: self.completed(left.rows).await?, ..left }),
@@ -353,7 +353,7 @@ impl RowRules {
         if rows.num_rows() == 0 {
             return Ok(rows);
         }
-        let rows = self.triggers.applied(rows, &Shape::new(&self.table, self.context)).await?;
+        let rows = self.triggers.applied(rows, &RowCoercion::new(&self.table, self.context)).await?;
         self.completed(rows).await
     }
 
@@ -365,10 +365,10 @@ impl RowRules {
         let rows = match &self.computed {
             None => rows,
             Some((places, expressions)) => {
-                let shape = Shape::new(&self.table, self.context);
+                let coercion = RowCoercion::new(&self.table, self.context);
                 let mut columns = rows.columns().to_vec();
                 for (place, values) in places.iter().zip(expressions.values(&rows).await?) {
-                    columns[*place] = shape.column(*place, &values)?;
+                    columns[*place] = coercion.column(*place, &values)?;
                 }
                 let whole = RecordBatch::try_new(rows.schema(), columns);
                 whole.map_err(|error| Error::internal(error.to_string()))?
@@ -394,7 +394,7 @@ impl RowRules {
             super::foreign_keys::refer(&self.pending, &self.table, new, at_commit)?;
         }
         if self.triggers.has_after() {
-            let memory = self.front.engine.memory("rows of triggers");
+            let memory = self.server.engine.memory("rows of triggers");
             self.fired.lock().note_rows(self, old, new, memory)?;
         }
         Ok(())

@@ -6,7 +6,7 @@
 //! statement then runs again (see `write::run`).
 
 use super::arbiters::arbiters;
-use super::assign::{Shape, parsed_expr, parsed_query, quoted};
+use super::assign::{RowCoercion, parsed_expr, parsed_query, quoted};
 use super::computed::{RowRules, begin, refer};
 use super::foreign_keys::take_away;
 use super::row_checks::RowChecks;
@@ -18,7 +18,7 @@ use crate::cluster::ingest::{self, Addresses};
 use crate::sql::session::Session;
 use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::Own;
+use crate::sql::session::relations::LocalRelations;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, take_record_batch};
 use arrow::datatypes::{FieldRef, Int64Type, Schema};
@@ -167,7 +167,7 @@ impl Conflict {
     ) -> Result<Done> {
         let table = &target.table;
         let rows = ingest::check(table, rows)?;
-        let keyed = session.front.cluster.key_values.appended(table, rows.clone()).await?;
+        let keyed = session.server.cluster.key_values.appended(table, rows.clone()).await?;
         let keyed = RecordBatch::try_new(self.keyed.schema(), keyed.columns().to_vec()).map_err(internal)?;
         let written = match self.updates {
             false => {
@@ -187,7 +187,7 @@ impl Conflict {
             Some(removed) => transaction.replace(table, &removed, vec![written.rows]).await?,
             None => transaction.write(table, written.rows).await.map(drop)?,
         }
-        transaction.settle().await?;
+        transaction.flush().await?;
         Ok(Done { rows: count, kept })
     }
 
@@ -235,7 +235,7 @@ impl Conflict {
         let mut skipped = HashSet::new();
         let Some(screen) = &self.screen else { return Ok(skipped) };
         let checks = RowChecks::of(session, target, PolicyCommand::Update, Clause::Using).await?;
-        let shape = Shape::new(&target.table, session.times()?);
+        let coercion = RowCoercion::new(&target.table, session.times()?);
         let old_columns = (ROW_FROM..ROW_FROM + target.table.columns.len()).collect::<Vec<_>>();
         for batch in found(session, target, (&self.keyed, incoming), key, screen, params).await? {
             let applies = batch.column(ROW_FROM - 1).as_boolean();
@@ -245,7 +245,7 @@ impl Conflict {
                 }
             }
             let old = filter_record_batch(&batch.project(&old_columns).map_err(internal)?, applies);
-            let old = shape.fit(&old.map_err(internal)?)?;
+            let old = coercion.fit(&old.map_err(internal)?)?;
             checks.check(&old).await?;
         }
         Ok(skipped)
@@ -318,10 +318,10 @@ impl Conflict {
             let incoming = arrow::compute::take(numbers(&found)?, &updated, None).map_err(internal)?;
             removed = removed.at_times(&arrow::compute::take(rows.column(time), &incoming, None).map_err(internal)?)?;
         }
-        let (shape, width) = (Shape::new(table, session.times()?), table.columns.len());
+        let (coercion, width) = (RowCoercion::new(table, session.times()?), table.columns.len());
         let part = |from: usize| {
             let columns = found.project(&(from..from + width).collect::<Vec<_>>()).map_err(internal)?;
-            shape.fit(&taken(&columns, &updated)?)
+            coercion.fit(&taken(&columns, &updated)?)
         };
         let mut new = part(ROW_FROM)?;
         let mut old = needs_old(table, &self.event).then(|| part(ROW_FROM + width)).transpose()?;
@@ -345,7 +345,7 @@ impl Conflict {
         }
         RowChecks::of(session, target, PolicyCommand::Update, Clause::Check).await?.check(&new).await?;
         let inserted = places.iter().copied().filter(|place| *place < first).collect::<UInt32Array>();
-        let all = super::concat(&shape.schema(), &[under(&shape, rows)?, new])?;
+        let all = super::concat(&coercion.schema(), &[under(&coercion, rows)?, new])?;
         Ok(Written { removed: Some(removed), inserted: taken(rows, &inserted)?, rows: taken(&all, &places.into())? })
     }
 }
@@ -386,8 +386,8 @@ fn taken(rows: &RecordBatch, indices: &UInt32Array) -> Result<RecordBatch> {
     take_record_batch(rows, indices).map_err(internal)
 }
 
-fn under(shape: &Shape<'_>, rows: &RecordBatch) -> Result<RecordBatch> {
-    RecordBatch::try_new(shape.schema(), rows.columns().to_vec()).map_err(internal)
+fn under(coercion: &RowCoercion<'_>, rows: &RecordBatch) -> Result<RecordBatch> {
+    RecordBatch::try_new(coercion.schema(), rows.columns().to_vec()).map_err(internal)
 }
 
 /// The table with the columns that its computed keys store.
@@ -419,7 +419,7 @@ async fn own(
     keyed: &Arc<TableDef>,
     incoming: RecordBatch,
     only: Vec<Narrowing>,
-) -> Own {
+) -> LocalRelations {
     let (name, mut relation) = target.relation(&*session.catalog().await, only);
     if let Relation::Target { def, .. } = &mut relation {
         *def = Arc::clone(keyed);

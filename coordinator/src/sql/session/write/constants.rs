@@ -8,7 +8,7 @@
 //! booleans, `now()` for timestamps, parameters; each of these also behind a cast to the column's own type.
 
 use super::assign::{is_default, parsed_expr};
-use crate::sql::session::define::column_type;
+use crate::sql::session::ddl::column_type;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use datafusion::scalar::ScalarValue;
@@ -372,7 +372,7 @@ impl Rows {
         Ok(())
     }
 
-    /// All whole rows, under the schema of [`super::Shape`]; none are left.
+    /// All whole rows, under the schema of [`super::RowCoercion`]; none are left.
     pub fn take(&mut self, schema: SchemaRef) -> Result<RecordBatch> {
         let count = std::mem::take(&mut self.count);
         self.text_bytes = 0;

@@ -2,7 +2,7 @@
 
 use super::assign::{check_literal, type_literal, type_parameter};
 use super::new_row::cast_to;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::parse::PUT;
 use engine::semantics::call;
 use engine::{ColumnDef, PgType};

@@ -14,7 +14,7 @@ use crate::sql::session::Session;
 use crate::sql::session::block::Isolation;
 use crate::sql::session::privileges::may_see_values;
 use crate::sql::session::query;
-use crate::sql::session::relations::Own;
+use crate::sql::session::relations::LocalRelations;
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::kernels::cmp::distinct;
 use arrow::compute::{cast, concat_batches, filter, filter_record_batch, or};
@@ -242,7 +242,7 @@ fn changed(old: &[ArrayRef], new: &[ArrayRef]) -> std::result::Result<Vec<ArrayR
 ///
 /// # Errors
 /// `23503`; of what ON DELETE does to the rows that refer.
-pub(in crate::sql::session) async fn settle(session: &mut Session, at_commit: bool) -> Result<()> {
+pub(in crate::sql::session) async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()> {
     loop {
         let due = session.pending_keys.lock().take(at_commit);
         if due.is_empty() {
@@ -264,7 +264,7 @@ pub(in crate::sql::session) async fn settle(session: &mut Session, at_commit: bo
                 session.pending_keys.lock().keys.push(Keys { deferred: true, ..keys });
             }
         }
-        transaction.lock().await.settle().await?;
+        transaction.lock().await.flush().await?;
     }
 }
 
@@ -309,7 +309,7 @@ pub(super) fn equal(table: &TableDef, columns: &[ColumnId]) -> String {
     pairs.collect::<Vec<_>>().join(" AND ")
 }
 
-pub(super) async fn rows_of(session: &mut Session, sql: &str, own: &Own) -> Result<Vec<RecordBatch>> {
+pub(super) async fn rows_of(session: &mut Session, sql: &str, own: &LocalRelations) -> Result<Vec<RecordBatch>> {
     let statement = Statement::Query(Box::new(parsed_query(sql)?));
     let plan = query::prepare_with(session, &statement, &[], own).await?;
     let (_, mut stream) = query::rows_with(session, &plan, &[], own).await?;
@@ -388,7 +388,7 @@ async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch) -> Result
         ReferenceAction::SetDefault => {
             change_referring(session, &referring, key, &gone, Some("DEFAULT")).await?;
             // The default may be one of the keys that went.
-            session.transaction().lock().await.settle().await?;
+            session.transaction().lock().await.flush().await?;
             session.refresh().await?;
             match found(session, &catalog, &referenced, &key.referenced, rows, false).await? {
                 Some(missing) => gone = missing,

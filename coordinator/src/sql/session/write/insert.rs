@@ -2,8 +2,8 @@
 //! go straight to the transaction, or through `conflict`. VALUES of constants need no query (`constants`).
 
 use super::assign::{
-    Shape, cast_cell, check_literal, check_types, is_default, parsed_query, stored_type, target_columns, type_literal,
-    type_parameter,
+    RowCoercion, cast_cell, check_literal, check_types, is_default, parsed_query, stored_type, target_columns,
+    type_literal, type_parameter,
 };
 use super::computed::{RowRules, begin, check_given, inserted, refer};
 use super::conflict::Conflict;
@@ -14,7 +14,7 @@ use super::target::{Target, Writing, reads};
 use super::triggers::Event;
 use super::{Done, Kept};
 use crate::sql::session::Session;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::parse::Overriding;
 use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
@@ -355,7 +355,7 @@ fn constant_rows(
     let context = session.times()?;
     let mut rows = Rows::new(table, context, rows_count(insert));
     constants.append(insert, table, params, &mut rows)?;
-    rows.take(Shape::new(table, context).schema())
+    rows.take(RowCoercion::new(table, context).schema())
 }
 
 pub(super) async fn store(session: &mut Session, table: &TableDef, rows: RecordBatch) -> Result<u64> {
@@ -363,7 +363,7 @@ pub(super) async fn store(session: &mut Session, table: &TableDef, rows: RecordB
     let mut transaction = transaction.lock().await;
     let count = transaction.write(table, rows).await?;
     if !table.keys.is_empty() {
-        transaction.settle().await?;
+        transaction.flush().await?;
     }
     Ok(count)
 }
@@ -385,17 +385,17 @@ async fn run_query(
     let checks = RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?;
     let source_params = &params[..query.params().len()];
     let (_, mut stream) = query::rows(session, query, source_params).await?;
-    let shape = Shape::new(table, session.times()?);
+    let coercion = RowCoercion::new(table, session.times()?);
     let mut kept = Kept::new(session, plan.returning.is_some());
     if collect {
         let mut batches = Vec::new();
         while let Some(batch) = stream.next().await {
-            let batch = shape.fit(&batch?)?;
+            let batch = coercion.fit(&batch?)?;
             kept.count(&batch)?;
             batches.push(batch);
         }
         if let Some(conflict) = &plan.conflict {
-            let rows = super::concat(&shape.schema(), &batches)?;
+            let rows = super::concat(&coercion.schema(), &batches)?;
             let rows = inserted(session, rules.as_ref(), rows).await?;
             checks.check(&rows).await?;
             return conflict.run(session, &plan.target, rows, params, kept).await;
@@ -404,7 +404,7 @@ async fn run_query(
     }
     let mut rows = 0;
     while let Some(batch) = stream.next().await {
-        for batch in in_turn(rules.as_ref(), &shape.fit(&batch?)?) {
+        for batch in in_turn(rules.as_ref(), &coercion.fit(&batch?)?) {
             let batch = inserted(session, rules.as_ref(), batch).await?;
             checks.check(&batch).await?;
             refer(rules.as_ref(), &batch)?;
@@ -414,7 +414,7 @@ async fn run_query(
         }
     }
     if !table.keys.is_empty() {
-        transaction.lock().await.settle().await?;
+        transaction.lock().await.flush().await?;
     }
     Ok(Done { rows, kept })
 }
@@ -432,10 +432,10 @@ pub(super) async fn values_both_ways(
         Source::Query { plan, .. } => plan,
     };
     let (_, mut stream) = query::rows(session, query, &params[..query.params().len()]).await?;
-    let shape = Shape::new(&plan.target.table, session.times()?);
+    let coercion = RowCoercion::new(&plan.target.table, session.times()?);
     let mut batches = Vec::new();
     while let Some(batch) = stream.next().await {
-        batches.push(shape.fit(&batch?)?);
+        batches.push(coercion.fit(&batch?)?);
     }
-    super::concat(&shape.schema(), &batches)
+    super::concat(&coercion.schema(), &batches)
 }

@@ -2,7 +2,7 @@
 //! number of the WHEN clause that applies, the row as it is to be and, for triggers, as it is.
 
 use super::assign::{
-    Shape, check_literal, check_types, parsed_expr, parsed_query, target_columns, type_literal, type_parameter,
+    RowCoercion, check_literal, check_types, parsed_expr, parsed_query, target_columns, type_literal, type_parameter,
 };
 use super::change::{Scope, address, columns};
 use super::computed::{RowRules, check_given};
@@ -16,7 +16,7 @@ use super::triggers::Event;
 use super::{Done, Kept};
 use crate::cluster::ingest::{Addresses, Met};
 use crate::sql::session::Session;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::expression::calls_volatile;
 use crate::sql::session::parse::fold;
 use crate::sql::session::query::{self, QueryPlan};
@@ -346,7 +346,7 @@ pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[Scala
     RowRules::begin_all(session, &rules.iter().map(|(_, rules)| rules).collect::<Vec<_>>()).await?;
     let own = plan.target.own(session).await?;
     let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
-    let (shape, width) = (Shape::new(table, session.times()?), table.columns.len());
+    let (coercion, width) = (RowCoercion::new(table, session.times()?), table.columns.len());
     let kept = Kept::new(session, false);
     // What triggers write is not to be met.
     let mut batches = Vec::new();
@@ -371,7 +371,7 @@ pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[Scala
             }
             let part = |nth: usize| {
                 let first = HEAD + plan.referred.len() + nth * width;
-                shape.fit(&chosen.project(&(first..first + width).collect::<Vec<_>>()).map_err(internal)?)
+                coercion.fit(&chosen.project(&(first..first + width).collect::<Vec<_>>()).map_err(internal)?)
             };
             let mut new = (writing != Writing::Delete).then(|| part(0)).transpose()?;
             let mut old = (writing != Writing::Insert && !table.triggers.is_empty()).then(|| part(1)).transpose()?;
@@ -404,7 +404,7 @@ pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[Scala
         }
         false => transaction.replace(table, &Addresses::all(removed.iter()), rows).await?,
     }
-    transaction.settle().await?;
+    transaction.flush().await?;
     Ok(Done { rows: count, kept })
 }
 

@@ -5,7 +5,7 @@
 //! write) · `set` SET lists, `element` of their subscripts, `new_row` what they make · `change` UPDATE and DELETE · `merge` · `conflict` ON CONFLICT, `arbiters` its keys ·
 //! `returning` · `assign` values to columns · `computed` what each row has of its own · `row_checks` policies ·
 //! `foreign_keys` · `with` parts that write · `view` what goes through one · `renewal` of plans · `rerun` what lost a race, `row_key` avoids most ·
-//! `alone` the only statement of a transaction.
+//! `autocommit` the only statement of a transaction.
 //!
 //! Invariants
 //! - A statement does not see what it writes itself. Its queries read with the view of the transaction at its start: a
@@ -18,9 +18,9 @@
 //!   runs again on a new snapshot (`rerun`), and tells the client nothing before it has won.
 //! - Each run has a plan for the table as it is once the statement has its lock: a row keeps columns that were added meanwhile.
 
-mod alone;
 mod arbiters;
 mod assign;
+mod autocommit;
 mod change;
 mod computed;
 mod conflict;
@@ -28,8 +28,8 @@ mod constants;
 mod element;
 mod foreign_keys;
 pub(super) use timing::set_constraints;
-pub(super) mod gather;
 mod insert;
+pub(super) mod insert_batching;
 mod merge;
 mod new_row;
 mod referring_rows;
@@ -47,10 +47,11 @@ mod triggers;
 mod view;
 mod with;
 
-pub(super) use alone::Alone;
 pub(super) use assign::{
-    Shape, assigns, fitted, fitted_value, parsed_expr, parsed_query, quoted, sql_type, stored_type, target_columns,
+    RowCoercion, assigns, fitted, fitted_value, parsed_expr, parsed_query, quoted, sql_type, stored_type,
+    target_columns,
 };
+pub(super) use autocommit::Autocommit;
 pub(super) use computed::{RowExpressions, RowRules, applied};
 pub(super) use constants::is_constant;
 pub(super) use foreign_keys::PendingKeys;
@@ -60,10 +61,10 @@ pub(super) use target::{Target, Writing};
 pub(super) use triggers::{Event, Fired, check as check_trigger};
 pub(super) use view::{through as through_view, updatable_columns};
 pub(super) use with::{
-    WithParts, WithPlan, explained as explained_writing, prepare as prepare_with, run as run_with, writes_in_with,
+    WithParts, WithPlan, prepare as prepare_with, run as run_with, with_nested_write_hint, writes_in_with,
 };
 
-use super::define::object_name;
+use super::ddl::object_name;
 use super::dispatch::done;
 use super::query::QueryPlan;
 use super::{Session, query};
@@ -303,10 +304,10 @@ async fn prepare_by(
 ///
 /// # Errors
 /// `23503`; of the triggers.
-pub(super) async fn settle(session: &mut Session, at_commit: bool) -> Result<()> {
+pub(super) async fn run_deferred_checks(session: &mut Session, at_commit: bool) -> Result<()> {
     loop {
-        foreign_keys::settle(session, at_commit).await?;
-        if !triggers::settle(session).await? {
+        foreign_keys::check_pending(session, at_commit).await?;
+        if !triggers::run_fired(session).await? {
             return Ok(());
         }
     }
@@ -340,7 +341,7 @@ pub(super) async fn run(
         };
         let done = match done {
             Ok(done) if session.parts.is_running() => Ok(done),
-            Ok(done) => Box::pin(foreign_keys::settle(session, false)).await.map(|()| done),
+            Ok(done) => Box::pin(foreign_keys::check_pending(session, false)).await.map(|()| done),
             Err(error) => Err(error),
         };
         match done {
@@ -350,7 +351,7 @@ pub(super) async fn run(
                 }
                 // They look after their own races.
                 if !session.parts.is_running() {
-                    Box::pin(settle(session, false)).await?;
+                    Box::pin(run_deferred_checks(session, false)).await?;
                 }
                 return outcome(session, plan, params, done).await;
             }
@@ -400,7 +401,7 @@ struct Kept {
 
 impl Kept {
     fn new(session: &Session, returning: bool) -> Kept {
-        Kept { memory: session.front.engine.memory("changed rows"), batches: returning.then(Vec::new) }
+        Kept { memory: session.server.engine.memory("changed rows"), batches: returning.then(Vec::new) }
     }
 
     /// # Errors
@@ -426,7 +427,7 @@ fn concat(schema: &SchemaRef, batches: &[RecordBatch]) -> Result<RecordBatch> {
 ///
 /// # Errors
 /// As of preparing it; `0A000` with ANALYZE.
-pub(super) async fn explained(
+pub(super) async fn explain(
     session: &mut Session,
     statement: &Statement,
     options: &ExplainOptions,
@@ -439,15 +440,15 @@ pub(super) async fn explained(
     let (node, read) = match &plan {
         WritePlan::Insert(plan) => {
             let source = plan.query().ok_or_else(|| Error::internal("an INSERT was planned without a query"))?;
-            (plan.node(), query::explained(session, source, &[], &Vec::new(), options).await?)
+            (plan.node(), query::explain(session, source, &[], &Vec::new(), options).await?)
         }
         WritePlan::Change(plan) => {
             let own = plan.target.own(session).await?;
-            (plan.node(), query::explained(session, plan.query(), &[], &own, options).await?)
+            (plan.node(), query::explain(session, plan.query(), &[], &own, options).await?)
         }
         WritePlan::Merge(plan) => {
             let own = plan.target.own(session).await?;
-            (plan.node(), query::explained(session, plan.query(), &[], &own, options).await?)
+            (plan.node(), query::explain(session, plan.query(), &[], &own, options).await?)
         }
     };
     Ok(Explained { root: node.over(read.root), ..read })

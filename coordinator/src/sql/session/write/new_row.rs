@@ -1,7 +1,7 @@
 //! The new rows of an UPDATE. What its query reads comes with the rows; what is the same for all of them is put in
 //! afterwards, so that the query stays the same from one execution to the next.
 
-use super::assign::{Shape, parsed_expr, stored_type};
+use super::assign::{RowCoercion, parsed_expr, stored_type};
 use super::constants::{constant, is_constant};
 use super::set::Assigned;
 use super::target::Target;
@@ -65,15 +65,15 @@ impl NewRow {
     }
 
     /// Rows fit to be stored, out of the columns read.
-    pub fn rows(&self, shape: &Shape<'_>, read: &RecordBatch, constants: &Constants) -> Result<RecordBatch> {
+    pub fn rows(&self, coercion: &RowCoercion<'_>, read: &RecordBatch, constants: &Constants) -> Result<RecordBatch> {
         let internal = |error: arrow::error::ArrowError| Error::internal(error.to_string());
         let first = UInt32Array::from(vec![0; read.num_rows()]);
         let columns = self.columns.iter().zip(&constants.0).enumerate().map(|(place, column)| match column {
             (_, Some(constant)) => take(constant, &first, None).map_err(internal),
-            (Source::Read(at), None) => shape.column(place, read.column(*at)),
+            (Source::Read(at), None) => coercion.column(place, read.column(*at)),
             (Source::Constant(_), None) => Err(Error::internal("a constant without a value")),
         });
-        RecordBatch::try_new(shape.schema(), columns.collect::<Result<_>>()?).map_err(internal)
+        RecordBatch::try_new(coercion.schema(), columns.collect::<Result<_>>()?).map_err(internal)
     }
 }
 

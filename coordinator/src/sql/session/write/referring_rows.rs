@@ -1,6 +1,6 @@
 //! What CASCADE, SET NULL and SET DEFAULT do to the rows that refer to keys which are gone. `foreign_keys` decides when.
 
-use super::assign::{Shape, quoted};
+use super::assign::{RowCoercion, quoted};
 use super::computed::{RowRules, begin};
 use super::foreign_keys::{columns_of, equal, internal, referred_columns, rows_of, take_away};
 use super::target::{Target, Writing};
@@ -72,10 +72,10 @@ async fn change_rows(
             continue;
         }
         let mut addresses = Addresses::of(&batch)?;
-        let (shape, width) = (Shape::new(table, shape_context), table.columns.len());
+        let (coercion, width) = (RowCoercion::new(table, shape_context), table.columns.len());
         let part = |from: usize| {
             let columns = batch.project(&(from..from + width).collect::<Vec<_>>()).map_err(internal)?;
-            shape.fit(&columns)
+            coercion.fit(&columns)
         };
         let mut rows = part(addresses_width())?;
         let taken = columns_of(table, &rows, &referred)?;

@@ -5,11 +5,11 @@ use super::assign::parsed_query;
 use super::target::{Target, reads};
 use crate::service::{OutputColumn, RowStream};
 use crate::sql::session::Session;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::expression::calls_volatile;
 use crate::sql::session::parse::fold;
 use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::Own;
+use crate::sql::session::relations::LocalRelations;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
@@ -122,7 +122,7 @@ impl Returning {
     }
 }
 
-fn changed(table: &Arc<TableDef>, schema: &SchemaRef, batches: Vec<RecordBatch>) -> Own {
+fn changed(table: &Arc<TableDef>, schema: &SchemaRef, batches: Vec<RecordBatch>) -> LocalRelations {
     let (def, schema) = (table.clone(), schema.clone());
     vec![((None, CHANGED.to_owned()), Relation::Changed { def, schema, batches: Arc::new(batches) })]
 }

@@ -70,7 +70,7 @@ impl RowKey {
         if transaction.lock().await.has_turn(row) {
             return Ok(None);
         }
-        let turn = session.front.cluster.locks().row_queues.enter(row).await;
+        let turn = session.server.cluster.locks().row_queues.enter(row).await;
         transaction.lock().await.refresh()?;
         Ok(turn)
     }

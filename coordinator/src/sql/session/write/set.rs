@@ -5,7 +5,7 @@ use super::computed::check_given;
 use super::element;
 use super::new_row::cast_to;
 use super::target::Target;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::expression::calls_volatile;
 use engine::{ColumnDef, PgType, TableDef};
 use proto::{Error, Result, SqlState};

@@ -2,10 +2,10 @@
 
 use super::assign::{parsed_query, quoted};
 use crate::cluster::catalog::{CatalogState, Privilege, Relation as Found, Securable};
-use crate::sql::session::define::{not_changeable, object_name};
+use crate::sql::session::ddl::{not_changeable, object_name};
 use crate::sql::session::parse::fold;
 use crate::sql::session::policies::Policies;
-use crate::sql::session::relations::{Own, bound_relation, find, is_unchecked};
+use crate::sql::session::relations::{LocalRelations, bound_relation, find, is_unchecked};
 use crate::sql::session::{Session, System};
 use engine::plan::Relation;
 use engine::plan::target::{ADDRESS, Narrowing, TARGET};
@@ -297,7 +297,7 @@ impl Target {
     ///
     /// # Errors
     /// Of the table's policies.
-    pub async fn own(&self, session: &mut Session) -> Result<Own> {
+    pub async fn own(&self, session: &mut Session) -> Result<LocalRelations> {
         let catalog = session.catalog().await;
         let (name, all) = self.relation(&catalog, Vec::new());
         let Some(role) = self.actor.role(session, &catalog).filter(|role| catalog.is_under_policies(role, &self.table))

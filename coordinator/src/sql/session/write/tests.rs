@@ -5,9 +5,9 @@ use super::insert::{Way, values_both_ways};
 use super::{Write, WritePlan, prepare_by};
 use crate::cluster::txn::tests::World;
 use crate::service::Cancels;
-use crate::service::{Conversation, Startup};
+use crate::service::{SqlSession, Startup};
 use crate::sql::session::parse::{Command, parse};
-use crate::sql::session::{Front, FrontOptions, Session};
+use crate::sql::session::{Session, SqlServer, SqlServerOptions};
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::Float64Type;
 use datafusion::scalar::ScalarValue;
@@ -45,7 +45,7 @@ async fn session() -> (World, Session) {
     let (world, cluster, _) = World::with_table(1).await;
     let clock = Arc::new(StoppedClock);
     let engine = Engine::new(&EngineOptions::default(), clock.clone());
-    let options = FrontOptions {
+    let options = SqlServerOptions {
         trust: true,
         port: 0,
         partitions: 1,
@@ -55,7 +55,7 @@ async fn session() -> (World, Session) {
         configuration: Arc::new(crate::service::Configuration::trusting()),
     };
     let cancels = Cancels::new(Arc::new(NoRng));
-    let front = Front::new(cluster, engine, clock, Arc::new(NoRng), cancels, options);
+    let server = SqlServer::new(cluster, engine, clock, Arc::new(NoRng), cancels, options);
     let startup = Startup {
         user: "postgres".to_owned(),
         database: "postgres".to_owned(),
@@ -63,7 +63,7 @@ async fn session() -> (World, Session) {
         origin: Default::default(),
         pid: 1,
     };
-    let mut session = front.open(startup).unwrap();
+    let mut session = server.open(startup).unwrap();
     run(
         &mut session,
         "CREATE TABLE t (b bool, i2 int2, i4 int4, i8 int8, f4 float4, f8 float8, n numeric, n52 numeric(5,2), s text,

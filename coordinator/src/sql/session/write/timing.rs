@@ -1,6 +1,6 @@
 //! `SET CONSTRAINTS`: whether foreign keys that are `DEFERRABLE` are looked after behind each statement or at the commit.
 
-use super::foreign_keys::settle;
+use super::foreign_keys::check_pending;
 use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::block::State;
@@ -65,5 +65,5 @@ pub async fn set_constraints(
             pending.hasten()?;
         }
     }
-    settle(session, false).await
+    check_pending(session, false).await
 }

@@ -5,10 +5,10 @@ use super::assign::{fitted, parsed_query, quoted};
 use super::{Body, Write};
 use crate::cluster::catalog::Relation as Found;
 use crate::service::{Outcome, OutputColumn};
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::parse::fold;
 use crate::sql::session::query;
-use crate::sql::session::relations::{Own, find};
+use crate::sql::session::relations::{LocalRelations, find};
 use crate::sql::session::{Session, write};
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
@@ -26,7 +26,7 @@ use syntax::walk::{visit, visit_expressions, visit_relations};
 /// What the parts of a running statement know of each other.
 #[derive(Default)]
 pub(in crate::sql::session) struct WithParts {
-    rows: Own,
+    rows: LocalRelations,
     /// Until all are done nobody looks for foreign keys.
     is_running: bool,
     /// None sees what another wrote.
@@ -54,7 +54,7 @@ impl WithParts {
     }
 
     /// Relations of a query, with the rows of the parts before it.
-    pub fn beside(&self, own: &Own) -> Own {
+    pub fn beside(&self, own: &LocalRelations) -> LocalRelations {
         own.iter().chain(&self.rows).cloned().collect()
     }
 }
@@ -86,7 +86,7 @@ pub(in crate::sql::session) fn writes_in_with(statement: &Statement) -> bool {
 }
 
 /// An error about a statement, or the reason for it: something writes further inside.
-pub(in crate::sql::session) fn explained(statement: &Statement, error: Error) -> Error {
+pub(in crate::sql::session) fn with_nested_write_hint(statement: &Statement, error: Error) -> Error {
     struct Search;
     impl Visitor for Search {
         type Break = ();
@@ -350,13 +350,13 @@ pub(in crate::sql::session) async fn run(
         return Err(Error::unsupported(what));
     }
     session.parts = WithParts { is_running: true, hides_own: !has_own, ..WithParts::default() };
-    let memory = session.front.engine.memory("rows of WITH");
+    let memory = session.server.engine.memory("rows of WITH");
     let outcome = run_parts(session, plan, params, &memory).await;
     session.parts = WithParts::default();
     // Nobody else has the rows of the parts.
     session.source = None;
     let outcome = outcome?;
-    Box::pin(write::settle(session, false)).await?;
+    Box::pin(write::run_deferred_checks(session, false)).await?;
     Ok(match outcome {
         Outcome::Rows { columns, stream, tag } => {
             // The rows of the parts are in memory until the last one has gone out.

@@ -1,7 +1,7 @@
 //! Functions that only change or refuse NEW. What they do becomes expressions over the rows, which the engine computes batch
 //! by batch: no statement runs for a row.
 
-use super::super::assign::{Shape, parsed_expr, quoted, stored_type};
+use super::super::assign::{RowCoercion, parsed_expr, quoted, stored_type};
 use super::super::computed::RowExpressions;
 use super::super::target::Writing;
 use super::old_row::{beside_old, old_column};
@@ -266,7 +266,12 @@ impl Effect {
     ///
     /// # Errors
     /// Of the function.
-    pub async fn on(&self, rows: RecordBatch, old: Option<&RecordBatch>, shape: &Shape<'_>) -> Result<RecordBatch> {
+    pub async fn on(
+        &self,
+        rows: RecordBatch,
+        old: Option<&RecordBatch>,
+        coercion: &RowCoercion<'_>,
+    ) -> Result<RecordBatch> {
         let values = self.expressions.values(&beside_old(&rows, old)?).await?;
         let (values, errors) = values.split_at(self.places.len());
         for (messages, code) in errors.iter().zip(&self.codes) {
@@ -276,7 +281,7 @@ impl Effect {
         }
         let mut columns = rows.columns().to_vec();
         for (place, values) in self.places.iter().zip(values) {
-            columns[*place] = shape.column(*place, values)?;
+            columns[*place] = coercion.column(*place, values)?;
         }
         RecordBatch::try_new(rows.schema(), columns).map_err(|error| Error::internal(error.to_string()))
     }

@@ -65,7 +65,7 @@ impl Fired {
 ///
 /// # Errors
 /// Of the functions.
-pub async fn settle(session: &mut Session) -> Result<bool> {
+pub async fn run_fired(session: &mut Session) -> Result<bool> {
     let Fired { rows, statements, .. } = std::mem::take(&mut *session.fired.lock());
     let any = !rows.is_empty() || !statements.is_empty();
     for Rows { rules, old, new, .. } in &rows {

@@ -7,7 +7,7 @@ use crate::cluster::catalog::FunctionDef;
 use crate::sql::session::Session;
 use crate::sql::session::parse::procedure::Block;
 use crate::sql::session::procedure::{Firing, fire};
-use crate::sql::session::write::assign::Shape;
+use crate::sql::session::write::assign::RowCoercion;
 use crate::sql::session::write::computed::RowExpressions;
 use crate::sql::session::write::target::Writing;
 use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
@@ -120,7 +120,7 @@ impl RowFunction {
         session: &mut Session,
         old: Option<&RecordBatch>,
         new: Option<&RecordBatch>,
-        shape: &Shape<'_>,
+        coercion: &RowCoercion<'_>,
     ) -> Result<Left> {
         let is_meant = self.is_meant(old, new).await?;
         let follows_others = session.fired.lock().has_unstored_rows;
@@ -158,7 +158,7 @@ impl RowFunction {
         let rows = whole.collect::<Result<Vec<_>>>()?;
         let columns = (0..new.num_columns()).map(|column| {
             let values = ScalarValue::iter_to_array(rows.iter().map(|row| row[column].clone()));
-            shape.column(column, &values.map_err(|error| Error::internal(error.to_string()))?)
+            coercion.column(column, &values.map_err(|error| Error::internal(error.to_string()))?)
         });
         let columns = columns.collect::<Result<Vec<_>>>()?;
         let rows = RecordBatch::try_new(new.schema(), columns).map_err(|error| Error::internal(error.to_string()))?;

@@ -11,10 +11,10 @@ mod fired;
 mod function;
 mod old_row;
 
-pub use fired::{Fired, settle};
+pub use fired::{Fired, run_fired};
 pub(super) use old_row::beside_old;
 
-use super::assign::Shape;
+use super::assign::RowCoercion;
 use super::target::Writing;
 use crate::cluster::catalog::FunctionDef;
 use crate::sql::session::Session;
@@ -168,10 +168,10 @@ impl Triggers {
     ///
     /// # Errors
     /// Of the functions; `0A000` for one that runs statements.
-    pub async fn applied(&self, mut rows: RecordBatch, shape: &Shape<'_>) -> Result<RecordBatch> {
+    pub async fn applied(&self, mut rows: RecordBatch, coercion: &RowCoercion<'_>) -> Result<RecordBatch> {
         for before in &self.before {
             rows = match before {
-                Before::Effect(effect) => effect.on(rows, None, shape).await?,
+                Before::Effect(effect) => effect.on(rows, None, coercion).await?,
                 Before::Function(_) => return Err(Error::unsupported("this trigger here")),
             };
         }
@@ -187,7 +187,7 @@ impl Triggers {
         session: &mut Session,
         old: Option<&RecordBatch>,
         new: Option<RecordBatch>,
-        shape: &Shape<'_>,
+        coercion: &RowCoercion<'_>,
     ) -> Result<Left> {
         let is_delete = new.is_none();
         let mut old = old.cloned();
@@ -196,14 +196,14 @@ impl Triggers {
         for before in &self.before {
             let places = match before {
                 Before::Effect(effect) => {
-                    left.rows = effect.on(left.rows, old.as_ref(), shape).await?;
+                    left.rows = effect.on(left.rows, old.as_ref(), coercion).await?;
                     continue;
                 }
                 Before::Function(function) if is_delete => {
-                    function.on_each(session, old.as_ref(), None, shape).await?.places
+                    function.on_each(session, old.as_ref(), None, coercion).await?.places
                 }
                 Before::Function(function) => {
-                    let changed = function.on_each(session, old.as_ref(), Some(&left.rows), shape).await?;
+                    let changed = function.on_each(session, old.as_ref(), Some(&left.rows), coercion).await?;
                     left.rows = changed.rows;
                     changed.places
                 }

@@ -6,7 +6,7 @@ use super::arguments::find;
 use super::run::{Call, Parameters, called, innermost};
 use crate::cluster::catalog::CatalogState;
 use crate::sql::session::Session;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use datafusion::logical_expr::Volatility;
 use engine::functions::volatility;
 use sqlparser::ast::{

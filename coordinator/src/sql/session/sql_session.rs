@@ -5,12 +5,12 @@ use super::dispatch::{self, Plan, Typed};
 use super::measure::Measure;
 use super::parameters::without_void;
 use super::parse::Parsed;
-use super::settings::check_carried;
-use super::shape::{self, SharedPlan, Sighting};
+use super::setting_statements::check_carried;
+use super::statement_cache::{self, CacheKey, SharedPlan};
 use super::{Session, copy, parse, schemas, temporary, write};
 use crate::service::{
-    BatchSink, Conversation, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings,
-    Prepared, Statement, Statements, TcpSettings, TransactionStatus,
+    BatchSink, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings, Prepared,
+    SqlSession, Statement, Statements, TcpSettings, TransactionStatus,
 };
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
@@ -25,23 +25,23 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use types::TimeContext;
 
-impl Conversation for Session {
+impl SqlSession for Session {
     fn ended(&self) -> CancellationToken {
         self.cluster().ended_token()
     }
 
     fn parse(&mut self, sql: &str) -> Result<Vec<Statement>> {
-        let mut sighting = shape::sight(self, sql);
-        if let Some(sighting) = sighting.take_if(|sighting| sighting.any_shape().is_some()) {
+        let mut cache_key = statement_cache::look_up(self, sql);
+        if let Some(cache_key) = cache_key.take_if(|cache_key| cache_key.any_shape().is_some()) {
             let text = sql.trim().trim_end_matches(';').into();
-            return Ok(vec![Statement { text, interruptible: true, body: Some(Arc::new(sighting)) }]);
+            return Ok(vec![Statement { text, interruptible: true, body: Some(Arc::new(cache_key)) }]);
         }
-        let mut parsed = parse::parse_counted(&self.front.engine, sql)?;
+        let mut parsed = parse::parse_counted(&self.server.engine, sql)?;
         if let [only] = &mut parsed[..]
             && only.only.is_empty()
             && matches!(only.command, parse::Command::Sql(_))
         {
-            only.sighting = sighting.map(Arc::new);
+            only.cache_key = cache_key.map(Arc::new);
         }
         let statements = parsed.into_iter().map(|parsed| Statement {
             text: parse::without_passwords(&parsed.text).into(),
@@ -68,10 +68,10 @@ impl Conversation for Session {
                 Some(shared) => Ok(shared),
                 None => {
                     let parsed = parsed_anew(statement, &parsed)?;
-                    let parsed = self.with_own_types(&parsed).await?.unwrap_or(parsed);
-                    let parsed = self.with_own_functions(&parsed).await?.unwrap_or(parsed);
+                    let parsed = self.with_user_types(&parsed).await?.unwrap_or(parsed);
+                    let parsed = self.with_routines(&parsed).await?.unwrap_or(parsed);
                     let prepared = Box::pin(dispatch::prepare(self, &parsed, &declared)).await;
-                    prepared.map_err(|error| parsed.locate(self.explained(&parsed, error)))
+                    prepared.map_err(|error| parsed.locate(self.with_schema_hint(&parsed, error)))
                 }
             };
             self.wrote.store(wrote, Ordering::Relaxed);
@@ -84,7 +84,7 @@ impl Conversation for Session {
                 statement: statement.clone(),
                 params: prepared.params.into(),
                 columns: prepared.columns.map(Into::into),
-                made_us: self.front.clock.now_us(),
+                made_us: self.server.clock.now_us(),
                 body: Some(Arc::new(prepared.plan)),
             })
         })
@@ -101,13 +101,13 @@ impl Conversation for Session {
             };
             if !dispatch::leaves_failed_block(&parsed.command) {
                 self.block.check_usable()?;
-                self.cluster().assured().await?;
+                self.cluster().wait_for_lease().await?;
                 self.refresh().await?;
             }
             self.enter();
             if !dispatch::leaves_failed_block(&parsed.command) && !self.fired.lock().is_empty() {
                 // Of a COPY, which the session had no part in.
-                Box::pin(write::settle(self, false)).await?;
+                Box::pin(write::run_deferred_checks(self, false)).await?;
             }
             self.source = None;
             self.block.queried |= dispatch::reads(&parsed.command);
@@ -127,18 +127,18 @@ impl Conversation for Session {
                 }
                 plan = Some(own_plan.insert(typed.plan));
             } else if let Some(Plan::Write(_)) = plan
-                && sighting_of(&prepared.statement).is_some_and(|sighting| !sighting.is_parameterised())
+                && cache_key_of(&prepared.statement).is_some_and(|cache_key| !cache_key.is_parameterised())
             {
                 // It was planned by itself, for its shape was not valid any more: then its values are its own, too.
                 own = parsed_anew(&prepared.statement, &own)?;
             }
-            own = self.with_own_types(&own).await?.unwrap_or(own);
+            own = self.with_user_types(&own).await?.unwrap_or(own);
             let anew;
             if let Some(renewed) = self.with_functions_of_now(&own, prepared, &mut params).await? {
                 (own, anew) = renewed;
                 plan = Some(&anew);
             }
-            let measure = Measure::start(&self.front, self.presence.pid(), &prepared.statement.text);
+            let measure = Measure::start(&self.server, self.presence.pid(), &prepared.statement.text);
             let outcome = dispatch::execute(self, &own, plan, prepared, params).await;
             let outcome = outcome.map_err(|error| located(&prepared.statement, &own, self.placed(error)));
             let outcome = match outcome {
@@ -153,8 +153,8 @@ impl Conversation for Session {
         })
     }
 
-    fn offer_rows(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
-        Box::pin(self.offer(wanted))
+    fn publish_endpoints(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
+        Box::pin(self.publish_endpoints(wanted))
     }
 
     fn ingest<'a>(
@@ -165,7 +165,7 @@ impl Conversation for Session {
     ) -> BoxFuture<'a, Result<Box<dyn BatchSink>>> {
         Box::pin(async move {
             self.block.check_usable()?;
-            self.cluster().assured().await?;
+            self.cluster().wait_for_lease().await?;
             self.refresh().await?;
             self.enter();
             self.note_activity(&format!("COPY {table} FROM STDIN (columns)"));
@@ -178,11 +178,11 @@ impl Conversation for Session {
         prepared: &'a Prepared,
         params: &'a [ScalarValue],
     ) -> BoxFuture<'a, Result<Option<Gathered>>> {
-        Box::pin(async move { write::gather::gather(self, prepared, params).await })
+        Box::pin(async move { write::insert_batching::gather(self, prepared, params).await })
     }
 
     fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move { write::gather::write(self).await.map_err(|error| self.placed(error)) })
+        Box::pin(async move { write::insert_batching::write(self).await.map_err(|error| self.placed(error)) })
     }
 
     fn announce_sync(&mut self) {
@@ -243,12 +243,12 @@ impl Conversation for Session {
         }
     }
 
-    fn era(&self) -> u64 {
-        self.block.era()
+    fn savepoint_generation(&self) -> u64 {
+        self.block.savepoint_generation()
     }
 
-    fn is_alive(&self, era: u64) -> bool {
-        self.block.is_alive(era)
+    fn is_alive(&self, generation: u64) -> bool {
+        self.block.is_alive(generation)
     }
 
     fn statements(&mut self) -> &mut Statements {
@@ -341,7 +341,7 @@ impl Conversation for Session {
 pub(super) fn parsed_of(statement: &Statement) -> Option<Arc<Parsed>> {
     match statement.body.clone()?.downcast::<Parsed>() {
         Ok(parsed) => Some(parsed),
-        Err(body) => body.downcast_ref::<Sighting>()?.any_shape().map(|shape| shape.parsed.clone()),
+        Err(body) => body.downcast_ref::<CacheKey>()?.any_shape().map(|shape| shape.parsed.clone()),
     }
 }
 
@@ -360,20 +360,20 @@ fn boxed_for<'a, T: Send + 'a>(
     }
 }
 
-fn sighting_of(statement: &Statement) -> Option<&Sighting> {
+fn cache_key_of(statement: &Statement) -> Option<&CacheKey> {
     statement.body.as_ref()?.downcast_ref()
 }
 
 fn located(statement: &Statement, parsed: &Parsed, error: Error) -> Error {
-    match sighting_of(statement) {
-        Some(sighting) => sighting.locate(&statement.text, error),
+    match cache_key_of(statement) {
+        Some(cache_key) => cache_key.locate(&statement.text, error),
         None => parsed.locate(error),
     }
 }
 
 /// The statement itself, not the one its plan was made of.
 fn parsed_anew(statement: &Statement, parsed: &Arc<Parsed>) -> Result<Arc<Parsed>> {
-    match sighting_of(statement) {
+    match cache_key_of(statement) {
         None => Ok(parsed.clone()),
         Some(_) => {
             let parsed = parse::parse(&statement.text)?.pop();
@@ -384,7 +384,7 @@ fn parsed_anew(statement: &Statement, parsed: &Arc<Parsed>) -> Result<Arc<Parsed
 
 impl Session {
     fn reserve_for(&self, statement: &Statement) -> Result<Option<Memory>> {
-        parsed_of(statement).map_or(Ok(None), |parsed| parsed.reserve(&self.front.engine))
+        parsed_of(statement).map_or(Ok(None), |parsed| parsed.reserve(&self.server.engine))
     }
 
     /// The plan that statements of this shape share, with the values of this one.
@@ -395,35 +395,35 @@ impl Session {
         declared: &[Option<PgType>],
     ) -> Option<Typed> {
         let body = statement.body.as_ref()?;
-        let sighting = body.downcast_ref::<Sighting>().or(parsed.sighting.as_deref())?;
+        let cache_key = body.downcast_ref::<CacheKey>().or(parsed.cache_key.as_deref())?;
         // Types for parameters that it does not have.
-        if !sighting.is_parameterised() && !declared.is_empty() {
+        if !cache_key.is_parameterised() && !declared.is_empty() {
             return None;
         }
-        let shape = match sighting.shape(declared) {
+        let shape = match cache_key.shape(declared) {
             Some(shape) => shape.clone(),
-            None => Box::pin(sighting.learn(self, &*parsed_anew(statement, parsed).ok()?, declared)).await?,
+            None => Box::pin(cache_key.learn(self, &*parsed_anew(statement, parsed).ok()?, declared)).await?,
         };
-        if !sighting.is_valid(self, &shape).await {
+        if !cache_key.is_valid(self, &shape).await {
             return None;
         }
         let columns = shape.columns.as_deref().map(<[OutputColumn]>::to_vec);
-        if sighting.is_parameterised() {
+        if cache_key.is_parameterised() {
             let plan = match &shape.plan {
                 SharedPlan::Query(plan) => Plan::Query(plan.clone()),
                 SharedPlan::Write(plan) => Plan::Write(plan.clone()),
             };
             return Some(Typed { params: shape.plan.params(), columns, plan });
         }
-        let values = sighting.values(&shape, &self.time_context())?;
+        let values = cache_key.values(&shape, &self.time_context())?;
         Some(Typed { params: Vec::new(), columns, plan: Plan::Shared(shape, values) })
     }
 
     /// An unknown function of an unknown schema is the schema's fault.
-    fn explained(&self, parsed: &Parsed, error: Error) -> Error {
+    fn with_schema_hint(&self, parsed: &Parsed, error: Error) -> Error {
         match &parsed.command {
             parse::Command::Sql(statement) if error.code == SqlState::UNDEFINED_FUNCTION => {
-                schemas::missing(&self.front.cluster.catalog(), &self.database, statement).unwrap_or(error)
+                schemas::missing(&self.server.cluster.catalog(), &self.database, statement).unwrap_or(error)
             }
             _ => error,
         }
@@ -433,7 +433,7 @@ impl Session {
     fn placed(&self, error: Error) -> Error {
         let error = self.block.hidden_keys.conceal(error);
         let Some(name) = error.violates().filter(|_| error.place.is_none()).map(str::to_owned) else { return error };
-        let catalog = self.front.cluster.catalog();
+        let catalog = self.server.cluster.catalog();
         let mut having = catalog.tables().filter(|table| table.database == self.database && table.key(&name).is_some());
         match (having.next(), having.next()) {
             (Some(table), None) => error.of_table(&table.schema, &table.name, None),
@@ -446,20 +446,20 @@ impl Session {
         // The last statement may have been cancelled between two of its parts.
         self.parts = write::WithParts::default();
         self.functions.begin();
-        self.block.enter(&self.variables, self.front.clock.now_us());
+        self.block.enter(&self.variables, self.server.clock.now_us());
     }
 
     pub(super) fn note_activity(&self, text: &str) {
-        if let Some(activity) = self.front.activity.lock().get_mut(&self.presence.pid()) {
+        if let Some(activity) = self.server.activity.lock().get_mut(&self.presence.pid()) {
             text.clone_into(&mut activity.query);
-            activity.query_started_us = self.front.clock.now_us();
+            activity.query_started_us = self.server.clock.now_us();
             activity.transaction_started_us = Some(self.block.now_us);
             activity.state = "active";
         }
     }
 
     fn rest(&self) {
-        if let Some(activity) = self.front.activity.lock().get_mut(&self.presence.pid()) {
+        if let Some(activity) = self.server.activity.lock().get_mut(&self.presence.pid()) {
             activity.transaction_started_us = (self.block.state == State::Open).then_some(self.block.now_us);
             activity.state = match self.block.state {
                 State::Idle | State::Implicit => "idle",

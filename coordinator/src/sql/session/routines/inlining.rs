@@ -6,7 +6,7 @@
 use super::bound;
 use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::sql::session::Session;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::expression::{any_part, calls_over_rows, calls_volatile, keep_argument_names};
 use crate::sql::session::parse::procedure::{Block, Query as Asked, Step, parse_block};
 use crate::sql::session::parse::{Command, fold, parse};

@@ -2,7 +2,7 @@
 
 use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::sql::session::Session;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::expression::{any_part, calls_volatile, is_query};
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::parsed_query;

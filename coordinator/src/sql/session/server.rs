@@ -4,10 +4,10 @@ use super::block::Block;
 use super::cursor::Cursors;
 use super::job::JobSessions;
 use super::notifications::{Channels, Subscription};
-use super::settings::check_role;
-use super::shape::Shapes;
+use super::setting_statements::check_role;
+use super::settings::{check_settable, is_on};
+use super::statement_cache::StatementCache;
 use super::temporary::{self, Temporary};
-use super::variables::{check_settable, is_on};
 use super::{Session, Variables, write};
 use crate::cluster::catalog::{CatalogChange, CatalogState, Database, Right, Role, RoleAlteration};
 use crate::cluster::txn::Cluster;
@@ -16,7 +16,7 @@ use crate::jobs::Scheduler;
 use crate::service::access::Claim;
 use crate::service::scram::Verifier;
 use crate::service::{
-    Authentication, Cancels, Configuration, Conversation, CopyFiles, Frontdoor, Notice, Startup, Statements, audit,
+    Authentication, Cancels, Configuration, Connector, CopyFiles, Notice, SqlSession, Startup, Statements, audit,
 };
 use crate::sql::pgcatalog::SlowQuery;
 use engine::plan::Engine;
@@ -35,7 +35,7 @@ const SUPERUSER: &str = "postgres";
 const ISOLATION: &str = "default_transaction_isolation";
 
 #[derive(Debug, Clone)]
-pub struct FrontOptions {
+pub struct SqlServerOptions {
     /// Let every known role in without a password.
     pub trust: bool,
     /// The SQL port, for `SHOW port`.
@@ -54,10 +54,10 @@ pub struct FrontOptions {
 pub(crate) struct Shared {
     pub(super) cluster: Arc<Cluster>,
     pub(super) engine: Engine,
-    pub(super) shapes: Shapes,
+    pub(super) shapes: StatementCache,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) rng: Arc<dyn Rng>,
-    pub(super) options: FrontOptions,
+    pub(super) options: SqlServerOptions,
     pub(super) partitions: usize,
     pub(super) cancels: Arc<Cancels>,
     pub(super) channels: Arc<Channels>,
@@ -95,7 +95,7 @@ impl Activity {
 
 /// A session's place among the open ones. It ends with the session, whatever ends that.
 pub(super) struct Presence {
-    front: Arc<Shared>,
+    server: Arc<Shared>,
     _counted: Entered,
     pid: i32,
 }
@@ -103,15 +103,15 @@ pub(super) struct Presence {
 impl Presence {
     /// `admits` sees the other sessions, under the lock under which this one joins them.
     fn of(
-        front: &Arc<Shared>,
+        server: &Arc<Shared>,
         pid: i32,
         activity: Activity,
         admits: impl FnOnce(&BTreeMap<i32, Activity>) -> Result<()>,
     ) -> Result<Presence> {
-        let mut open = front.activity.lock();
+        let mut open = server.activity.lock();
         admits(&open)?;
         open.insert(pid, activity);
-        Ok(Presence { front: front.clone(), _counted: METRICS.sessions.enter(), pid })
+        Ok(Presence { server: server.clone(), _counted: METRICS.sessions.enter(), pid })
     }
 
     /// The process number that the client was given.
@@ -122,11 +122,11 @@ impl Presence {
 
 impl Drop for Presence {
     fn drop(&mut self) {
-        let ended = self.front.activity.lock().remove(&self.pid);
+        let ended = self.server.activity.lock().remove(&self.pid);
         if let Some(ended) = ended.filter(Activity::is_client) {
-            audit::left(&ended.user, &ended.database, &ended.origin, self.front.is_on("log_disconnections"));
+            audit::left(&ended.user, &ended.database, &ended.origin, self.server.is_on("log_disconnections"));
         }
-        self.front.cluster.locks().release_session(Owner::session(self.pid));
+        self.server.cluster.locks().release_session(Owner::session(self.pid));
     }
 }
 
@@ -152,30 +152,30 @@ pub struct Load {
     pub under_replicated: usize,
 }
 
-pub struct Front {
+pub struct SqlServer {
     shared: Arc<Shared>,
 }
 
-impl Front {
+impl SqlServer {
     pub fn new(
         cluster: Arc<Cluster>,
         engine: Engine,
         clock: Arc<dyn Clock>,
         rng: Arc<dyn Rng>,
         cancels: Arc<Cancels>,
-        options: FrontOptions,
-    ) -> Front {
+        options: SqlServerOptions,
+    ) -> SqlServer {
         let mut mock_secret = [0; 32];
         rng.fill(&mut mock_secret);
         let partitions = options.partitions;
         let activity = Mutex::default();
         let started_us = clock.now_us();
         let next_query = AtomicU64::new(1);
-        Front {
+        SqlServer {
             shared: Arc::new(Shared {
                 cluster,
                 engine,
-                shapes: Shapes::default(),
+                shapes: StatementCache::default(),
                 clock,
                 rng,
                 options,
@@ -191,8 +191,8 @@ impl Front {
         }
     }
 
-    pub(super) fn sharing(shared: &Arc<Shared>) -> Front {
-        Front { shared: Arc::clone(shared) }
+    pub(super) fn sharing(shared: &Arc<Shared>) -> SqlServer {
+        SqlServer { shared: Arc::clone(shared) }
     }
 
     /// To be run beside the sessions, which see what it did.
@@ -252,7 +252,7 @@ impl Front {
     }
 }
 
-impl Frontdoor for Front {
+impl Connector for SqlServer {
     fn authentication(&self, user: &str, database: &str, origin: &Origin) -> Authentication {
         let catalog = self.shared.cluster.catalog();
         let now_us = self.shared.clock.now_us();
@@ -274,7 +274,7 @@ impl Frontdoor for Front {
         })
     }
 
-    fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn Conversation>>> {
+    fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn SqlSession>>> {
         Box::pin(async move {
             let (user, database, origin) = (startup.user.clone(), startup.database.clone(), startup.origin.clone());
             let session = match self.open(startup.clone()) {
@@ -290,12 +290,12 @@ impl Frontdoor for Front {
             };
             let application = session.variables.raw("application_name");
             audit::came_in(&user, &database, application, &origin, self.shared.is_on("log_connections"));
-            Ok(Box::new(session) as Box<dyn Conversation>)
+            Ok(Box::new(session) as Box<dyn SqlSession>)
         })
     }
 }
 
-impl Front {
+impl SqlServer {
     /// The session of an authenticated client.
     pub(super) fn open(&self, startup: Startup) -> Result<Session> {
         let catalog = self.shared.cluster.catalog();
@@ -337,7 +337,7 @@ impl Front {
         let subscription = Subscription::new(self.shared.channels.clone(), startup.database.clone(), startup.pid);
         Ok(Session {
             subscription,
-            front: self.shared.clone(),
+            server: self.shared.clone(),
             presence,
             login_user: startup.user,
             database: startup.database,
@@ -350,7 +350,7 @@ impl Front {
             group: None,
             temporary: Temporary::default(),
             wrote: AtomicBool::new(false),
-            alone: Default::default(),
+            autocommit: Default::default(),
             source: None,
             notices,
             delay: Duration::ZERO,

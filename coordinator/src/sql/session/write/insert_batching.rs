@@ -4,7 +4,7 @@
 //! Values are read and NULLs refused at once, so that these errors belong to their statement. What only a node can find
 //! is found when the rows are written, before any of their statements is answered.
 
-use super::assign::Shape;
+use super::assign::RowCoercion;
 use super::computed::RowRules;
 use super::constants::Rows;
 use super::rerun::Start;
@@ -15,9 +15,9 @@ use crate::cluster::ingest::check_nulls;
 use crate::cluster::txn::locks::Mode;
 use crate::service::{Gathered, Prepared};
 use crate::sql::session::Session;
-use crate::sql::session::conversation::parsed_of;
 use crate::sql::session::dispatch::Plan;
 use crate::sql::session::parse::Command;
+use crate::sql::session::sql_session::parsed_of;
 use datafusion::scalar::ScalarValue;
 use engine::TableDef;
 use proto::Result;
@@ -100,7 +100,7 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
 /// Of the nodes; the transaction is then to be rolled back.
 pub async fn write(session: &mut Session) -> Result<()> {
     let Some(mut group) = session.group.take() else { return Ok(()) };
-    let batch = group.rows.take(Shape::new(&group.table, group.context).schema())?;
+    let batch = group.rows.take(RowCoercion::new(&group.table, group.context).schema())?;
     let mut start = Start::from_here(session, group.table.keys.is_empty()).await?;
     loop {
         match super::insert::store(session, &group.table, batch.clone()).await {

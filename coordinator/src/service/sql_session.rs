@@ -1,4 +1,4 @@
-//! What a front end asks of SQL: to let a client in ([`Frontdoor`]), and to run its statements ([`Conversation`]).
+//! What a front end asks of SQL: to let a client in ([`Connector`]), and to run its statements ([`SqlSession`]).
 //!
 //! Methods return boxed futures by hand. With `async_trait` the compiler would prove for each of them anew that all that a
 //! session holds may change threads, plans included: that took most of the time that this crate takes to compile.
@@ -46,7 +46,7 @@ pub const REPORTED_PARAMETERS: [&str; 13] = [
 ];
 
 /// One per server: lets clients in.
-pub trait Frontdoor: Send + Sync + 'static {
+pub trait Connector: Send + Sync + 'static {
     /// How this client proves who it is. Asked before anything about the role may be told: for an unknown role return
     /// `Scram { verifier: Verifier::mock(..), known: false }`.
     fn authentication(&self, user: &str, database: &str, origin: &Origin) -> Authentication;
@@ -62,7 +62,7 @@ pub trait Frontdoor: Send + Sync + 'static {
     ///
     /// # Errors
     /// Reported as FATAL: `3D000`, `28000`, a bad start-up parameter.
-    fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn Conversation>>>;
+    fn connect(&self, startup: Startup) -> BoxFuture<'_, Result<Box<dyn SqlSession>>>;
 }
 
 pub enum Authentication {
@@ -97,7 +97,7 @@ pub type OwnSettings = BTreeMap<String, String>;
 /// The futures of `prepare` and `execute`, and the streams of an [`Outcome`], are dropped when the client cancels, goes
 /// away or runs out of time; `fail` or `close` follows. `sync`, `fail`, `close` and the execution of a statement that is
 /// not `interruptible` always run to their end.
-pub trait Conversation: Send {
+pub trait SqlSession: Send {
     /// Splits a query string; empty for one without a statement.
     ///
     /// # Errors
@@ -138,7 +138,7 @@ pub trait Conversation: Send {
 
     /// Offers the rows of the SELECT that was executed last, instead of its stream, which is dropped. `None`: they are to be
     /// had from that stream only.
-    fn offer_rows(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
+    fn publish_endpoints(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
         Box::pin(async move {
             drop(wanted);
             None
@@ -200,14 +200,14 @@ pub trait Conversation: Send {
         CancellationToken::new()
     }
 
-    /// Changes with every savepoint and way back to one. A portal belongs to the era in which it is bound.
-    fn era(&self) -> u64 {
+    /// Changes with every savepoint and way back to one. A portal belongs to the generation in which it is bound.
+    fn savepoint_generation(&self) -> u64 {
         0
     }
 
-    /// Whether portals of an era stay open behind a failed statement, or behind the way back to a savepoint.
-    fn is_alive(&self, era: u64) -> bool {
-        let _ = era;
+    /// Whether portals of a generation stay open behind a failed statement, or behind the way back to a savepoint.
+    fn is_alive(&self, generation: u64) -> bool {
+        let _ = generation;
         false
     }
 

@@ -2,7 +2,7 @@
 //! that whoever reads the statement later needs no catalog.
 
 use super::Session;
-use super::define::{bare_type, declare, object_name};
+use super::ddl::{bare_type, declare, object_name};
 use super::parse::{Command, Parsed};
 use super::populated;
 use crate::cluster::catalog::{CatalogState, DomainDef, EnumDef};
@@ -43,10 +43,10 @@ impl Session {
     ///
     /// # Errors
     /// `0A000` for a domain with constraints where nothing would look at them.
-    pub(super) async fn with_own_types(&mut self, parsed: &Parsed) -> Result<Option<Arc<Parsed>>> {
+    pub(super) async fn with_user_types(&mut self, parsed: &Parsed) -> Result<Option<Arc<Parsed>>> {
         let catalog = match &self.transaction {
             Some(transaction) => transaction.lock().await.catalog().clone(),
-            None => self.front.cluster.catalog(),
+            None => self.server.cluster.catalog(),
         };
         // Nearly always there is none, or none of them is in the text.
         let mut names = catalog.enums(&self.database).map(|own| &own.ty.name);

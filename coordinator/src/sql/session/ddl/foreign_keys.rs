@@ -10,7 +10,7 @@ use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::query::prepare_with;
-use crate::sql::session::relations::Own;
+use crate::sql::session::relations::LocalRelations;
 use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{parsed_query, quoted};
 use engine::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};
@@ -146,7 +146,7 @@ pub async fn resolved(session: &mut Session, table: &TableDef, wanted: &ForeignK
 async fn check_types(session: &mut Session, key: &str, own: &ColumnDef, other: &ColumnDef) -> Result<()> {
     let sql = format!("SELECT NULL::{} = NULL::{}", own.ty.in_sql(), other.ty.in_sql());
     let statement = Statement::Query(Box::new(parsed_query(&sql)?));
-    let outcome = prepare_with(session, &statement, &[], &Own::default()).await;
+    let outcome = prepare_with(session, &statement, &[], &LocalRelations::default()).await;
     let Some(error) = outcome.err() else { return Ok(()) };
     if error.code != SqlState::UNDEFINED_FUNCTION {
         return Err(error);

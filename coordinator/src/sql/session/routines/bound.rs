@@ -23,7 +23,7 @@ pub async fn bound(session: &mut Session, def: &FunctionDef) -> Result<Query> {
     let Ok([parsed]) = <[Parsed; 1]>::try_from(parse(&def.body)?) else {
         return Err(Error::unsupported("a function of several statements"));
     };
-    let parsed = session.with_own_types(&parsed).await?.unwrap_or_else(|| Arc::new(parsed));
+    let parsed = session.with_user_types(&parsed).await?.unwrap_or_else(|| Arc::new(parsed));
     let Command::Sql(Statement::Query(query)) = &parsed.command else {
         return Err(Error::unsupported("a function that does not return the rows of a query"));
     };
@@ -75,7 +75,7 @@ async fn planned(
     let statement = Statement::Query(Box::new(query.clone()));
     // Its text decides whether there may be calls in it.
     let parsed = Parsed { command: Command::Sql(statement.clone()), ..parsed.clone() };
-    let expanded = session.with_own_functions(&parsed).await?;
+    let expanded = session.with_routines(&parsed).await?;
     match expanded.as_deref() {
         Some(Parsed { command: Command::Sql(statement), .. }) => query::prepare(session, statement, declared).await,
         _ => query::prepare(session, &statement, declared).await,

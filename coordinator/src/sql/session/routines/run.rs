@@ -6,7 +6,7 @@ use super::constant_calls;
 use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::service::Outcome;
 use crate::sql::session::Session;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::dispatch::done;
 use crate::sql::session::parse::{Command, Parsed, parse};
 use crate::sql::session::procedure;

@@ -98,7 +98,7 @@ pub async fn drop(session: &mut Session, name: &str, if_exists: bool) -> Result<
     if name == session.database {
         return Err(Error::new(SqlState::new("55006"), "cannot drop the currently open database"));
     }
-    let others = session.front.activity.lock().values().filter(|other| other.database == name).count();
+    let others = session.server.activity.lock().values().filter(|other| other.database == name).count();
     if others > 0 {
         let message = format!("database \"{name}\" is being accessed by other users");
         let detail = format!("There {} using the database.", plural(others));

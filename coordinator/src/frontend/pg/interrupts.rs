@@ -8,15 +8,15 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// For one statement.
-pub(super) struct Attention {
+pub(super) struct Interrupts {
     shutdown: CancellationToken,
     cancellation: Cancellation,
 }
 
-impl Attention {
+impl Interrupts {
     /// The timeout runs from here.
     pub(super) fn start(shutdown: CancellationToken, cancel: CancellationToken, timeout: Option<Duration>) -> Self {
-        Attention { shutdown, cancellation: Cancellation::start(cancel, timeout) }
+        Interrupts { shutdown, cancellation: Cancellation::start(cancel, timeout) }
     }
 
     /// Work that reads the client's messages itself.

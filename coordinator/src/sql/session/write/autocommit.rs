@@ -11,7 +11,7 @@ const PAUSE_AFTER_RACE: u32 = 8;
 
 /// What is known of the statement that runs next, or has just run.
 #[derive(Debug, Default)]
-pub struct Alone {
+pub struct Autocommit {
     stage: Stage,
     /// Statements that are still to take the way that waits.
     pause: u32,
@@ -28,9 +28,9 @@ enum Stage {
 
 impl Session {
     pub fn announce_alone(&mut self) {
-        match self.alone.pause.checked_sub(1) {
-            Some(left) => self.alone.pause = left,
-            None if self.block.state == State::Idle => self.alone.stage = Stage::Announced,
+        match self.autocommit.pause.checked_sub(1) {
+            Some(left) => self.autocommit.pause = left,
+            None if self.block.state == State::Idle => self.autocommit.stage = Stage::Announced,
             None => {}
         }
     }
@@ -38,8 +38,8 @@ impl Session {
     /// At its start.
     pub(super) async fn begin_alone(&mut self, plan: &WritePlan) {
         // Rows that were shown cannot be taken back.
-        if self.alone.stage == Stage::Announced && plan.returning().is_none() && !plan.has_followers() {
-            self.alone.stage = Stage::Untried;
+        if self.autocommit.stage == Stage::Announced && plan.returning().is_none() && !plan.has_followers() {
+            self.autocommit.stage = Stage::Untried;
             self.transaction().lock().await.set_last_statement();
         }
     }
@@ -49,10 +49,10 @@ impl Session {
     /// # Errors
     /// The commit's.
     pub fn end_alone(&mut self, committed: Result<()>) -> Result<bool> {
-        let untried = std::mem::take(&mut self.alone.stage) == Stage::Untried;
+        let untried = std::mem::take(&mut self.autocommit.stage) == Stage::Untried;
         match committed {
             Err(error) if untried && has_met_others(&error) => {
-                self.alone.pause = PAUSE_AFTER_RACE;
+                self.autocommit.pause = PAUSE_AFTER_RACE;
                 Ok(false)
             }
             committed => committed.map(|()| true),
@@ -61,7 +61,7 @@ impl Session {
 
     /// The transaction has ended otherwise.
     pub fn forget_alone(&mut self) {
-        self.alone.stage = Stage::No;
+        self.autocommit.stage = Stage::No;
     }
 }
 

@@ -284,7 +284,7 @@ pub async fn set_options(
         session.change(CatalogChange::SetSlicing { table: table.id, slicing }).await?;
     }
     if let Some(compression) = compression {
-        let compression = compression.settle(&table)?;
+        let compression = compression.resolve(&table)?;
         session.change(CatalogChange::SetCompression { table: table.id, compression }).await?;
     }
     Ok("ALTER TABLE")

@@ -1,13 +1,13 @@
-//! SET, SHOW, RESET, DISCARD. What values a setting takes, `variables` knows; here are the checks that need the session.
+//! SET, SHOW, RESET, DISCARD. What values a setting takes, `settings` knows; here are the checks that need the session.
 
 use super::Session;
 use super::block::{Isolation, State};
 use super::control::{set_defaults, set_transaction};
 use super::dispatch::done;
 use super::parse::fold;
+use super::settings::{all_definitions, check_settable, is_on, needs_superuser};
 use super::temporary;
 use super::text_rows::text_rows;
-use super::variables::{all_definitions, check_settable, is_on, needs_superuser};
 use crate::cluster::catalog::CatalogState;
 use crate::service::{Notice, Outcome, OutputColumn, OwnSettings, Tag};
 use crate::sql::pgcatalog::quote_ident;

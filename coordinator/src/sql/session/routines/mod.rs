@@ -21,7 +21,7 @@ pub use run::{Parameters, call};
 use crate::cluster::catalog::{CatalogState, FunctionDef, Privilege, Right, Securable};
 use crate::service::{OutputColumn, Prepared};
 use crate::sql::session::Session;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::dispatch::{self, Plan};
 use crate::sql::session::parse::{Command, Parsed};
 use crate::sql::session::write::Write;
@@ -167,7 +167,7 @@ impl Session {
     ///
     /// # Errors
     /// Of a call that does not fit its function; `0A000` where the statement would keep what the function is now.
-    pub(super) async fn with_own_functions(&mut self, parsed: &Parsed) -> Result<Option<Arc<Parsed>>> {
+    pub(super) async fn with_routines(&mut self, parsed: &Parsed) -> Result<Option<Arc<Parsed>>> {
         // What PREPARE has in it is looked at when it runs.
         let statement = match &parsed.command {
             Command::Sql(statement) if !matches!(statement, Statement::Prepare { .. }) => statement,
@@ -205,7 +205,7 @@ impl Session {
     /// A statement that runs without parameters; `None` when it calls nothing.
     ///
     /// # Errors
-    /// As `with_own_functions`.
+    /// As `with_routines`.
     pub(super) async fn without_calls(&mut self, statement: &Statement) -> Result<Option<Statement>> {
         match self.functions_in(|| statement.to_string()).await? {
             Some(catalog) => self.replaced(&catalog, statement, false),
@@ -217,7 +217,7 @@ impl Session {
     async fn functions_in(&mut self, text: impl FnOnce() -> String) -> Result<Option<Arc<CatalogState>>> {
         let catalog = match &self.transaction {
             Some(transaction) => transaction.lock().await.catalog().clone(),
-            None => self.front.cluster.catalog(),
+            None => self.server.cluster.catalog(),
         };
         // Nearly always there is none, or none of them is in the text.
         if catalog.functions(&self.database).next().is_none() {

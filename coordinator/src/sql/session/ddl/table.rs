@@ -10,7 +10,7 @@ use crate::sql::session::dispatch::{done, rows_of_any};
 use crate::sql::session::parse::{Copied, LikeTable, TableOption};
 use crate::sql::session::query;
 use crate::sql::session::temporary;
-use crate::sql::session::write::{Shape, parsed_expr};
+use crate::sql::session::write::{RowCoercion, parsed_expr};
 use crate::sql::timescale::{Host, NewHypertable, with_host};
 use engine::{CheckDef, ColumnDef, ColumnSource, PgType, TableDef};
 use futures::StreamExt;
@@ -103,11 +103,11 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
         temporary::remember(session, table.id, on_commit);
     }
     let Some(mut stream) = filling else { return done(tag) };
-    let shape = Shape::new(&table, session.times()?);
+    let coercion = RowCoercion::new(&table, session.times()?);
     let transaction = session.transaction();
     let mut rows = 0;
     while let Some(batch) = stream.next().await {
-        rows += transaction.lock().await.write(&table, shape.fit(&batch?)?).await?;
+        rows += transaction.lock().await.write(&table, coercion.fit(&batch?)?).await?;
     }
     Ok(Outcome::Done { tag: format!("SELECT {rows}") })
 }

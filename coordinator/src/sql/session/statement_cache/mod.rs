@@ -35,7 +35,7 @@ const VARIANTS_MAX: usize = 4;
 const TEXT_BYTES_MAX: usize = 16 << 10;
 
 /// What all sessions know of shapes.
-pub(super) struct Shapes(Mutex<LruCache<String, Known>>);
+pub(super) struct StatementCache(Mutex<LruCache<String, Known>>);
 
 enum Known {
     /// It came once: a statement that never comes again is not worth more.
@@ -91,7 +91,7 @@ impl fmt::Debug for Shape {
 
 /// A statement as it was met: the shapes it may have, by the types of its parameters, and its constants.
 #[derive(Debug)]
-pub struct Sighting {
+pub struct CacheKey {
     key: String,
     constants: Vec<Constant>,
     shapes: Vec<Arc<Shape>>,
@@ -102,14 +102,14 @@ pub struct Sighting {
     offset: u32,
 }
 
-impl Default for Shapes {
+impl Default for StatementCache {
     fn default() -> Self {
-        Shapes(Mutex::new(LruCache::new(SHAPES_MAX)))
+        StatementCache(Mutex::new(LruCache::new(SHAPES_MAX)))
     }
 }
 
 /// `None` for what is not one statement with a plan.
-pub(super) fn sight(session: &Session, sql: &str) -> Option<Sighting> {
+pub(super) fn look_up(session: &Session, sql: &str) -> Option<CacheKey> {
     if sql.len() > TEXT_BYTES_MAX || !may_have_plan(sql) {
         return None;
     }
@@ -140,7 +140,7 @@ pub(super) fn sight(session: &Session, sql: &str) -> Option<Sighting> {
             }
         }
     }
-    let mut known = session.front.shapes.0.lock();
+    let mut known = session.server.shapes.0.lock();
     let (shapes, worth_learning) = match known.get(&key) {
         None => {
             known.put(key.clone(), Known::Seen);
@@ -154,7 +154,7 @@ pub(super) fn sight(session: &Session, sql: &str) -> Option<Sighting> {
     };
     drop(known);
     let offset = (sql.chars().count() - sql.trim_start().chars().count()) as u32;
-    Some(Sighting { key, constants, shapes, worth_learning, parameterised, offset })
+    Some(CacheKey { key, constants, shapes, worth_learning, parameterised, offset })
 }
 
 fn may_have_plan(sql: &str) -> bool {
@@ -186,7 +186,7 @@ impl Shape {
     }
 }
 
-impl Sighting {
+impl CacheKey {
     /// One whose statement stands for this one.
     pub fn any_shape(&self) -> Option<&Arc<Shape>> {
         self.shapes.first()
@@ -200,7 +200,7 @@ impl Sighting {
     pub async fn is_valid(&self, session: &mut Session, shape: &Arc<Shape>) -> bool {
         let valid = shape.is_valid(session).await;
         if !valid {
-            session.front.shapes.0.lock().pop(&self.key);
+            session.server.shapes.0.lock().pop(&self.key);
         }
         valid
     }
@@ -233,7 +233,7 @@ impl Sighting {
             return None;
         }
         let learned = self.learned(session, parsed, declared).await.ok()?;
-        let mut known = session.front.shapes.0.lock();
+        let mut known = session.server.shapes.0.lock();
         let Some(shape) = learned.map(Arc::new) else {
             if !matches!(known.get(&self.key), Some(Known::Learned(_))) {
                 known.put(self.key.clone(), Known::Refused);

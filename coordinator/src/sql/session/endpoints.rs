@@ -3,7 +3,7 @@
 
 use super::Session;
 use super::block::Isolation;
-use super::variables::FLIGHT_ENDPOINTS;
+use super::settings::FLIGHT_ENDPOINTS;
 use crate::cluster::txn::{Link, Snapshot};
 use crate::service::{OfferRequest, OfferedRows};
 use bytes::Bytes;
@@ -21,7 +21,7 @@ pub(super) struct Source {
 }
 
 impl Session {
-    pub(super) async fn offer(&mut self, wanted: OfferRequest) -> Option<Vec<OfferedRows>> {
+    pub(super) async fn publish_endpoints(&mut self, wanted: OfferRequest) -> Option<Vec<OfferedRows>> {
         let Source { direct, snapshot } = self.source.take()?;
         let by_nodes = match self.variables.raw(FLIGHT_ENDPOINTS) {
             "nodes" => true,

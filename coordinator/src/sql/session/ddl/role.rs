@@ -7,7 +7,7 @@ use crate::cluster::catalog::{CatalogChange, Role, RoleAlteration, SettingScope}
 use crate::service::scram::Verifier;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
-use crate::sql::session::variables::{check_settable, needs_superuser};
+use crate::sql::session::settings::{check_settable, needs_superuser};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::functions::scalar_value::parse_scalar;
@@ -123,7 +123,7 @@ fn verifier(session: &Session, password: &Password) -> Result<Option<String>> {
     if text.is_empty() {
         return Ok(None);
     }
-    Ok(Some(Verifier::from_password(&text, &*session.front.rng).to_string()))
+    Ok(Some(Verifier::from_password(&text, &*session.server.rng).to_string()))
 }
 
 fn literal(expr: &Expr) -> Option<String> {

@@ -5,7 +5,7 @@
 use super::RUNNING_MAX;
 use crate::cluster::catalog::FunctionDef;
 use crate::sql::session::Session;
-use crate::sql::session::variables::{Variables, check_settable};
+use crate::sql::session::settings::{Variables, check_settable};
 use proto::{Error, Result, SqlState};
 
 /// What the caller had.
@@ -72,7 +72,7 @@ impl Session {
         }
         if !def.settings.is_empty() {
             let runs_as = if def.is_definer { def.owner.as_str() } else { self.current_user() };
-            let is_superuser = self.front.cluster.catalog().is_superuser(runs_as);
+            let is_superuser = self.server.cluster.catalog().is_superuser(runs_as);
             def.settings.iter().try_for_each(|(name, _)| check_settable(name, is_superuser))?;
         }
         let role = def.is_definer.then(|| ("role".to_owned(), def.owner.clone()));

@@ -6,7 +6,7 @@ use super::arguments::{
 use super::{hygiene, inlining};
 use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::sql::session::Session;
-use crate::sql::session::define::object_name;
+use crate::sql::session::ddl::object_name;
 use crate::sql::session::expression::{any_part, calls_over_rows, has_query};
 use crate::sql::session::write::{parsed_expr, parsed_query, quoted};
 use engine::PgType;

@@ -16,7 +16,7 @@ const RESERVED_MIN: usize = 32;
 const RESERVED_MAX: usize = 4096;
 
 #[derive(Default)]
-pub(super) struct Numbers {
+pub(super) struct SequenceCache {
     counters: Mutex<HashMap<TableId, Arc<AsyncMutex<Counter>>>>,
 }
 
@@ -37,7 +37,7 @@ impl Counter {
     }
 }
 
-impl Numbers {
+impl SequenceCache {
     /// Sequences go on where the catalog says.
     pub(super) fn reset(&self) {
         self.counters.lock().clear();
@@ -65,7 +65,7 @@ impl Cluster {
 
     /// The next numbers if they are reserved already.
     pub fn reserved_numbers(&self, sequence: &SequenceDef, count: usize) -> Option<Vec<i64>> {
-        let counter = self.numbers.counter(self.committed(sequence)?.as_ref());
+        let counter = self.sequence_cache.counter(self.committed(sequence)?.as_ref());
         let mut counter = counter.try_lock().ok().filter(|counter| counter.reserved >= count)?;
         (0..count).map(|_| counter.take(sequence)).collect()
     }
@@ -76,7 +76,7 @@ impl Cluster {
     /// `2200H` when there are not as many; the log's.
     pub async fn next_numbers(self: &Arc<Self>, sequence: &SequenceDef, count: usize) -> Result<Vec<i64>> {
         let committed = self.committed(sequence);
-        let counter = self.numbers.counter(committed.as_deref().unwrap_or(sequence));
+        let counter = self.sequence_cache.counter(committed.as_deref().unwrap_or(sequence));
         let mut counter = counter.lock().await;
         let mut numbers = Vec::new();
         while numbers.len() < count {
@@ -118,7 +118,7 @@ impl Cluster {
     /// The log's.
     pub async fn set_number(self: &Arc<Self>, sequence: &SequenceDef, position: SequencePosition) -> Result<()> {
         let committed = self.committed(sequence);
-        let counter = self.numbers.counter(committed.as_deref().unwrap_or(sequence));
+        let counter = self.sequence_cache.counter(committed.as_deref().unwrap_or(sequence));
         let mut counter = counter.lock().await;
         if committed.is_some() {
             self.note_position(sequence.id, position).await?;
@@ -129,6 +129,6 @@ impl Cluster {
 
     /// What `SELECT last_value, is_called FROM sequence` shows.
     pub fn number_position(&self, sequence: &SequenceDef) -> SequencePosition {
-        self.numbers.position(sequence.id).unwrap_or(sequence.position)
+        self.sequence_cache.position(sequence.id).unwrap_or(sequence.position)
     }
 }

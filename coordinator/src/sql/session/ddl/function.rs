@@ -6,12 +6,12 @@ use super::{object_name, skip_or};
 use crate::cluster::catalog::{ArgumentDef, CatalogChange, CatalogState, FunctionDef, Relation};
 use crate::sql::pgcatalog::{self, Functions};
 use crate::sql::session::Session;
-use crate::sql::session::own_functions;
 use crate::sql::session::parse::procedure::parse_block;
 use crate::sql::session::parse::{Command, Parsed, fold, parse};
-use crate::sql::session::settings::{list_value, text};
+use crate::sql::session::routines;
+use crate::sql::session::setting_statements::{list_value, text};
+use crate::sql::session::settings::{needs_superuser, spelled};
 use crate::sql::session::temporary;
-use crate::sql::session::variables::{needs_superuser, spelled};
 use crate::sql::session::write::{Write, writes_in_with};
 use crate::sql::timescale;
 use engine::PgType;
@@ -113,7 +113,7 @@ pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure
     };
     if session.variables.is_on("check_function_bodies") {
         match def.is_query() {
-            true => Box::pin(own_functions::bound(session, &def)).await.map(|_| ())?,
+            true => Box::pin(routines::bound(session, &def)).await.map(|_| ())?,
             false if def.language == "sql" => parse(&def.body).map(|_| ())?,
             false => parse_block(&def.body).map(|_| ())?,
         }

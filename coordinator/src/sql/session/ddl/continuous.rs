@@ -5,7 +5,7 @@ use crate::cluster::catalog::{CatalogChange, CatalogState, ChunkKey, Relation};
 use crate::service::Notice;
 use crate::sql::session::continuous::{Partials, Refresh};
 use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::{Own, bound_name};
+use crate::sql::session::relations::{LocalRelations, bound_name};
 use crate::sql::session::write::parsed_query;
 use crate::sql::session::{Session, TableOption, temporary};
 use crate::sql::timescale::{OptionKey, TimescaleOptions};
@@ -259,7 +259,7 @@ async fn make(
     // What no reader could plan is refused now.
     let all = Statement::Query(Box::new(parsed_query(&format!("SELECT * FROM {}", bound_name(view)))?));
     let plan: QueryPlan = query::prepare(session, &all, &[]).await?;
-    query::explained(session, &plan, &[], &Own::default(), &ExplainOptions::new(false, false)).await.map(drop)
+    query::explain(session, &plan, &[], &LocalRelations::default(), &ExplainOptions::new(false, false)).await.map(drop)
 }
 
 /// With the view's owner.

@@ -67,7 +67,7 @@ pub async fn key_of(session: &mut Session, table: &TableDef, index: IndexDef, re
     }
     let read = table.columns.iter().filter(|column| parts.iter().any(|part| mentions(part, &column.name)));
     key.reads = read.map(|column| column.id).collect();
-    let plan = KeyPlan::prepare(&session.front.engine, table, &key)?;
+    let plan = KeyPlan::prepare(&session.server.engine, table, &key)?;
     key.stored = (table.next_column.0..).map(ColumnId).zip(plan.types().cloned()).collect();
     for (_, ty) in &key.stored {
         keys::check_type(ty)?;
