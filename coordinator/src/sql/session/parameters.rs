@@ -103,7 +103,7 @@ pub(super) fn without_void(parsed: &Parsed, declared: &[Option<PgType>]) -> Opti
     }
     let Command::Sql(mut statement) = parsed.command.clone() else { return None };
     let _ = visit_mut(&mut statement, &mut Calls(declared));
-    Some(Arc::new(Parsed { command: Command::Sql(statement), cache_key: None, ..parsed.clone() }))
+    Some(Arc::new(Parsed { command: Command::Sql(statement), ..parsed.clone() }))
 }
 
 pub(super) fn declare(expr: &Expr, ty: PgType, declared: &mut Vec<Option<PgType>>) {

@@ -24,7 +24,7 @@ pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<s
     session.statements.check_free(&name)?;
     let types = data_types.iter().map(|ty| super::ddl::column_type(ty).map(|ty| ty.oid()));
     let types = types.collect::<Result<Vec<_>>>()?;
-    let parsed = Parsed { command: Command::Sql((**statement).clone()), cache_key: None, ..around.clone() };
+    let parsed = Parsed { command: Command::Sql((**statement).clone()), ..around.clone() };
     let wire = WireStatement {
         text: text.clone(),
         interruptible: dispatch::is_interruptible(&parsed.command),

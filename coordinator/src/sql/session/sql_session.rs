@@ -36,17 +36,17 @@ impl SqlSession for Session {
             let text = sql.trim().trim_end_matches(';').into();
             return Ok(vec![Statement { text, interruptible: true, body: Some(Arc::new(cache_key)) }]);
         }
-        let mut parsed = parse::parse_counted(&self.server.engine, sql)?;
-        if let [only] = &mut parsed[..]
-            && only.only.is_empty()
-            && matches!(only.command, parse::Command::Sql(_))
-        {
-            only.cache_key = cache_key.map(Arc::new);
+        let parsed = parse::parse_counted(&self.server.engine, sql)?;
+        if !matches!(&parsed[..], [only] if only.only.is_empty() && matches!(only.command, parse::Command::Sql(_))) {
+            cache_key = None;
         }
         let statements = parsed.into_iter().map(|parsed| Statement {
             text: parse::without_passwords(&parsed.text).into(),
             interruptible: dispatch::is_interruptible(&parsed.command),
-            body: Some(Arc::new(parsed)),
+            body: Some(match cache_key.take() {
+                Some(cache_key) => Arc::new(Cacheable { parsed: Arc::new(parsed), cache_key }),
+                None => Arc::new(parsed),
+            }),
         });
         Ok(statements.collect())
     }
@@ -337,11 +337,20 @@ impl SqlSession for Session {
     }
 }
 
+/// The body of a statement that the statement cache does not have yet, but may keep.
+struct Cacheable {
+    parsed: Arc<Parsed>,
+    cache_key: CacheKey,
+}
+
 /// A statement as it was parsed; of one whose plan is shared, the one it was made of.
 pub(super) fn parsed_of(statement: &Statement) -> Option<Arc<Parsed>> {
     match statement.body.clone()?.downcast::<Parsed>() {
         Ok(parsed) => Some(parsed),
-        Err(body) => body.downcast_ref::<CacheKey>()?.any_shape().map(|shape| shape.parsed.clone()),
+        Err(body) => match body.downcast_ref::<Cacheable>() {
+            Some(cacheable) => Some(Arc::clone(&cacheable.parsed)),
+            None => body.downcast_ref::<CacheKey>()?.any_shape().map(|shape| shape.parsed.clone()),
+        },
     }
 }
 
@@ -395,7 +404,9 @@ impl Session {
         declared: &[Option<PgType>],
     ) -> Option<Typed> {
         let body = statement.body.as_ref()?;
-        let cache_key = body.downcast_ref::<CacheKey>().or(parsed.cache_key.as_deref())?;
+        // The key does not fit a statement that was rewritten after parsing.
+        let cacheable = body.downcast_ref::<Cacheable>().filter(|cacheable| Arc::ptr_eq(&cacheable.parsed, parsed));
+        let cache_key = body.downcast_ref::<CacheKey>().or(cacheable.map(|cacheable| &cacheable.cache_key))?;
         // Types for parameters that it does not have.
         if !cache_key.is_parameterised() && !declared.is_empty() {
             return None;

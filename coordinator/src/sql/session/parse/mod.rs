@@ -55,7 +55,6 @@ pub use sequence::{SequenceChange, SequenceCommand, SequenceSetting};
 pub use table_action::TableAction;
 
 use super::notifications::ChannelCommand;
-use super::statement_cache::CacheKey;
 use crate::cluster::ingest::copy::{Clauses, CopySetting};
 use engine::plan::{Engine, Memory};
 use engine::resources::interrupt;
@@ -246,15 +245,13 @@ pub struct Parsed {
     pub offset: u32,
     /// Relations that it named with ONLY.
     pub only: Vec<RelationName>,
-    /// Where its plan may be shared.
-    pub cache_key: Option<Arc<CacheKey>>,
     /// The memory that working on it takes, if it is part of a long text.
     pub memory_bytes: Option<usize>,
 }
 
 impl Parsed {
     pub fn new(command: Command, text: String, offset: u32, only: Vec<RelationName>) -> Parsed {
-        Parsed { command, text, offset, only, cache_key: None, memory_bytes: None }
+        Parsed { command, text, offset, only, memory_bytes: None }
     }
 
     /// To be held while it is prepared or runs. A statement that only waits holds nothing, or a pool of idle connections would
