@@ -17,7 +17,9 @@ use super::sequence_cache::SequenceCache;
 use super::serializable::Changes;
 use super::transaction::Transaction;
 use crate::cluster::catalog::{Catalog, CatalogChange, CatalogState};
-use crate::cluster::ingest::{KeyValues, NewChunks};
+use crate::cluster::ingest::{ComputedKeys, NewChunks};
+use arrow::array::RecordBatch;
+use engine::TableDef;
 use futures::future::{BoxFuture, OptionFuture, join_all};
 use parking_lot::{Mutex, RwLock};
 use proto::{Clock, ClusterId, CommitSeq, DataNode, Error, NodeName, Result, Rng};
@@ -94,7 +96,7 @@ pub struct Cluster {
     pub(super) owed: Mutex<Owed>,
     pub(super) nodes: Nodes,
     pub(super) new_chunks: NewChunks,
-    pub(crate) key_values: KeyValues,
+    computed_keys: OnceLock<Box<dyn ComputedKeys>>,
     pub(super) sequence_cache: SequenceCache,
     pub(super) history: Mutex<History>,
     pub(super) replication: Replication,
@@ -159,6 +161,23 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Must be called before rows are written to a table with computed keys. Only the first call has an effect.
+    pub fn compute_keys_with(&self, keys: impl ComputedKeys) {
+        self.computed_keys.get_or_init(|| Box::new(keys));
+    }
+
+    /// `rows` have the table's schema. The columns of its computed keys are appended, key by key.
+    ///
+    /// # Errors
+    /// Of evaluating the expressions.
+    pub async fn with_computed_keys(&self, table: &TableDef, rows: RecordBatch) -> Result<RecordBatch> {
+        if table.computed_keys().next().is_none() {
+            return Ok(rows);
+        }
+        let keys = self.computed_keys.get().ok_or_else(|| Error::internal("this cluster cannot compute keys"))?;
+        keys.appended(table, rows).await
+    }
+
     fn new(
         clock: Arc<dyn Clock>,
         options: ClusterOptions,
@@ -178,7 +197,7 @@ impl Cluster {
         Cluster {
             history: Mutex::new(History::new(options.history, clock.now_us(), &sequence, &catalog)),
             replication: Replication::new(clock.elapsed()),
-            key_values: KeyValues::new(Arc::clone(&clock)),
+            computed_keys: OnceLock::new(),
             clock,
             id: catalog.cluster(),
             epoch,

@@ -33,7 +33,7 @@ impl Transaction {
 
     async fn routed(&mut self, table: &TableDef, batch: RecordBatch, ranked: bool) -> Result<Vec<Block>> {
         METRICS.rows_written.add(batch.num_rows() as u64);
-        let batch = self.cluster.key_values.appended(table, ingest::check(table, batch)?).await?;
+        let batch = self.cluster.with_computed_keys(table, ingest::check(table, batch)?).await?;
         let routed = ingest::route(table, batch, &mut |time, slot| self.chunk_for(table, time, slot))?;
         if let Some((at, _)) = table.time_column() {
             for (chunk, rows) in &routed {

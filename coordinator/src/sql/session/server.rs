@@ -18,6 +18,7 @@ use crate::service::scram::Verifier;
 use crate::service::{
     Authentication, Cancels, Configuration, Connector, CopyFiles, Notice, SqlSession, Startup, Statements, audit,
 };
+use crate::sql::key_values::KeyValues;
 use crate::sql::pgcatalog::SlowQuery;
 use engine::plan::Engine;
 use futures::future::BoxFuture;
@@ -165,6 +166,7 @@ impl SqlServer {
         cancels: Arc<Cancels>,
         options: SqlServerOptions,
     ) -> SqlServer {
+        cluster.compute_keys_with(KeyValues::new(Arc::clone(&clock)));
         let mut mock_secret = [0; 32];
         rng.fill(&mut mock_secret);
         let partitions = options.partitions;

@@ -167,7 +167,7 @@ impl Conflict {
     ) -> Result<Done> {
         let table = &target.table;
         let rows = ingest::check(table, rows)?;
-        let keyed = session.server.cluster.key_values.appended(table, rows.clone()).await?;
+        let keyed = session.server.cluster.with_computed_keys(table, rows.clone()).await?;
         let keyed = RecordBatch::try_new(self.keyed.schema(), keyed.columns().to_vec()).map_err(internal)?;
         let written = match self.updates {
             false => {

@@ -1,8 +1,10 @@
 //! Rows get the columns of their table's computed keys (`engine::computed_key`), whoever writes them.
 
+use crate::cluster::ingest::ComputedKeys;
 use arrow::array::{RecordBatch, new_empty_array};
 use arrow::compute::cast;
 use arrow::datatypes::Schema;
+use async_trait::async_trait;
 use engine::computed_key::{ComputedKey, KeyPlan};
 use engine::exec::EngineOptions;
 use engine::plan::Engine;
@@ -35,29 +37,6 @@ impl KeyValues {
         KeyValues { engine, plans: Mutex::default() }
     }
 
-    /// `rows` have the table's schema. The new columns come behind, key by key.
-    ///
-    /// # Errors
-    /// Of evaluating the expressions.
-    pub(crate) async fn appended(&self, table: &TableDef, rows: RecordBatch) -> Result<RecordBatch> {
-        if table.computed_keys().next().is_none() {
-            return Ok(rows);
-        }
-        let (mut fields, mut columns) = (rows.schema().fields().to_vec(), rows.columns().to_vec());
-        for (oid, key) in table.computed_keys() {
-            fields.extend(key.fields().map(Arc::new));
-            match rows.num_rows() {
-                0 => columns.extend(key.stored.iter().map(|(_, ty)| new_empty_array(&ty.arrow()))),
-                _ => columns.extend(Box::pin(self.known(table, oid, key)?.plan.values(&self.engine, &rows)).await?),
-            }
-        }
-        // A function may give its texts in another layout than columns have.
-        let columns = columns.iter().zip(&fields).map(|(values, field)| cast(values, field.data_type()));
-        let columns = columns.collect::<Result<Vec<_>, _>>();
-        let batch = columns.and_then(|columns| RecordBatch::try_new(Arc::new(Schema::new(fields)), columns));
-        batch.map_err(|error| Error::internal(error.to_string()))
-    }
-
     fn known(&self, table: &TableDef, oid: u32, key: &ComputedKey) -> Result<Arc<Known>> {
         let known = self.plans.lock().get(&oid).cloned();
         if let Some(known) = known.filter(|known| known.columns == table.columns && known.key == *key) {
@@ -71,5 +50,24 @@ impl KeyValues {
         }
         plans.insert(oid, Arc::clone(&known));
         Ok(known)
+    }
+}
+
+#[async_trait]
+impl ComputedKeys for KeyValues {
+    async fn appended(&self, table: &TableDef, rows: RecordBatch) -> Result<RecordBatch> {
+        let (mut fields, mut columns) = (rows.schema().fields().to_vec(), rows.columns().to_vec());
+        for (oid, key) in table.computed_keys() {
+            fields.extend(key.fields().map(Arc::new));
+            match rows.num_rows() {
+                0 => columns.extend(key.stored.iter().map(|(_, ty)| new_empty_array(&ty.arrow()))),
+                _ => columns.extend(Box::pin(self.known(table, oid, key)?.plan.values(&self.engine, &rows)).await?),
+            }
+        }
+        // A function may give its texts in another layout than columns have.
+        let columns = columns.iter().zip(&fields).map(|(values, field)| cast(values, field.data_type()));
+        let columns = columns.collect::<Result<Vec<_>, _>>();
+        let batch = columns.and_then(|columns| RecordBatch::try_new(Arc::new(Schema::new(fields)), columns));
+        batch.map_err(|error| Error::internal(error.to_string()))
     }
 }

@@ -1,0 +1,16 @@
+//! Unique indexes that are partial or over expressions are stored as extra columns. SQL computes their values.
+
+use arrow::array::RecordBatch;
+use async_trait::async_trait;
+use engine::TableDef;
+use proto::Result;
+
+/// Supplied by the SQL layer: see `Cluster::compute_keys_with`.
+#[async_trait]
+pub trait ComputedKeys: Send + Sync + 'static {
+    /// `rows` have the table's schema. The new columns come behind, key by key.
+    ///
+    /// # Errors
+    /// Of evaluating the expressions.
+    async fn appended(&self, table: &TableDef, rows: RecordBatch) -> Result<RecordBatch>;
+}
