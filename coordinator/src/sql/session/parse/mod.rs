@@ -65,7 +65,6 @@ use sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, Owner, Statement}
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-use std::sync::Arc;
 use syntax::{SQL_BYTES_MAX, adapted};
 
 /// To the column that is an identity.
