@@ -7,6 +7,7 @@ use crate::health::Standing;
 use crate::http;
 use crate::local_nodes::LocalNodes;
 use crate::options::ClusterOptions;
+use crate::relay::LeaderRelay;
 use crate::security::{self, TlsFiles};
 use crate::serve::{Stop, World, announce, bind, guard_address, notify};
 use crate::server::{Members, cannot_open};
@@ -96,8 +97,8 @@ impl Cluster {
         }
         options.tls.iter().for_each(|files| files.watch(&stop));
         let gate = Arc::new(Gate::new(Arc::clone(&coordinator)));
-        serve_options.relay = options.servers().map(|group| {
-            Arc::new(Relay {
+        serve_options.relay = options.servers().map(|group| -> Arc<dyn Relay> {
+            Arc::new(LeaderRelay {
                 coordinator: Arc::clone(&coordinator),
                 gate: Arc::clone(&gate),
                 peers: group.others(),

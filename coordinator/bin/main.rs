@@ -5,7 +5,7 @@
 //! `group` and `replication` more of its flags · `machine` what the machine has · `zones` its
 //! time zone rules · `serve` a data node, and what all processes share · `cluster` processes with SQL, `local_nodes` the
 //! data nodes in them, `server` one on each of several machines ·
-//! `copy_dir` the files of COPY ·
+//! `relay` clients on their way to the leader · `copy_dir` the files of COPY ·
 //! `security` certificates and files that say who may come in · `http` and `health` what monitoring asks · `sql` a small client · `import` files for it · `demo` the tutorial
 //! before your eyes · `backup` a cluster to a folder or S3, and back · `inspect` files at rest.
 
@@ -25,6 +25,7 @@ mod local_nodes;
 mod machine;
 mod memory;
 mod options;
+mod relay;
 mod replication;
 mod security;
 mod serve;

@@ -1,68 +1,24 @@
-//! Any server takes clients: one that does not lead passes their connections on to the one that does, holds new ones while
-//! nobody leads, and cuts them when another takes over.
+//! What a front end needs to pass its clients on to the leader, and to take those that other servers pass on.
 
-use crate::cluster::txn::Coordinator;
-use crate::sql::session::Gate;
-use proto::tls::{Encryption, Origin};
+use async_trait::async_trait;
+use proto::tls::Origin;
 use proto::wire::{ClientProtocol, Tunnel, Tunneled};
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::{Mutex, mpsc};
 
-/// Longer than a failover takes. Then the client is told that nobody leads.
-const HOLD_MAX: Duration = Duration::from_secs(5);
-const HOLD_INTERVAL: Duration = Duration::from_millis(50);
+/// Supplied by the binary, which knows who leads.
+#[async_trait]
+pub trait Relay: Send + Sync + 'static {
+    /// A tunnel to the leader, and the leader's number. `None`: the client is answered here.
+    async fn tunnel(&self, origin: &Origin, protocol: ClientProtocol) -> Option<(Tunnel, u64)>;
 
-pub struct Relay {
-    pub coordinator: Arc<Coordinator>,
-    pub gate: Arc<Gate>,
-    /// Where the other members listen to each other.
-    pub peers: BTreeMap<u64, String>,
-    pub encryption: Encryption,
-    /// Clients that they pass on.
-    pub arriving: Mutex<mpsc::Receiver<Tunneled>>,
-    /// This server asks for no passwords, which it may only because strangers cannot reach it: nor may they through another.
-    pub loopback_only: bool,
-}
+    /// Returns when another member has taken over from `leader`.
+    async fn succeeded(&self, leader: u64);
 
-impl Relay {
-    /// To the leader, and its number. `None`: the client is answered here.
-    pub(super) async fn tunnel(&self, origin: &Origin, protocol: ClientProtocol) -> Option<(Tunnel, u64)> {
-        let found = async {
-            while !self.gate.is_open() {
-                if let Some((leader, address)) =
-                    self.coordinator.leader().and_then(|leader| self.peers.get_key_value(&leader))
-                {
-                    tokio::select! {
-                        opened = Tunnel::open(address, &self.encryption, origin, protocol) => match opened {
-                            Ok(tunnel) => return Some((tunnel, *leader)),
-                            Err(error) => tracing::debug!(leader, %error, "a client cannot be passed on yet"),
-                        },
-                        () = self.coordinator.succeeded(*leader) => {}
-                    }
-                }
-                tokio::time::sleep(HOLD_INTERVAL).await;
-            }
-            None
-        };
-        tokio::time::timeout(HOLD_MAX, found).await.ok()?
-    }
+    /// Whether this server asks for no passwords. Clients of other machines must then not come in through another server either.
+    fn loopback_only(&self) -> bool;
 
-    pub(super) async fn next_client(&self) -> Option<Tunneled> {
-        self.arriving.lock().await.recv().await
-    }
+    /// The next client that another server passes on.
+    async fn next_client(&self) -> Option<Tunneled>;
 
-    /// Others know of a new leader a moment before it takes clients.
-    pub(super) async fn wait_until_open(&self) {
-        let opened = async {
-            while !self.gate.is_open()
-                && self.coordinator.leader().is_none_or(|leader| !self.peers.contains_key(&leader))
-            {
-                tokio::time::sleep(HOLD_INTERVAL).await;
-            }
-        };
-        // The gate says why it is closed.
-        let _ = tokio::time::timeout(HOLD_MAX, opened).await;
-    }
+    /// Waits a limited time for this server to take clients.
+    async fn wait_until_open(&self);
 }

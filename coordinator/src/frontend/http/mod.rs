@@ -75,7 +75,7 @@ impl Http {
     }
 
     /// With a `relay`, requests go to the leader while this is another coordinator.
-    pub fn routes(self: &Arc<Self>, relay: Option<&Arc<Relay>>) -> Router {
+    pub fn routes(self: &Arc<Self>, relay: Option<&Arc<dyn Relay>>) -> Router {
         let to = |endpoint| {
             let (http, relay) = (Arc::clone(self), relay.cloned());
             post(async move |request: axum::extract::Request| {
@@ -101,7 +101,7 @@ impl Http {
         self: Arc<Self>,
         endpoint: Endpoint,
         request: axum::extract::Request,
-        relay: Option<Arc<Relay>>,
+        relay: Option<Arc<dyn Relay>>,
     ) -> Result<Response> {
         let origin = request.extensions().get::<Origin>().filter(|origin| origin.peer.is_some()).cloned();
         let origin = origin.ok_or_else(|| Error::new(SqlState::CONNECTION_FAILURE, "the client has gone"))?;
@@ -114,7 +114,7 @@ impl Http {
         if let Some(relay) = relay
             && let Some((tunnel, leader)) = relay.tunnel(&origin, ClientProtocol::Http).await
         {
-            return server::pass_on(request, tunnel, async move { relay.coordinator.succeeded(leader).await }).await;
+            return server::pass_on(request, tunnel, async move { relay.succeeded(leader).await }).await;
         }
         // A task of its own: a commit runs to its end when the sender has gone.
         let gone = CancellationToken::new();

@@ -52,7 +52,7 @@ pub struct ServeOptions {
     /// `None`: connections are not encrypted.
     pub tls: Option<Arc<Tls>>,
     /// `None`: a coordinator that does not lead turns clients away.
-    pub relay: Option<Arc<Relay>>,
+    pub relay: Option<Arc<dyn Relay>>,
 }
 
 impl ServeOptions {
@@ -159,14 +159,14 @@ impl Server {
         drop((admission, tcp));
         tokio::select! {
             () = tunnel.carry(socket, read.as_deref().unwrap_or_default()) => {}
-            () = relay.coordinator.succeeded(leader) => {}
+            () = relay.succeeded(leader) => {}
             () = shutdown.cancelled() => {}
         }
     }
 
     async fn tunneled(self: Arc<Self>, client: Tunneled, shutdown: CancellationToken) {
         let Some((relay, peer)) = self.options.relay.as_ref().zip(client.socket.origin().peer) else { return };
-        if relay.loopback_only && !peer.ip().is_loopback() {
+        if relay.loopback_only() && !peer.ip().is_loopback() {
             return tracing::warn!(%peer, "a client of another machine is turned away: this server has --trust");
         }
         let Some(admission) = self.arrivals.enter(peer.ip()) else {
