@@ -71,35 +71,74 @@ fn the_house_is_tidy() {
 // ---------------------------------------------------------------------------------------------------------------------
 // What each crate may depend on
 
-/// Our own crates each crate may name in its `Cargo.toml`. The root package is the only one that sees everything.
-const EDGES: &[(&str, &[&str])] = &[
-    ("proto", &[]),
-    ("storage", &["proto"]),
-    ("engine", &["proto"]),
-    ("node", &["proto", "storage", "engine"]),
-    ("coordinator", &["proto", "storage", "engine"]),
-    ("bench", &[]),
+struct Crate {
+    name: &'static str,
+    folder: &'static str,
+    /// Our own crates that it may name in its `Cargo.toml`.
+    edges: &'static [&'static str],
+}
+
+/// From the bottom up. The root package is the only one that sees everything.
+const CRATES: &[Crate] = &[
+    Crate { name: "proto", folder: "proto", edges: &[] },
+    Crate { name: "storage", folder: "storage", edges: &["proto"] },
+    Crate { name: "types", folder: "engine/types", edges: &["proto"] },
+    Crate { name: "syntax", folder: "engine/syntax", edges: &["proto", "types"] },
+    Crate { name: "tree", folder: "engine/tree", edges: &["proto", "types"] },
+    Crate { name: "binder", folder: "engine/binder", edges: &["proto", "types", "syntax", "tree"] },
+    Crate { name: "engine", folder: "engine", edges: &["proto", "types", "syntax", "tree", "binder"] },
+    Crate { name: "node", folder: "node", edges: &["proto", "storage", "types", "tree", "engine"] },
+    Crate { name: "consensus", folder: "coordinator/raft", edges: &["proto", "storage"] },
+    Crate { name: "catalog", folder: "coordinator/catalog", edges: &["proto", "storage", "types", "tree", "engine"] },
+    Crate {
+        name: "cluster",
+        folder: "coordinator/cluster",
+        edges: &["proto", "storage", "types", "syntax", "tree", "engine", "consensus", "catalog"],
+    },
+    Crate { name: "service", folder: "coordinator/service", edges: &["proto", "types", "engine"] },
+    Crate { name: "frontend", folder: "coordinator/frontend", edges: &["proto", "types", "engine", "service"] },
+    Crate {
+        name: "coordinator",
+        folder: "coordinator",
+        edges: &["proto", "storage", "types", "syntax", "tree", "binder", "engine", "catalog", "cluster", "service"],
+    },
+    Crate {
+        name: "tools",
+        folder: "coordinator/tools",
+        edges: &["proto", "storage", "types", "tree", "engine", "catalog", "cluster"],
+    },
+    Crate { name: "bench", folder: "bench", edges: &[] },
 ];
 
-/// Crates of others that would carry a layer where it does not belong.
-const STRANGERS: &[(&str, &[&str])] = &[
-    ("storage", &["datafusion", "datafusion-proto", "tokio", "tonic", "prost", "pgwire"]),
-    ("engine", &["tonic", "prost", "pgwire", "parquet"]),
-    ("node", &["tonic", "prost", "pgwire"]),
-    ("coordinator", &["tonic", "prost", "parquet"]),
-    ("proto", &["datafusion", "datafusion-proto", "pgwire", "parquet"]),
-    ("bench", &["arrow", "datafusion", "pgwire", "tonic"]),
+/// Edges for tests alone: those of sessions talk to them through a real front end.
+const TEST_EDGES: &[(&str, &str)] = &[("coordinator", "frontend")];
+
+/// Crates of others that would carry a layer where it does not belong, and those of ours that may name them.
+const CONFINED: &[(&str, &[&str])] = &[
+    ("datafusion", &["engine", "node", "service", "frontend", "coordinator"]),
+    ("datafusion-proto", &["engine"]),
+    ("sqlparser", &["syntax", "binder", "engine", "cluster", "coordinator"]),
+    ("raft", &["consensus"]),
+    ("tonic", &["proto"]),
+    ("prost", &["proto"]),
+    ("pgwire", &["frontend"]),
+    ("parquet", &["storage", "tools"]),
 ];
+
+/// Widely used crates that some of ours must do without.
+const STRANGERS: &[(&str, &str)] = &[("storage", "tokio"), ("catalog", "tokio"), ("bench", "arrow")];
 
 fn crate_edges(tree: &Tree) -> Vec<String> {
-    let ours = EDGES.iter().map(|(name, _)| *name).collect::<BTreeSet<_>>();
-    let mut found = Vec::new();
-    for (name, allowed) in EDGES {
-        let strangers = STRANGERS.iter().find(|(of, _)| of == name).map_or(&[][..], |(_, strangers)| strangers);
-        for dependency in tree.dependencies(name) {
+    let manifests = tree.files.iter().filter_map(|file| file.path.strip_suffix("/Cargo.toml"));
+    let unknown = manifests.filter(|folder| CRATES.iter().all(|known| known.folder != *folder));
+    let mut found = unknown.map(|folder| format!("{folder} is not among the CRATES")).collect::<Vec<_>>();
+    for Crate { name, folder, edges } in tree.crates() {
+        for (dependency, for_tests) in tree.dependencies(folder) {
             let dependency = dependency.as_str();
-            let forbidden_edge = ours.contains(dependency) && !allowed.contains(&dependency);
-            if forbidden_edge || strangers.contains(&dependency) || dependency == "seriatim" {
+            let ours = dependency == "seriatim" || CRATES.iter().any(|known| known.name == dependency);
+            let allowed = edges.contains(&dependency) || (for_tests && TEST_EDGES.contains(&(name, dependency)));
+            let confined = CONFINED.iter().any(|(other, users)| *other == dependency && !users.contains(name));
+            if (ours && !allowed) || confined || STRANGERS.contains(&(name, dependency)) {
                 found.push(format!("{name} must not depend on {dependency}"));
             }
         }
@@ -108,10 +147,8 @@ fn crate_edges(tree: &Tree) -> Vec<String> {
 }
 
 /// Folders of a crate from the top down. None imports one above it.
-const LAYERS: &[(&str, &[&str])] = &[
-    ("coordinator/src/", &["frontend", "sql", "jobs", "cluster", "service"]),
-    ("engine/src/", &["plan", "exec", "fragment", "resources"]),
-];
+const LAYERS: &[(&str, &[&str])] =
+    &[("coordinator/src/", &["sql", "jobs"]), ("engine/src/", &["plan", "exec", "fragment", "resources"])];
 
 fn layers(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
@@ -145,11 +182,11 @@ const HOMES: &[Home] = &[
     Home { words: &["rand::", "thread_rng", "Uuid::new_v4"], homes: &["proto/src/env.rs"] },
     Home {
         words: &["std::fs", "File::open", "File::create", "OpenOptions", "tokio::fs"],
-        homes: &["storage/src/vfs", "coordinator/bin/", "engine/src/resources/spill.rs"],
+        homes: &["storage/src/vfs", "coordinator/bin/", "coordinator/tools/", "engine/src/resources/spill.rs"],
     },
     Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/src/wire/"] },
     Home { words: &["PostgreSqlDialect", "Tokenizer::new", "Parser::parse_sql"], homes: &["engine/syntax/src/"] },
-    Home { words: &["pgwire::"], homes: &["coordinator/src/frontend/pg/"] },
+    Home { words: &["pgwire::"], homes: &["coordinator/frontend/src/pg/"] },
     // Who has one can ask a node for everything, which nodes must not.
     Home { words: &["GrpcNode"], homes: &["proto/src/wire/", "coordinator/bin/"] },
 ];
@@ -228,8 +265,8 @@ fn no_machine(tree: &Tree) -> Vec<String> {
 
 fn crates_introduce_themselves(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
-    for (name, _) in EDGES.iter().filter(|(name, _)| *name != "bench") {
-        let path = format!("{name}/src/lib.rs");
+    for known in tree.crates().filter(|known| known.name != "bench") {
+        let path = format!("{}/src/lib.rs", known.folder);
         match tree.file(&path) {
             None => found.push(format!("{path} is missing")),
             Some(file) if !file.introduction().contains("Invariants") => {
@@ -313,16 +350,26 @@ impl Tree {
         self.files.iter().find(|file| file.path == path)
     }
 
-    /// Names in all dependency tables of a crate's manifest; those for its tests too.
-    fn dependencies(&self, of: &str) -> BTreeSet<String> {
+    fn crates(&self) -> impl Iterator<Item = &'static Crate> {
+        CRATES.iter().filter(|known| self.file(&format!("{}/Cargo.toml", known.folder)).is_some())
+    }
+
+    /// Names in all dependency tables of a crate's manifest, each with whether it is for tests.
+    fn dependencies(&self, of: &str) -> BTreeSet<(String, bool)> {
         let manifest = self.file(&format!("{of}/Cargo.toml")).unwrap_or_else(|| panic!("{of}/Cargo.toml is missing"));
-        let mut inside = false;
+        let (mut inside, mut for_tests) = (false, false);
         let mut names = BTreeSet::new();
         for line in manifest.text.lines().map(str::trim) {
             if line.starts_with('[') {
                 inside = line.trim_matches(['[', ']']).ends_with("dependencies");
+                for_tests = line.contains("dev-dependencies");
             } else if inside && !line.starts_with('#') {
-                names.extend(line.split(['.', '=', ' ']).next().filter(|name| !name.is_empty()).map(str::to_owned));
+                names.extend(
+                    line.split(['.', '=', ' '])
+                        .next()
+                        .filter(|name| !name.is_empty())
+                        .map(|name| (name.to_owned(), for_tests)),
+                );
             }
         }
         names
@@ -350,8 +397,9 @@ impl File {
     fn is_test(&self) -> bool {
         let name = self.path.rsplit('/').next().unwrap_or_default();
         self.is_under("tests/")
-            || ["/tests/", "/benches/"].iter().any(|folder| self.path.contains(folder))
+            || ["/tests/", "/testing/", "/benches/"].iter().any(|folder| self.path.contains(folder))
             || name == "tests.rs"
+            || name == "testing.rs"
             || name.ends_with("_test.rs")
     }
 

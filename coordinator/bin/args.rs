@@ -1,19 +1,20 @@
 //! The command line. Each flag is also an environment variable `SERIATIM_<FLAG>` and a key of the TOML file given by
 //! `--config`; a flag wins over the environment, the environment over the file.
 
-use crate::backup::{Backup, Restore};
-use crate::client::{Import, SqlClient};
 use crate::group::GroupArgs;
 use crate::memory::{QueryMemory, WriteMemory};
 use crate::replication::Replication;
 use crate::security::{self, CertCommand, MemberTls, SqlTls};
+use crate::sql::SqlClient;
 use anyhow::{Context, bail};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use coordinator::cluster::txn;
+use cluster::txn;
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
+use tools::backup::{Backup, Restore};
+use tools::client::Import;
 
 /// Of every interval and timeout.
 const TIMEOUT_MIN: Duration = Duration::from_millis(50);
@@ -205,7 +206,7 @@ impl Timeouts {
             check_interval: self.node_check_interval,
             timeouts,
             resolve_timeout: self.resolve_timeout,
-            raft_tick: self.election_timeout / coordinator::cluster::raft::ELECTION_TICKS,
+            raft_tick: self.election_timeout / consensus::ELECTION_TICKS,
             ..txn::ClusterOptions::default()
         }
     }

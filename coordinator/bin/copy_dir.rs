@@ -2,10 +2,10 @@
 
 use anyhow::{Context, ensure};
 use bytes::BytesMut;
-use coordinator::service::{CopyFiles, FileContent};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::{Error, Result, SqlState};
+use service::{CopyFiles, FileContent};
 use std::fs::Permissions;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;

@@ -1,7 +1,7 @@
 //! The flags for a group of coordinators, and the group as one of them sees it.
 
 use anyhow::{Context, bail};
-use coordinator::cluster::txn;
+use cluster::txn;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 

@@ -1,7 +1,7 @@
 //! How a process with SQL is, for the HTTP port.
 
 use crate::http::Condition;
-use coordinator::cluster::txn::Coordinator;
+use cluster::txn::Coordinator;
 use coordinator::sql::session::{Gate, Load};
 use std::sync::Arc;
 

@@ -62,7 +62,7 @@ pub async fn serve(
         );
     crate::serve::announce("http", address);
     info!(%address, "serving HTTP");
-    Ok(Some(tokio::spawn(coordinator::frontend::http::serve(listener, routes, tls, stop.0))))
+    Ok(Some(tokio::spawn(frontend::http::serve(listener, routes, tls, stop.0))))
 }
 
 #[cfg(test)]

@@ -1,27 +1,23 @@
 //! `seriatim`: the one binary. It reads arguments, builds the parts and joins them; it is the only place that sees node
 //! and coordinator together.
 //!
-//! `args` what can be said on the command line, `client` to clients, `client_tls` how they encrypt · `memory`,
-//! `group` and `replication` more of its flags · `machine` what the machine has · `zones` its
-//! time zone rules · `serve` a data node, and what all processes share · `cluster` processes with SQL, `local_nodes` the
-//! data nodes in them, `server` one on each of several machines ·
-//! `relay` clients on their way to the leader · `copy_dir` the files of COPY ·
-//! `security` certificates and files that say who may come in · `http` and `health` what monitoring asks · `sql` a small client · `import` files for it · `demo` the tutorial
-//! before your eyes · `backup` a cluster to a folder or S3, and back · `inspect` files at rest.
+//! `args` what can be said on the command line · `memory`, `group` and `replication` more of its flags · `log_filter` what is
+//! logged · `machine` what the machine has · `zones` its time zone rules · `serve` a data node, and what all processes share ·
+//! `cluster` processes with SQL, `local_nodes` the data nodes in them, `server` one on each of several machines · `relay` clients
+//! on their way to the leader · `copy_dir` the files of COPY · `security` certificates and files that say who may come in ·
+//! `http` and `health` what monitoring asks · `sql` a small client · `demo` the tutorial before your eyes · `inspect` files at
+//! rest. The commands `import`, `backup` and `restore` are in the crate `tools`.
 
 mod args;
-mod backup;
-mod client;
-mod client_tls;
 mod cluster;
 mod copy_dir;
 mod demo;
 mod group;
 mod health;
 mod http;
-mod import;
 mod inspect;
 mod local_nodes;
+mod log_filter;
 mod machine;
 mod memory;
 mod options;
@@ -35,12 +31,13 @@ mod zones;
 
 use anyhow::Context;
 use args::{Args, Command, LogFormat};
-use coordinator::service::audit;
+use service::audit;
 use std::fs::OpenOptions;
 use std::io::IsTerminal;
 use std::os::unix::fs::OpenOptionsExt;
 use std::process::ExitCode;
 use std::sync::Mutex;
+use tools::{backup, import};
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
@@ -69,7 +66,7 @@ fn main() -> ExitCode {
 fn start_log(args: &Args) -> anyhow::Result<()> {
     // The parser tells of every statement as it was typed, with its passwords.
     let silent = "sqlparser=info".parse().context("a filter of our own")?;
-    let mut filter = EnvFilter::try_new(&args.log).unwrap_or_default().add_directive(silent);
+    let mut filter = EnvFilter::try_new(log_filter::with_parts(&args.log)).unwrap_or_default().add_directive(silent);
     if matches!(args.command, Command::Import(_)) {
         // The notices of statements that the user never saw.
         filter = filter.add_directive("tokio_postgres=warn".parse().context("a filter of our own")?);
@@ -121,7 +118,7 @@ fn run(args: Args) -> anyhow::Result<()> {
             Command::Server(server) => server::run(server).await,
             Command::Coordinator(coordinator) => cluster::coordinator(coordinator).await,
             Command::Node(node) => serve::node(node).await,
-            Command::Backup(backup) => backup::write(backup).await,
+            Command::Backup(backup) => backup::write(backup, || Ok(serve::Stop::on_signals()?.0)).await,
             Command::Restore(restore) => backup::restore(restore).await,
             Command::Sql(client) => sql::run(client).await,
             Command::Import(import) => import::run(import).await,

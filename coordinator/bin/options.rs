@@ -4,7 +4,7 @@ use crate::group::Group;
 use crate::security::TlsFiles;
 use crate::{args, machine, memory};
 use anyhow::Context;
-use coordinator::cluster::txn;
+use cluster::txn;
 use proto::NodeName;
 use proto::tls::Encryption;
 use std::net::SocketAddr;

@@ -2,9 +2,9 @@
 //! nobody leads, and cuts them when another takes over.
 
 use async_trait::async_trait;
-use coordinator::cluster::txn::Coordinator;
-use coordinator::frontend::Relay;
+use cluster::txn::Coordinator;
 use coordinator::sql::session::Gate;
+use frontend::Relay;
 use proto::tls::{Encryption, Origin};
 use proto::wire::{ClientProtocol, Tunnel, Tunneled};
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! The flags for copies, repair and rebalancing of replicas.
 
 use crate::args::duration;
-use coordinator::cluster::txn::ReplicaOptions;
+use cluster::txn::ReplicaOptions;
 use std::time::Duration;
 
 #[derive(clap::Args)]

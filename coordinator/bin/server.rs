@@ -1,12 +1,12 @@
 //! `seriatim server`: a member of the coordinators' group and a data node in one process. Whoever leads adds the members' nodes
 //! to the cluster as they are met, and lets a new machine take the place of a lost one.
 
+use crate::args;
 use crate::group::Group;
 use crate::options::ClusterOptions;
-use crate::{args, cluster};
 use anyhow::{Context, ensure};
-use coordinator::cluster::catalog::CatalogChange;
-use coordinator::cluster::txn::{Cluster, Coordinator, DEFAULT_NODE_PORT, NewNode};
+use catalog::CatalogChange;
+use cluster::txn::{Cluster, Coordinator, DEFAULT_NODE_PORT, NewNode};
 use proto::{NodeName, SqlState};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -28,7 +28,7 @@ pub async fn run(args: args::Server) -> anyhow::Result<()> {
         group: Some(group),
         ..ClusterOptions::from_args(args.sql)?
     };
-    cluster::serve_sql(options).await
+    crate::cluster::serve_sql(options).await
 }
 
 /// The error of a directory that cannot be opened. A server is told how to get over damage.

@@ -1,11 +1,21 @@
 //! `seriatim sql`: statements from the command line, a file or a terminal, answers as tables. For machines without psql, which
 //! can do far more.
 
-use crate::client::SqlClient;
 use anyhow::bail;
-use coordinator::service::tokens::statements;
+use service::tokens::statements;
 use std::io::{BufRead, IsTerminal, Read, Write};
 use tokio_postgres::{Client, SimpleQueryMessage};
+use tools::client::Login;
+
+#[derive(clap::Args)]
+pub struct SqlClient {
+    #[command(flatten)]
+    pub login: Login,
+
+    /// Runs this and leaves
+    #[arg(long, short = 'c', value_name = "SQL")]
+    pub command: Option<String>,
+}
 
 /// What a column shows of a value.
 const WIDTH_MAX: usize = 100;

@@ -1,6 +1,6 @@
 //! What became of a job's runs, and when the next one is due. No clock: whoever asks says what time it is.
 
-use crate::cluster::catalog::{CatalogChange, CatalogState, Job, JobRun, JobRuns, Span};
+use catalog::{CatalogChange, CatalogState, Job, JobRun, JobRuns, Span};
 use proto::Error;
 use std::sync::Arc;
 use types::TimeZone;
@@ -137,7 +137,7 @@ fn slot_after(first: i64, interval: Span, now_us: i64, zone: &TimeZone) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::catalog::{Action, Age};
+    use catalog::{Action, Age};
     use proto::TableId;
 
     const MINUTE_US: i64 = 60_000_000;

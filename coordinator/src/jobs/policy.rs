@@ -1,6 +1,6 @@
 //! Which chunks a job is about.
 
-use crate::cluster::catalog::{Action, Age, CatalogState, Job};
+use catalog::{Action, Age, CatalogState, Job};
 use engine::{ChunkDef, TableDef};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;

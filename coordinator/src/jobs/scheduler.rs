@@ -1,8 +1,8 @@
 //! Runs jobs when they are due.
 
 use super::{History, due_chunks};
-use crate::cluster::catalog::{Action, Age, CatalogChange, Job};
-use crate::cluster::txn::Cluster;
+use catalog::{Action, Age, CatalogChange, Job};
+use cluster::txn::Cluster;
 use futures::future::BoxFuture;
 use proto::{Clock, Error, Result, SqlState};
 use std::collections::HashMap;

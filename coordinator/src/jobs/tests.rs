@@ -1,9 +1,9 @@
 //! The scheduler over a cluster in one process, by a clock that the tests move.
 
 use super::*;
-use crate::cluster::catalog::{Action, Age, Call, CatalogChange, Job, Span};
-use crate::cluster::txn::Cluster;
-use crate::cluster::txn::tests::{NEW_YEAR_US, WEEK_US, World, readings};
+use catalog::{Action, Age, Call, CatalogChange, Job, Span};
+use cluster::txn::Cluster;
+use cluster::txn::testing::{NEW_YEAR_US, WEEK_US, World, readings};
 use engine::{Compression, TableDef};
 use futures::future::BoxFuture;
 use proto::{Clock, Result};

@@ -1,10 +1,10 @@
 //! Rows get the columns of their table's computed keys (`engine::computed_key`), whoever writes them.
 
-use crate::cluster::ingest::ComputedKeys;
 use arrow::array::{RecordBatch, new_empty_array};
 use arrow::compute::cast;
 use arrow::datatypes::Schema;
 use async_trait::async_trait;
+use cluster::ingest::ComputedKeys;
 use engine::computed_key::{ComputedKey, KeyPlan};
 use engine::exec::EngineOptions;
 use engine::plan::Engine;

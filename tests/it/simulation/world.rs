@@ -3,14 +3,14 @@
 use super::client::Client;
 use super::dice::Dice;
 use super::network::{Line, Machine, Network};
-use coordinator::cluster::catalog::{CatalogState, ReplicaChange};
-use coordinator::cluster::txn::{Cluster, ClusterOptions, NewNode};
-use coordinator::frontend::pg::{ServeOptions, serve};
-use coordinator::service::{Cancels, Configuration};
+use catalog::{CatalogState, ReplicaChange};
+use cluster::txn::{Cluster, ClusterOptions, NewNode};
 use coordinator::sql::session::{SqlServer, SqlServerOptions};
 use engine::exec::EngineOptions;
 use engine::plan::Engine;
+use frontend::pg::{ServeOptions, serve};
 use proto::{ReplicaId, SystemClock, SystemRng};
+use service::{Cancels, Configuration};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

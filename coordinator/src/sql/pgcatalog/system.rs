@@ -2,14 +2,14 @@
 //! synchronous; the session gathers what needs a node before it runs a statement.
 
 use super::value::{Row, Value};
-use crate::cluster::catalog::{DomainDef, EnumDef, FunctionDef, Job, SequenceDef, SequencePosition};
-use crate::cluster::txn::locks::Wanted;
-use crate::cluster::txn::{ListedReplica, ListedTransaction};
 use crate::jobs::History;
-use crate::service::access::Line;
+use catalog::{DomainDef, EnumDef, FunctionDef, Job, SequenceDef, SequencePosition};
+use cluster::txn::locks::Wanted;
+use cluster::txn::{ListedReplica, ListedTransaction};
 use engine::{ChunkDef, PgType, Replica, TableDef};
 use proto::tls::Protection;
 use proto::{ChunkStats, Result, TableId};
+use service::access::Line;
 use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq)]

@@ -2,7 +2,7 @@
 
 use super::Session;
 use super::parse::{BackupCommand, Command, Parsed, RelationChange, without_passwords};
-use crate::service::audit;
+use service::audit;
 use sqlparser::ast::{
     AlterFunctionAction, AlterFunctionOperation, AlterSchemaOperation, AlterTableOperation, FunctionSecurity,
     ObjectType, SchemaName, Statement,

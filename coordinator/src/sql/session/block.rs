@@ -3,7 +3,7 @@
 
 use super::privileges::HiddenKeys;
 use super::settings::Variables;
-use crate::cluster::txn;
+use cluster::txn;
 use proto::{Error, Result, SqlState};
 use std::collections::BTreeMap;
 use std::sync::Arc;

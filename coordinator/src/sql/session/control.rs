@@ -3,8 +3,8 @@
 use super::Session;
 use super::block::{Ending, Isolation, State};
 use super::dispatch::done;
-use crate::service::{Notice, Outcome};
 use proto::{Result, SqlState};
+use service::{Notice, Outcome};
 use sqlparser::ast::{Set, Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode};
 
 pub(super) fn begin(session: &mut Session, modes: &[TransactionMode], tag: &'static str) -> Result<Outcome> {

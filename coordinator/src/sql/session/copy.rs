@@ -10,21 +10,21 @@ use super::write::{
     self, Event, RowCoercion, RowExpressions, RowRules, Writing, applied, fitted, is_constant, parsed_expr, quoted,
     target_columns,
 };
-use crate::cluster::catalog::Relation;
-use crate::cluster::ingest::copy::{
-    BinaryParser, BinaryWriter, CopyDirection, CopyForm, CopySetting, CopyWriter, ParallelParser,
-};
-use crate::cluster::txn::locks::Mode;
-use crate::service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, RowStream};
 use crate::sql::session::SharedTransaction;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::Schema;
 use bytes::Bytes;
+use catalog::Relation;
+use cluster::ingest::copy::{
+    BinaryParser, BinaryWriter, CopyDirection, CopyForm, CopySetting, CopyWriter, ParallelParser,
+};
+use cluster::txn::locks::Mode;
 use datafusion::scalar::ScalarValue;
 use engine::{ColumnDef, ColumnSource, TableDef};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use proto::{Error, Result, SqlState};
+use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, RowStream};
 use sqlparser::ast::{CopySource, Expr, Statement};
 use std::sync::Arc;
 use syntax::print;

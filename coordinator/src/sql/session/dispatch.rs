@@ -10,12 +10,12 @@ use super::{
     Session, backup, control, copy, cursor, ddl, explain, label, locking, notifications, prepared, procedure, query,
     routines, savepoint, setting_statements, write,
 };
-use crate::cluster::catalog::Relation;
-use crate::service::{Outcome, OutputColumn, Prepared, RowStream};
+use catalog::Relation;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use service::{Outcome, OutputColumn, Prepared, RowStream};
 use sqlparser::ast::{Set, Statement};
 use std::sync::Arc;
 use syntax::print;

@@ -2,8 +2,8 @@
 
 use super::block::Ending;
 use super::{Session, temporary, write};
-use crate::cluster::txn::Transaction;
 use crate::sql::session::settings::IDEMPOTENCY_KEY;
+use cluster::txn::Transaction;
 use proto::metrics::METRICS;
 use proto::{Error, Result};
 use std::sync::Arc;
@@ -105,7 +105,7 @@ impl Session {
     }
 
     /// `None` also when a sink that was dropped late still holds the transaction: dropping that handle aborts it.
-    fn take_transaction(&mut self) -> Option<crate::cluster::txn::Transaction> {
+    fn take_transaction(&mut self) -> Option<cluster::txn::Transaction> {
         self.transaction.take().and_then(Arc::into_inner).map(tokio::sync::Mutex::into_inner)
     }
 }

@@ -4,14 +4,14 @@
 use super::Session;
 use super::block::Isolation;
 use super::settings::FLIGHT_ENDPOINTS;
-use crate::cluster::txn::{Link, Snapshot};
-use crate::service::{OfferRequest, OfferedRows};
 use bytes::Bytes;
+use cluster::txn::{Link, Snapshot};
 use engine::client::ClientRows;
 use engine::plan::Direct;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::{DataNode, FragmentRequest, Offer};
+use service::{OfferRequest, OfferedRows};
 use std::sync::Arc;
 
 /// Where the rows of the last SELECT come from. What it reads is kept as long as somebody may read it.
@@ -70,7 +70,7 @@ fn read_here(
     rows: ClientRows,
     fragment: FragmentRequest,
     snapshot: Arc<Snapshot>,
-) -> Arc<dyn Fn() -> crate::service::RowStream + Send + Sync> {
+) -> Arc<dyn Fn() -> service::RowStream + Send + Sync> {
     Arc::new(move || {
         let (link, rows, fragment, snapshot) = (link.clone(), rows.clone(), fragment.clone(), Arc::clone(&snapshot));
         let begun = async move {

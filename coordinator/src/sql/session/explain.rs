@@ -3,11 +3,11 @@
 use super::Session;
 use super::query::{self, QueryPlan};
 use super::relations::LocalRelations;
-use crate::service::{Outcome, OutputColumn};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::plan::ExplainOptions;
 use proto::{Error, Result, SqlState};
+use service::{Outcome, OutputColumn};
 use sqlparser::ast::{Statement, UtilityOption};
 use std::sync::Arc;
 

@@ -2,12 +2,12 @@
 //! come in here, so this is where their sessions get the checks of `service::input`.
 
 use super::server::{Load, SqlServer};
-use crate::cluster::txn::Coordinator;
-use crate::service::{Authentication, Connector, SqlSession, Startup, input};
+use cluster::txn::Coordinator;
 use futures::future::BoxFuture;
 use parking_lot::RwLock;
 use proto::tls::Origin;
 use proto::{Error, Result, SqlState};
+use service::{Authentication, Connector, SqlSession, Startup, input};
 use std::sync::Arc;
 
 pub struct Gate {

@@ -5,10 +5,10 @@ use super::parse::{Command, parse};
 use super::query::rows_of;
 use super::write::quoted;
 use super::{Session, ddl};
-use crate::service::Outcome;
 use crate::sql::timescale::HypertableLabel;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use service::Outcome;
 
 /// # Errors
 /// `22023` for the label of somebody else; those of `create_hypertable`.

@@ -8,18 +8,18 @@ use super::ddl::object_name;
 use super::query::{self, QueryPlan};
 use super::relations::LocalRelations;
 use super::write::{Start, Target, Writing, is_unchanged, parsed_expr};
-use crate::cluster::catalog::Relation;
-use crate::cluster::ingest::{Addresses, Met};
-use crate::cluster::txn::locks::{RowName, RowTurn};
-use crate::service::{Outcome, OutputColumn, Tag};
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, is_not_null, take_record_batch};
+use catalog::Relation;
+use cluster::ingest::{Addresses, Met};
+use cluster::txn::locks::{RowName, RowTurn};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::plan::Memory;
 use engine::plan::target::ADDRESS;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState, WriteKind};
+use service::{Outcome, OutputColumn, Tag};
 use sqlparser::ast::{
     Expr, Ident, JoinConstraint, JoinOperator, LimitClause, LockClause, LockType, NonBlock, Query, Select, SelectItem,
     SetExpr, Statement, TableFactor, TableWithJoins,

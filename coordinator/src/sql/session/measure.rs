@@ -1,12 +1,12 @@
 //! What a statement took and gave, for monitoring.
 
 use super::server::Shared;
-use crate::service::{Outcome, RowStream, Tag};
 use crate::sql::pgcatalog::SlowQuery;
 use engine::resources::bytes_of;
 use futures::{Stream, StreamExt};
 use proto::Result;
 use proto::metrics::METRICS;
+use service::{Outcome, RowStream, Tag};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};

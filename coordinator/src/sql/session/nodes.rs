@@ -1,13 +1,13 @@
 //! The data nodes as a query reaches them, and its failover to other replicas.
 
 use super::Session;
-use crate::cluster::ingest::is_node_failure;
-use crate::cluster::txn::{Cluster, Reads};
-use crate::service::RowStream;
+use cluster::ingest::is_node_failure;
+use cluster::txn::{Cluster, Reads};
 use datafusion::scalar::ScalarValue;
 use engine::plan::{Nodes, Prepared, QueryContext};
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::{DataNode, Error, NodeAddress, NodeIdentity, NodeName, Result, SqlState};
+use service::RowStream;
 use std::sync::Arc;
 
 /// Each finds at least one more node down, or one more replica damaged.

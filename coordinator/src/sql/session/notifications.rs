@@ -8,9 +8,9 @@
 
 use super::Session;
 use super::dispatch::done;
-use crate::service::{Inbox, Notification, Outcome};
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
+use service::{Inbox, Notification, Outcome};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 use super::Session;
 use super::parse::{Command, Parsed};
 use super::relations::{LocalRelations, find};
-use crate::cluster::catalog::{CatalogState, Relation as Found};
+use catalog::{CatalogState, Relation as Found};
 use engine::PgType;
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, LimitClause, Statement, TableFactor,

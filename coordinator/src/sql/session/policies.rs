@@ -5,8 +5,8 @@
 
 use super::relations::read_as;
 use super::write::{parsed_expr, parsed_query, quoted};
-use crate::cluster::catalog::{CatalogState, Relation};
 use crate::sql::pgcatalog::{self, SystemCatalog};
+use catalog::{CatalogState, Relation};
 use engine::TableDef;
 use engine::security::{PolicyCommand, PolicyDef};
 use proto::{Error, Result, SqlState, TableId};

@@ -2,7 +2,7 @@
 
 use super::Session;
 use super::ddl::object_name;
-use crate::cluster::catalog::{CatalogState, Relation};
+use catalog::{CatalogState, Relation};
 use engine::{ColumnDef, PgType};
 use proto::{Error, Result};
 use sqlparser::ast::{

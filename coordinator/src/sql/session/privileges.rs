@@ -1,7 +1,7 @@
 //! Who may do what, as clients ask for it and as the catalogs show it.
 
-use crate::cluster::catalog::{CatalogState, Database, Grantee, Grants, Privilege, Right, Rights, Securable};
 use crate::sql::pgcatalog::acl;
+use catalog::{CatalogState, Database, Grantee, Grants, Privilege, Right, Rights, Securable};
 use engine::TableDef;
 use proto::{ColumnId, Error, NodeName, SqlState, TableId};
 use std::collections::{BTreeMap, BTreeSet};

@@ -8,9 +8,9 @@
 use super::parse::shown_frames;
 use super::policies::{Policies, check_not_circular, selection};
 use super::temporary;
-use crate::cluster::catalog::{CatalogState, ColumnNames, Privilege, Relation as Found, Securable};
-use crate::cluster::txn::{ChangeView, Reads, ReplicaChoice};
 use crate::sql::pgcatalog::{self, SystemCatalog};
+use catalog::{CatalogState, ColumnNames, Privilege, Relation as Found, Securable};
+use cluster::txn::{ChangeView, Reads, ReplicaChoice};
 use engine::TableDef;
 use engine::continuous::ContinuousDef;
 use engine::functions::sequences::Sequences;

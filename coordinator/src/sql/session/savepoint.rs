@@ -6,9 +6,9 @@
 use super::Session;
 use super::dispatch::done;
 use super::parse::fold;
-use crate::cluster::txn::Savepoint;
-use crate::service::Outcome;
+use cluster::txn::Savepoint;
 use proto::Result;
+use service::Outcome;
 use sqlparser::ast::Ident;
 
 pub(super) async fn open(session: &mut Session, name: &Ident) -> Result<Outcome> {

@@ -1,7 +1,7 @@
 //! Functions that are named with a schema which is not there: PostgreSQL says so, and not that there is no such function.
 
-use crate::cluster::catalog::CatalogState;
 use crate::sql::pgcatalog;
+use catalog::CatalogState;
 use proto::{Error, SqlState};
 use sqlparser::ast::{Expr, ObjectName, Statement, TableFactor, Visitor};
 use std::ops::ControlFlow;

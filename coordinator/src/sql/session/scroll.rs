@@ -2,7 +2,6 @@
 //! nothing about it goes back too, as long as it has read few rows.
 
 use super::parse::Direction;
-use crate::service::RowStream;
 use arrow::array::{RecordBatch, UInt64Array};
 use arrow::compute::take_record_batch;
 use engine::plan::Memory;
@@ -10,6 +9,7 @@ use futures::stream::Fuse;
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use proto::{Error, Result};
+use service::RowStream;
 use std::sync::Arc;
 
 /// Of the rows that a cursor keeps in case it is asked to go back.

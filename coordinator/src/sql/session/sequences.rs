@@ -3,8 +3,8 @@
 use super::Session;
 use super::parse::qualified_name;
 use super::relations::find;
-use crate::cluster::catalog::{CatalogState, Privilege, Relation, SequenceDef, SequencePosition};
-use crate::cluster::txn::Cluster;
+use catalog::{CatalogState, Privilege, Relation, SequenceDef, SequencePosition};
+use cluster::txn::Cluster;
 use engine::functions::sequences::Sequences;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState, TableId};

@@ -9,23 +9,23 @@ use super::settings::{check_settable, is_on};
 use super::statement_cache::StatementCache;
 use super::temporary::{self, Temporary};
 use super::{Session, Variables, write};
-use crate::cluster::catalog::{CatalogChange, CatalogState, Database, Right, Role, RoleAlteration};
-use crate::cluster::txn::Cluster;
-use crate::cluster::txn::locks::Owner;
 use crate::jobs::Scheduler;
-use crate::service::access::Claim;
-use crate::service::scram::Verifier;
-use crate::service::{
-    Authentication, Cancels, Configuration, Connector, CopyFiles, Notice, SqlSession, Startup, Statements, audit,
-};
 use crate::sql::key_values::KeyValues;
 use crate::sql::pgcatalog::SlowQuery;
+use catalog::{CatalogChange, CatalogState, Database, Right, Role, RoleAlteration};
+use cluster::txn::Cluster;
+use cluster::txn::locks::Owner;
 use engine::plan::Engine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::metrics::{Entered, METRICS};
 use proto::tls::Origin;
 use proto::{Clock, Error, QueryId, Result, Rng, SqlState};
+use service::access::Claim;
+use service::scram::Verifier;
+use service::{
+    Authentication, Cancels, Configuration, Connector, CopyFiles, Notice, SqlSession, Startup, Statements, audit,
+};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -8,14 +8,14 @@ use super::parse::fold;
 use super::settings::{all_definitions, check_settable, is_on, needs_superuser};
 use super::temporary;
 use super::text_rows::text_rows;
-use crate::cluster::catalog::CatalogState;
-use crate::service::{Notice, Outcome, OutputColumn, OwnSettings, Tag};
 use crate::sql::pgcatalog::quote_ident;
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::Schema;
+use catalog::CatalogState;
 use engine::PgType;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use service::{Notice, Outcome, OutputColumn, OwnSettings, Tag};
 use sqlparser::ast::{
     ContextModifier, DiscardObject, Expr, Ident, Reset, ResetStatement, Set, SetSessionAuthorizationParamKind,
 };

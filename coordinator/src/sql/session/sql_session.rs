@@ -8,10 +8,6 @@ use super::parse::Parsed;
 use super::setting_statements::check_carried;
 use super::statement_cache::{self, CacheKey, SharedPlan};
 use super::{Session, copy, parse, schemas, temporary, write};
-use crate::service::{
-    BatchSink, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings, Prepared,
-    SqlSession, Statement, Statements, TcpSettings, TransactionStatus,
-};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::plan::Memory;
@@ -19,6 +15,10 @@ use engine::resources::interrupt;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Error, Result, SqlState};
+use service::{
+    BatchSink, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings, Prepared,
+    SqlSession, Statement, Statements, TcpSettings, TransactionStatus,
+};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -8,22 +8,22 @@ use super::server::Shared;
 use super::settings::SERVER_VERSION;
 use super::temporary::with_own;
 use super::{Session, Variables};
-use crate::cluster::catalog::{
-    CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition,
-    everybody, predefined,
-};
-use crate::cluster::txn::locks::Object;
-use crate::cluster::txn::{ListedReplica, ListedTransaction};
 use crate::jobs::History;
-use crate::service::Statements;
-use crate::service::access::Line;
 use crate::sql::pgcatalog::{
     Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor,
     PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View,
 };
+use catalog::{
+    CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition,
+    everybody, predefined,
+};
+use cluster::txn::locks::Object;
+use cluster::txn::{ListedReplica, ListedTransaction};
 use engine::{ChunkDef, Replica, StoredQuery, TableDef};
 use parking_lot::Mutex;
 use proto::{ChunkStats, ReplicaId, TableId};
+use service::Statements;
+use service::access::Line;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 

@@ -6,7 +6,7 @@
 
 use super::Session;
 use super::block::{Isolation, State};
-use crate::cluster::txn::locks::{Mode, Object, Wanted};
+use cluster::txn::locks::{Mode, Object, Wanted};
 use engine::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
 
@@ -50,7 +50,7 @@ impl Session {
             None => Ok(()),
             Some(_) if self.may_look_anew() => transaction.refresh(),
             Some((known, newest)) if takes_rows_of(&newest, &known) => Ok(()),
-            Some(_) => Err(crate::cluster::txn::redefined(&table.name)),
+            Some(_) => Err(cluster::txn::redefined(&table.name)),
         }
     }
 

@@ -2,8 +2,8 @@
 //! search path and goes with the session; what a coordinator left behind that was lost goes when one leads again.
 
 use super::Session;
-use crate::cluster::catalog::{CatalogChange, CatalogState, Relation, Right, Schema};
-use crate::cluster::txn::{Cluster, Transaction};
+use catalog::{CatalogChange, CatalogState, Relation, Right, Schema};
+use cluster::txn::{Cluster, Transaction};
 use proto::{Error, Result, SqlState, TableId};
 use sqlparser::ast::OnCommit;
 use std::collections::BTreeMap;

@@ -2,14 +2,14 @@
 //! when nodes refuse rows or are lost.
 
 use super::{SqlServer, SqlServerOptions};
-use crate::cluster::txn::tests::World;
-use crate::frontend::pg::tests::raw::{Message, Raw, V3, kinds, message, startup};
-use crate::frontend::pg::{ServeOptions, serve};
-use crate::service::Cancels;
-use crate::service::Startup;
+use cluster::txn::testing::World;
 use engine::exec::EngineOptions;
 use engine::plan::Engine;
+use frontend::pg::testing::{Message, Raw, V3, kinds, message, startup};
+use frontend::pg::{ServeOptions, serve};
 use proto::{Error, SqlState, SystemClock, SystemRng};
+use service::Cancels;
+use service::Startup;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,7 +29,7 @@ async fn front() -> (World, SqlServer) {
         connections_max: 100,
         encrypts: false,
         copy_files: None,
-        configuration: Arc::new(crate::service::Configuration::trusting()),
+        configuration: Arc::new(service::Configuration::trusting()),
     };
     let cancels = Cancels::new(rng.clone());
     (world, SqlServer::new(cluster, engine, clock, rng, cancels, options))

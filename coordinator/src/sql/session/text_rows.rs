@@ -1,11 +1,11 @@
 //! Results of one column that a statement makes itself, such as those of SHOW and EXPLAIN.
 
-use crate::service::{Outcome, OutputColumn, Tag};
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::Schema;
 use engine::PgType;
 use futures::StreamExt;
 use proto::{Error, Result};
+use service::{Outcome, OutputColumn, Tag};
 use std::sync::Arc;
 
 /// One text column.

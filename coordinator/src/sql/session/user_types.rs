@@ -5,7 +5,7 @@ use super::Session;
 use super::ddl::{bare_type, declare, object_name};
 use super::parse::{Command, Parsed};
 use super::populated;
-use crate::cluster::catalog::{CatalogState, DomainDef, EnumDef};
+use catalog::{CatalogState, DomainDef, EnumDef};
 use engine::PgType;
 use proto::{Error, Result};
 use sqlparser::ast::{

@@ -2,11 +2,11 @@
 
 use super::host::Host;
 use super::signature::{Bound, Function, Param, may, need, scalar, void};
-use crate::cluster::txn::locks::{AdvisoryKey, Mode, Object, Term, Wanted};
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
+use cluster::txn::locks::{AdvisoryKey, Mode, Object, Term, Wanted};
 use engine::PgType::{Bool, Void};
 use proto::{Error, Result, SqlState};
+use service::Notice;
 
 /// One `bigint`, or two `integer`.
 const KEYS: &[Param] = &[need("key", "bigint"), may("key2", "integer", "")];

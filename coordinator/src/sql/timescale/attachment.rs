@@ -2,12 +2,12 @@
 
 use super::host::Host;
 use super::signature::{Bound, Function, may, need, scalar, void};
-use crate::cluster::catalog::{CatalogChange, NodeAlteration, ReplicaChange};
-use crate::cluster::txn::ReplicaGoal;
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
+use catalog::{CatalogChange, NodeAlteration, ReplicaChange};
+use cluster::txn::ReplicaGoal;
 use engine::{PgType, TableDef};
 use proto::{Error, NodeName, Result, SqlState};
+use service::Notice;
 
 pub const FUNCTIONS: &[Function] = &[
     scalar(

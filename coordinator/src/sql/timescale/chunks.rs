@@ -3,11 +3,11 @@
 use super::host::Host;
 use super::signature::Bound;
 use super::value::boundary;
-use crate::cluster::catalog::CatalogChange;
-use crate::service::{Notice, Severity};
 use crate::sql::pgcatalog::{Row, Value};
+use catalog::CatalogChange;
 use engine::{ChunkDef, Hypertable, PgType, TableDef};
 use proto::{Error, Result, SqlState};
+use service::{Notice, Severity};
 use std::sync::Arc;
 
 struct Window {

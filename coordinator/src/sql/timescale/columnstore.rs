@@ -6,10 +6,10 @@ use super::compress::{CHUNK_STATS, HYPERTABLE_STATS};
 use super::dimensions::column;
 use super::host::Host;
 use super::signature::{Bound, Function, Param, may, need, rows, scalar};
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
 use engine::{ColumnDef, Hypertable, PgType};
 use proto::{Error, Result, SqlState};
+use service::Notice;
 
 const SKIPPING: &[Param] =
     &[need("hypertable", "regclass"), need("column_name", "name"), may("if_not_exists", "boolean", "false")];

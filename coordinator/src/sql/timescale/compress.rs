@@ -8,11 +8,11 @@
 use super::chunks::qualified;
 use super::host::Host;
 use super::signature::{Bound, Function, may, need, rows, scalar};
-use crate::cluster::catalog::CatalogChange;
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
+use catalog::CatalogChange;
 use engine::{ChunkDef, Compression, Hypertable, PgType, TableDef};
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
+use service::Notice;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

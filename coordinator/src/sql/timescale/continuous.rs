@@ -3,9 +3,9 @@
 use super::Host;
 use super::signature::{Bound, Function, may, need, scalar, void};
 use super::value::boundary;
-use crate::cluster::catalog::CatalogChange;
 use crate::sql::pgcatalog::Row;
 use crate::sql::session::{Refresh, Upkeep};
+use catalog::CatalogChange;
 use engine::PgType;
 use engine::continuous::ContinuousDef;
 use proto::{Error, Result, SqlState, TimeRanges};

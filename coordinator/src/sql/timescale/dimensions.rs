@@ -3,11 +3,11 @@
 use super::host::Host;
 use super::signature::{Bound, void};
 use super::value::width;
-use crate::cluster::catalog::CatalogChange;
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
+use catalog::CatalogChange;
 use engine::{ColumnDef, Dimension, Hypertable, Partitioning, PgType, SpaceDimension, TableDef};
 use proto::{Error, Result, SqlState, TimeSlicing};
+use service::Notice;
 
 /// What TimescaleDB takes. More than there are hash slots make no further chunks.
 const PARTITIONS_MAX: u16 = i16::MAX as u16;

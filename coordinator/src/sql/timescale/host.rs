@@ -6,13 +6,13 @@ use super::signature::{self, Bound};
 use super::{
     advisory, attachment, chunks, columnstore, compress, dimensions, hypertable, jobs, nodes, replicas, server, sizes,
 };
-use crate::cluster::catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef};
-use crate::cluster::txn::ReplicaGoal;
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Argument, Functions, Row, Signature, Value};
 use crate::sql::session::{Session, System, qualified_name};
+use catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef};
+use cluster::txn::ReplicaGoal;
 use engine::{ChunkDef, Hypertable, PgType, TableDef};
 use proto::{ChunkId, Error, NodeName, Result, SqlState, TableId};
+use service::Notice;
 use std::future::Future;
 use std::sync::Arc;
 

@@ -5,11 +5,11 @@ use super::host::Host;
 use super::replicas;
 use super::signature::Bound;
 use super::value::default_width;
-use crate::cluster::catalog::{CatalogChange, ColumnAlteration};
-use crate::service::{NO_USAGE_ON_NODES, Notice};
 use crate::sql::pgcatalog::{Row, Value};
+use catalog::{CatalogChange, ColumnAlteration};
 use engine::{Hypertable, TableDef};
 use proto::{Error, NodeName, Result, SqlState, TimeSlicing};
+use service::{NO_USAGE_ON_NODES, Notice};
 
 const INTERNAL_SCHEMA: &str = "_timescaledb_internal";
 

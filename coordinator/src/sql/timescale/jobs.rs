@@ -4,11 +4,11 @@ use super::host::Host;
 use super::policies::{check_interval, time_zone};
 use super::signature::{Bound, Function, may, need, rows, scalar, void};
 use super::value::{instant, interval, span};
-use crate::cluster::catalog::{Action, Age, Call, CatalogChange, Job, Span};
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
+use catalog::{Action, Age, Call, CatalogChange, Job, Span};
 use engine::{PgType, TableDef};
 use proto::{Error, Result, SqlState};
+use service::Notice;
 use std::sync::Arc;
 
 const MINUTE_US: i64 = 60_000_000;

@@ -6,12 +6,12 @@ use super::dimensions::column;
 use super::host::Host;
 use super::options::{OptionKey, TimescaleOptions};
 use super::policies;
-use crate::cluster::catalog::CatalogChange;
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Argument, Functions, Value, quote_ident};
 use crate::sql::session::TableOption;
+use catalog::CatalogChange;
 use engine::{ColumnDef, PgType, TableDef};
 use proto::{Error, Result, SqlState};
+use service::Notice;
 
 const ALLOWED: &[OptionKey] = &[
     OptionKey::Hypertable,

@@ -2,12 +2,12 @@
 
 use super::host::Host;
 use super::signature::{Bound, void};
-use crate::cluster::catalog::{CatalogChange, NodeAlteration};
-use crate::cluster::txn::NewNode;
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
 use crate::sql::session::statement_kinds;
+use catalog::{CatalogChange, NodeAlteration};
+use cluster::txn::NewNode;
 use proto::{Error, NodeName, Result, SqlState};
+use service::Notice;
 
 pub fn add(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     host.session.check_no_block("add_data_node()")?;

@@ -4,11 +4,11 @@
 use super::host::Host;
 use super::signature::{Bound, Function, may, need, scalar, void};
 use super::value::{instant, span};
-use crate::cluster::catalog::{Action, Age, CatalogChange, Job, Span};
-use crate::service::{Notice, Severity};
 use crate::sql::pgcatalog::{Row, Value};
+use catalog::{Action, Age, CatalogChange, Job, Span};
 use engine::{Hypertable, PgType, TableDef};
 use proto::{Error, Result, SqlState};
+use service::{Notice, Severity};
 use std::sync::Arc;
 use types::TimeZone;
 

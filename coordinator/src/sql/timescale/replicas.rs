@@ -3,13 +3,13 @@
 
 use super::host::Host;
 use super::signature::{Bound, Function, may, need, rows, scalar, void};
-use crate::cluster::catalog::{CatalogChange, ChunkKey, ReplicaChange};
-use crate::cluster::txn::ReplicaGoal;
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value};
 use crate::sql::session::Session;
+use catalog::{CatalogChange, ChunkKey, ReplicaChange};
+use cluster::txn::ReplicaGoal;
 use engine::{ChunkDef, PgType, Replica, ReplicaState, TableDef};
 use proto::{Error, Result, SqlState};
+use service::Notice;
 use std::sync::Arc;
 use std::time::Duration;
 

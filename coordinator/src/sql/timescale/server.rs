@@ -3,10 +3,10 @@
 use super::host::Host;
 use super::signature::{Bound, void};
 use super::value::{interval_us, span};
-use crate::cluster::catalog::Span;
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Interval, Row, Value};
+use catalog::Span;
 use proto::{Error, Result, SqlState};
+use service::Notice;
 use std::time::Duration;
 
 pub fn set_config(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {

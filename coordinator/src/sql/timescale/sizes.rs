@@ -3,11 +3,11 @@
 
 use super::host::Host;
 use super::signature::Bound;
-use crate::service::Notice;
 use crate::sql::pgcatalog::{Row, Value, size_pretty};
 use crate::sql::session::bytes_of;
 use engine::ChunkDef;
 use proto::{NodeName, Result};
+use service::Notice;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Arguments of "any" type as what a time dimension means by them: an interval, a point in time, a number of units.
 
-use crate::cluster::catalog::Span;
 use crate::sql::pgcatalog::{Argument, Interval, Value};
+use catalog::Span;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::functions::scalar_value::parse_scalar;

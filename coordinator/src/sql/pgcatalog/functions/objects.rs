@@ -3,10 +3,10 @@
 use super::super::run::{Context, column_of};
 use super::super::value::Value;
 use super::Eval;
-use crate::cluster::catalog::FunctionDef;
 use crate::sql::pgcatalog::acl;
 use crate::sql::pgcatalog::relations::{Index, indexes, oids, serial_sequence, tables_with_partials};
 use crate::sql::pgcatalog::system::{Bytes, ListedFunction};
+use catalog::FunctionDef;
 use engine::{PgType, ReferenceAction, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::sync::Arc;

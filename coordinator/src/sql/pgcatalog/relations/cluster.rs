@@ -3,11 +3,11 @@
 use super::model::Names;
 use super::objects::int;
 use super::{TIMESCALEDB_VERSION, oids};
-use crate::cluster::txn::locks::{AdvisoryKey, Object};
 use crate::sql::pgcatalog::extensions::AVAILABLE;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::{ListedLock, SystemCatalog};
 use crate::sql::pgcatalog::value::{Row, Value};
+use cluster::txn::locks::{AdvisoryKey, Object};
 
 pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
     Some(match name {

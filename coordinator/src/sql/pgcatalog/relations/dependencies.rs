@@ -5,11 +5,11 @@ use super::model::{What, chunk_schemas, classes};
 use super::objects::{default_oid, int, relation_oid, rule_oid};
 use super::timescale::hypertables_of;
 use super::{functions, oids, sequences};
-use crate::cluster::catalog::sequence_of;
 use crate::sql::pgcatalog::schema::{self, Filler};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
 use crate::sql::timescale::{AggregateLabel, HypertableLabel};
+use catalog::sequence_of;
 use proto::TableId;
 
 pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {

@@ -1,10 +1,10 @@
 //! TimescaleDB's views of jobs, in their 2.13 shape.
 
-use crate::cluster::catalog::{Action, Job};
 use crate::jobs::History;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Interval, Row, Value};
+use catalog::{Action, Job};
 use engine::TableDef;
 use std::sync::Arc;
 
@@ -40,7 +40,7 @@ pub(super) fn jobs(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         };
         let (schema, procedure) = job.procedure();
         let (check_schema, check) = job.check().unzip();
-        let span = |span: crate::cluster::catalog::Span| interval(span.months, span.days, span.micros);
+        let span = |span: catalog::Span| interval(span.months, span.days, span.micros);
         fill.row([
             ("job_id", Value::Int(job.id.into())),
             ("application_name", Value::text(job.application_name())),

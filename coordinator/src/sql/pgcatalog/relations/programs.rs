@@ -1,12 +1,12 @@
 //! Functions and triggers in `information_schema`.
 
 use super::standard::{data_type, yes_or_no};
-use crate::cluster::catalog::FunctionDef;
 use crate::sql::pgcatalog::functions::objects::enclosed;
 use crate::sql::pgcatalog::quote_ident;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
+use catalog::FunctionDef;
 use engine::{TableDef, TriggerDef};
 
 /// The type of what a function gives; `None` for a procedure.

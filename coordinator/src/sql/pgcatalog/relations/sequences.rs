@@ -1,13 +1,13 @@
 //! Sequences, and the columns that take their values from one.
 
 use super::objects::{int, relation_oid};
-use crate::cluster::catalog::{SequenceDef, SequencePosition, sequence_of};
 use crate::sql::pgcatalog::quote_ident;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
 use arrow::array::{BooleanArray, Int64Array, RecordBatch};
 use arrow::datatypes::Schema;
+use catalog::{SequenceDef, SequencePosition, sequence_of};
 use engine::plan::Relation;
 use engine::{ColumnDef, ColumnSource, PgType};
 use proto::TableId;

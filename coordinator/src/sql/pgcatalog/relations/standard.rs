@@ -2,10 +2,10 @@
 
 use super::model::{Class, What, classes, schemas};
 use super::objects::stored_default;
-use crate::cluster::catalog::SequenceDef;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
+use catalog::SequenceDef;
 use engine::{ColumnSource, PgType};
 use proto::{ColumnId, TableId};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The tutorial's cluster as a `SystemCatalog`, with one plain table and one view besides.
 
 use super::super::*;
-use crate::cluster::catalog::EnumDef;
+use catalog::EnumDef;
 use engine::{ChunkDef, ColumnDef, ColumnSource, Hypertable, PgType, SpaceDimension, TableDef};
 use proto::{ChunkId, ColumnId, NodeName, SlotSet, TableId, TimeRange, TimeSlicing};
 use std::sync::Arc;
@@ -190,7 +190,7 @@ impl SystemCatalog for Tutorial {
         vec![node(16394, "dn1", 5501), node(16395, "dn2", 5502)]
     }
 
-    fn jobs(&self) -> Vec<(Arc<crate::cluster::catalog::Job>, Option<crate::jobs::History>)> {
+    fn jobs(&self) -> Vec<(Arc<catalog::Job>, Option<crate::jobs::History>)> {
         Vec::new()
     }
 

@@ -1,18 +1,18 @@
 //! One aggregate's partials while a transaction changes them.
 
-use crate::cluster::catalog::{CatalogChange, CatalogState};
-use crate::cluster::ingest::Addresses;
-use crate::cluster::txn::locks::Mode;
-use crate::service::RowStream;
 use crate::sql::session::{Session, query};
 use arrow::array::{ArrayRef, AsArray, RecordBatch};
 use arrow::compute::sum;
 use arrow::datatypes::Int64Type;
+use catalog::{CatalogChange, CatalogState};
+use cluster::ingest::Addresses;
+use cluster::txn::locks::Mode;
 use engine::TableDef;
 use engine::continuous::{ContinuousDef, Coverage, RANGES_MAX, times_of};
 use engine::plan::{Layout, Maintenance};
 use futures::TryStreamExt;
 use proto::{Error, Result, TableId, TimeRange, TimeRanges};
+use service::RowStream;
 use std::sync::Arc;
 use storage::failpoint::has_bug;
 

@@ -1,13 +1,13 @@
 //! A refresh: the dirty spans of a window get new partials, in steps, the newest first.
 
 use super::Partials;
-use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::block::State;
 use crate::sql::session::write::Start;
 use engine::continuous::RANGES_MAX;
 use engine::plan::Maintenance;
 use proto::{Error, Result, SqlState, TableId, TimeRanges};
+use service::Notice;
 use std::sync::Arc;
 
 /// With so many new partials a refresh commits and goes on, if it may: nodes keep a transaction's rows in memory.

@@ -2,8 +2,8 @@
 //! the rows that go become history. Where these are clean and nothing else is in their spans, only the catalog changes.
 
 use super::{Commits, Partials, Refresh};
-use crate::cluster::catalog::CatalogChange;
 use crate::sql::session::Session;
+use catalog::CatalogChange;
 use engine::ChunkDef;
 use engine::plan::Maintenance;
 use proto::{ChunkId, Result, TableId, TimeRanges};

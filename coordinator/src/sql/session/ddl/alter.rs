@@ -7,10 +7,10 @@ use super::columns::{checked_name, unserved};
 use super::relation::renamed_part;
 use super::table::{column_of, owned};
 use super::{foreign_keys, keys, object_name, skip_or};
-use crate::cluster::catalog::{CatalogChange, Relation, errors};
 use crate::sql::session::Session;
 use crate::sql::session::parse::{TableOption, fold};
 use crate::sql::timescale::{CompressionOptions, OptionKey, TimescaleOptions};
+use catalog::{CatalogChange, Relation, errors};
 use engine::{CheckDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{

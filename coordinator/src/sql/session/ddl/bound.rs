@@ -4,9 +4,9 @@
 //! It is not a change of the query: every replaced name stays as an alias, so that columns are found as they were.
 
 use super::object_name;
-use crate::cluster::catalog::{CatalogState, ColumnNames, Relation};
 use crate::sql::session::parse::fold;
 use crate::sql::session::relations::{bound_name, find};
+use catalog::{CatalogState, ColumnNames, Relation};
 use proto::{Error, Result, TableId};
 use sqlparser::ast::ObjectName;
 use sqlparser::ast::{Expr, Ident, Query, TableAlias, TableFactor, VisitorMut, With};

@@ -4,8 +4,6 @@
 use super::columns::{checked_name, unserved};
 use super::names::free_name;
 use super::object_name;
-use crate::cluster::catalog::CatalogChange;
-use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
 use crate::sql::session::expression::{any_part, calls_over_rows, has_query};
 use crate::sql::session::parse::{Command, fold, parse};
@@ -13,6 +11,8 @@ use crate::sql::session::query::rows_of;
 use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{RowExpressions, parsed_expr, quoted};
 use arrow::array::AsArray;
+use catalog::CatalogChange;
+use cluster::txn::locks::Mode;
 use datafusion::logical_expr::Volatility;
 use engine::semantics::returns_rows;
 use engine::{CheckDef, ColumnSource, IndexItem, PgType, TableDef, TriggerDef};

@@ -3,10 +3,10 @@
 use super::columns::unserved;
 use super::table::{column_of, owned};
 use super::{function, index, no_relation, object_name, skip_or};
-use crate::cluster::catalog::{CatalogChange, CommentTarget, Relation};
 use crate::sql::pgcatalog;
 use crate::sql::session::Session;
 use crate::sql::session::parse::Commented;
+use catalog::{CatalogChange, CommentTarget, Relation};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{CommentObject, ObjectName};
 

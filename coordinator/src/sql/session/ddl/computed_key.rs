@@ -3,10 +3,10 @@
 use super::checks::{calls_mutable, check_of_one_row, mentions};
 use super::columns::unserved;
 use super::keys::{self, COLUMNS_MAX};
-use crate::cluster::catalog::CatalogChange;
-use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
 use crate::sql::session::write::{RowExpressions, parsed_expr};
+use catalog::CatalogChange;
+use cluster::txn::locks::Mode;
 use engine::computed_key::{ComputedKey, KeyPlan};
 use engine::semantics::Reading;
 use engine::{IndexDef, IndexItem, KeyDef, KeyKind, PgType, TableDef};

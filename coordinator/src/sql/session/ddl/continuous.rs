@@ -1,8 +1,6 @@
 //! CREATE and ALTER of continuous aggregates: a view is made as any other, and then gets a table for its partials.
 
 use super::{no_relation, object_name, skip_or, table, view};
-use crate::cluster::catalog::{CatalogChange, CatalogState, ChunkKey, Relation};
-use crate::service::Notice;
 use crate::sql::session::continuous::{Partials, Refresh};
 use crate::sql::session::query::{self, QueryPlan};
 use crate::sql::session::relations::{LocalRelations, bound_name};
@@ -10,12 +8,14 @@ use crate::sql::session::write::parsed_query;
 use crate::sql::session::{Session, TableOption, temporary};
 use crate::sql::timescale::{OptionKey, TimescaleOptions};
 use arrow::array::new_null_array;
+use catalog::{CatalogChange, CatalogState, ChunkKey, Relation};
 use engine::continuous::{ContinuousDef, Coverage};
 use engine::plan::{ExplainOptions, Layout, Maintenance};
 use engine::semantics::Reading;
 use engine::{ColumnDef, ColumnSource, Compression, Hypertable, Ordering, SpaceDimension, TableDef};
 use futures::TryStreamExt;
 use proto::{ColumnId, CommitSeq, Error, Result, SqlState, TableId, TimeRanges, TimeSlicing};
+use service::Notice;
 use sqlparser::ast::{CreateView, Statement};
 
 /// Partials are few: their time slices are so many times as wide as the hypertable's.
@@ -125,7 +125,7 @@ pub async fn adopt(
 struct Former {
     partials: Partials,
     layout: Layout,
-    history: crate::service::RowStream,
+    history: service::RowStream,
 }
 
 impl Former {

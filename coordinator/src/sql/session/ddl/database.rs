@@ -4,13 +4,13 @@ use super::alter::owner_name;
 use super::columns::{checked_name, unserved};
 use super::drop::{self, Kind};
 use super::{database_options, object_name, sequence, skip_or};
-use crate::cluster::catalog::{CatalogChange, CatalogState, Database, Extension, Relation, Right, Rights, Schema};
-use crate::service::Notice;
 use crate::sql::pgcatalog::extensions::{AVAILABLE, served_part};
 use crate::sql::pgcatalog::is_system_schema;
 use crate::sql::session::Session;
 use crate::sql::session::parse::{DatabaseOption, fold};
+use catalog::{CatalogChange, CatalogState, Database, Extension, Relation, Right, Rights, Schema};
 use proto::{Error, Result, SqlState};
+use service::Notice;
 use sqlparser::ast::{AlterSchema, AlterSchemaOperation, CreateExtension, DropExtension, Owner, SchemaName};
 use std::collections::BTreeMap;
 

@@ -4,11 +4,11 @@ use super::checks::{self, renamed};
 use super::columns::{checked_name, column_type, unserved};
 use super::names::free_name;
 use super::{object_name, skip_or};
-use crate::cluster::catalog::{CatalogChange, DomainDef};
 use crate::sql::session::Session;
 use crate::sql::session::expression::has_query;
 use crate::sql::session::parse::{Command, RelationChange, parse};
 use crate::sql::session::query;
+use catalog::{CatalogChange, DomainDef};
 use engine::{CheckDef, PgType};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{

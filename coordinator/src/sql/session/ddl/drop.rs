@@ -1,10 +1,10 @@
 //! DROP TABLE, DROP VIEW and DROP MATERIALIZED VIEW, and the views that go with what is dropped.
 
 use super::{foreign_keys, object_name, skip_or};
-use crate::cluster::catalog::{CatalogChange, Relation};
-use crate::service::Notice;
 use crate::sql::session::Session;
+use catalog::{CatalogChange, Relation};
 use proto::{Error, Result, SqlState, TableId};
+use service::Notice;
 use sqlparser::ast::ObjectName;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,11 +2,11 @@
 
 use super::columns::{checked_name, unserved};
 use super::{object_name, skip_or};
-use crate::cluster::catalog::{CatalogChange, EnumDef};
-use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::parse::{RelationChange, fold};
+use catalog::{CatalogChange, EnumDef};
 use proto::{Error, Result, SqlState};
+use service::Notice;
 use sqlparser::ast::{
     AlterType, AlterTypeAddValue, AlterTypeAddValuePosition, AlterTypeOperation, AlterTypeRenameValue, ObjectName,
     UserDefinedTypeRepresentation as Representation,

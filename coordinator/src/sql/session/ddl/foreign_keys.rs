@@ -4,17 +4,17 @@ use super::checks::first_row;
 use super::columns::{checked_name, unserved};
 use super::names::free_name;
 use super::{no_relation, object_name};
-use crate::cluster::catalog::{CatalogChange, CatalogState, Privilege, Relation, Securable};
-use crate::cluster::txn::locks::Mode;
-use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::query::prepare_with;
 use crate::sql::session::relations::LocalRelations;
 use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{parsed_query, quoted};
+use catalog::{CatalogChange, CatalogState, Privilege, Relation, Securable};
+use cluster::txn::locks::Mode;
 use engine::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
+use service::Notice;
 use sqlparser::ast::{
     ColumnDef as ColumnAst, ColumnOption, ConstraintReferenceMatchKind, DeferrableInitial, ForeignKeyConstraint,
     ReferentialAction, Statement, TableConstraint,

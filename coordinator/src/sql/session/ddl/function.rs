@@ -3,7 +3,6 @@
 use super::alter::owner_name;
 use super::columns::{checked_name, column_type};
 use super::{object_name, skip_or};
-use crate::cluster::catalog::{ArgumentDef, CatalogChange, CatalogState, FunctionDef, Relation};
 use crate::sql::pgcatalog::{self, Functions};
 use crate::sql::session::Session;
 use crate::sql::session::parse::procedure::parse_block;
@@ -14,6 +13,7 @@ use crate::sql::session::settings::{needs_superuser, spelled};
 use crate::sql::session::temporary;
 use crate::sql::session::write::{Write, writes_in_with};
 use crate::sql::timescale;
+use catalog::{ArgumentDef, CatalogChange, CatalogState, FunctionDef, Relation};
 use engine::PgType;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{

@@ -2,13 +2,13 @@
 //! schemas are in `rights`.
 
 use super::{function, no_relation, rights};
-use crate::cluster::catalog::{CatalogChange, CatalogState, Grant, Grantee, Privilege, Relation, Securable};
-use crate::service::{Notice, Outcome};
 use crate::sql::pgcatalog;
 use crate::sql::session::Session;
 use crate::sql::session::dispatch::done;
 use crate::sql::session::parse::{Granted, Granting, Objects};
+use catalog::{CatalogChange, CatalogState, Grant, Grantee, Privilege, Relation, Securable};
 use proto::{ColumnId, Error, NodeName, Result, SqlState};
+use service::{Notice, Outcome};
 
 /// As the statement lists them.
 pub(super) type Privileges = [(String, Vec<String>)];

@@ -3,9 +3,9 @@
 use super::sequence;
 use super::skip_or;
 use super::table::{column_of, owned};
-use crate::cluster::catalog::{CatalogChange, ColumnAlteration};
 use crate::sql::session::Session;
 use crate::sql::session::parse::{IdentityChange, SequenceChange, SequenceCommand};
+use catalog::{CatalogChange, ColumnAlteration};
 use engine::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
 

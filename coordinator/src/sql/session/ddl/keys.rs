@@ -5,10 +5,10 @@
 use super::checks;
 use super::columns::{checked_name, unserved};
 use super::names::free_name;
-use crate::cluster::catalog::{CatalogChange, CatalogState, errors};
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::quoted;
+use catalog::{CatalogChange, CatalogState, errors};
 use engine::{KeyDef, KeyKind, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{ColumnDef as ColumnAst, ColumnOption, Expr, IndexColumn, NullsDistinctOption, TableConstraint};

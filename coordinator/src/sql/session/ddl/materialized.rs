@@ -5,16 +5,16 @@ use super::bound::bind;
 use super::columns::checked_name;
 use super::view::{Described, described};
 use super::{no_relation, object_name, table};
-use crate::cluster::catalog::{CatalogChange, Relation};
-use crate::service::{Notice, Outcome};
 use crate::sql::session::Session;
 use crate::sql::session::parse::shown_frames;
 use crate::sql::session::relations::own_text;
 use crate::sql::session::temporary;
 use crate::sql::session::write::parsed_query;
+use catalog::{CatalogChange, Relation};
 use engine::semantics::Reading;
 use engine::{StoredQuery, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
+use service::{Notice, Outcome};
 use sqlparser::ast::{CreateView, Statement};
 
 /// # Errors

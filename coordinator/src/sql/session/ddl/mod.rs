@@ -56,13 +56,13 @@ pub(super) use table_action::run as table_action;
 
 use super::Session;
 use super::parse::{LikeTable, SequenceCommand, TableOption, fold};
-use crate::cluster::catalog::{CatalogChange, Privilege, Relation, Right};
-use crate::cluster::txn::locks::Mode;
-use crate::service::{Notice, Outcome};
 use crate::sql::pgcatalog;
+use catalog::{CatalogChange, Privilege, Relation, Right};
+use cluster::txn::locks::Mode;
 use drop::Kind;
 use engine::TableDef;
 use proto::{Error, Result, SqlState};
+use service::{Notice, Outcome};
 use sqlparser::ast::{CreateFunction, Lock, LockTableMode, ObjectName, ObjectNamePart, ObjectType, Statement};
 
 /// That a table of the role's has the columns.

@@ -9,16 +9,16 @@ use super::columns::checked_name;
 use super::grant::checked_grantee;
 use super::table::owned;
 use super::{object_name, skip_or};
-use crate::cluster::catalog::{CatalogChange, CatalogState, Grantee};
-use crate::service::Notice;
 use crate::sql::session::parse::fold;
 use crate::sql::session::policies::selection;
 use crate::sql::session::relations::unchecked_name;
 use crate::sql::session::write::{parsed_expr, parsed_query};
 use crate::sql::session::{Session, query};
+use catalog::{CatalogChange, CatalogState, Grantee};
 use engine::TableDef;
 use engine::security::{PolicyCommand, PolicyDef};
 use proto::{Error, Result, SqlState, TableId};
+use service::Notice;
 use sqlparser::ast::{
     AlterPolicy, AlterPolicyOperation, AlterTableOperation, CreatePolicy, CreatePolicyCommand, CreatePolicyType,
     DropPolicy, Expr, Ident, ObjectName, Owner, SetExpr,

@@ -2,9 +2,9 @@
 
 use super::columns::{checked_name, unserved};
 use super::{domain, enumeration, index, no_relation, skip_or};
-use crate::cluster::catalog::{CatalogChange, Relation};
 use crate::sql::session::Session;
 use crate::sql::session::parse::{RelationChange, RelationKind};
+use catalog::{CatalogChange, Relation};
 use engine::{CheckDef, ForeignKeyDef, IndexDef, KeyDef, TableDef};
 use proto::{Error, Result, SqlState};
 

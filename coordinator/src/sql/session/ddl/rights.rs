@@ -2,16 +2,16 @@
 
 use super::grant::{Privileges, checked_grantee, chosen, chosen_of, warn_not_passed_on, warn_without_effect};
 use super::{drop, sequence};
-use crate::cluster::catalog::{
-    CatalogChange, CatalogState, DefaultGrant, DomainDef, EnumDef, FunctionDef, Grant, Grantee, Privilege, Relation,
-    Right,
-};
-use crate::service::Outcome;
 use crate::sql::session::Session;
 use crate::sql::session::dispatch::done;
 use crate::sql::session::parse::DefaultPrivileges;
+use catalog::{
+    CatalogChange, CatalogState, DefaultGrant, DomainDef, EnumDef, FunctionDef, Grant, Grantee, Privilege, Relation,
+    Right,
+};
 use engine::security::PolicyDef;
 use proto::{Error, Result, SqlState};
+use service::Outcome;
 
 pub(super) async fn on_schema(
     session: &mut Session,

@@ -3,15 +3,15 @@
 use super::columns::{checked_name, unserved};
 use super::grant::check_administers;
 use super::{object_name, skip_or};
-use crate::cluster::catalog::{CatalogChange, Role, RoleAlteration, SettingScope};
-use crate::service::scram::Verifier;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::settings::{check_settable, needs_superuser};
+use catalog::{CatalogChange, Role, RoleAlteration, SettingScope};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::functions::scalar_value::parse_scalar;
 use proto::{Error, Result, SqlState};
+use service::scram::Verifier;
 use sqlparser::ast::{
     AlterRoleOperation, CreateRole, Expr, Ident, ObjectName, Password, ResetConfig, RoleOption, SetConfigValue,
     Value as Literal,

@@ -3,8 +3,6 @@
 use super::columns::{checked_name, column, numbered, unserved};
 use super::table_action::not_partitioned;
 use super::{check_exist, checks, foreign_keys, keys, no_relation, not_changeable, object_name, sequence, skip_or};
-use crate::cluster::catalog::{CatalogChange, CatalogState, Privilege, Relation, SequenceDef};
-use crate::service::{Notice, Outcome};
 use crate::sql::session::Session;
 use crate::sql::session::dispatch::{done, rows_of_any};
 use crate::sql::session::parse::{Copied, LikeTable, TableOption};
@@ -12,9 +10,11 @@ use crate::sql::session::query;
 use crate::sql::session::temporary;
 use crate::sql::session::write::{RowCoercion, parsed_expr};
 use crate::sql::timescale::{Host, NewHypertable, with_host};
+use catalog::{CatalogChange, CatalogState, Privilege, Relation, SequenceDef};
 use engine::{CheckDef, ColumnDef, ColumnSource, PgType, TableDef};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
+use service::{Notice, Outcome};
 use sqlparser::ast::{CascadeOption, CreateTable, OnCommit, Statement, Truncate, TruncateIdentityOption};
 use std::sync::Arc;
 
@@ -57,8 +57,7 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
             } else {
                 query::prepare(session, &query, &[]).await?.columns().into()
             };
-            let plain =
-                |(n, column): (usize, &crate::service::OutputColumn)| new_column(id_at(n), &column.name, &column.ty);
+            let plain = |(n, column): (usize, &service::OutputColumn)| new_column(id_at(n), &column.name, &column.ty);
             output.iter().enumerate().map(plain).collect()
         }
     };
@@ -322,7 +321,7 @@ pub async fn truncate(session: &mut Session, truncate: &Truncate) -> Result<&'st
                 Some(Arc::clone(table))
             }
             Some(Relation::Table(table)) => {
-                return Err(catalog.denied(crate::cluster::catalog::Securable::Relation(table.id)));
+                return Err(catalog.denied(catalog::Securable::Relation(table.id)));
             }
             _ => owned(session, &name, truncate.if_exists).await?,
         };

@@ -3,9 +3,9 @@
 
 use super::table::owned;
 use super::{check_exist, index};
-use crate::cluster::catalog::CatalogChange;
 use crate::sql::session::Session;
 use crate::sql::session::parse::TableAction;
+use catalog::CatalogChange;
 use engine::{ForeignKeyDef, TableDef};
 use proto::{Error, Result, SqlState};
 

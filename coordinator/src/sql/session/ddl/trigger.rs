@@ -4,10 +4,10 @@ use super::columns::checked_name;
 use super::function::{found, missing};
 use super::table::owned;
 use super::{object_name, skip_or};
-use crate::cluster::catalog::CatalogChange;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::{Event, Writing, check_trigger, target_columns};
+use catalog::CatalogChange;
 use engine::TriggerDef;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{

@@ -1,7 +1,7 @@
 //! Transactions in the past, in CockroachDB's words, and what `seriatim backup` and `seriatim restore` say.
 
 use super::words::Words;
-use crate::cluster::catalog::BackupId;
+use catalog::BackupId;
 use proto::{ChunkId, CommitSeq, TableId};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 

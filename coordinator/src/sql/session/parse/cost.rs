@@ -1,6 +1,6 @@
 //! The memory that a text will need as tokens and syntax trees, estimated before either exists.
 
-use crate::service::tokens::token;
+use service::tokens::token;
 
 /// Texts below this size are not counted, so that small statements run even when large ones hold all memory.
 const COUNTED_TEXT_BYTES_MIN: usize = 16 << 10;

@@ -55,7 +55,7 @@ pub use sequence::{SequenceChange, SequenceCommand, SequenceSetting};
 pub use table_action::TableAction;
 
 use super::notifications::ChannelCommand;
-use crate::cluster::ingest::copy::{Clauses, CopySetting};
+use cluster::ingest::copy::{Clauses, CopySetting};
 use engine::plan::{Engine, Memory};
 use engine::resources::interrupt;
 use position::{byte_offset, named_token, near, parser_error, position, quoted_literal, slice, syntax};

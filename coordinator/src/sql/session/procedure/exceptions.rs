@@ -2,12 +2,12 @@
 
 use super::sql::{Scope, Variable, run_sql};
 use super::{Flow, run_steps};
-use crate::service::{Notice, Severity};
 use crate::sql::session::parse::procedure::{Block, Step};
 use crate::sql::session::{Session, savepoint};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use proto::{Error, Result, SqlState};
+use service::{Notice, Severity};
 
 /// What EXCEPTION catches is taken back.
 pub async fn run_guarded(session: &mut Session, scope: &mut Scope, block: &Block) -> Result<Flow> {

@@ -14,13 +14,13 @@ use super::Session;
 use super::dispatch::done;
 use super::parse::procedure::{Block, Query, Step, parse_block};
 use super::write::sql_type;
-use crate::cluster::catalog::FunctionDef;
-use crate::service::Outcome;
+use catalog::FunctionDef;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use exceptions::{diagnostic, raise, run_guarded};
 use futures::future::BoxFuture;
 use proto::{Error, Result, SqlState};
+use service::Outcome;
 use sql::{Returns, Scope, Variable, run_query, run_sql};
 use variables::{assign, declare, place, store};
 

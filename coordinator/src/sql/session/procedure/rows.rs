@@ -2,13 +2,13 @@
 
 use super::sql::{Answer, Returns, Scope, Variable, run_query, run_sql};
 use super::{bind, call, null, run_block, scope};
-use crate::cluster::catalog::FunctionDef;
 use crate::sql::session::Session;
 use crate::sql::session::parse::parse;
 use crate::sql::session::parse::procedure::{Query, parse_block};
 use crate::sql::session::write::sql_type;
 use arrow::array::{ArrayRef, RecordBatch, new_empty_array};
 use arrow::datatypes::Schema;
+use catalog::FunctionDef;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::plan::Memory;

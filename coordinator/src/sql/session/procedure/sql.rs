@@ -2,7 +2,6 @@
 
 use super::records::{Record, spell_out};
 use super::rows::FunctionRows;
-use crate::service::{Outcome, OutputColumn, Prepared, Statement as Text};
 use crate::sql::pgcatalog::call_as_query;
 use crate::sql::session::Session;
 use crate::sql::session::ddl::object_name;
@@ -17,6 +16,7 @@ use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
+use service::{Outcome, OutputColumn, Prepared, Statement as Text};
 use sqlparser::ast::{Expr, Statement, TableFactor, Value, Visitor, VisitorMut};
 use std::collections::BTreeSet;
 use std::ops::{ControlFlow, Range};

@@ -1,7 +1,6 @@
 //! A block's variables: their types, and the values that they are given.
 
 use super::sql::{Answer, Scope, Variable, null, run_sql};
-use crate::service::OutputColumn;
 use crate::sql::session::Session;
 use crate::sql::session::parse::procedure::Declaration;
 use crate::sql::session::parse::qualified_name;
@@ -9,6 +8,7 @@ use crate::sql::session::write::{fitted_value, sql_type};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use proto::{Error, Result, SqlState};
+use service::OutputColumn;
 
 /// # Errors
 /// Of its type and its value.

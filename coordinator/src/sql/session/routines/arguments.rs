@@ -1,10 +1,10 @@
 //! What a function is called with: its arguments in their types, and whether they may be written into its query.
 
-use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::sql::session::Session;
 use crate::sql::session::ddl::object_name;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::parsed_expr;
+use catalog::{CatalogState, FunctionDef};
 use datafusion::logical_expr::Volatility;
 use engine::PgType;
 use engine::functions::planned::ARGUMENT;

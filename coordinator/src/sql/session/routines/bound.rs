@@ -1,11 +1,11 @@
 //! The query of a function that a user has made, as it is put in the place of calls.
 
-use crate::cluster::catalog::{ArgumentDef, FunctionDef};
 use crate::sql::session::Session;
 use crate::sql::session::expression::keep_argument_names;
 use crate::sql::session::parse::{Command, Parsed, fold, parse};
 use crate::sql::session::query;
 use crate::sql::session::write::assigns;
+use catalog::{ArgumentDef, FunctionDef};
 use engine::PgType;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{Expr, Ident, Query, SetExpr, Statement, Value, VisitorMut};

@@ -4,11 +4,11 @@ use super::arguments::{
     Places, Uses, cast, expression, expression_mut, find, is_constant, is_simple, typed_arguments, value_of,
 };
 use super::{hygiene, inlining};
-use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::sql::session::Session;
 use crate::sql::session::ddl::object_name;
 use crate::sql::session::expression::{any_part, calls_over_rows, has_query};
 use crate::sql::session::write::{parsed_expr, parsed_query, quoted};
+use catalog::{CatalogState, FunctionDef};
 use engine::PgType;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{

@@ -4,9 +4,9 @@
 
 use super::arguments::find;
 use super::run::{Call, Parameters, called, innermost};
-use crate::cluster::catalog::CatalogState;
 use crate::sql::session::Session;
 use crate::sql::session::ddl::object_name;
+use catalog::CatalogState;
 use datafusion::logical_expr::Volatility;
 use engine::functions::volatility;
 use sqlparser::ast::{

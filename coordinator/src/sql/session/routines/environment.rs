@@ -3,9 +3,9 @@
 //! All are changes of the session's settings, so that a statement that is cancelled takes them back with its transaction.
 
 use super::RUNNING_MAX;
-use crate::cluster::catalog::FunctionDef;
 use crate::sql::session::Session;
 use crate::sql::session::settings::{Variables, check_settable};
+use catalog::FunctionDef;
 use proto::{Error, Result, SqlState};
 
 /// What the caller had.

@@ -1,9 +1,9 @@
 //! `(f.a).b`, where function `f` in FROM gives rows of a table as its argument `a`: it is there as the column `a.b`.
 
 use super::arguments::find;
-use crate::cluster::catalog::CatalogState;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
+use catalog::CatalogState;
 use sqlparser::ast::{AccessExpr, Expr, Ident, Select, SelectItem, Statement, TableFactor, VisitorMut};
 use std::ops::ControlFlow;
 use syntax::walk::{visit, visit_mut};

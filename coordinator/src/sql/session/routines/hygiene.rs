@@ -1,11 +1,11 @@
 //! A function's query means the same in the place of a call as it does by itself.
 
-use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::sql::session::Session;
 use crate::sql::session::ddl::object_name;
 use crate::sql::session::expression::{any_part, calls_volatile, is_query};
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::parsed_query;
+use catalog::{CatalogState, FunctionDef};
 use proto::{Error, Result};
 use sqlparser::ast::{Expr, Ident, LimitClause, ObjectName, Query, SetExpr, TableFactor, Value, Visitor, VisitorMut};
 use std::collections::BTreeSet;

@@ -4,7 +4,6 @@
 //! A variable is replaced by the expression it was last given, and what follows an `IF` is written into each of its branches.
 
 use super::bound;
-use crate::cluster::catalog::{CatalogState, FunctionDef};
 use crate::sql::session::Session;
 use crate::sql::session::ddl::object_name;
 use crate::sql::session::expression::{any_part, calls_over_rows, calls_volatile, keep_argument_names};
@@ -12,6 +11,7 @@ use crate::sql::session::parse::procedure::{Block, Query as Asked, Step, parse_b
 use crate::sql::session::parse::{Command, fold, parse};
 use crate::sql::session::procedure::code_of;
 use crate::sql::session::write::parsed_expr;
+use catalog::{CatalogState, FunctionDef};
 use engine::PgType;
 use engine::functions::RAISE_ERROR;
 use proto::{Error, Result};

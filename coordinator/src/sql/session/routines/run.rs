@@ -3,18 +3,18 @@
 use super::arguments::{find, given, typed_arguments};
 use super::calls::relation_of;
 use super::constant_calls;
-use crate::cluster::catalog::{CatalogState, FunctionDef};
-use crate::service::Outcome;
 use crate::sql::session::Session;
 use crate::sql::session::ddl::object_name;
 use crate::sql::session::dispatch::done;
 use crate::sql::session::parse::{Command, Parsed, parse};
 use crate::sql::session::procedure;
 use crate::sql::session::write::{parsed_query, quoted};
+use catalog::{CatalogState, FunctionDef};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::resources::roomy_future;
 use proto::{Error, Result, SqlState};
+use service::Outcome;
 use sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArguments, Ident, ObjectName, SelectItem, SetExpr, Statement,
     TableAlias, TableFactor, Value, VisitorMut,

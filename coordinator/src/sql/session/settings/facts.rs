@@ -1,8 +1,8 @@
 //! What follows from the settings and every statement asks for: worked out once for each change of them.
 
 use super::{IDEMPOTENCY_KEY, Variables};
-use crate::service::TcpSettings;
 use proto::Result;
+use service::TcpSettings;
 use std::time::Duration;
 use types::{Styles, TimeContext, TimeZone};
 

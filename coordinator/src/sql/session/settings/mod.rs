@@ -19,11 +19,11 @@ pub use definitions::{
     FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, SERVER_VERSION, SHUFFLE, UNNEST, USE_AGGREGATES, all_definitions,
 };
 
-use crate::service::Severity;
 use check::{checked, fixed, is_custom, of_any_kind, unknown, with_unit};
 use definitions::{Definition, Kind, definition};
 use facts::Facts;
 use proto::{Error, Result, SqlState};
+use service::Severity;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 

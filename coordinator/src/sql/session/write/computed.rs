@@ -5,13 +5,13 @@ use super::assign::{RowCoercion, parsed_expr, parsed_query, quoted, stored_type}
 use super::conflict::{NUMBER, numbered, numbers};
 use super::foreign_keys::PendingKeys;
 use super::triggers::{Event, Fired, Left, Triggers, beside_old};
-use crate::cluster::catalog::FunctionDef;
 use crate::sql::pgcatalog;
 use crate::sql::session::Session;
 use crate::sql::session::query;
 use crate::sql::session::server::Shared;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
+use catalog::FunctionDef;
 use engine::functions::sequences::Sequences;
 use engine::plan::target::INCOMING;
 use engine::plan::{Prepared, QueryContext, Relation, Relations};

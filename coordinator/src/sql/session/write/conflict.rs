@@ -14,7 +14,6 @@ use super::set::{assigned, new_row, sets_key};
 use super::target::{Target, Writing};
 use super::triggers::Event;
 use super::{Done, Kept};
-use crate::cluster::ingest::{self, Addresses};
 use crate::sql::session::Session;
 use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
@@ -23,6 +22,8 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, RecordBat
 use arrow::compute::{filter_record_batch, take_record_batch};
 use arrow::datatypes::{FieldRef, Int64Type, Schema};
 use arrow::row::{OwnedRow, RowConverter, SortField};
+use cluster::ingest;
+use cluster::ingest::Addresses;
 use datafusion::scalar::ScalarValue;
 use engine::plan::target::{INCOMING, Narrowing};
 use engine::plan::{PlanNode, Relation, Value};

@@ -8,8 +8,6 @@
 use super::assign::{parsed_query, quoted};
 use super::referring_rows::change_referring;
 use super::timing::Timing;
-use crate::cluster::catalog::CatalogState;
-use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
 use crate::sql::session::block::Isolation;
 use crate::sql::session::privileges::may_see_values;
@@ -21,6 +19,8 @@ use arrow::compute::{cast, concat_batches, filter, filter_record_batch, or};
 use arrow::datatypes::{Field, Schema};
 use arrow::error::ArrowError;
 use arrow::row::{OwnedRow, RowConverter, SortField};
+use catalog::CatalogState;
+use cluster::txn::locks::Mode;
 use engine::plan::Relation;
 use engine::plan::target::INCOMING;
 use engine::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};

@@ -68,7 +68,6 @@ use super::ddl::object_name;
 use super::dispatch::done;
 use super::query::QueryPlan;
 use super::{Session, query};
-use crate::service::{Outcome, OutputColumn, Tag};
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use arrow::datatypes::SchemaRef;
@@ -82,6 +81,7 @@ use merge::MergePlan;
 use proto::{Error, Result, SqlState};
 use renewal::renew;
 use returning::Returning;
+use service::{Outcome, OutputColumn, Tag};
 use sqlparser::ast::{
     Delete, FromTable, Insert, Merge, Query, SetExpr, Statement, TableFactor, TableObject, TableWithJoins, Update, With,
 };

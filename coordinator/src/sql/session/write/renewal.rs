@@ -1,11 +1,11 @@
 //! Whether a plan to write is still good, and a new one when its table has changed.
 
 use super::{Write, WritePlan, prepare};
-use crate::cluster::catalog::{CatalogState, Relation};
-use crate::cluster::txn::locks::Mode;
 use crate::sql::session::parse::{Command, Parsed};
 use crate::sql::session::relations::find;
 use crate::sql::session::{Session, query};
+use catalog::{CatalogState, Relation};
+use cluster::txn::locks::Mode;
 use engine::TableDef;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::Statement;
@@ -39,7 +39,7 @@ pub(super) async fn renew(
         }
         *renewed = Some(plan);
     }
-    Err(crate::cluster::txn::redefined(&prepared.table().name))
+    Err(cluster::txn::redefined(&prepared.table().name))
 }
 
 /// Whether the statement's names mean to this session what they meant when its plan was made.

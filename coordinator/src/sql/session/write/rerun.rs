@@ -1,9 +1,9 @@
 //! A statement that lost a race runs again. It has told the client nothing yet: what it wrote is taken back, and it sees what
 //! others have committed meanwhile, as each statement does at READ COMMITTED.
 
-use crate::cluster::txn::Savepoint;
-use crate::cluster::txn::locks::Mode;
 use crate::sql::session::Session;
+use cluster::txn::Savepoint;
+use cluster::txn::locks::Mode;
 use engine::TableDef;
 use proto::{Error, Result, SqlState};
 use std::time::Duration;

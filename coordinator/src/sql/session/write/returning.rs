@@ -3,7 +3,6 @@
 
 use super::assign::parsed_query;
 use super::target::{Target, reads};
-use crate::service::{OutputColumn, RowStream};
 use crate::sql::session::Session;
 use crate::sql::session::ddl::object_name;
 use crate::sql::session::expression::calls_volatile;
@@ -18,6 +17,7 @@ use engine::plan::Relation;
 use engine::plan::target::{CHANGED, changed_column};
 use engine::{PgType, TableDef};
 use proto::{Error, Result, SqlState};
+use service::{OutputColumn, RowStream};
 use sqlparser::ast::{Expr, ObjectName, Query, SelectItem, SetExpr, Statement, Visitor, With};
 use std::ops::ControlFlow;
 use std::sync::Arc;

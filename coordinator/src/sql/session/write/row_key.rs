@@ -1,10 +1,10 @@
 //! `WHERE id = $1`: the one row that an UPDATE or DELETE names by a unique key, and the statement's turn in the queue at it.
 
 use super::target::Target;
-use crate::cluster::txn::locks::{RowName, RowTurn};
 use crate::sql::session::Session;
 use crate::sql::session::block::Isolation;
 use crate::sql::session::parse::fold;
+use cluster::txn::locks::{RowName, RowTurn};
 use datafusion::scalar::ScalarValue;
 use proto::{Result, TableId};
 use sqlparser::ast::{BinaryOperator, Expr, Value};

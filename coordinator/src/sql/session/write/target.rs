@@ -1,12 +1,12 @@
 //! The table a statement writes to: whether it may, and how the statement's query names it.
 
 use super::assign::{parsed_query, quoted};
-use crate::cluster::catalog::{CatalogState, Privilege, Relation as Found, Securable};
 use crate::sql::session::ddl::{not_changeable, object_name};
 use crate::sql::session::parse::fold;
 use crate::sql::session::policies::Policies;
 use crate::sql::session::relations::{LocalRelations, bound_relation, find, is_unchecked};
 use crate::sql::session::{Session, System};
+use catalog::{CatalogState, Privilege, Relation as Found, Securable};
 use engine::plan::Relation;
 use engine::plan::target::{ADDRESS, Narrowing, TARGET};
 use engine::security::{PolicyCommand, Restricted};

@@ -3,19 +3,19 @@
 
 use super::insert::{Way, values_both_ways};
 use super::{Write, WritePlan, prepare_by};
-use crate::cluster::txn::tests::World;
-use crate::service::Cancels;
-use crate::service::{SqlSession, Startup};
 use crate::sql::session::parse::{Command, parse};
 use crate::sql::session::{Session, SqlServer, SqlServerOptions};
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::Float64Type;
+use cluster::txn::testing::World;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::exec::EngineOptions;
 use engine::functions::scalar_value::parse_scalar;
 use engine::plan::Engine;
 use proto::{Clock, Error, Result, Rng};
+use service::Cancels;
+use service::{SqlSession, Startup};
 use sqlparser::ast::Statement;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ async fn session() -> (World, Session) {
         connections_max: 100,
         encrypts: false,
         copy_files: None,
-        configuration: Arc::new(crate::service::Configuration::trusting()),
+        configuration: Arc::new(service::Configuration::trusting()),
     };
     let cancels = Cancels::new(Arc::new(NoRng));
     let server = SqlServer::new(cluster, engine, clock, Arc::new(NoRng), cancels, options);

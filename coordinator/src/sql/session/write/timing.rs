@@ -1,11 +1,11 @@
 //! `SET CONSTRAINTS`: whether foreign keys that are `DEFERRABLE` are looked after behind each statement or at the commit.
 
 use super::foreign_keys::check_pending;
-use crate::service::Notice;
 use crate::sql::session::Session;
 use crate::sql::session::block::State;
 use engine::ForeignKeyDef;
 use proto::{Error, Result, SqlState};
+use service::Notice;
 use std::collections::HashMap;
 
 /// What a transaction has said: whether keys are deferred.

@@ -3,12 +3,12 @@
 //! rights of the view's owner, as it is read.
 
 use super::assign::{parsed_expr, parsed_query, quoted};
-use crate::cluster::catalog::{CatalogState, Privilege, Relation, ViewDef};
 use crate::sql::pgcatalog::is_of_single_rows;
 use crate::sql::session::Session;
 use crate::sql::session::ddl::object_name;
 use crate::sql::session::parse::{Command, Parsed, fold};
 use crate::sql::session::relations::{bound_in, bound_relation};
+use catalog::{CatalogState, Privilege, Relation, ViewDef};
 use proto::{Error, Result, SqlState, TableId};
 use sqlparser::ast::{
     Assignment, AssignmentTarget, BinaryOperator, Expr, FromTable, GroupByExpr, Ident, ObjectName, ObjectNamePart,

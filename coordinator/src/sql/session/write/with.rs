@@ -3,8 +3,6 @@
 
 use super::assign::{fitted, parsed_query, quoted};
 use super::{Body, Write};
-use crate::cluster::catalog::Relation as Found;
-use crate::service::{Outcome, OutputColumn};
 use crate::sql::session::ddl::object_name;
 use crate::sql::session::parse::fold;
 use crate::sql::session::query;
@@ -13,11 +11,13 @@ use crate::sql::session::{Session, write};
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use arrow::datatypes::Schema;
+use catalog::Relation as Found;
 use datafusion::scalar::ScalarValue;
 use engine::plan::{Memory, Relation};
 use engine::{ColumnDef, ColumnSource, PgType};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
+use service::{Outcome, OutputColumn};
 use sqlparser::ast::{Cte, Expr, OnConflictAction, OnInsert, Query, SetExpr, Statement, Value, Visitor, With};
 use std::ops::ControlFlow;
 use std::sync::Arc;

@@ -3,7 +3,6 @@
 use super::effects::condition;
 use super::old_row::beside_old;
 use super::{Left, RecordBatch};
-use crate::cluster::catalog::FunctionDef;
 use crate::sql::session::Session;
 use crate::sql::session::parse::procedure::Block;
 use crate::sql::session::procedure::{Firing, fire};
@@ -11,6 +10,7 @@ use crate::sql::session::write::assign::RowCoercion;
 use crate::sql::session::write::computed::RowExpressions;
 use crate::sql::session::write::target::Writing;
 use arrow::array::{Array, ArrayRef, AsArray, UInt32Array};
+use catalog::FunctionDef;
 use datafusion::scalar::ScalarValue;
 use engine::resources::roomy_future;
 use engine::{PgType, TableDef, TriggerDef};

@@ -16,11 +16,11 @@ pub(super) use old_row::beside_old;
 
 use super::assign::RowCoercion;
 use super::target::Writing;
-use crate::cluster::catalog::FunctionDef;
 use crate::sql::session::Session;
 use crate::sql::session::parse::procedure::parse_block;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
+use catalog::FunctionDef;
 use effects::Effect;
 use engine::{TableDef, TriggerDef};
 use function::RowFunction;

@@ -1,0 +1,61 @@
+//! Domains: types with constraints. A column that is declared with one takes its type and constraints as they are then, and does
+//! not know it any more.
+
+use super::errors;
+use super::state::CatalogState;
+use engine::CheckDef;
+use proto::{Result, SqlState};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use types::PgType;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct DomainDef {
+    pub oid: u32,
+    pub database: String,
+    pub schema: String,
+    pub name: String,
+    pub owner: String,
+    pub ty: PgType,
+    pub nullable: bool,
+    pub default: Option<String>,
+    /// Over `value`.
+    pub checks: Vec<CheckDef>,
+}
+
+impl DomainDef {
+    pub fn is_constrained(&self) -> bool {
+        !self.nullable || !self.checks.is_empty()
+    }
+}
+
+impl CatalogState {
+    pub fn domains<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<DomainDef>> {
+        self.domains.values().filter(move |own| own.database == database)
+    }
+
+    pub fn find_domain(&self, database: &str, schema: &str, name: &str) -> Option<&Arc<DomainDef>> {
+        self.domains.values().find(|own| own.database == database && own.schema == schema && own.name == name)
+    }
+
+    /// Makes it, or makes it anew under its oid.
+    pub(super) fn put_domain(&mut self, def: &DomainDef) -> Result<()> {
+        self.role(&def.owner)?;
+        if !self.database(&def.database)?.schemas.contains_key(&def.schema) {
+            return Err(errors::missing(SqlState::INVALID_SCHEMA_NAME, "schema", &def.schema));
+        }
+        let namesake = self.find_domain(&def.database, &def.schema, &def.name);
+        let is_taken = namesake.is_some_and(|other| other.oid != def.oid);
+        if is_taken || self.find_enum(&def.database, &def.schema, &def.name).is_some() {
+            return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.name));
+        }
+        Arc::make_mut(&mut self.domains).insert(def.oid, Arc::new(def.clone()));
+        def.checks.iter().map(|check| check.oid).chain([def.oid]).for_each(|oid| self.oid_taken(oid));
+        Ok(())
+    }
+
+    pub(super) fn drop_domain(&mut self, oid: u32) -> Result<()> {
+        let found = Arc::make_mut(&mut self.domains).remove(&oid);
+        found.map(drop).ok_or_else(|| errors::changed_meanwhile("the domain"))
+    }
+}

@@ -1,0 +1,56 @@
+//! What the cluster knows durably: databases, roles, nodes, tables, views, sequences, chunks.
+//!
+//! `CatalogState` is plain data; `CatalogChange` is the only way it moves, and `CatalogState::apply` is deterministic:
+//! the same changes in the same order give the same state on every coordinator and at every restart. A change therefore
+//! carries all it needs (ids, times, verifiers): no clock, no chance, no look at a node.
+//!
+//! It is not a store: `cluster::txn` makes changes durable and orders them, and the session checks who may make them.
+//!
+//! Invariants
+//! - Oids, hypertable numbers, chunk and replica ids are never given twice.
+//! - Two chunks of a table never overlap in both time and slots; time slices of a table are equal or disjoint.
+//! - A change that is refused leaves the state as it was.
+//! - Every chunk has a replica that is in sync, and no two on one node.
+//! - Dropped replicas stay in `garbage` until their nodes have removed the files.
+
+mod apply;
+mod apply_constraints;
+mod apply_jobs;
+mod apply_tables;
+mod change;
+mod chunks;
+mod continuous;
+mod domains;
+mod enums;
+pub mod errors;
+mod functions;
+mod grants;
+mod jobs;
+mod objects;
+mod policies;
+mod publish;
+mod replicas;
+mod restore;
+mod rights;
+mod sequences;
+mod state;
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+
+pub use change::{CatalogChange, ColumnAlteration, CommentTarget, NodeAlteration, RoleAlteration, SettingScope};
+pub use chunks::{ChunkIndex, ChunkKey, Slice};
+pub use domains::DomainDef;
+pub use enums::EnumDef;
+pub use functions::{ArgumentDef, FunctionDef};
+pub use grants::{Grant, Grants, Securable};
+pub use jobs::{Action, Age, Call, FIRST_USER_JOB, Job, JobRun, JobRuns, Span};
+pub use objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Privilege, Role, Schema, ViewDef};
+pub use publish::Catalog;
+pub use replicas::{Placement, ReplicaChange};
+pub use restore::{BackupId, Restorer};
+pub use rights::{DATABASE_OWNER, DefaultGrant, Right, Rights, everybody, predefined};
+pub use sequences::{SequenceDef, SequencePosition, sequence_of};
+pub use state::{CatalogState, FIRST_USER_OID, Relation};

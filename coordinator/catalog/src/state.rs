@@ -1,0 +1,389 @@
+//! One version of the catalog. Cloning is cheap (shared maps), so that every transaction has its own to change.
+
+use super::chunks::ChunkIndex;
+use super::domains::DomainDef;
+use super::enums::EnumDef;
+use super::errors;
+use super::functions::FunctionDef;
+use super::grants::Grants;
+use super::jobs::{FIRST_USER_JOB, Job, JobRuns};
+use super::objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Role, Settings, ViewDef};
+use super::restore::{BackupId, Restorer};
+use super::rights::predefined_role;
+use super::sequences::SequenceDef;
+use engine::{StoredQuery, TableDef};
+use proto::{ClusterId, CommitSeq, NodeName, ReplicaId, Result, TableId};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
+
+/// Oids below it belong to PostgreSQL's own objects.
+pub const FIRST_USER_OID: u32 = 16384;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct CatalogState {
+    pub(super) cluster: ClusterId,
+    pub(super) seq: CommitSeq,
+    pub(super) next_oid: u32,
+    pub(super) next_hypertable: u32,
+    pub(super) next_chunk: u32,
+    #[serde(default)]
+    pub(super) next_replica: u32,
+    /// Of tables that have none of their own, and of new hypertables; `None`: 1.
+    #[serde(default)]
+    pub(super) replication_factor: Option<u16>,
+    /// It is that of a backup whose rows are not all there yet.
+    #[serde(default)]
+    pub(super) restoring: bool,
+    /// The session that began the last restore.
+    #[serde(default)]
+    pub(super) restorer: Option<Restorer>,
+    /// The latest backups that were made of this cluster, the oldest first.
+    #[serde(default)]
+    pub(super) backups: Arc<Vec<BackupId>>,
+    /// When a chunk last lost commits, by `ReplicaChange::Rewind`.
+    #[serde(default)]
+    pub(super) rewound: CommitSeq,
+    /// `ALTER SYSTEM SET`.
+    pub(super) settings: Arc<Settings>,
+    pub(super) databases: Arc<BTreeMap<String, Arc<Database>>>,
+    pub(super) roles: Arc<BTreeMap<String, Arc<Role>>>,
+    pub(super) nodes: Arc<BTreeMap<NodeName, Arc<NodeDef>>>,
+    pub(super) tables: Arc<BTreeMap<TableId, Arc<TableDef>>>,
+    pub(super) views: Arc<BTreeMap<TableId, Arc<ViewDef>>>,
+    pub(super) grants: Arc<BTreeMap<TableId, Arc<Grants>>>,
+    pub(super) chunks: Arc<BTreeMap<TableId, Arc<ChunkIndex>>>,
+    /// Dropped chunks whose files a node still has, with the commit that dropped them.
+    pub(super) garbage: Arc<BTreeMap<NodeName, BTreeMap<ReplicaId, CommitSeq>>>,
+    #[serde(default)]
+    pub(super) sequences: Arc<BTreeMap<TableId, Arc<SequenceDef>>>,
+    #[serde(default)]
+    pub(super) enums: Arc<BTreeMap<u32, Arc<EnumDef>>>,
+    #[serde(default)]
+    pub(super) domains: Arc<BTreeMap<u32, Arc<DomainDef>>>,
+    /// Of what does not keep its own: class, oid and part, with the text.
+    #[serde(default)]
+    pub(super) comments: Arc<BTreeMap<String, String>>,
+    #[serde(default)]
+    pub(super) functions: Arc<BTreeMap<u32, Arc<FunctionDef>>>,
+    #[serde(default)]
+    pub(super) jobs: Arc<BTreeMap<u32, Arc<Job>>>,
+    #[serde(default)]
+    pub(super) next_job: u32,
+    /// Of the jobs that ran.
+    #[serde(default)]
+    pub(super) job_runs: Arc<BTreeMap<u32, JobRuns>>,
+    /// Their last runs, the oldest first.
+    #[serde(default)]
+    pub(super) job_logs: Arc<BTreeMap<u32, Arc<Vec<super::JobRun>>>>,
+    #[serde(default)]
+    pub(super) aggregates: Arc<BTreeMap<TableId, Arc<engine::continuous::ContinuousDef>>>,
+    #[serde(default)]
+    pub(super) rewritten: CommitSeq,
+}
+
+/// What a relation's name stands for.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Relation<'a> {
+    Table(&'a Arc<TableDef>),
+    View(&'a Arc<ViewDef>),
+    Sequence(&'a Arc<SequenceDef>),
+}
+
+impl<'a> Relation<'a> {
+    pub fn id(&self) -> TableId {
+        match self {
+            Relation::Table(table) => table.id,
+            Relation::View(view) => view.id,
+            Relation::Sequence(sequence) => sequence.id,
+        }
+    }
+
+    /// `table`, `materialized view`, `view` or `sequence`.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Relation::Table(table) if table.query.is_some() => "materialized view",
+            Relation::Table(_) => "table",
+            Relation::View(_) => "view",
+            Relation::Sequence(_) => "sequence",
+        }
+    }
+
+    pub fn name(&self) -> &str {
+        match self {
+            Relation::Table(table) => &table.name,
+            Relation::View(view) => &view.name,
+            Relation::Sequence(sequence) => &sequence.name,
+        }
+    }
+
+    pub fn owner(&self) -> &'a str {
+        match self {
+            Relation::Table(table) => &table.owner,
+            Relation::View(view) => &view.owner,
+            Relation::Sequence(sequence) => &sequence.owner,
+        }
+    }
+
+    /// Database, schema and name.
+    pub fn place(&self) -> (&str, &str, &str) {
+        match self {
+            Relation::Table(table) => (&table.database, &table.schema, &table.name),
+            Relation::View(view) => (&view.database, &view.schema, &view.name),
+            Relation::Sequence(sequence) => (&sequence.database, &sequence.schema, &sequence.name),
+        }
+    }
+
+    pub fn column_names(&self) -> ColumnNames {
+        let columns = match self {
+            Relation::Table(table) => &table.columns,
+            Relation::View(view) => &view.columns,
+            Relation::Sequence(_) => return ColumnNames::new(),
+        };
+        columns.iter().map(|column| (column.id, column.name.clone())).collect()
+    }
+}
+
+impl CatalogState {
+    /// A new cluster: databases `postgres`, `template0`, `template1` and the superuser `postgres`, who has no password.
+    pub fn new(cluster: ClusterId) -> CatalogState {
+        let database = |oid, name: &str, is_template, allow_connections, comment: &str| {
+            let plain = Database::new(oid, name, "postgres");
+            Arc::new(Database { is_template, allow_connections, comment: Some(comment.to_owned()), ..plain })
+        };
+        let databases = [
+            database(1, "template1", true, true, "default template for new databases"),
+            database(4, "template0", true, false, "unmodifiable empty database"),
+            database(5, "postgres", false, true, "default administrative connection database"),
+        ];
+        let superuser =
+            Role { login: true, superuser: true, create_db: true, create_role: true, ..Role::new(10, "postgres") };
+        CatalogState {
+            cluster,
+            seq: CommitSeq::ZERO,
+            next_oid: FIRST_USER_OID,
+            next_hypertable: 1,
+            next_chunk: 1,
+            next_replica: 0,
+            replication_factor: None,
+            restoring: false,
+            restorer: None,
+            backups: Arc::default(),
+            rewound: CommitSeq::ZERO,
+            settings: Arc::default(),
+            databases: Arc::new(databases.into_iter().map(|database| (database.name.clone(), database)).collect()),
+            roles: Arc::new([("postgres".to_owned(), Arc::new(superuser))].into()),
+            nodes: Arc::default(),
+            tables: Arc::default(),
+            views: Arc::default(),
+            grants: Arc::default(),
+            chunks: Arc::default(),
+            garbage: Arc::default(),
+            sequences: Arc::default(),
+            enums: Arc::default(),
+            domains: Arc::default(),
+            comments: Arc::default(),
+            functions: Arc::default(),
+            jobs: Arc::default(),
+            next_job: FIRST_USER_JOB,
+            job_runs: Arc::default(),
+            job_logs: Arc::default(),
+            aggregates: Arc::default(),
+            rewritten: CommitSeq::ZERO,
+        }
+    }
+
+    /// Gives a cluster that has none its identity.
+    pub fn found(&mut self, cluster: ClusterId) {
+        self.cluster = cluster;
+    }
+
+    pub fn cluster(&self) -> ClusterId {
+        self.cluster
+    }
+
+    /// The last commit that changed the catalog: its version.
+    pub fn seq(&self) -> CommitSeq {
+        self.seq
+    }
+
+    /// Lowest oid that was never given; likewise the following three.
+    pub fn next_oid(&self) -> u32 {
+        self.next_oid
+    }
+
+    pub fn next_hypertable(&self) -> u32 {
+        self.next_hypertable
+    }
+
+    pub fn next_chunk(&self) -> u32 {
+        self.next_chunk
+    }
+
+    pub fn next_job(&self) -> u32 {
+        self.next_job.max(FIRST_USER_JOB)
+    }
+
+    pub fn system_settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    pub fn databases(&self) -> impl Iterator<Item = &Arc<Database>> {
+        self.databases.values()
+    }
+
+    /// # Errors
+    /// 3D000, as `schema` 3F000 and so on: PostgreSQL's error for a name that is not there.
+    pub fn database(&self, name: &str) -> Result<&Arc<Database>> {
+        self.databases.get(name).ok_or_else(|| errors::no_database(name))
+    }
+
+    pub fn extensions(&self, database: &str) -> impl Iterator<Item = (&String, &Extension)> {
+        self.databases.get(database).into_iter().flat_map(|database| &database.extensions)
+    }
+
+    pub fn has_extension(&self, database: &str, extension: &str) -> bool {
+        self.databases.get(database).is_some_and(|database| database.extensions.contains_key(extension))
+    }
+
+    pub fn roles(&self) -> impl Iterator<Item = &Arc<Role>> {
+        self.roles.values()
+    }
+
+    pub fn role(&self, name: &str) -> Result<&Arc<Role>> {
+        self.roles.get(name).or_else(|| predefined_role(name)).ok_or_else(|| errors::no_role(name))
+    }
+
+    /// `role` itself, and all roles it is directly or indirectly a member of.
+    pub fn memberships(&self, role: &str) -> Vec<String> {
+        self.roles_above(role, |_| true)
+    }
+
+    /// Those of them whose privileges it has without SET ROLE.
+    pub fn inherited(&self, role: &str) -> Vec<String> {
+        self.roles_above(role, |role| role.inherit)
+    }
+
+    fn roles_above(&self, role: &str, passes: impl Fn(&Role) -> bool) -> Vec<String> {
+        let mut held = vec![role.to_owned()];
+        let mut next = 0;
+        while let Some(name) = held.get(next).cloned() {
+            next += 1;
+            let above = self
+                .role(&name)
+                .ok()
+                .filter(|role| passes(role))
+                .map(|role| role.member_of.clone())
+                .unwrap_or_default();
+            above.into_iter().for_each(|name| {
+                if !held.contains(&name) {
+                    held.push(name);
+                }
+            });
+        }
+        held
+    }
+
+    pub fn nodes(&self) -> impl Iterator<Item = &Arc<NodeDef>> {
+        self.nodes.values()
+    }
+
+    pub fn node(&self, name: &NodeName) -> Result<&Arc<NodeDef>> {
+        self.nodes.get(name).ok_or_else(|| errors::no_node(name))
+    }
+
+    /// Whether `role` may place chunks on the node.
+    pub fn may_use_node(&self, role: &str, node: &NodeDef) -> bool {
+        let held = self.inherited(role);
+        let superuser = self.roles.get(role).is_some_and(|role| role.superuser);
+        superuser
+            || held.contains(&node.owner)
+            || node.usage.iter().any(|grantee| match grantee {
+                Grantee::Public => true,
+                Grantee::Role(name) => held.contains(name),
+            })
+    }
+
+    /// `None` when the name means nothing; so also for an unknown database or schema.
+    pub fn relation(&self, database: &str, schema: &str, name: &str) -> Option<Relation<'_>> {
+        let id = self.databases.get(database)?.schemas.get(schema)?.relations.get(name)?;
+        self.relation_by_id(*id)
+    }
+
+    pub fn relation_by_id(&self, id: TableId) -> Option<Relation<'_>> {
+        let table = self.tables.get(&id).map(Relation::Table);
+        let view = || self.views.get(&id).map(Relation::View);
+        table.or_else(view).or_else(|| self.sequences.get(&id).map(Relation::Sequence))
+    }
+
+    pub fn table(&self, database: &str, schema: &str, name: &str) -> Option<&Arc<TableDef>> {
+        match self.relation(database, schema, name)? {
+            Relation::Table(table) => Some(table),
+            Relation::View(_) | Relation::Sequence(_) => None,
+        }
+    }
+
+    pub fn table_by_id(&self, id: TableId) -> Option<&Arc<TableDef>> {
+        self.tables.get(&id)
+    }
+
+    /// Of all databases, by oid; as `views`.
+    pub fn tables(&self) -> impl Iterator<Item = &Arc<TableDef>> {
+        self.tables.values()
+    }
+
+    pub fn views(&self) -> impl Iterator<Item = &Arc<ViewDef>> {
+        self.views.values()
+    }
+
+    /// The materialized views that read a relation, with their queries.
+    pub fn stored_readers(&self, relation: TableId) -> impl Iterator<Item = (&Arc<TableDef>, &StoredQuery)> {
+        let queries = self.tables.values().filter_map(|table| Some((table, table.query.as_ref()?)));
+        queries.filter(move |(_, query)| query.reads.contains_key(&relation))
+    }
+
+    /// Empty for a table without chunks, and for a table that is not there.
+    pub fn chunks(&self, table: TableId) -> &Arc<ChunkIndex> {
+        static NONE: LazyLock<Arc<ChunkIndex>> = LazyLock::new(Arc::default);
+        self.chunks.get(&table).unwrap_or(&NONE)
+    }
+
+    /// Class, oid and part of what has a comment, and the comment; also of what is gone.
+    pub fn comments(&self) -> impl Iterator<Item = (&str, u32, u32, &str)> {
+        self.comments.iter().filter_map(|(key, text)| {
+            let mut parts = key.split(' ');
+            Some((parts.next()?, parts.next()?.parse().ok()?, parts.next()?.parse().ok()?, text.as_str()))
+        })
+    }
+
+    /// Of all databases, by number.
+    pub fn jobs(&self) -> impl Iterator<Item = &Arc<Job>> {
+        self.jobs.values()
+    }
+
+    pub fn job(&self, id: u32) -> Option<&Arc<Job>> {
+        self.jobs.get(&id)
+    }
+
+    /// In which database it runs, and as whom.
+    pub fn job_owner<'a>(&'a self, job: &'a Job) -> Option<(&'a String, &'a String)> {
+        match &job.action {
+            super::Action::Call(call) => Some((&call.database, &call.owner)),
+            _ => self.table_by_id(job.table?).map(|table| (&table.database, &table.owner)),
+        }
+    }
+
+    /// By the job's number.
+    pub fn job_runs(&self) -> &BTreeMap<u32, JobRuns> {
+        &self.job_runs
+    }
+
+    pub fn job_log(&self, job: u32) -> Arc<Vec<super::JobRun>> {
+        self.job_logs.get(&job).cloned().unwrap_or_default()
+    }
+
+    /// Per node: chunks to remove, each with the commit that dropped it.
+    pub fn garbage(&self) -> &BTreeMap<NodeName, BTreeMap<ReplicaId, CommitSeq>> {
+        &self.garbage
+    }
+}

@@ -1,0 +1,85 @@
+//! The cluster's side of a backup: the catalog and the chunks of one snapshot, each chunk as a catch-up would get it. And of a
+//! restore: another cluster's catalog, whose rows then come as any others do. Where it all is kept, the client knows.
+
+use super::{Cluster, Transaction};
+use catalog::{BackupId, CatalogChange, CatalogState, Restorer, errors};
+use consensus::FORMAT;
+use proto::{ChunkId, CommitSeq, DataNode, Error, FrameStream, Result, SqlState, TableId};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+#[derive(Serialize, Deserialize)]
+pub struct CatalogBackup {
+    /// That of a coordinator's directory.
+    format: u32,
+    pub time_us: i64,
+    pub snapshot: CommitSeq,
+    pub catalog: Arc<CatalogState>,
+    /// The backups that the cluster knew when this one was made. With `AS OF`, some may be younger than `snapshot`.
+    #[serde(default)]
+    pub known: Vec<BackupId>,
+}
+
+impl CatalogBackup {
+    pub fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("the log keeps a catalog in the same way")
+    }
+
+    /// # Errors
+    /// 22023 for other bytes, and for those of a later version, of which something would be lost.
+    pub fn decode(bytes: &[u8]) -> Result<CatalogBackup> {
+        let refused = |why: String| {
+            Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("cannot read the backup's catalog: {why}"))
+        };
+        let backup = serde_json::from_slice::<CatalogBackup>(bytes).map_err(|error| refused(error.to_string()))?;
+        match backup.format > FORMAT {
+            true => Err(refused(format!("it has format version {}, this build reads version {FORMAT}", backup.format))),
+            false => Ok(backup),
+        }
+    }
+}
+
+impl Transaction {
+    /// # Errors
+    /// 55000 unless it has gone back to a moment, which may be now: only then are its catalog and its snapshot of one.
+    pub fn catalog_backup(&self) -> Result<CatalogBackup> {
+        let text = "a backup needs a transaction AS OF SYSTEM TIME, of a cluster that is not being restored";
+        let time_us = self.as_of_us.filter(|_| !self.base.is_restoring());
+        let time_us = time_us.ok_or_else(|| Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text))?;
+        let (catalog, known) = (Arc::clone(&self.base), self.cluster.catalog().backups().to_vec());
+        Ok(CatalogBackup { format: FORMAT, time_us, snapshot: self.snapshot().seq(), catalog, known })
+    }
+
+    /// The chunk's commits from an earlier backup's snapshot to this one's, or all of them: see `DataNode::export`.
+    ///
+    /// # Errors
+    /// As a query of the chunk.
+    pub async fn chunk_backup(&mut self, table: TableId, chunk: ChunkId, after: CommitSeq) -> Result<FrameStream> {
+        let CatalogBackup { snapshot, catalog, .. } = self.catalog_backup()?;
+        let chunk = catalog.chunks(table).get(chunk).ok_or_else(|| errors::changed_meanwhile("the chunk"))?;
+        let mut chosen = Arc::new(vec![Arc::clone(chunk)]);
+        self.replica_choice().await?.apply(None, &mut chosen);
+        let after = if (self.followed.rewound()..=snapshot).contains(&after) { after } else { CommitSeq::ZERO };
+        let replica = chosen[0].preferred();
+        self.cluster.nodes.link(&replica.node)?.export(replica.id, after, snapshot).await
+    }
+}
+
+impl Cluster {
+    /// The session with this process number, as the catalog names it.
+    pub fn restorer(&self, pid: i32) -> Restorer {
+        Restorer { epoch: self.epoch, pid }
+    }
+
+    /// # Errors
+    /// 55000 unless this cluster is new, or was left in the middle of a restore.
+    pub async fn begin_restore(self: &Arc<Self>, backup: CatalogBackup, restorer: Restorer) -> Result<()> {
+        let fitted = self.catalog().fitted(Arc::unwrap_or_clone(backup.catalog), restorer, || self.new_replica_id())?;
+        let mut transaction = self.begin();
+        transaction.change(CatalogChange::BeginRestore(Box::new(fitted)))?;
+        self.skip_ids_of(transaction.catalog());
+        transaction.commit().await?;
+        self.sequence_cache.reset();
+        Ok(())
+    }
+}

@@ -1,0 +1,335 @@
+//! Locks between the sessions of a leadership: on tables, advisory ones, and the end of a transaction that holds rows somebody
+//! else wants to change. Nodes find out who holds a row, and say so at once; the waiting is done here, where all who wait
+//! are known, and a deadlock is found as it comes about.
+//!
+//! `core` decides who may go on, `waiter` repeats the calls that were refused, `row_queues` saves most of these at hot rows. Nothing of it is on disk: transactions and
+//! sessions end with their coordinator.
+
+pub(super) mod core;
+mod row_queues;
+mod waiter;
+
+pub use self::core::{AdvisoryKey, Mode, Object, Owner, Term, Wanted};
+pub use row_queues::{RowName, RowTurn};
+pub(crate) use waiter::Waiter;
+
+use self::core::{Core, Ticket};
+use parking_lot::Mutex;
+use proto::{Error, Result, SqlState};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// Locks that may be held at a time.
+const LOCKS_MAX: usize = 1_000_000;
+/// Owners that are no session.
+const NAMELESS: u64 = 1 << 32;
+
+#[derive(Default)]
+pub struct Locks {
+    state: Mutex<State>,
+    nameless: AtomicU64,
+    pub row_queues: Arc<row_queues::RowQueues>,
+}
+
+#[derive(Default)]
+struct State {
+    core: Core,
+    asleep: HashMap<Ticket, Arc<Notify>>,
+    /// The transaction that each owner is committing.
+    committing: HashMap<Owner, u64>,
+}
+
+impl State {
+    fn wake(&mut self, tickets: Vec<Ticket>) {
+        for ticket in tickets {
+            if let Some(asleep) = self.asleep.get(&ticket) {
+                asleep.notify_one();
+            }
+        }
+    }
+}
+
+/// A place in the queue, given up when it is dropped.
+struct Place<'a> {
+    locks: &'a Locks,
+    ticket: Ticket,
+    /// The lock, which goes back when it was given to somebody who no longer waits.
+    unclaimed: Option<Wanted>,
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        let mut state = self.locks.state.lock();
+        state.asleep.remove(&self.ticket);
+        let was_given = !state.core.is_waiting(self.ticket);
+        let admitted = match self.unclaimed.take().filter(|_| was_given) {
+            Some(Wanted { owner, object, mode, term }) => state.core.release(owner, &object, mode, term),
+            None => Some(state.core.leave(self.ticket)),
+        };
+        state.wake(admitted.unwrap_or_default());
+    }
+}
+
+impl Owner {
+    pub fn session(pid: i32) -> Owner {
+        Owner(pid.unsigned_abs().into())
+    }
+
+    /// The session's process number.
+    pub fn pid(self) -> Option<i32> {
+        i32::try_from(self.0).ok()
+    }
+}
+
+impl Locks {
+    /// An owner for a transaction without a session.
+    pub fn nameless(&self) -> Owner {
+        Owner(NAMELESS + self.nameless.fetch_add(1, Ordering::Relaxed))
+    }
+
+    pub(super) fn begin(&self, txn: u64, owner: Owner) {
+        self.state.lock().core.begin(txn, owner);
+    }
+
+    pub(super) fn begin_commit(&self, txn: u64, owner: Owner) {
+        self.state.lock().committing.insert(owner, txn);
+    }
+
+    /// The transaction has ended, and with it the locks taken for it.
+    pub(super) fn end(&self, txn: u64, owner: Owner) {
+        let mut state = self.state.lock();
+        if state.committing.get(&owner) == Some(&txn) {
+            state.committing.remove(&owner);
+        }
+        let mut awake = state.core.end(txn);
+        awake.extend(state.core.release_all(owner, Term::Transaction(txn)));
+        state.wake(awake);
+    }
+
+    /// The transaction went back to a savepoint: who waits for its rows looks again.
+    pub(super) fn give_up_rows(&self, txn: u64) {
+        let mut state = self.state.lock();
+        let awake = state.core.give_up_rows(txn);
+        state.wake(awake);
+    }
+
+    fn is_open(&self, txn: u64) -> bool {
+        self.state.lock().core.is_open(txn)
+    }
+
+    fn now(&self) -> u64 {
+        self.state.lock().core.now()
+    }
+
+    /// Waits until the transaction has ended, or given up rows since the given time; at most for so long.
+    ///
+    /// # Errors
+    /// 40P01 when it waits for the owner, 55P03 when the time is over.
+    async fn wait_for_end(&self, owner: Owner, txn: u64, since: u64, limit: Option<Duration>) -> Result<()> {
+        let wanted =
+            Wanted { owner, object: Object::Transaction(txn), mode: Mode::Share, term: Term::Transaction(txn) };
+        let (place, woken) = {
+            let mut state = self.state.lock();
+            if !state.core.blocks(txn, since) {
+                return Ok(());
+            }
+            if limit == Some(Duration::ZERO) {
+                return Err(timed_out());
+            }
+            self.queue(&mut state, wanted)?
+        };
+        let ended = in_time(limit, woken.notified()).await;
+        drop(place);
+        ended
+    }
+
+    /// Takes the lock, waiting for it if it must.
+    ///
+    /// # Errors
+    /// 40P01 when its holder waits for the owner, 55P03 when the time is over, 53200 when there are too many.
+    pub async fn acquire(&self, wanted: Wanted, limit: Option<Duration>) -> Result<()> {
+        let (mut place, woken) = {
+            let mut state = self.state.lock();
+            check_room(&state.core)?;
+            if state.core.take(&wanted) {
+                return Ok(());
+            }
+            let (mut place, woken) = self.queue(&mut state, wanted.clone())?;
+            place.unclaimed = Some(wanted);
+            (place, woken)
+        };
+        in_time(limit, woken.notified()).await?;
+        place.unclaimed = None;
+        Ok(())
+    }
+
+    /// Whether the lock was free, and is now taken.
+    ///
+    /// # Errors
+    /// 53200 when there are too many.
+    pub fn try_acquire(&self, wanted: &Wanted) -> Result<bool> {
+        let mut state = self.state.lock();
+        check_room(&state.core)?;
+        Ok(state.core.take(wanted))
+    }
+
+    /// Gives back one that was taken; `false`: there was none.
+    pub fn release(&self, owner: Owner, object: &Object, mode: Mode, term: Term) -> bool {
+        let mut state = self.state.lock();
+        let admitted = state.core.release(owner, object, mode, term);
+        let held = admitted.is_some();
+        state.wake(admitted.unwrap_or_default());
+        held
+    }
+
+    /// Gives back what a session has taken for itself. If the session has left a commit running, that transaction keeps
+    /// the locks until it is visible.
+    pub fn release_session(&self, owner: Owner) {
+        let mut state = self.state.lock();
+        if let Some(txn) = state.committing.get(&owner).copied() {
+            return state.core.change_term(owner, Term::Session, Term::Transaction(txn));
+        }
+        let admitted = state.core.release_all(owner, Term::Session);
+        state.wake(admitted);
+    }
+
+    /// For `pg_locks`: what is held (`true`), and what is waited for.
+    pub fn everything(&self) -> Vec<(Wanted, bool)> {
+        self.state.lock().core.everything()
+    }
+
+    fn queue<'a>(&'a self, state: &mut State, wanted: Wanted) -> Result<(Place<'a>, Arc<Notify>)> {
+        let ticket = state.core.wait(&wanted).map_err(|cycle| deadlock(&wanted, &cycle))?;
+        let woken = Arc::new(Notify::new());
+        state.asleep.insert(ticket, Arc::clone(&woken));
+        Ok((Place { locks: self, ticket, unclaimed: None }, woken))
+    }
+}
+
+fn check_room(core: &Core) -> Result<()> {
+    match core.held_count() < LOCKS_MAX {
+        true => Ok(()),
+        false => {
+            let hint = format!("There are {LOCKS_MAX} locks already.");
+            Err(Error::new(SqlState::OUT_OF_MEMORY, "out of shared memory").hint(hint))
+        }
+    }
+}
+
+async fn in_time(limit: Option<Duration>, woken: impl Future<Output = ()>) -> Result<()> {
+    let Some(limit) = limit else {
+        woken.await;
+        return Ok(());
+    };
+    tokio::time::timeout(limit, woken).await.map_err(|_| timed_out())
+}
+
+fn timed_out() -> Error {
+    Error::new(SqlState::LOCK_NOT_AVAILABLE, "canceling statement due to lock timeout")
+}
+
+fn deadlock(wanted: &Wanted, cycle: &[Owner]) -> Error {
+    let process =
+        |owner: &Owner| owner.pid().map_or_else(|| "a background process".to_owned(), |pid| format!("process {pid}"));
+    let others = cycle.iter().skip(1).chain(cycle.first());
+    let lines =
+        cycle.iter().zip(others).map(|(owner, other)| format!("{} waits for {}.", process(owner), process(other)));
+    let detail = lines.collect::<Vec<_>>().join("\n");
+    let what = format!("{} on {}", wanted.mode.name(), wanted.object);
+    Error::new(SqlState::DEADLOCK_DETECTED, "deadlock detected")
+        .detail(detail)
+        .context(format!("while waiting for {what}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn advisory(owner: u64, key: i64) -> Wanted {
+        let object = Object::Advisory { database: "d".to_owned(), key: AdvisoryKey::Whole(key) };
+        Wanted { owner: Owner(owner), object, mode: Mode::Exclusive, term: Term::Session }
+    }
+
+    #[tokio::test]
+    async fn a_lock_goes_from_one_to_the_next_and_a_place_given_up_is_nobodys() {
+        let locks = Arc::new(Locks::default());
+        locks.acquire(advisory(1, 7), None).await.unwrap();
+        let limit = Some(Duration::from_millis(50));
+        let error = locks.acquire(advisory(2, 7), limit).await.unwrap_err();
+        assert_eq!(error.code, SqlState::LOCK_NOT_AVAILABLE);
+        let next = tokio::spawn({
+            let locks = Arc::clone(&locks);
+            async move { locks.acquire(advisory(3, 7), None).await }
+        });
+        tokio::task::yield_now().await;
+        assert!(!next.is_finished());
+        locks.release_session(Owner(1));
+        next.await.unwrap().unwrap();
+        assert!(!locks.try_acquire(&advisory(2, 7)).unwrap() && locks.try_acquire(&advisory(3, 7)).unwrap());
+    }
+
+    #[tokio::test]
+    async fn a_lock_that_came_when_nobody_waited_any_more_is_free() {
+        let locks = Locks::default();
+        locks.acquire(advisory(1, 7), None).await.unwrap();
+        let mut waiting = Box::pin(locks.acquire(advisory(2, 7), None));
+        assert!(futures::poll!(&mut waiting).is_pending());
+        locks.release_session(Owner(1));
+        assert!(!locks.try_acquire(&advisory(3, 7)).unwrap());
+        drop(waiting);
+        assert!(locks.try_acquire(&advisory(3, 7)).unwrap());
+    }
+
+    #[tokio::test]
+    async fn locks_outlive_the_end_of_an_earlier_transaction_of_the_session() {
+        let locks = Locks::default();
+        let of = |owner, txn| Wanted { term: Term::Transaction(txn), ..advisory(owner, 7) };
+        locks.begin(10, Owner(1));
+        locks.begin(11, Owner(1));
+        assert!(locks.try_acquire(&of(1, 11)).unwrap());
+        locks.end(10, Owner(1));
+        assert!(!locks.try_acquire(&of(2, 12)).unwrap());
+        locks.end(11, Owner(1));
+        assert!(locks.try_acquire(&of(2, 12)).unwrap());
+    }
+
+    #[test]
+    fn a_session_that_ends_during_its_commit_keeps_its_locks_until_the_commit_has_ended() {
+        let locks = Locks::default();
+        assert!(locks.try_acquire(&advisory(1, 7)).unwrap());
+        locks.begin(10, Owner(1));
+        locks.begin_commit(10, Owner(1));
+        locks.release_session(Owner(1));
+        assert!(!locks.try_acquire(&advisory(2, 7)).unwrap());
+        locks.end(10, Owner(1));
+        assert!(locks.try_acquire(&advisory(2, 7)).unwrap());
+    }
+
+    #[tokio::test]
+    async fn who_waits_for_a_transaction_goes_on_when_it_ends_or_gives_up_rows() {
+        let locks = Arc::new(Locks::default());
+        locks.begin(10, Owner(1));
+        locks.begin(20, Owner(2));
+        for ends in [false, true] {
+            let since = locks.now();
+            let waiting = tokio::spawn({
+                let locks = Arc::clone(&locks);
+                async move { locks.wait_for_end(Owner(2), 10, since, None).await }
+            });
+            tokio::task::yield_now().await;
+            assert!(!waiting.is_finished());
+            let error = locks.wait_for_end(Owner(1), 20, since, None).await.unwrap_err();
+            assert_eq!(error.code, SqlState::DEADLOCK_DETECTED);
+            assert_eq!(error.detail.unwrap(), "process 1 waits for process 2.\nprocess 2 waits for process 1.");
+            if ends {
+                locks.end(10, Owner(1))
+            } else {
+                locks.give_up_rows(10)
+            }
+            waiting.await.unwrap().unwrap();
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! Transactions over nodes: the two-phase log, commit sequences, recovery.
+//!
+//! It is the only writer of the catalog and the only one who tells nodes how a transaction ended; it knows no SQL.
+//!
+//! A commit, file by file: `transaction` collects changes, `writes` stages its rows (`savepoint` takes some back) → `commit` votes, decides and tells →
+//! `record` and `log` hold the decision, in the log `consensus` keeps → `sequence` lets readers see it. What could not
+//! be told is `owed`, and is told by `handshake`, the one way by which a node becomes available (`link`, `nodes`), on a
+//! watch that `cluster` owns. `acknowledged` remembers what each node must still have when it returns.
+//!
+//! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them. `history` keeps the recent past readable;
+//! `backup` gives one snapshot away, and takes the catalog of another cluster.
+//!
+//! `clocks` compares the wall clocks of the group's members.
+//!
+//! `sequence_cache` holds the numbers that sequences give, which no transaction takes back. `change_map` notes which times each commit has changed.
+//!
+//! Whoever meets rows that another transaction changes waits for its end in `locks`, where table and advisory locks are,
+//! too.
+//!
+//! What comes next is decided without I/O, in `commit::core` and `handshake::core`: inputs in, what is to be done out
+//! (`golden/` has scripts of both). The files beside them carry it out. `simulation/` (tests only) runs the same cores with
+//! three coordinators and three stores in one thread, on a disk, a network and a clock that fail; `injected` are bugs that
+//! it must find.
+//!
+//! Invariants
+//! - A transaction has happened if and only if its `Commit` record is durable or, when it has one participant and
+//!   changes no catalog, that participant committed it. No record: it did not happen (presumed abort).
+//! - A record is logged only after its changes passed `CatalogState::apply` on the newest state, so that replay never
+//!   fails.
+//! - Snapshots lie below every commit that a node which is up does not know yet.
+//! - Lock order: `tip`, `new_chunks`, `newest`; `owed`, a link. Never across an await.
+
+mod acknowledged;
+mod backup;
+mod change_map;
+mod clocks;
+mod cluster;
+mod commit;
+mod coordinator;
+#[cfg(test)]
+mod golden;
+mod handshake;
+mod history;
+mod injected;
+mod link;
+mod listing;
+pub mod locks;
+mod log;
+mod membership;
+mod nodes;
+mod options;
+mod owed;
+mod peers;
+mod record;
+mod repeats;
+mod replicas;
+mod savepoint;
+mod sequence;
+mod sequence_cache;
+mod serializable;
+#[cfg(test)]
+mod simulation;
+#[cfg(any(test, feature = "testing"))]
+#[doc(hidden)]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+mod transaction;
+mod writes;
+
+pub use backup::CatalogBackup;
+pub use change_map::ChangeView;
+pub use cluster::Cluster;
+pub use coordinator::{Coordinator, Group, Seat};
+pub use link::{Link, Timeouts};
+pub use listing::{ListedTransaction, Phase};
+pub(crate) use locks::Waiter;
+pub use log::{CATALOG, DecisionLog, Position, RaftLog, verify};
+pub use membership::{DEFAULT_NODE_PORT, NewNode};
+pub use nodes::{NodeConnector, Nodes};
+pub use options::ClusterOptions;
+pub use peers::Peers;
+pub use record::{Decision, Machine, Record};
+pub use repeats::{KEY_BYTES_MAX, KEYS_MAX};
+pub use replicas::{ListedReplica, ReplicaChoice, ReplicaGoal, ReplicaOptions, Verified};
+pub use savepoint::Savepoint;
+pub use sequence::{Sequence, Snapshot};
+pub use serializable::Reads;
+pub use transaction::Transaction;
+pub use writes::redefined;

@@ -1,0 +1,108 @@
+//! How replicas are, for people: in a view, and for a statement that waits for a copy, a move or a drain.
+
+use crate::txn::Cluster;
+use catalog::{ChunkKey, errors};
+use engine::{ChunkDef, Replica, ReplicaState};
+use proto::{Error, NodeName, ReplicaId, Result, SqlState};
+
+/// A statement stops waiting for a copy that has failed so often.
+const FAILURES_MAX: u32 = 5;
+
+#[derive(Debug, Clone, Default)]
+pub struct ListedReplica {
+    pub state: &'static str,
+    pub node_up: bool,
+    /// In this try; `None` unless it is behind.
+    pub copied_bytes: Option<u64>,
+    /// Why its last try failed.
+    pub error: Option<String>,
+}
+
+/// What a statement waits for. The work goes on without the statement.
+#[derive(Debug, Clone)]
+pub enum ReplicaGoal {
+    /// It is in sync, and what it replaces has left.
+    Arrived(ChunkKey, ReplicaId),
+    /// It has no replicas.
+    Drained(NodeName),
+}
+
+impl Cluster {
+    pub fn replica_status(&self, chunk: &ChunkDef, replica: &Replica) -> ListedReplica {
+        let progress = self.replication.progress.lock().get(&replica.id).cloned();
+        let progress = (!replica.is_in_sync()).then(|| progress.unwrap_or_default());
+        let is_running = progress.as_ref().is_some_and(|progress| progress.is_running);
+        let state = match replica.state {
+            ReplicaState::EMPTY if is_running => "copying",
+            _ if self.nodes.link(&replica.node).is_ok_and(|link| link.is_damaged(replica.id)) => "damaged",
+            ReplicaState::EMPTY => "empty",
+            ReplicaState::Behind { .. } if is_running => "catching up",
+            ReplicaState::Behind { .. } => "behind",
+            _ if self.replication.diverged.lock().contains(&chunk.id) => "diverged",
+            _ if chunk.is_leaving(replica) => "leaving",
+            _ => "in sync",
+        };
+        let copied_bytes = progress.as_ref().map(|progress| progress.copied_bytes);
+        let error = progress.and_then(|progress| Some(progress.error?.message));
+        ListedReplica { state, node_up: self.node_up(&replica.node), copied_bytes, error }
+    }
+
+    /// Chunks with fewer sound replicas in sync than their table wants.
+    pub fn under_replicated(&self) -> usize {
+        let catalog = self.catalog();
+        let of_table = catalog.tables().map(|table| {
+            let factor = catalog.placement(table).factor;
+            let sound = |chunk: &ChunkDef| chunk.in_sync().filter(|replica| self.nodes.is_sound(replica)).count();
+            catalog.chunks(table.id).iter().filter(|chunk| sound(chunk) < factor).count()
+        });
+        of_table.sum()
+    }
+
+    /// # Errors
+    /// Why it will not be reached for the time being.
+    pub fn has_reached(&self, goal: &ReplicaGoal) -> Result<bool> {
+        self.check()?;
+        let catalog = self.catalog();
+        match goal {
+            ReplicaGoal::Arrived(chunk, id) => {
+                let found = catalog.chunk(*chunk).and_then(|chunk| Some((chunk, chunk.replica(*id)?)));
+                let (chunk, replica) = found.ok_or_else(|| errors::changed_meanwhile("the chunk"))?;
+                if replica.is_in_sync() && replica.instead_of.is_none() {
+                    return Ok(true);
+                }
+                self.check_progress(chunk, std::slice::from_ref(&replica.node)).map(|()| false)
+            }
+            ReplicaGoal::Drained(node) if !catalog.node(node)?.draining => {
+                Err(errors::changed_meanwhile("the data node"))
+            }
+            ReplicaGoal::Drained(node) => {
+                let Some(chunk) = catalog.all_chunks().find(|chunk| chunk.replica_on(node).is_some()) else {
+                    return Ok(true);
+                };
+                let placement = catalog.placement(catalog.table_by_id(chunk.table).expect("a chunk has a table"));
+                if placement.nodes.iter().filter(|node| self.node_up(node)).count() < placement.factor {
+                    return Err(stalled("too few of the other data nodes are available"));
+                }
+                self.check_progress(chunk, &[]).map(|()| false)
+            }
+        }
+    }
+
+    fn check_progress(&self, chunk: &ChunkDef, needed: &[NodeName]) -> Result<()> {
+        if let Some(node) = needed.iter().find(|node| !self.node_up(node)) {
+            return Err(stalled(&format!("data node \"{node}\" is not available")));
+        }
+        if !chunk.in_sync().any(|replica| self.nodes.is_sound(replica)) {
+            return Err(stalled(&format!("no replica of chunk {} can be read", chunk.id)));
+        }
+        let progress = self.replication.progress.lock();
+        let mut tries = chunk.replicas.iter().filter_map(|replica| progress.get(&replica.id));
+        let failed = tries.find_map(|progress| progress.error.as_ref().filter(|_| progress.failures >= FAILURES_MAX));
+        failed.map_or(Ok(()), |error| Err(stalled(&error.message)))
+    }
+}
+
+fn stalled(reason: &str) -> Error {
+    Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, format!("the copy cannot go on now: {reason}"))
+        .hint("It goes on by itself when it can. See seriatim_information.replicas.")
+}

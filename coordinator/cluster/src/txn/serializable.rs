@@ -1,0 +1,115 @@
+//! SERIALIZABLE: a transaction may commit when nobody has changed what it read since its snapshot. It is then as if it had run
+//! alone at that moment, for commits have one order, that of the commit lock.
+//!
+//! What was read and what was changed is known by chunks. Another row of the same chunk is therefore enough to refuse a
+//! transaction, which may be tried again; a change that matters is never missed.
+
+use catalog::CatalogState;
+use engine::ChunkDef;
+use parking_lot::Mutex;
+use proto::{ChunkId, CommitSeq, Error, ReplicaId, Result, SqlState, TableId};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+/// More notes are looked through for those that nobody needs any more.
+const NOTES_MAX: usize = 4096;
+
+/// What a transaction has read, on whatever thread.
+#[derive(Default)]
+pub struct Reads(Mutex<Read>);
+
+#[derive(Default)]
+struct Read {
+    chunks: BTreeSet<ChunkId>,
+    /// Of the replicas that it may read.
+    chunk_of: HashMap<ReplicaId, ChunkId>,
+    /// For chunks that were not there.
+    tables: BTreeSet<TableId>,
+}
+
+impl Reads {
+    /// A statement may read these, each from the replica that it prefers.
+    pub fn note_choice(&self, chunks: &[Arc<ChunkDef>]) {
+        self.0.lock().chunk_of.extend(chunks.iter().map(|chunk| (chunk.preferred().id, chunk.id)));
+    }
+
+    /// A node reads these.
+    pub fn note_replicas(&self, replicas: impl IntoIterator<Item = ReplicaId>) {
+        let Read { chunks, chunk_of, .. } = &mut *self.0.lock();
+        chunks.extend(replicas.into_iter().map(|replica| chunk_of[&replica]));
+    }
+
+    /// What was made of their rows is read.
+    pub fn note_chunks(&self, chunks: impl Iterator<Item = ChunkId>) {
+        self.0.lock().chunks.extend(chunks);
+    }
+
+    pub fn note_table(&self, table: TableId) {
+        self.0.lock().tables.insert(table);
+    }
+}
+
+/// The youngest commit that changed each chunk, of those that a transaction may not have seen.
+#[derive(Default)]
+pub(super) struct Changes {
+    youngest: HashMap<ChunkId, CommitSeq>,
+    /// How many notes there may be before the old ones go.
+    room: usize,
+}
+
+impl Changes {
+    /// Under the commit lock, as the commit takes its place. No snapshot that is read is older than `oldest`.
+    pub(super) fn note(&mut self, chunks: impl Iterator<Item = ChunkId>, seq: CommitSeq, oldest: CommitSeq) {
+        self.youngest.extend(chunks.map(|chunk| (chunk, seq)));
+        if self.youngest.len() > self.room.max(NOTES_MAX) {
+            self.youngest.retain(|_, seq| *seq > oldest);
+            self.room = 2 * self.youngest.len();
+        }
+    }
+
+    /// Under the commit lock, before the commit takes its place. `base` is the catalog of the transaction's snapshot.
+    ///
+    /// # Errors
+    /// `40001` when something that it read has changed.
+    pub(super) fn check(
+        &self,
+        reads: &Reads,
+        snapshot: CommitSeq,
+        base: &CatalogState,
+        newest: &CatalogState,
+    ) -> Result<()> {
+        let reads = reads.0.lock();
+        let changed = |chunk: &ChunkId| self.youngest.get(chunk).is_some_and(|seq| *seq > snapshot);
+        let chunks = |catalog: &CatalogState, table| catalog.chunks(table).iter().map(|chunk| chunk.id).collect();
+        let other_chunks = |table: &TableId| {
+            let (before, now): (BTreeSet<_>, BTreeSet<_>) = (chunks(base, *table), chunks(newest, *table));
+            before != now
+        };
+        if !reads.chunks.iter().any(changed) && !reads.tables.iter().any(other_chunks) {
+            return Ok(());
+        }
+        let text = "could not serialize access due to read/write dependencies among transactions";
+        Err(Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("The transaction might succeed if retried."))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_behind_the_snapshot_is_found_until_nobody_can_have_missed_it() {
+        let (mut changes, reads, catalog) =
+            (Changes::default(), Reads::default(), CatalogState::new(proto::ClusterId::NONE));
+        reads.0.lock().chunks.extend([ChunkId(1), ChunkId(2)]);
+        let refused =
+            |changes: &Changes, snapshot| changes.check(&reads, CommitSeq(snapshot), &catalog, &catalog).is_err();
+        changes.note([ChunkId(2), ChunkId(3)].into_iter(), CommitSeq(5), CommitSeq(0));
+        changes.note([ChunkId(3)].into_iter(), CommitSeq(9), CommitSeq(0));
+        assert_eq!([refused(&changes, 4), refused(&changes, 5)], [true, false]);
+        changes.note((10..10 + NOTES_MAX as u32).map(ChunkId), CommitSeq(10), CommitSeq(4));
+        assert!(refused(&changes, 4));
+        changes.note((0..3 * NOTES_MAX as u32).map(|n| ChunkId(n + 10)), CommitSeq(11), CommitSeq(5));
+        assert!(!changes.youngest.contains_key(&ChunkId(2)) && changes.youngest.contains_key(&ChunkId(3)));
+    }
+}

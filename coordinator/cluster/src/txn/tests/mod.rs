@@ -1,0 +1,10 @@
+//! Transactions on the coordinator and the nodes of `testing`.
+
+mod atomicity;
+mod chunks;
+mod damage;
+mod leadership;
+mod membership;
+mod retries;
+mod savepoints;
+mod stale;

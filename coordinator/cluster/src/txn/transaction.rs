@@ -1,0 +1,420 @@
+//! A transaction as a session holds it: a snapshot, the catalog with its own changes, rows staged on nodes.
+
+use super::cluster::Cluster;
+use super::history::Moment;
+use super::listing::Phase;
+use super::locks::{Owner, RowName, RowTurn, Waiter};
+use super::log::unknown_outcome;
+use super::repeats::KEY_BYTES_MAX;
+use super::replicas::{Entry, Touched};
+use super::savepoint::Journal;
+use super::sequence::Snapshot;
+use super::serializable::Reads;
+use crate::ingest::Staging;
+use catalog::{CatalogChange, CatalogState};
+use chrono::DateTime;
+use engine::{KeyDef, TableDef};
+use futures::FutureExt;
+use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId, TxnId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+use types::PgType;
+
+/// Queues are for transactions of few rows.
+const TURNS_MAX: usize = 64;
+
+/// Dropping it aborts it in the background.
+pub struct Transaction {
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) id: TxnId,
+    /// Who takes locks for it.
+    owner: Owner,
+    snapshot: Arc<Snapshot>,
+    /// The newest when the snapshot was taken.
+    pub(super) base: Arc<CatalogState>,
+    /// `base` and the transaction's own changes.
+    pub(super) view: Arc<CatalogState>,
+    pub(super) changes: Vec<CatalogChange>,
+    pub(super) touched: Arc<Touched>,
+    /// Of hypertables. What a savepoint has taken back stays.
+    pub(super) written: Arc<super::change_map::Written>,
+    /// Chunks whose rows it has made history, with the snapshot that showed them.
+    pub(super) archived: BTreeMap<ChunkId, CommitSeq>,
+    /// The catalog by which replicas are chosen: no older than `base` once `follow_replicas` has run.
+    pub(super) followed: Arc<CatalogState>,
+    /// That of its first write. Kept so that a replica that leaves is not removed while it has rows of this transaction.
+    pub(super) first_snapshot: Option<Arc<Snapshot>>,
+    /// `touched` may not agree with `followed`.
+    pub(super) must_follow: bool,
+    /// The time that it has gone back to.
+    pub(super) as_of_us: Option<i64>,
+    /// While it commits.
+    pub(super) entry: Option<Entry>,
+    /// The keys that rows were checked against, of tables that others know.
+    pub(super) keys: BTreeMap<TableId, Vec<KeyDef>>,
+    /// Chunks of `touched` that only this transaction knows.
+    pub(super) private: BTreeSet<ChunkId>,
+    /// New chunks that concurrent transactions may write to as well.
+    pub(super) shared: BTreeSet<(TableId, ChunkId)>,
+    /// What of the above goes when the transaction is taken back to a savepoint.
+    pub(super) journal: Journal,
+    pub(super) staging: Staging,
+    /// In the queues at rows that it holds. They are released with its locks.
+    pub(super) turns: Vec<RowTurn>,
+    /// It need not be durable when `commit` returns.
+    pub(super) asynchronous: bool,
+    /// It has a client's writes, which must not commit during a restore. The cluster's own upkeep may.
+    pub(super) is_client_write: bool,
+    /// What it has read; `None` when that may change before it commits.
+    pub(super) reads: Option<Arc<Reads>>,
+    /// Under which it happens once, however often it is tried.
+    pub(super) key: Option<String>,
+    pub(super) ended: bool,
+    /// It was dropped and is being aborted. When that is cut short (the runtime ends), nothing more is tried.
+    dropped: bool,
+}
+
+impl Transaction {
+    pub(super) fn begin(cluster: Arc<Cluster>, owner: Owner) -> Transaction {
+        let number = {
+            let mut running = cluster.running.lock();
+            running.next += 1;
+            let number = running.next;
+            running.open.insert(number);
+            number
+        };
+        let id = TxnId { cluster: cluster.id, epoch: cluster.epoch, number };
+        cluster.progress.lock().insert(number, (cluster.clock.now_us(), Phase::Open));
+        cluster.locks.begin(number, owner);
+        let waiter = Waiter::new(Arc::clone(&cluster.locks), cluster.epoch, owner);
+        // In this order: the catalog must have every chunk that the snapshot shows.
+        let snapshot = cluster.sequence.read();
+        let base = cluster.catalog.current();
+        Transaction {
+            id,
+            owner,
+            snapshot,
+            followed: Arc::clone(&base),
+            view: Arc::clone(&base),
+            base,
+            changes: Vec::new(),
+            touched: Arc::default(),
+            written: Arc::default(),
+            archived: BTreeMap::new(),
+            first_snapshot: None,
+            must_follow: false,
+            entry: None,
+            as_of_us: None,
+            keys: BTreeMap::new(),
+            private: BTreeSet::new(),
+            shared: BTreeSet::new(),
+            journal: Journal::default(),
+            staging: Staging::new(id, waiter),
+            turns: Vec::new(),
+            asynchronous: false,
+            is_client_write: false,
+            reads: None,
+            key: None,
+            ended: false,
+            dropped: false,
+            cluster,
+        }
+    }
+
+    /// From now on it is SERIALIZABLE: what it reads is to be noted here, and must be unchanged when it commits.
+    pub fn reads(&mut self) -> Arc<Reads> {
+        Arc::clone(self.reads.get_or_insert_default())
+    }
+
+    /// Its commit then fails with `55000` during a restore, because running the restore again would undo it.
+    pub fn set_client_write(&mut self) {
+        self.is_client_write = true;
+    }
+
+    pub fn id(&self) -> TxnId {
+        self.id
+    }
+
+    /// The catalog as this transaction sees it: with its own changes and new chunks.
+    pub fn catalog(&self) -> &Arc<CatalogState> {
+        &self.view
+    }
+
+    /// What it reads; whoever goes on reading behind its next statement keeps it.
+    pub fn snapshot(&self) -> &Arc<Snapshot> {
+        &self.snapshot
+    }
+
+    pub fn cluster(&self) -> &Arc<Cluster> {
+        &self.cluster
+    }
+
+    /// How long it waits for another transaction that changes the same rows; `None`: till that ends.
+    pub fn set_lock_timeout(&mut self, limit: Option<Duration>) {
+        self.staging.set_wait_limit(limit);
+    }
+
+    /// Its statement has failed: what is on its way waits for nobody any more.
+    pub fn give_up_waiting(&mut self) {
+        self.staging.give_up_waiting();
+    }
+
+    pub fn has_turn(&self, row: RowName) -> bool {
+        self.turns.iter().any(|turn| turn.row == row)
+    }
+
+    /// Keeps the turns at rows that it has changed or locked, or some of them.
+    pub fn keep_turns(&mut self, turns: impl IntoIterator<Item = RowTurn>) {
+        self.turns.extend(turns.into_iter().take(TURNS_MAX - self.turns.len()));
+    }
+
+    /// Whether there is anything to commit.
+    pub fn has_changes(&self) -> bool {
+        !self.changes.is_empty() || self.staging.holds_changes()
+    }
+
+    /// A new snapshot and catalog, for the next statement of a READ COMMITTED transaction.
+    ///
+    /// # Errors
+    /// When another transaction committed what makes this one's changes impossible.
+    pub fn refresh(&mut self) -> Result<()> {
+        let snapshot = self.cluster.sequence.read();
+        let base = self.cluster.catalog.current();
+        if !Arc::ptr_eq(&base, &self.base) {
+            self.view = match self.changes.is_empty() {
+                true => Arc::clone(&base),
+                false => {
+                    let mut view = CatalogState::clone(&base);
+                    view.apply_commit(base.seq(), &self.changes)?;
+                    Arc::new(view)
+                }
+            };
+            self.base = base;
+        }
+        self.snapshot = snapshot;
+        Ok(())
+    }
+
+    /// The table as this transaction found it and as it is now, if another has changed it since.
+    pub fn redefined(&self, table: TableId) -> Option<(Arc<TableDef>, Arc<TableDef>)> {
+        let newest = self.cluster.catalog.current();
+        let (known, newest) = (self.base.table_by_id(table)?, newest.table_by_id(table)?);
+        (!Arc::ptr_eq(known, newest) && known != newest).then(|| (Arc::clone(known), Arc::clone(newest)))
+    }
+
+    /// Before it reads rows. A commit shows in the catalog a moment before it does in snapshots: in between, a table that it has filled
+    /// anew would seem empty, and partials older than they are said to be.
+    ///
+    /// # Errors
+    /// When that commit will not show here any more.
+    pub async fn align_snapshot(&mut self) -> Result<()> {
+        let rewritten = self.base.rewritten();
+        if self.snapshot.seq() < rewritten {
+            self.cluster.wait_visible(rewritten).await;
+            self.cluster.check()?;
+            self.snapshot = self.snapshot.later(rewritten);
+        }
+        Ok(())
+    }
+
+    /// From now on it reads rows and definitions as they were at this time, and must neither write nor `refresh`.
+    ///
+    /// # Errors
+    /// As `Cluster::moment`.
+    pub fn go_back(&mut self, time_us: Option<i64>) -> Result<()> {
+        let Moment { time_us, snapshot, catalog } = self.cluster.moment(time_us)?;
+        (self.as_of_us, self.snapshot, self.view, self.base) = (Some(time_us), snapshot, Arc::clone(&catalog), catalog);
+        Ok(())
+    }
+
+    /// Changes the catalog as this transaction sees it; everybody else sees it after the commit.
+    ///
+    /// # Errors
+    /// The change is refused and not recorded; the transaction may go on.
+    pub fn change(&mut self, change: CatalogChange) -> Result<()> {
+        Arc::make_mut(&mut self.view).apply(&change)?;
+        self.changes.push(change);
+        Ok(())
+    }
+
+    /// Whether rows were written, so that reads see more than others do.
+    pub fn has_rows(&self) -> bool {
+        self.staging.holds_changes()
+    }
+
+    /// Waits until the nodes have everything that was written so far, and have found nothing wrong with it. Behind the last
+    /// statement `commit` may find that out, too.
+    pub async fn flush(&mut self) -> Result<()> {
+        self.staging.end_statement().await?;
+        self.check_holders()
+    }
+
+    /// Nothing but `commit` comes behind the next statement, which can be repeated: what another transaction has against it,
+    /// `commit` may be the first to find out. It does not wait then, but fails.
+    pub fn set_last_statement(&mut self) {
+        self.staging.set_last_statement();
+    }
+
+    /// Under which id nodes show this transaction its own rows; `None` when it has none. Waits for rows on their way.
+    pub async fn read_txn(&mut self) -> Result<Option<TxnId>> {
+        self.staging.flush().await?;
+        Ok(self.has_rows().then_some(self.id))
+    }
+
+    /// A crash of its node just after the commit may undo it, as a whole. Only where a single node decides: what several
+    /// must agree on, and every change of the catalog, is durable all the same.
+    pub fn set_asynchronous(&mut self) {
+        self.asynchronous = true;
+    }
+
+    /// A transaction with this key happens once within the scope (names of whoever chose the key): when one was committed before, `commit` applies nothing and is right all
+    /// the same. Costs the way of several participants even for one.
+    ///
+    /// # Errors
+    /// 54000 for a key that is too long to be remembered.
+    pub fn set_key(&mut self, scope: &[&str], key: &str) -> Result<()> {
+        if key.len() > KEY_BYTES_MAX {
+            let text = format!("an idempotency key of {} bytes is longer than the {KEY_BYTES_MAX} allowed", key.len());
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
+        }
+        // No name has a zero byte.
+        self.key = Some([scope, &[key]].concat().join("\0"));
+        Ok(())
+    }
+
+    /// On return the transaction has happened, durably and on all nodes, and the next snapshot shows it. Goes on when
+    /// the future is dropped.
+    ///
+    /// # Errors
+    /// Nothing happened; except under 08007, where it is not known.
+    pub async fn commit(mut self) -> Result<CommitSeq> {
+        self.note_new_sequences()?;
+        if !self.has_changes() {
+            let snapshot = self.snapshot.seq();
+            // Nodes that hold nothing of it any more are to forget it.
+            self.abort().await;
+            return Ok(snapshot);
+        }
+        let cluster = Arc::clone(&self.cluster);
+        let committed = AssertUnwindSafe(super::commit::run(self)).catch_unwind();
+        let cut_short = |_| Err(unknown_outcome(&Error::internal("the commit was cut short")));
+        cluster.see_through(committed).await.unwrap_or_else(cut_short)
+    }
+
+    /// How far sequences came that nobody else knew.
+    fn note_new_sequences(&mut self) -> Result<()> {
+        let created = self.changes.iter().filter_map(|change| match change {
+            CatalogChange::CreateSequence(sequence) => Some(sequence.id),
+            _ => None,
+        });
+        let moved = created.filter_map(|id| Some((id, self.cluster.sequence_cache.position(id)?))).collect::<Vec<_>>();
+        let change = |(sequence, position)| self.change(CatalogChange::MoveSequence { sequence, position });
+        moved.into_iter().try_for_each(change)
+    }
+
+    /// Forgets everything, here and on the nodes.
+    pub async fn abort(mut self) {
+        super::commit::abort(&mut self).await;
+    }
+
+    /// Once it has committed. Rows that retention has removed leave no other trace.
+    pub(super) fn log_dropped_chunks(&self) {
+        let job = self.changes.iter().find_map(|change| match change {
+            CatalogChange::EndRun { job, .. } => Some(*job),
+            _ => None,
+        });
+        let mut dropped = BTreeMap::<TableId, BTreeSet<ChunkId>>::new();
+        for change in &self.changes {
+            if let CatalogChange::DropChunk { table, chunk } = change {
+                dropped.entry(*table).or_default().insert(*chunk);
+            }
+        }
+        for (id, ids) in dropped {
+            let Some(table) = self.base.table_by_id(id) else { continue };
+            let Some(hypertable) = &table.hypertable else { continue };
+            let is_time = table.column_by_id(hypertable.time_column).is_some_and(|column| {
+                matches!(column.ty.unlimited(), PgType::Timestamptz | PgType::Timestamp | PgType::Date)
+            });
+            let shown = |bound: i64| match DateTime::from_timestamp_micros(bound) {
+                Some(time) if is_time => time.to_rfc3339(),
+                _ => bound.to_string(),
+            };
+            for chunk in self.base.chunks(id).iter().filter(|chunk| ids.contains(&chunk.id)) {
+                let (name, start, end) = (chunk.name(hypertable), shown(chunk.time.start()), shown(chunk.time.end()));
+                tracing::info!(table = %table.name, chunk = %name, %start, %end, job, "dropped a chunk");
+            }
+        }
+    }
+
+    /// From now on the commit goes on even if its session ends.
+    pub(super) fn begin_commit(&self) {
+        self.cluster.locks.begin_commit(self.id.number, self.owner);
+    }
+
+    /// Nothing is left to tell its participants. It keeps its locks until `unlock`.
+    pub(super) fn end(&mut self) {
+        self.entry = None;
+        for node in self.staging.left_out().keys() {
+            self.cluster.owed.lock().owe_abort(node.clone(), self.id);
+        }
+        self.ended = true;
+        let shared = std::mem::take(&mut self.shared).into_iter().collect::<Vec<_>>();
+        self.cluster.new_chunks.release(&shared);
+        self.cluster.running.lock().open.remove(&self.id.number);
+        self.cluster.progress.lock().remove(&self.id.number);
+    }
+
+    /// Releases its locks. Snapshots must already show whatever it has committed.
+    pub(super) fn unlock(&mut self) {
+        self.turns.clear();
+        self.cluster.locks.end(self.id.number, self.owner);
+    }
+}
+
+impl Drop for Transaction {
+    fn drop(&mut self) {
+        if self.ended {
+            return;
+        }
+        let waiter = Waiter::new(Arc::clone(&self.cluster.locks), self.cluster.epoch, self.owner);
+        let staging = std::mem::replace(&mut self.staging, Staging::new(self.id, waiter));
+        if self.dropped || staging.is_empty() || tokio::runtime::Handle::try_current().is_err() {
+            self.end();
+            return self.unlock();
+        }
+        // The same transaction again, so that it stays among the running until the nodes were told.
+        let mut rest = Transaction {
+            cluster: Arc::clone(&self.cluster),
+            id: self.id,
+            owner: self.owner,
+            snapshot: Arc::clone(&self.snapshot),
+            base: Arc::clone(&self.base),
+            view: Arc::clone(&self.view),
+            followed: Arc::clone(&self.followed),
+            changes: Vec::new(),
+            touched: Arc::default(),
+            written: Arc::default(),
+            archived: BTreeMap::new(),
+            first_snapshot: None,
+            must_follow: false,
+            entry: None,
+            as_of_us: None,
+            keys: BTreeMap::new(),
+            private: BTreeSet::new(),
+            shared: std::mem::take(&mut self.shared),
+            journal: Journal::default(),
+            staging,
+            turns: Vec::new(),
+            asynchronous: false,
+            is_client_write: false,
+            reads: None,
+            key: None,
+            ended: false,
+            dropped: true,
+        };
+        let cluster = Arc::clone(&self.cluster);
+        cluster.spawn(async move { super::commit::abort(&mut rest).await });
+    }
+}

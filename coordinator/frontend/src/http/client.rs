@@ -1,0 +1,95 @@
+//! The session of one request.
+
+use crate::worker::Worker;
+use arrow::array::{AsArray, RecordBatch};
+use datafusion::scalar::ScalarValue;
+use engine::client::incoming;
+use futures::TryStreamExt;
+use proto::{Error, Result, SqlState};
+use service::{Outcome, OutputColumn, Statement};
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+use types::{PgType, TimeContext};
+
+pub struct Client {
+    pub worker: Worker,
+    /// The sender has hung up.
+    pub gone: CancellationToken,
+}
+
+/// Takes rows; says whether it wants more.
+pub type Reader<'a> = &'a mut (dyn FnMut(&RecordBatch, &[OutputColumn], &TimeContext) -> Result<bool> + Send);
+
+impl Client {
+    /// Statements of our own, in the transaction that `end` ends.
+    pub async fn query(&mut self, sql: &str, parameters: Vec<ScalarValue>, reader: Reader<'_>) -> Result<()> {
+        for statement in self.worker.sql_session().parse(sql)? {
+            self.execute(&statement, parameters.clone(), reader).await?;
+        }
+        Ok(())
+    }
+
+    pub async fn run(&mut self, sql: &str, parameters: Vec<ScalarValue>) -> Result<()> {
+        self.query(sql, parameters, &mut |_, _, _| Ok(true)).await
+    }
+
+    /// The first column of a query of our own, as text, in a transaction of its own.
+    pub async fn texts(&mut self, sql: &str) -> Result<Vec<String>> {
+        let mut texts = Vec::new();
+        let done = self
+            .query(sql, Vec::new(), &mut |rows, _, context| {
+                let column = incoming(rows.column(0), &PgType::Text, context)?;
+                texts.extend(column.as_string::<i32>().iter().flatten().map(str::to_owned));
+                Ok(true)
+            })
+            .await;
+        self.end(done).await.map(|()| texts)
+    }
+
+    /// Returns the command's tag and columns.
+    pub async fn execute(
+        &mut self,
+        statement: &Statement,
+        parameters: Vec<ScalarValue>,
+        reader: Reader<'_>,
+    ) -> Result<(String, Arc<[OutputColumn]>)> {
+        let (mut watch, sql_session) = (self.worker.watch(&self.gone), self.worker.sql_session());
+        let work = async {
+            let prepared = sql_session.prepare(statement, &[]).await?;
+            if prepared.params.len() != parameters.len() {
+                return Err(Error::new(
+                    SqlState::new("42P02"),
+                    "the statement has parameters: write values in their places",
+                ));
+            }
+            match sql_session.execute(&prepared, parameters).await? {
+                Outcome::Done { tag } => Ok((tag, [].into())),
+                Outcome::Rows { columns, mut stream, tag } => {
+                    let (context, mut rows_count) = (sql_session.time_context(), 0);
+                    while let Some(batch) = stream.try_next().await? {
+                        rows_count += batch.num_rows() as u64;
+                        // What writes runs to its end.
+                        if !reader(&batch, &columns, &context)? && tag.with_count(0).starts_with("SELECT") {
+                            break;
+                        }
+                    }
+                    Ok((tag.with_count(rows_count), columns))
+                }
+                Outcome::CopyIn(_) | Outcome::CopyOut { .. } => Err(Error::unsupported("COPY over HTTP")),
+            }
+        };
+        if statement.interruptible { watch.guard(work).await } else { work.await }
+    }
+
+    /// Commits what was `done`, unless that has failed.
+    pub async fn end<T>(&mut self, done: Result<T>) -> Result<T> {
+        let done = match done {
+            Ok(value) => self.worker.sql_session().sync().await.map(|()| value),
+            failed => failed,
+        };
+        if done.is_err() {
+            self.worker.sql_session().fail().await;
+        }
+        done
+    }
+}

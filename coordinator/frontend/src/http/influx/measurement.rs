@@ -1,0 +1,208 @@
+//! The lines of one measurement on their way into columns. A column's type is the table's, or that of its first value.
+
+use super::Rejected;
+use super::lines::{KEYS_MAX, Line, NAME_BYTES_MAX, Result, Value};
+use crate::http::points::{KEY, NANOS, Points, SERIES, TIME};
+use arrow::array::{
+    ArrayRef, BooleanArray, Decimal128Array, Float64Array, Int16Array, Int64Array, StringArray,
+    TimestampMicrosecondArray,
+};
+use service::OutputColumn;
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+use std::ops::Range;
+use std::sync::Arc;
+use types::PgType;
+
+const UNSIGNED: PgType = PgType::Numeric(Some((20, 0)));
+
+#[derive(Default)]
+pub struct Measurement<'a> {
+    points: Vec<Point>,
+    /// That of each point, one after the other.
+    series: String,
+    columns: Vec<Column<'a>>,
+    positions: HashMap<Cow<'a, str>, usize>,
+}
+
+struct Point {
+    line: usize,
+    series: Range<usize>,
+    time_ns: i64,
+}
+
+struct Column<'a> {
+    name: Cow<'a, str>,
+    /// Each with its point; never empty.
+    values: Vec<(usize, Value<'a>)>,
+}
+
+impl<'a> Measurement<'a> {
+    /// # Errors
+    /// For names that cannot be columns.
+    pub fn add(&mut self, line: &mut Line<'a>) -> Result<()> {
+        if line.tags.iter().any(|(name, _)| KEY.contains(&&**name)) {
+            return Err("time, _series and _nanos cannot be tags");
+        }
+        rename_fields(line)?;
+        let names = line.tags.iter().map(|(name, _)| name).chain(line.fields.iter().map(|(name, _)| name));
+        let room = KEYS_MAX - self.columns.len();
+        if names.clone().count() > room && names.filter(|name| !self.positions.contains_key(*name)).count() > room {
+            return Err("the measurement has too many tags and fields");
+        }
+        let start = self.series.len();
+        for (name, value) in &line.tags {
+            self.series.extend((self.series.len() > start).then_some(','));
+            push_escaped(&mut self.series, name);
+            self.series.push('=');
+            push_escaped(&mut self.series, value);
+        }
+        // Mostly the columns come as in the first line.
+        let mut at = 0;
+        for (name, value) in
+            line.tags.drain(..).map(|(name, value)| (name, Value::Text(value))).chain(line.fields.drain(..))
+        {
+            if self.columns.get(at).is_none_or(|column| column.name != name) {
+                at = *self.positions.entry(name.clone()).or_insert(self.columns.len());
+                self.columns.extend((at == self.columns.len()).then(|| Column { name, values: Vec::new() }));
+            }
+            self.columns[at].values.push((self.points.len(), value));
+            at += 1;
+        }
+        self.points.push(Point { line: line.number, series: start..self.series.len(), time_ns: line.time_ns });
+        Ok(())
+    }
+
+    pub fn lines(&self) -> impl Iterator<Item = usize> {
+        self.points.iter().map(|point| point.line)
+    }
+
+    pub fn cells_count(&self) -> usize {
+        self.points.len() * self.columns.len()
+    }
+
+    /// The columns of a new table.
+    pub fn wanted(&self) -> Vec<(&str, PgType)> {
+        let own = self.columns.iter().map(|column| (&*column.name, type_of(&column.values[0].1)));
+        [(TIME, PgType::Timestamptz)]
+            .into_iter()
+            .chain(own)
+            .chain([(SERIES, PgType::Text), (NANOS, PgType::Int2)])
+            .collect()
+    }
+
+    /// For a table with these columns. Lines of one series and time become one row, in which later values count.
+    pub fn points(&self, table: &str, columns: &[OutputColumn], rejected: &mut Rejected) -> Option<Points> {
+        let own = |column: &OutputColumn| self.positions.get(column.name.as_str()).map(|at| &self.columns[*at]);
+        let mut fits = vec![true; self.points.len()];
+        for (column, Column { name, values }) in columns.iter().filter_map(|column| Some((column, own(column)?))) {
+            for (point, value) in values.iter().filter(|(_, value)| !is_of(value, &column.ty)) {
+                if std::mem::take(&mut fits[*point]) {
+                    let why = format!(
+                        "field type conflict: \"{name}\" of \"{table}\" is {}, not {}",
+                        column.ty,
+                        type_of(value)
+                    );
+                    rejected.add(self.points[*point].line, why);
+                }
+            }
+        }
+        let (mut keys, mut known) = (Vec::new(), HashMap::with_capacity(self.points.len()));
+        let mut row_of = |point: &Point| {
+            *known.entry((&self.series[point.series.clone()], point.time_ns)).or_insert_with_key(|key| {
+                keys.push(*key);
+                keys.len() - 1
+            })
+        };
+        let rows = self.points.iter().zip(fits).map(|(point, fits)| fits.then(|| row_of(point))).collect::<Vec<_>>();
+        let array = |column: &OutputColumn| -> Option<ArrayRef> {
+            Some(match column.name.as_str() {
+                TIME => Arc::new(
+                    TimestampMicrosecondArray::from_iter_values(keys.iter().map(|key| key.1.div_euclid(1000)))
+                        .with_data_type(PgType::Timestamptz.arrow()),
+                ),
+                NANOS => Arc::new(Int16Array::from_iter_values(keys.iter().map(|key| key.1.rem_euclid(1000) as i16))),
+                SERIES => Arc::new(StringArray::from_iter_values(keys.iter().map(|key| key.0))),
+                _ => own(column)?.array(&rows, keys.len())?,
+            })
+        };
+        let columns = columns.iter().filter_map(|column| Some((column.clone(), array(column)?))).collect();
+        (!keys.is_empty()).then(|| Points { table: table.to_owned(), columns })
+    }
+}
+
+impl Column<'_> {
+    /// `rows` has that of each point that is stored; their values are of one kind. `None`: they have none here.
+    fn array(&self, rows: &[Option<usize>], rows_count: usize) -> Option<ArrayRef> {
+        let mut cells = vec![None; rows_count];
+        self.values
+            .iter()
+            .filter_map(|(point, value)| Some((rows[*point]?, value)))
+            .for_each(|(row, value)| cells[row] = Some(value));
+        macro_rules! all {
+            ($kind:ident) => {
+                cells.iter().map(|cell| if let Some(Value::$kind(value)) = cell { Some(value) } else { None })
+            };
+        }
+        Some(match cells.iter().flatten().next()? {
+            Value::Float(_) => Arc::new(all!(Float).map(Option::<&_>::copied).collect::<Float64Array>()),
+            Value::Integer(_) => Arc::new(all!(Integer).map(Option::<&_>::copied).collect::<Int64Array>()),
+            Value::Boolean(_) => Arc::new(all!(Boolean).map(Option::<&_>::copied).collect::<BooleanArray>()),
+            Value::Text(_) => Arc::new(all!(Text).collect::<StringArray>()),
+            Value::Unsigned(_) => {
+                let numbers = all!(Unsigned).map(|value| value.copied().map(i128::from)).collect::<Decimal128Array>();
+                Arc::new(numbers.with_data_type(arrow::datatypes::DataType::Decimal128(20, 0)))
+            }
+        })
+    }
+}
+
+/// Gives a suffix to each field whose name belongs to a tag of its line or to a column of the key.
+fn rename_fields(line: &mut Line<'_>) -> Result<()> {
+    let Line { tags, fields, .. } = line;
+    let is_tag = |name: &str| tags.binary_search_by(|(tag, _)| str::cmp(tag, name)).is_ok();
+    let is_taken = |name: &str| KEY.contains(&name) || is_tag(name);
+    if !fields.iter().any(|(name, _)| is_taken(name)) {
+        return Ok(());
+    }
+    let sent = fields.iter().map(|(name, _)| name.to_string()).collect::<HashSet<_>>();
+    for (name, _) in fields.iter_mut().filter(|(name, _)| is_taken(name)) {
+        let renamed = format!("{name}_field");
+        if renamed.len() > NAME_BYTES_MAX || is_tag(&renamed) || sent.contains(&renamed) {
+            return Err("a field needs the suffix _field, and that name is taken or too long");
+        }
+        *name = Cow::Owned(renamed);
+    }
+    Ok(())
+}
+
+fn type_of(value: &Value<'_>) -> PgType {
+    match value {
+        Value::Float(_) => PgType::Float8,
+        Value::Integer(_) => PgType::Int8,
+        Value::Unsigned(_) => UNSIGNED,
+        Value::Boolean(_) => PgType::Bool,
+        Value::Text(_) => PgType::Text,
+    }
+}
+
+/// Each type takes one kind of values.
+fn is_of(value: &Value<'_>, ty: &PgType) -> bool {
+    match ty {
+        PgType::Numeric(Some((20, 0))) => matches!(value, Value::Unsigned(_)),
+        PgType::Float4 | PgType::Float8 | PgType::Numeric(_) => matches!(value, Value::Float(_)),
+        PgType::Int2 | PgType::Int4 | PgType::Int8 => matches!(value, Value::Integer(_)),
+        PgType::Bool => matches!(value, Value::Boolean(_)),
+        _ => matches!(value, Value::Text(_)),
+    }
+}
+
+/// So that different tags never give the same series. Stored rows depend on this form.
+fn push_escaped(series: &mut String, text: &str) {
+    let mut from = 0;
+    for at in memchr::memchr3_iter(b',', b'=', b'\\', text.as_bytes()) {
+        series.extend([&text[from..at], "\\"]);
+        from = at;
+    }
+    series.push_str(&text[from..]);
+}

@@ -1,0 +1,135 @@
+//! What a request says: who sends it, for which database, and its body unpacked.
+
+use super::answer::{UNKNOWN_MEDIA, invalid, too_large};
+use axum::body::Body;
+use axum::http::request::Parts;
+use axum::http::uri::Authority;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use flate2::read::MultiGzDecoder;
+use futures::TryStreamExt;
+use proto::tls::Origin;
+use proto::{Error, Result, SqlState};
+use service::login::DEFAULT_USER;
+use std::io::Read;
+use std::net::IpAddr;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Packed and unpacked; as InfluxDB's.
+pub const BODY_BYTES_MAX: usize = 25_000_000;
+const BODY_TIMEOUT: Duration = Duration::from_secs(60);
+/// Without a byte of it. Shorter than others wait for a seat.
+const PAUSE_MAX: Duration = Duration::from_secs(8);
+
+pub struct Request(pub Parts);
+
+impl Request {
+    pub fn header(&self, name: &str) -> Option<&str> {
+        str::from_utf8(self.0.headers.get(name)?.as_bytes()).ok()
+    }
+
+    /// An empty one is none.
+    pub fn parameter(&self, name: &str) -> Option<String> {
+        let mut all = form_urlencoded::parse(self.0.uri.query()?.as_bytes());
+        all.find(|(own, value)| own == name && !value.is_empty()).map(|(_, value)| value.into_owned())
+    }
+
+    /// A bucket may have a retention policy behind a slash.
+    pub fn database(&self) -> Option<String> {
+        self.parameter("db").or_else(|| self.parameter("bucket")?.split('/').next().map(str::to_owned))
+    }
+
+    /// The role and its password.
+    ///
+    /// # Errors
+    /// `28000` for a header that has no such pair.
+    pub fn credentials(&self) -> Result<(String, Option<String>)> {
+        let Some((scheme, text)) = self.header("authorization").and_then(|header| header.split_once(' ')) else {
+            return Ok((self.parameter("u").unwrap_or_else(|| DEFAULT_USER.to_owned()), self.parameter("p")));
+        };
+        let pair = match scheme.eq_ignore_ascii_case("basic") {
+            true => STANDARD.decode(text).ok().and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default(),
+            false => text.to_owned(),
+        };
+        let (user, password) = pair
+            .split_once(':')
+            .ok_or_else(|| Error::new(SqlState::INVALID_AUTHORIZATION, "a token is written ROLE:PASSWORD"))?;
+        Ok((user.to_owned(), Some(password.to_owned())))
+    }
+
+    /// Where no password is asked for, any page that a browser shows could send requests, also under a host name of its own that it
+    /// has pointed at this machine.
+    ///
+    /// # Errors
+    /// `42501` for a browser's request that may be such a page's.
+    pub fn check_own_page(&self, origin: &Origin) -> Result<()> {
+        let Some(page) = self.0.headers.get("origin") else { return Ok(()) };
+        let site = page
+            .to_str()
+            .ok()
+            .and_then(|page| Some(page.split_once("://")?.1))
+            .filter(|site| Some(*site) == self.header("host"));
+        let is_ours = |site: Authority| {
+            origin.tls.is_some()
+                || site.host() == "localhost"
+                || site.host().trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        };
+        match site.and_then(|site| site.parse().ok()).is_some_and(is_ours) {
+            true => Ok(()),
+            false => Err(Error::new(
+                SqlState::INSUFFICIENT_PRIVILEGE,
+                "requests of other web pages are refused where no password is asked for",
+            )),
+        }
+    }
+
+    /// # Errors
+    /// `54000` when it is too large, `08006` when it does not come whole, `22P02` when it cannot be unpacked.
+    pub async fn body(&self, body: Body) -> Result<Vec<u8>> {
+        check_size(self.header("content-length").and_then(|length| length.parse().ok()).unwrap_or(0))?;
+        let cut =
+            || Error::new(SqlState::CONNECTION_FAILURE, "the body did not arrive whole in time; nothing was written");
+        let (mut pieces, mut bytes) = (body.into_data_stream(), Vec::new());
+        let read = async {
+            while let Some(piece) =
+                timeout(PAUSE_MAX, pieces.try_next()).await.ok().and_then(Result::ok).ok_or_else(cut)?
+            {
+                check_size(bytes.len() + piece.len())?;
+                bytes.extend_from_slice(&piece);
+            }
+            Ok::<_, Error>(())
+        };
+        timeout(BODY_TIMEOUT, read).await.map_err(|_| cut())??;
+        match self.header("content-encoding").map(str::to_ascii_lowercase).as_deref() {
+            None | Some("" | "identity") => Ok(bytes),
+            Some(encoding) => tokio::task::block_in_place(|| unpacked(&bytes, encoding)),
+        }
+    }
+}
+
+fn unpacked(packed: &[u8], encoding: &str) -> Result<Vec<u8>> {
+    let damaged = |error: &dyn std::fmt::Display| invalid(format!("the body is not valid {encoding}: {error}"));
+    match encoding {
+        "gzip" => {
+            let mut bytes = Vec::new();
+            MultiGzDecoder::new(packed)
+                .take(BODY_BYTES_MAX as u64 + 1)
+                .read_to_end(&mut bytes)
+                .map_err(|error| damaged(&error))?;
+            check_size(bytes.len()).map(|()| bytes)
+        }
+        "snappy" => {
+            check_size(snap::raw::decompress_len(packed).map_err(|error| damaged(&error))?)?;
+            snap::raw::Decoder::new().decompress_vec(packed).map_err(|error| damaged(&error))
+        }
+        _ => Err(Error::new(
+            UNKNOWN_MEDIA,
+            format!("content encoding \"{encoding}\" is not supported: use gzip or snappy"),
+        )),
+    }
+}
+
+fn check_size(bytes_count: usize) -> Result<()> {
+    if bytes_count > BODY_BYTES_MAX { Err(too_large(BODY_BYTES_MAX, "bytes")) } else { Ok(()) }
+}

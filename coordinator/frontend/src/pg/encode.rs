@@ -1,0 +1,74 @@
+//! Values on the wire: result columns in text or binary, parameters in both. The forms themselves are `types`'.
+
+use super::rows::Format;
+use arrow::array::ArrayRef;
+use arrow::datatypes::Field;
+use datafusion::scalar::ScalarValue;
+use engine::functions::scalar_value::{parse_scalar, scalar_from_binary};
+use proto::{Error, Result};
+use types::{ColumnBinary, ColumnText, PgType, TimeContext, record_fields, utf8, write_record_binary};
+
+/// Writes the values of one column of one batch.
+pub(super) enum ColumnWriter {
+    Text(ColumnText),
+    Binary(ColumnBinary),
+    /// In binary: their texts, and the types of their fields.
+    Records(Box<(ColumnText, Vec<PgType>, TimeContext)>),
+}
+
+impl ColumnWriter {
+    pub(super) fn new(
+        ty: &PgType,
+        field: &Field,
+        array: &ArrayRef,
+        format: Format,
+        context: &TimeContext,
+    ) -> Result<ColumnWriter> {
+        match format {
+            Format::Text => ColumnText::new(array, ty, &context.formatter()).map(ColumnWriter::Text),
+            Format::Binary if let Some(types) = record_fields(field) => {
+                let texts = ColumnText::new(array, ty, &context.formatter())?;
+                Ok(ColumnWriter::Records(Box::new((texts, types, *context))))
+            }
+            Format::Binary => ColumnBinary::new(array, ty).map(ColumnWriter::Binary),
+        }
+    }
+
+    pub(super) fn is_null(&self, row: usize) -> bool {
+        match self {
+            ColumnWriter::Text(column) => column.is_null(row),
+            ColumnWriter::Binary(column) => column.is_null(row),
+            ColumnWriter::Records(records) => records.0.is_null(row),
+        }
+    }
+
+    /// Appends the value alone, without its length. The row is not NULL.
+    pub(super) fn write(&self, row: usize, out: &mut Vec<u8>) -> Result<()> {
+        match self {
+            ColumnWriter::Text(column) => {
+                column.write(row, out);
+                Ok(())
+            }
+            ColumnWriter::Binary(column) => column.write(row, out),
+            ColumnWriter::Records(records) => {
+                let ((texts, types, context), mut text) = (&**records, Vec::new());
+                texts.write(row, &mut text);
+                write_record_binary(utf8(&text)?, types, context, out)
+            }
+        }
+    }
+}
+
+/// The value of one parameter of a Bind; `None` is NULL.
+pub(super) fn read_param(
+    ty: &PgType,
+    format: Format,
+    value: Option<&[u8]>,
+    context: &TimeContext,
+) -> Result<ScalarValue> {
+    match (value, format) {
+        (None, _) => ScalarValue::try_from(ty.arrow()).map_err(|error| Error::internal(error.to_string())),
+        (Some(bytes), Format::Text) => parse_scalar(ty, utf8(bytes)?, context),
+        (Some(bytes), Format::Binary) => scalar_from_binary(ty, bytes),
+    }
+}

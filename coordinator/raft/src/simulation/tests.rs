@@ -1,0 +1,95 @@
+//! Raft alone, with proposals of its own: the promises hold, and each injected bug is found.
+
+use super::proposer::Proposer;
+use super::tally::{EVENTS, Tally};
+use super::world::World;
+use crate::injected::{InjectedBug, InjectedBugs};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+const SEEDS: u64 = 400;
+/// Within so many seeds each injected bug must show.
+const SEEDS_PER_BUG: u64 = 400;
+
+fn from_environment(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|number| number.parse().expect("a number"))
+}
+
+/// # Errors
+/// Which promise was broken.
+fn run(seed: u64, bugs: InjectedBugs, traced: bool) -> Result<World<Proposer>, String> {
+    let mut world = World::new(seed, bugs, Proposer::default(), traced);
+    let ended = catch_unwind(AssertUnwindSafe(|| world.live()));
+    ended.map_err(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without words");
+        format!("seed {seed}: {text}")
+    })?;
+    Ok(world)
+}
+
+#[test]
+fn promises_hold_whatever_fails() {
+    let first = from_environment("SERIATIM_RAFT_FIRST_SEED").unwrap_or(0);
+    let (mut tally, mut simulated_ms) = (Tally::default(), 0);
+    for seed in first..first + SEEDS {
+        let world = run(seed, InjectedBugs::default(), false).unwrap_or_else(|broken| panic!("{broken}"));
+        simulated_ms += world.now_ms;
+        tally.add(&world.tally);
+    }
+    println!("{SEEDS} seeds, {} simulated seconds", simulated_ms / 1000);
+    for event in EVENTS {
+        println!("{:>9} {event:?}", tally.of(event));
+    }
+    let never = EVENTS.into_iter().filter(|event| tally.of(*event) == 0).collect::<Vec<_>>();
+    assert!(never.is_empty(), "never happened: {never:?}");
+}
+
+#[test]
+fn the_same_seed_gives_the_same_trace() {
+    for seed in 1000..1020 {
+        let worlds =
+            [(); 2].map(|()| run(seed, InjectedBugs::default(), true).unwrap_or_else(|broken| panic!("{broken}")));
+        let traces = [worlds[0].trace(), worlds[1].trace()];
+        assert!(traces[0].len() > 10_000, "seed {seed} has something to tell");
+        let differ = traces[0].lines().zip(traces[1].lines()).find(|(a, b)| a != b);
+        assert_eq!(differ, None, "seed {seed}");
+        assert!(traces[0] == traces[1], "seed {seed}: one trace is longer");
+    }
+}
+
+#[test]
+fn every_injected_bug_is_found() {
+    use InjectedBug::*;
+    let bugs = [
+        SendBeforePersist,
+        AcknowledgeBeforeCommit,
+        ApplyBeforeCommit,
+        SkipSync,
+        ForgetVote,
+        ForgetTerm,
+        KeepReplacedTail,
+        CutTooMuch,
+        SnapshotBeforeLog,
+        SnapshotInMemoryOnly,
+        BatchAppend,
+        QuorumOfOne,
+    ];
+    let mut missed = Vec::new();
+    for bug in bugs {
+        match (0..SEEDS_PER_BUG).find_map(|seed| run(seed, InjectedBugs(Some(bug)), false).err()) {
+            Some(broken) => println!("{bug:?}: {broken}"),
+            None => missed.push(bug),
+        }
+    }
+    assert!(missed.is_empty(), "not found within {SEEDS_PER_BUG} seeds: {missed:?}");
+}
+
+/// Does nothing unless asked for a seed.
+#[test]
+fn one_seed() {
+    let Some(seed) = from_environment("SERIATIM_RAFT_SEED") else { return };
+    let mut world = World::new(seed, InjectedBugs::default(), Proposer::default(), true);
+    let ended = catch_unwind(AssertUnwindSafe(|| world.live()));
+    print!("{}", world.trace());
+    ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+}

@@ -1,0 +1,122 @@
+//! Statements on their way from text to an answer: parsed, prepared, and kept by name.
+
+use proto::{Error, Result, SqlState};
+use std::any::Any;
+use std::collections::HashMap;
+use std::sync::Arc;
+use types::PgType;
+
+/// Named statements one connection may keep.
+const STATEMENTS_COUNT_MAX: usize = 10_000;
+
+/// One parsed statement. The wire only passes it back.
+#[derive(Clone)]
+pub struct Statement {
+    pub text: Arc<str>,
+    /// False for statements whose effect must be known when they return (COMMIT): a cancel request waits for them.
+    pub interruptible: bool,
+    /// The session's own form. `None`: an empty statement.
+    pub body: Option<Arc<dyn Any + Send + Sync>>,
+}
+
+impl Statement {
+    pub fn empty() -> Statement {
+        Statement { text: "".into(), interruptible: true, body: None }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.body.is_none()
+    }
+}
+
+/// A statement whose types are known. Cheap to clone.
+#[derive(Clone)]
+pub struct Prepared {
+    pub statement: Statement,
+    pub params: Arc<[PgType]>,
+    /// `None` when it returns no rows.
+    pub columns: Option<Arc<[OutputColumn]>>,
+    /// When it was prepared.
+    pub made_us: i64,
+    /// The session's own form (a plan).
+    pub body: Option<Arc<dyn Any + Send + Sync>>,
+}
+
+impl Prepared {
+    pub fn empty() -> Prepared {
+        Prepared { statement: Statement::empty(), params: [].into(), columns: None, made_us: 0, body: None }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OutputColumn {
+    pub name: String,
+    pub ty: PgType,
+    /// 0 unless the column is one of a table.
+    pub table_oid: u32,
+    /// From 1; 0 unless the column is one of a table.
+    pub attnum: i16,
+}
+
+impl OutputColumn {
+    /// A column that belongs to no table.
+    pub fn computed(name: impl Into<String>, ty: PgType) -> OutputColumn {
+        OutputColumn { name: name.into(), ty, table_oid: 0, attnum: 0 }
+    }
+}
+
+/// Statements prepared by name on one connection. A clone is what they are now.
+#[derive(Clone, Default)]
+pub struct Statements {
+    named: Arc<HashMap<String, Prepared>>,
+}
+
+impl Statements {
+    /// # Errors
+    /// `42P05` when the name is taken, `53400` when the connection keeps too many.
+    pub fn insert(&mut self, name: &str, prepared: Prepared) -> Result<()> {
+        self.check_free(name)?;
+        if self.named.len() >= STATEMENTS_COUNT_MAX {
+            return Err(Error::new(
+                SqlState::CONFIGURATION_LIMIT_EXCEEDED,
+                format!("a connection cannot keep more than {STATEMENTS_COUNT_MAX} prepared statements"),
+            )
+            .hint("Close statements that are no longer needed, or use DEALLOCATE ALL."));
+        }
+        Arc::make_mut(&mut self.named).insert(name.to_owned(), prepared);
+        Ok(())
+    }
+
+    /// # Errors
+    /// `42P05` when the name is taken.
+    pub fn check_free(&self, name: &str) -> Result<()> {
+        match self.named.contains_key(name) {
+            true => Err(Error::new(
+                SqlState::DUPLICATE_PREPARED_STATEMENT,
+                format!("prepared statement \"{name}\" already exists"),
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// # Errors
+    /// `26000` when there is none of that name.
+    pub fn get(&self, name: &str) -> Result<&Prepared> {
+        self.named.get(name).ok_or_else(|| {
+            Error::new(SqlState::INVALID_SQL_STATEMENT_NAME, format!("prepared statement \"{name}\" does not exist"))
+        })
+    }
+
+    /// Whether there was one.
+    pub fn remove(&mut self, name: &str) -> bool {
+        Arc::make_mut(&mut self.named).remove(name).is_some()
+    }
+
+    pub fn clear(&mut self) {
+        self.named = Arc::default();
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &Prepared)> {
+        self.named.iter().map(|(name, prepared)| (name.as_str(), prepared))
+    }
+}

@@ -1,0 +1,90 @@
+//! What a backup consists of, what it is called, and which of two backups is the newer.
+
+use super::layer::Digest;
+use catalog::BackupId;
+use cluster::txn::CatalogBackup;
+use proto::{ChunkId, CommitSeq};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::{Duration, UNIX_EPOCH};
+
+#[derive(Serialize, Deserialize)]
+pub struct Manifest {
+    /// A `CatalogBackup`, as the server gave it. Its format version is the backup's.
+    pub catalog: String,
+    /// What each chunk is made of: all its commits up to some backup, then those from backup to backup.
+    pub layers: BTreeMap<ChunkId, Vec<String>>,
+    /// Of every layer. Backups of format 15 and before have none.
+    #[serde(default)]
+    pub digests: BTreeMap<String, Digest>,
+}
+
+impl Manifest {
+    pub fn decoded(&self) -> anyhow::Result<CatalogBackup> {
+        Ok(CatalogBackup::decode(self.catalog.as_bytes())?)
+    }
+}
+
+/// A backup as the name of its manifest describes it, so that backups can be ordered without reading them. The derived order
+/// is their age, oldest first.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Entry {
+    /// Backups of format 15 and before have none. They come first, ordered by their time.
+    pub origin: Option<Origin>,
+    /// By the clock of the server that led.
+    pub time_us: i64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Origin {
+    /// Snapshots can be compared only within one history of one cluster. A backup that does not continue the history of the
+    /// newest backup in the repository begins the next generation.
+    pub generation: u64,
+    pub snapshot: CommitSeq,
+    pub cluster: String,
+    pub id: BackupId,
+}
+
+impl Entry {
+    /// `None` for a file that is no manifest.
+    pub fn of_path(path: &str) -> Option<Entry> {
+        let parts = path.strip_prefix("backups/")?.strip_suffix(".json.gz")?.split('-').collect::<Vec<_>>();
+        let origin = match parts[1..] {
+            [] => None,
+            [generation, snapshot, cluster, id] => Some(Origin {
+                generation: generation.parse().ok()?,
+                snapshot: CommitSeq(snapshot.parse().ok()?),
+                cluster: cluster.to_owned(),
+                id: BackupId(id.parse().ok()?),
+            }),
+            _ => return None,
+        };
+        Some(Entry { origin, time_us: parts[0].parse().ok()? })
+    }
+
+    pub fn path(&self) -> String {
+        match &self.origin {
+            None => format!("backups/{}.json.gz", self.time_us),
+            Some(Origin { generation, snapshot, cluster, id }) => {
+                format!("backups/{}-{generation}-{snapshot}-{cluster}-{}.json.gz", self.time_us, id.0)
+            }
+        }
+    }
+
+    /// The entry of a new backup, given those that are there, oldest first.
+    pub fn after(earlier: &[Entry], backup: &CatalogBackup, id: BackupId) -> Entry {
+        let newest = earlier.last().and_then(|entry| entry.origin.as_ref());
+        let generation = newest.map_or(1, |newest| newest.generation + u64::from(!backup.known.contains(&newest.id)));
+        let cluster = backup.catalog.cluster().to_string();
+        Entry { origin: Some(Origin { generation, snapshot: backup.snapshot, cluster, id }), time_us: backup.time_us }
+    }
+}
+
+/// What people call the backup: its time.
+impl fmt::Display for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let time = UNIX_EPOCH + Duration::from_micros(self.time_us.unsigned_abs());
+        write!(f, "{}", humantime::format_rfc3339_micros(time))
+    }
+}

@@ -1,0 +1,14 @@
+//! The commands that move data in and out: [`import`] loads files and other databases, and [`backup`] writes a cluster to a
+//! folder or to S3 and restores it. [`client`] is how they log in, and `client_tls` how they encrypt.
+//!
+//! It is not part of a server. The binary parses the command line and calls it.
+//!
+//! Invariants
+//! - A tool reaches a cluster only as a client of the PostgreSQL protocol, with the privileges of its role.
+
+pub mod backup;
+pub mod client;
+mod client_tls;
+pub mod import;
+
+pub use client_tls::SslMode;
