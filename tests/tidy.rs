@@ -87,7 +87,7 @@ const CRATES: &[Crate] = &[
     Crate { name: "tree", folder: "engine/tree", edges: &["proto", "types"] },
     Crate { name: "binder", folder: "engine/binder", edges: &["proto", "types", "syntax", "tree"] },
     Crate { name: "engine", folder: "engine", edges: &["proto", "types", "syntax", "tree", "binder"] },
-    Crate { name: "node", folder: "node", edges: &["proto", "storage", "types", "tree", "engine"] },
+    Crate { name: "node", folder: "node", edges: &["proto", "storage", "types", "syntax", "tree", "engine"] },
     Crate { name: "consensus", folder: "coordinator/raft", edges: &["proto", "storage"] },
     Crate { name: "catalog", folder: "coordinator/catalog", edges: &["proto", "storage", "types", "tree", "engine"] },
     Crate {

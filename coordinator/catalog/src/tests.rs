@@ -2,13 +2,10 @@
 
 use super::*;
 use crate::testing::{WEEK_US, conditions};
-use engine::{
-    ChunkDef, ColumnDef, ColumnSource, Compression, Hypertable, KeyDef, KeyKind, Ordering, SpaceDimension, TableDef,
-};
-use proto::{ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, SlotSet, SqlState, TableId, TimeRange, TimeSlicing};
+use engine::{ChunkDef, ColumnDef, Compression, KeyDef, KeyKind, Ordering, SpaceDimension, TableDef};
+use proto::{ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, SlotSet, SqlState, TableId, TimeRange};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use types::PgType;
 
 fn node(name: &str) -> NodeDef {
     NodeDef {

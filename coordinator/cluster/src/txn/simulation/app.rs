@@ -1,10 +1,10 @@
 //! The app on the group: leaders that commit transactions, the nodes they commit them on, clients, and the history of it
 //! all.
 
-use super::calls::CallsOfWorld;
-use super::client::{CLIENTS, ClientsOfWorld};
+use super::calls::CallSteps;
+use super::client::{CLIENTS, ClientSteps};
 use super::history::History;
-use super::leader::{Leader, Leading};
+use super::leader::{Leader, LeaderSteps};
 use super::ledger::{self, CLUSTER};
 use super::node::{DataNode, Letter, Reply, Request};
 use super::visits::Visits;
@@ -355,7 +355,7 @@ impl App for Transactions {
 }
 
 /// `World` belongs to another crate, so this file's steps are a trait.
-pub(super) trait Faults {
+pub(super) trait NodeSteps {
     fn start_node(&mut self, number: usize, attempt: u64);
 
     fn stop_node(&mut self, number: usize, power: bool);
@@ -365,7 +365,7 @@ pub(super) trait Faults {
     fn housekeeping(&mut self);
 }
 
-impl Faults for World<Transactions> {
+impl NodeSteps for World<Transactions> {
     // ------------------------------------------------------------------------------------------------------------
     // A node's life
 

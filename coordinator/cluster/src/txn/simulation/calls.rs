@@ -3,8 +3,8 @@
 //! Links are `txn::link`'s: a call to a node that is down fails, one without an answer takes the node down.
 
 use super::app::{Happening, Transactions};
-use super::client::ClientsOfWorld;
-use super::leader::Leading;
+use super::client::ClientSteps;
+use super::leader::LeaderSteps;
 use super::node::{Letter, Reply, Request};
 use super::visits::Visits;
 use crate::txn::commit::core::Input;
@@ -79,7 +79,7 @@ pub(super) enum Asked {
 }
 
 /// `World` belongs to another crate, so this file's steps are a trait.
-pub(super) trait CallsOfWorld {
+pub(super) trait CallSteps {
     fn is_up(&self, member: usize, node: &NodeName) -> bool;
 
     fn call(&mut self, member: usize, node: &NodeName, by_link: bool, request: Request, purpose: Purpose);
@@ -89,7 +89,7 @@ pub(super) trait CallsOfWorld {
     fn take(&mut self, member: usize, node: NodeName, purpose: Purpose, answer: Result<Reply>);
 }
 
-impl CallsOfWorld for World<Transactions> {
+impl CallSteps for World<Transactions> {
     fn is_up(&self, member: usize, node: &NodeName) -> bool {
         let leader = self.app.leaders[member].as_ref();
         leader.and_then(|leader| leader.links.get(node)).is_some_and(|link| link.up)

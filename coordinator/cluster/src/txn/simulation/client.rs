@@ -2,9 +2,9 @@
 //! in several blocks, change the catalog, change their mind, want what somebody else has, read everything.
 
 use super::app::{Happening, Transactions};
-use super::calls::{CallsOfWorld, Purpose};
+use super::calls::{CallSteps, Purpose};
 use super::history::Told;
-use super::leader::Leading;
+use super::leader::LeaderSteps;
 use super::ledger::{PARTITIONS, Row, SLICE_US, TABLE, account, batch, chunks_on};
 use super::node::{Reply, Request};
 use super::waits::Waits;
@@ -32,7 +32,7 @@ const BASE_US: i64 = 1_546_300_800_000_000;
 
 /// What a client wants done at once.
 #[derive(Default)]
-struct Wish {
+pub(super) struct Wish {
     /// What is written in one go, a block of it to each node.
     bookings: Vec<Vec<(i32, i64)>>,
     changes: Vec<CatalogChange>,
@@ -92,7 +92,7 @@ impl Open {
 }
 
 /// `World` belongs to another crate, so this file's steps are a trait.
-pub(super) trait ClientsOfWorld {
+pub(super) trait ClientSteps {
     fn client(&mut self, client: usize);
 
     /// The client is done, and thinks for a while.
@@ -133,7 +133,7 @@ pub(super) trait ClientsOfWorld {
     fn read_answered(&mut self, member: usize, id: u64, answer: Result<Reply>);
 }
 
-impl ClientsOfWorld for World<Transactions> {
+impl ClientSteps for World<Transactions> {
     fn client(&mut self, client: usize) {
         let leading = |member: &usize| self.app.leaders[*member].is_some() && !self.members[*member].paused;
         let leaders = (0..self.members.len()).filter(leading).collect::<Vec<_>>();

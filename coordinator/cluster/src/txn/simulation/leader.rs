@@ -3,8 +3,8 @@
 //! `visits` looks after them.
 
 use super::app::{Happening, Transactions};
-use super::calls::{Call, CallsOfWorld, Link, Purpose};
-use super::client::{ClientsOfWorld, Open, Read};
+use super::calls::{Call, CallSteps, Link, Purpose};
+use super::client::{ClientSteps, Open, Read};
 use super::node::Request;
 use super::waits::Waits;
 use crate::ingest::NewChunks;
@@ -48,7 +48,7 @@ pub(super) struct Leader {
 }
 
 /// `World` belongs to another crate, so this file's steps are a trait.
-pub(super) trait Leading {
+pub(super) trait LeaderSteps {
     fn begin_leadership(&mut self, member: usize, epoch: u64);
 
     /// `alive`: its process lives, and tells its clients what it knows. Else they hear nothing.
@@ -75,7 +75,7 @@ pub(super) trait Leading {
     fn finish_commits(&mut self, member: usize);
 }
 
-impl Leading for World<Transactions> {
+impl LeaderSteps for World<Transactions> {
     // ------------------------------------------------------------------------------------------------------------
     // Its beginning and end
 

@@ -1,8 +1,8 @@
 //! A leader and its nodes: it looks after those that are up, and brings up those that are not, as `txn::handshake` does.
 
 use super::app::{Happening, Transactions};
-use super::calls::{Asked, CallsOfWorld, Purpose};
-use super::leader::Leading;
+use super::calls::{Asked, CallSteps, Purpose};
+use super::leader::LeaderSteps;
 use super::ledger::CLUSTER;
 use super::node::Request;
 use crate::txn::handshake::core as handshake;

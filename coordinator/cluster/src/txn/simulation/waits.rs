@@ -2,8 +2,8 @@
 //! that one has ended.
 
 use super::app::{Happening, Transactions};
-use super::client::ClientsOfWorld;
-use super::leader::Leading;
+use super::client::ClientSteps;
+use super::leader::LeaderSteps;
 use crate::txn::injected::InSimulation;
 use crate::txn::locks::core::Ticket;
 use crate::txn::locks::{Mode, Object, Owner, Term, Wanted};

@@ -10,7 +10,6 @@ use super::{ServeOptions, serve};
 use fake::SqlServer;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
