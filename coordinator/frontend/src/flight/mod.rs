@@ -57,7 +57,7 @@ pub struct Flight {
     cancels: Arc<Cancels>,
     rng: Arc<dyn Rng>,
     clock: Arc<dyn Clock>,
-    /// Conversations at a time.
+    /// SQL sessions at a time.
     seats: Arc<Semaphore>,
     sessions: Arc<Sessions>,
     results: Arc<Results>,

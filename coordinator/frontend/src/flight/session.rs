@@ -22,7 +22,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-/// Conversations of one session at a time.
+/// SQL sessions of one Flight session at a time.
 const CONVERSATIONS_MAX: usize = 16;
 /// A conversation that nobody used for so long is closed, with its temporary tables.
 const IDLE_MAX: Duration = Duration::from_secs(300);

@@ -1,7 +1,7 @@
 //! INSERT, UPDATE, DELETE, MERGE. Each becomes a query of the engine's whose rows say what is to be written; the session stages
 //! it. Batches stay columns all the way.
 //!
-//! `target` the table and its rights · `insert`, `constants` (VALUES without a query), `gather` (many of them in one
+//! `target` the table and its rights · `insert`, `constants` (VALUES without a query), `insert_batching` (many of them in one
 //! write) · `set` SET lists, `element` of their subscripts, `new_row` what they make · `change` UPDATE and DELETE · `merge` · `conflict` ON CONFLICT, `arbiters` its keys ·
 //! `returning` · `assign` values to columns · `computed` what each row has of its own · `row_checks` policies ·
 //! `foreign_keys` · `with` parts that write · `view` what goes through one · `renewal` of plans · `rerun` what lost a race, `row_key` avoids most ·
