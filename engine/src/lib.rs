@@ -1,16 +1,15 @@
-//! The meaning of SQL: functions, DataFusion set up to answer as PostgreSQL does, and the
-//! distribution of a plan over nodes.
+//! Queries from a typed tree to rows: lowering to DataFusion, functions, and the distribution of a plan over nodes.
 //!
 //! It is not a server and not a store: it opens no socket (nodes are reached through `proto::DataNode`), reads no file
 //! (chunks are read through `ChunkStore`), and keeps no catalog (relations are looked up through `Relations`).
 //!
-//! The crates `types` and `syntax` lie below it.
+//! The crates `types`, `syntax`, `tree` and `binder` lie below it.
 //!
-//! Folders: `functions` (what DataFusion lacks) · `bind` (names
-//! in a query) · `semantics` (where DataFusion and PostgreSQL differ, PostgreSQL wins) · `gapfill` (rows for empty
-//! buckets) · `subquery` (sub-queries with PostgreSQL's meaning) · `client` (results as Arrow clients get them).
-//! `continuous` has what continuous aggregates store, `hyperfunctions` the summaries and their accessors.
-//! `computed_key` has the unique indexes that are partial or over expressions.
+//! Folders: `lower` (from the binder's tree to a logical plan) · `functions` (what DataFusion lacks) · `semantics` (the rules
+//! that make DataFusion answer as PostgreSQL does) · `gapfill` (rows for empty buckets) · `subquery` (sub-queries with
+//! PostgreSQL's meaning) · `client` (results as Arrow clients get them). `continuous` has what continuous aggregates store, and
+//! `hyperfunctions` the two-step aggregates and their accessors. `computed_key` has the unique indexes that are partial or over
+//! expressions.
 //!
 //! A query is planned by `plan` on the coordinator and cut into a `fragment` for each node, which runs it by `exec`. Both use
 //! `resources` (memory, spill, admission control). Each of these four imports only those named after it.
@@ -21,7 +20,6 @@
 //! - Arrow times are microseconds; `timestamptz` columns are `Timestamp(Microsecond, "UTC")`; text is `Utf8`.
 
 mod as_of;
-mod bind;
 pub mod chunk;
 pub mod client;
 pub mod computed_key;
@@ -32,6 +30,7 @@ mod fragment;
 pub mod functions;
 mod gapfill;
 mod hyperfunctions;
+mod lower;
 pub mod placement;
 pub mod plan;
 pub mod resources;

@@ -170,6 +170,9 @@ pub struct Error {
     pub context: Option<Box<str>>,
     /// Character position in the statement, from 1.
     pub position: Option<u32>,
+    /// Line and column, from 1, in the text that a syntax tree was read from. Whoever has that text turns it into `position`.
+    /// It is not sent to other processes.
+    pub location: Option<(u32, u32)>,
     pub reaction: Reaction,
     pub obstacle: Option<Box<Obstacle>>,
     /// For clients that take errors apart. It stays in the process that found it out.
@@ -187,6 +190,7 @@ impl Error {
             hint: None,
             context: None,
             position: None,
+            location: None,
             reaction: Reaction::Report,
             obstacle: None,
             place: None,
@@ -231,6 +235,17 @@ impl Error {
     pub fn position(mut self, position: u32) -> Error {
         self.position = Some(position);
         self
+    }
+
+    /// Line 0 is no location: the parser gives it to nodes that were not read from a text.
+    pub fn location(mut self, line: u64, column: u64) -> Error {
+        self.location = u32::try_from(line).ok().filter(|line| *line > 0).zip(u32::try_from(column).ok());
+        self
+    }
+
+    /// For an error in another text than the statement's, such as a view's.
+    pub fn without_location(self) -> Error {
+        Error { location: None, ..self }
     }
 
     pub fn reaction(mut self, reaction: Reaction) -> Error {

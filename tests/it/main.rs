@@ -4,7 +4,8 @@
 //! It is not the place for a crate's own cases; those stand beside the code.
 //!
 //! Knobs (environment)
-//! - `SERIATIM_SEED`: replays the random choices a failing test printed. `SERIATIM_ROUNDS=n`: `generated` and `continuous::laws` make n runs.
+//! - `SERIATIM_SEED`: replays the random choices a failing test printed. `SERIATIM_ROUNDS=n`: `generated`, `differential` and
+//!   `continuous::laws` make n runs.
 //! - `SERIATIM_REFERENCE`: the connection string of a PostgreSQL 15 server. The tests of plain PostgreSQL behaviour then
 //!   run there instead, which is how the tests themselves are checked. `SERIATIM_RECORD=1` besides writes what that
 //!   server answered into `tests/slt`.

@@ -17,6 +17,8 @@ pub mod runtime {
     const KILLPOINTS_MAX: Duration = Duration::from_secs(1500);
     /// As long as it is told to.
     const LONG_RUN_MAX: Duration = Duration::from_hours(6);
+    /// A differential test with more rounds than this is a long run.
+    const ROUNDS_MAX: u64 = 8;
     /// One that blocks its thread cannot be left: after so much more the process ends.
     const BLOCKED_MAX: Duration = Duration::from_secs(60);
 
@@ -49,11 +51,13 @@ pub mod runtime {
         #[expect(clippy::print_stderr, reason = "the process ends before the test could fail")]
         pub fn block_on<T>(self, test: impl Future<Output = T>) -> T {
             let name = std::thread::current().name().unwrap_or("a test").to_owned();
+            let rounds = std::env::var("SERIATIM_ROUNDS").ok().and_then(|text| text.parse::<u64>().ok());
             let test_max = match name.split("::").next() {
                 Some("killpoints") => KILLPOINTS_MAX,
                 Some("slt") => SCRIPTS_MAX,
                 Some("flight") if name.contains("scripts_") => SCRIPTS_MAX,
                 Some("mixed_load") => LONG_RUN_MAX,
+                Some("differential") if rounds.is_some_and(|rounds| rounds > ROUNDS_MAX) => LONG_RUN_MAX,
                 Some("replicas") if std::env::var_os("SERIATIM_FAULTS").is_some() => LONG_RUN_MAX,
                 _ => TEST_MAX,
             };

@@ -14,7 +14,7 @@ use datafusion::logical_expr::{
 use proto::{Error, SqlState};
 use std::sync::Arc;
 
-pub(super) const MARKER: &str = "as_of_match";
+const MARKER: &str = "as_of_match";
 /// `(value, condition)`. Unlike CASE it keeps the value's PostgreSQL type.
 const NULL_WHEN: &str = "as_of_null_when";
 

@@ -1,6 +1,6 @@
 //! As-of joins: each left row meets the right row of its keys that is nearest in time, on one side.
 //!
-//! `syntax` makes `ASOF JOIN` a left join whose condition has a *marker*, and `subquery::unnest::nearest` does so for the LATERAL
+//! `lower` makes `ASOF JOIN` a left join whose condition has a *marker*, and `subquery::unnest::nearest` does so for the LATERAL
 //! form. `logical` turns such a join into DataFusion's node, which its optimizer knows. `planner` puts our operator, `exec`, in the
 //! place of DataFusion's, which would hold the right side in memory; `merge` is what it does.
 //!
@@ -12,11 +12,9 @@ mod exec;
 mod logical;
 mod merge;
 mod planner;
-mod syntax;
 
 pub(crate) use exec::AsOfMergeExec;
 #[cfg(test)]
 pub(crate) use exec::{Columns, Matching};
 pub(crate) use logical::{functions, is_marked, joined, marker};
 pub(crate) use planner::{AsOfPlanner, with_own_nodes};
-pub(crate) use syntax::mark_joins;

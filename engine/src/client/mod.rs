@@ -154,7 +154,7 @@ pub fn column_type(ty: &DataType) -> Result<PgType> {
         }
         DataType::Decimal256(..) => PgType::Numeric(None),
         other => {
-            let ty = PgType::from_arrow(other);
+            let ty = PgType::from_arrow(other).filter(|ty| !ty.has_fields());
             ty.ok_or_else(|| mismatch(&format!("Arrow's {other}"), "the type of a column"))?
         }
     })
@@ -179,7 +179,8 @@ fn check_assignable(given: &DataType, ty: &PgType) -> Result<()> {
         matches!(ty, PgType::Date | PgType::Time | PgType::Timestamp | PgType::Timestamptz | PgType::Interval)
     };
     let wanted = ty.unlimited();
-    let from = PgType::from_arrow(given).ok_or_else(|| mismatch(&format!("Arrow's {given}"), &ty.to_string()))?;
+    let from = PgType::from_arrow(given).filter(|ty| !ty.has_fields());
+    let from = from.ok_or_else(|| mismatch(&format!("Arrow's {given}"), &ty.to_string()))?;
     let fits = match &from {
         PgType::Text => true,
         _ if PgType::from_arrow(&wanted.arrow()) == Some(PgType::Text) => true,

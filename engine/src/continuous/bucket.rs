@@ -44,9 +44,7 @@ impl Bucket {
     /// the session.
     pub(crate) fn of(expr: &Expr) -> Option<(Bucket, &Expr)> {
         let Expr::ScalarFunction(call) = expr else { return None };
-        let ("time_bucket" | "time_bucket_origin" | "time_bucket_offset", [width, time, rest @ ..]) =
-            (call.name(), &call.args[..])
-        else {
+        let ("time_bucket", [width, time, rest @ ..]) = (call.name(), &call.args[..]) else {
             return None;
         };
         let mut bucket = match width.as_literal()? {

@@ -132,7 +132,7 @@ impl States {
             return Err(unstorable(name));
         }
         let field = |(at, ty): (usize, DataType)| {
-            let field = Some((at, PgType::from_arrow(&ty).ok_or_else(|| unstorable(name))?));
+            let field = Some((at, stored(PgType::from_arrow(&ty), name)?));
             let function = StateAggregate { aggregation: aggregation.clone(), field };
             Ok(with_filter_of(call, Arc::new(function.into()), call.params.args.clone()))
         };
@@ -184,7 +184,7 @@ fn counted(argument: &Expr) -> Expr {
 
 fn aggregation(call: &AggregateFunction, schema: &DFSchema) -> Result<Aggregation> {
     let (name, params) = (call.func.name(), &call.params);
-    let type_of = |expr: &Expr| PgType::from_field(&expr.to_field(schema)?.1).ok_or_else(|| unstorable(name));
+    let type_of = |expr: &Expr| stored(PgType::from_field(&expr.to_field(schema)?.1), name);
     let order = match &params.order_by[..] {
         [] => None,
         [key] if call.func.supports_within_group_clause() || key.expr == params.args[0] => {
@@ -195,6 +195,10 @@ fn aggregation(call: &AggregateFunction, schema: &DFSchema) -> Result<Aggregatio
     let (arguments, result) =
         (params.args.iter().map(type_of).collect::<Result<_>>()?, type_of(&Expr::AggregateFunction(call.clone()))?);
     Ok(Aggregation { name: name.to_owned(), arguments, distinct: params.distinct, order, result })
+}
+
+fn stored(ty: Option<PgType>, name: &str) -> Result<PgType> {
+    ty.filter(|ty| !ty.has_fields()).ok_or_else(|| unstorable(name))
 }
 
 fn unstorable(name: &str) -> datafusion::error::DataFusionError {

@@ -1,5 +1,4 @@
-//! What PostgreSQL's functions of text do to `bytea`, and its bits. `semantics::operators` chooses them by their arguments'
-//! types.
+//! What PostgreSQL's functions of text do to `bytea`, and its bits. Their signatures name them.
 
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
@@ -14,15 +13,6 @@ use std::sync::Arc;
 use types::ColumnBinary;
 
 const BYTES: DataType = DataType::Binary;
-
-/// Functions of text with a form for `bytea`, and the name of that.
-pub const OF_TEXT: &[(&str, &str)] = &[
-    ("strpos", "bytea_strpos"),
-    ("btrim", "bytea_btrim"),
-    ("ltrim", "bytea_ltrim"),
-    ("rtrim", "bytea_rtrim"),
-    ("overlay", "bytea_overlay"),
-];
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

@@ -9,8 +9,8 @@ use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use std::sync::Arc;
 use types::PG_TYPE;
 
-/// No client can send a NUL: who claimed another type than a value has would get bytes that are none of it.
-pub const COLUMN_TYPE: &str = "\0column_type";
+/// It must have no signature in SQL: whoever claimed another type than a value has would get bytes that are none of it.
+pub const COLUMN_TYPE: &str = "column_type";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Function::new(COLUMN_TYPE, types, value).field(field).udf()]

@@ -1,10 +1,10 @@
-//! Texts with escapes in them: the patterns of `SIMILAR TO`, and `unistr`.
+//! Texts with escapes in them: the patterns of `LIKE` and `SIMILAR TO`, and `unistr`.
 
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::is_textual;
-use arrow::array::ArrayRef;
+use arrow::array::{ArrayRef, AsArray};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
@@ -13,14 +13,76 @@ use std::sync::Arc;
 
 /// `(pattern[, escape])`: the regular expression that means the same.
 pub const SIMILAR: &str = "similar_to_escape";
+/// `(pattern, escape)`: the pattern of `LIKE` that means the same with a backslash as its escape.
+pub const LIKE_ESCAPE: &str = "like_escape";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Function::new(SIMILAR, texts::<2>, similar).udf(), Function::new("unistr", texts::<1>, unistr).udf()]
+    vec![
+        Function::new(LIKE_ESCAPE, like_types, like).udf(),
+        Function::new(SIMILAR, texts::<2>, similar).udf(),
+        Function::new("unistr", texts::<1>, unistr).udf(),
+    ]
 }
 
 fn texts<const MAX: usize>(types: &[DataType]) -> Option<Overload> {
     let fits = (1..=MAX).contains(&types.len()) && types.iter().all(is_textual);
     fits.then(|| Overload::new(vec![DataType::Utf8; types.len()], DataType::Utf8))
+}
+
+fn long_escape() -> Error {
+    Error::new(SqlState::new("22025"), "invalid escape string").hint("Escape string must be empty or one character.")
+}
+
+fn like_types(types: &[DataType]) -> Option<Overload> {
+    let [pattern, _] = types else { return None };
+    let ty = if *pattern == DataType::Binary { DataType::Binary } else { DataType::Utf8 };
+    Some(Overload::new([ty.clone(), ty.clone()], ty))
+}
+
+fn like(call: &Call) -> Result<ArrayRef> {
+    let (patterns, escapes, mut output) = (call.array(0)?, call.array(1)?, Output::new(call));
+    if *call.result == DataType::Binary {
+        for (pattern, escape) in patterns.as_binary::<i32>().iter().zip(escapes.as_binary::<i32>()) {
+            let bytes = pattern.zip(escape).map(|(pattern, escape)| like_pattern(pattern.iter().copied(), escape));
+            output.append_option(bytes.transpose().map_err(raise)?)?;
+        }
+        return output.binaries();
+    }
+    for (pattern, escape) in patterns.as_string::<i32>().iter().zip(escapes.as_string::<i32>()) {
+        let text = pattern.zip(escape).map(|(pattern, escape)| like_text(pattern, escape));
+        output.append_option(text.transpose().map_err(raise)?)?;
+    }
+    output.texts()
+}
+
+/// [`LIKE_ESCAPE`] of one text.
+///
+/// # Errors
+/// 22025 for an escape of several characters.
+pub fn like_text(pattern: &str, escape: &str) -> Result<String, Error> {
+    like_pattern(pattern.chars(), &escape.chars().collect::<Vec<_>>()).map(String::from_iter)
+}
+
+/// `T` is a character or a byte. A backslash that was no escape is doubled.
+fn like_pattern<T: Copy + PartialEq + From<u8>>(
+    pattern: impl Iterator<Item = T>,
+    escape: &[T],
+) -> Result<Vec<T>, Error> {
+    if escape.len() > 1 {
+        return Err(long_escape());
+    }
+    let (backslash, mut result, mut is_escaped) = (T::from(b'\\'), Vec::new(), false);
+    for c in pattern {
+        let is_escape = !is_escaped && escape.contains(&c);
+        if is_escape || (c == backslash && !is_escaped) {
+            result.push(backslash);
+        }
+        if !is_escape {
+            result.push(c);
+        }
+        is_escaped = is_escape;
+    }
+    Ok(result)
 }
 
 fn similar(call: &Call) -> Result<ArrayRef> {
@@ -38,8 +100,7 @@ fn similar(call: &Call) -> Result<ArrayRef> {
 /// what stands before them takes as little as it can.
 fn similar_regex(pattern: &str, escape: &str) -> Result<String, Error> {
     if escape.chars().count() > 1 {
-        let error = Error::new(SqlState::new("22025"), "invalid escape string");
-        return Err(error.hint("Escape string must be empty or one character."));
+        return Err(long_escape());
     }
     let (mut regex, mut characters) = ("^(?:".to_owned(), pattern.chars());
     let (mut markers, mut in_class) = (["){1,1}?(", "){1,1}(?:"].into_iter(), false);

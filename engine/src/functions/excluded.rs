@@ -2,7 +2,6 @@
 //! ranges of rows, so an aggregate over what is left of one is a window function of its own. As in PostgreSQL, each row's
 //! frame is gone through anew.
 
-use crate::semantics::numbered_name;
 use arrow::array::{ArrayRef, make_comparator, new_empty_array};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, FieldRef, Schema};
@@ -13,51 +12,45 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Column;
 use std::ops::Range;
 use std::sync::Arc;
+use tree::Exclusion;
 
-/// Rows of its frame that a window function does not see.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Exclusion {
-    CurrentRow = 1,
-    /// The current row and its peers.
-    Group,
-    /// Its peers alone.
-    Ties,
+const EXCLUSIONS: [Exclusion; 3] = [Exclusion::CurrentRow, Exclusion::Group, Exclusion::Ties];
+
+/// The name of the window function that computes an aggregate over frames without these rows.
+pub fn name(aggregate: &str, exclusion: Exclusion) -> String {
+    let rows = match exclusion {
+        Exclusion::CurrentRow => "current row",
+        Exclusion::Group => "group",
+        Exclusion::Ties => "ties",
+    };
+    format!("{aggregate} excluding {rows}")
 }
 
-impl Exclusion {
-    pub const ALL: [Exclusion; 3] = [Exclusion::CurrentRow, Exclusion::Group, Exclusion::Ties];
+/// Whether it is one of these functions.
+pub fn is_excluding(function: &WindowUDF) -> bool {
+    function.inner().is::<Excluded>()
+}
 
-    /// `function`, as it is called over frames without these rows.
-    pub fn named(self, function: &str) -> String {
-        numbered_name(function, self as usize)
+/// The rows of a frame that are left.
+fn leaves(exclusion: Exclusion, frame: &Range<usize>, row: usize, peers: &Range<usize>) -> Vec<Range<usize>> {
+    let excluded = match exclusion {
+        Exclusion::CurrentRow => [row..row + 1, 0..0],
+        Exclusion::Group => [peers.clone(), 0..0],
+        Exclusion::Ties => [peers.start..row, row + 1..peers.end],
+    };
+    let mut left = vec![frame.clone()];
+    for hole in excluded.iter().filter(|hole| !hole.is_empty()) {
+        let parts = |part: Range<usize>| [part.start..part.end.min(hole.start), part.start.max(hole.end)..part.end];
+        left = left.into_iter().flat_map(parts).filter(|part| !part.is_empty()).collect();
     }
-
-    /// What `named` was given.
-    pub fn of(name: &str) -> Option<(&str, Exclusion)> {
-        Exclusion::ALL.into_iter().find_map(|exclusion| Some((name.strip_suffix(&exclusion.named(""))?, exclusion)))
-    }
-
-    /// The rows of a frame that are left.
-    fn leaves(self, frame: &Range<usize>, row: usize, peers: &Range<usize>) -> Vec<Range<usize>> {
-        let excluded = match self {
-            Exclusion::CurrentRow => [row..row + 1, 0..0],
-            Exclusion::Group => [peers.clone(), 0..0],
-            Exclusion::Ties => [peers.start..row, row + 1..peers.end],
-        };
-        let mut left = vec![frame.clone()];
-        for hole in excluded.iter().filter(|hole| !hole.is_empty()) {
-            let parts = |part: Range<usize>| [part.start..part.end.min(hole.start), part.start.max(hole.end)..part.end];
-            left = left.into_iter().flat_map(parts).filter(|part| !part.is_empty()).collect();
-        }
-        left
-    }
+    left
 }
 
 /// Each aggregate with each exclusion.
 pub fn functions(aggregates: &[Arc<AggregateUDF>]) -> impl Iterator<Item = Arc<WindowUDF>> {
     aggregates.iter().flat_map(|aggregate| {
-        Exclusion::ALL.map(|exclusion| {
-            let name = exclusion.named(aggregate.name());
+        EXCLUSIONS.map(|exclusion| {
+            let name = name(aggregate.name(), exclusion);
             Arc::new(WindowUDF::new_from_impl(Excluded { name, aggregate: Arc::clone(aggregate), exclusion }))
         })
     })
@@ -143,7 +136,7 @@ impl PartitionEvaluator for Evaluator {
         for peers in peers(order, frames.len())? {
             for row in peers.clone() {
                 let mut accumulator = self.accumulator()?;
-                for part in self.exclusion.leaves(&frames[row], row, &peers) {
+                for part in leaves(self.exclusion, &frames[row], row, &peers) {
                     let part = args.iter().map(|arg| arg.slice(part.start, part.len())).collect::<Vec<_>>();
                     accumulator.update_batch(&part)?;
                 }
@@ -174,7 +167,7 @@ mod tests {
     #[test]
     fn the_rows_that_are_left_lie_around_the_excluded_ones() {
         let left = |exclusion: Exclusion, frame: Range<usize>| {
-            exclusion.leaves(&frame, 4, &(3..6)).into_iter().flatten().collect::<Vec<usize>>()
+            leaves(exclusion, &frame, 4, &(3..6)).into_iter().flatten().collect::<Vec<usize>>()
         };
         assert_eq!(left(Exclusion::CurrentRow, 2..8), [2, 3, 5, 6, 7]);
         assert_eq!(left(Exclusion::Group, 2..8), [2, 6, 7]);

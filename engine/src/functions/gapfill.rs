@@ -14,17 +14,14 @@ use std::sync::Arc;
 
 /// `(bucket_width, time [, timezone] [, start, finish])`.
 pub const BUCKET: &str = "time_bucket_gapfill";
-/// The form with `start` or `finish` by name, whose third argument is no zone: `(bucket_width, time, start, finish)`.
-pub const BUCKET_WITHIN: &str = "time_bucket_gapfill_within";
 /// `(value [, prev] [, treat_null_as_missing])`.
 pub const LOCF: &str = "locf";
-/// `(value [, prev] [, next])`.
+/// `(value)`.
 pub const INTERPOLATE: &str = "interpolate";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Function::new(BUCKET, |types| bucket(types, true), start).follows_unless_zoned(1).udf(),
-        Function::new(BUCKET_WITHIN, |types| bucket(types, false), start).follows(1).udf(),
+        Function::new(BUCKET, bucket, start).follows_unless_zoned(1).udf(),
         Function::new(LOCF, carried, first_argument).field(field_of_first).udf(),
         Function::new(INTERPOLATE, interpolated, first_argument).field(field_of_first).udf(),
     ]
@@ -36,14 +33,11 @@ pub fn zone_and_range(types: &[DataType]) -> (Option<usize>, std::ops::Range<usi
     (zoned.then_some(2), if zoned { 3 } else { 2 }..types.len())
 }
 
-fn bucket(types: &[DataType], zone_allowed: bool) -> Option<Overload> {
+fn bucket(types: &[DataType]) -> Option<Overload> {
     let plain = time_bucket::overload(types.get(..2)?)?;
     let (width, mut time) = (plain.args[0].clone(), plain.result);
     let rest = &types[2..];
-    // An untyped literal in third place is a zone, as PostgreSQL prefers text.
-    let zoned = zone_allowed
-        && class(&time) == Class::Timestamptz
-        && rest.first().is_some_and(|third| class(third) == Class::Text || rest.len() > 2);
+    let zoned = zone_and_range(types).0.is_some();
     let range = if zoned { &rest[1..] } else { rest };
     if range.len() > 2 {
         return None;
@@ -91,19 +85,8 @@ fn carried(types: &[DataType]) -> Option<Overload> {
 }
 
 fn interpolated(types: &[DataType]) -> Option<Overload> {
-    let (value, samples) = types.split_first()?;
-    let ty = match class(value) {
-        Class::Integer => wider_integer(&DataType::Int16, value),
-        Class::Float => value.clone(),
-        // The preferred type among numbers.
-        Class::Numeric | Class::Unknown => DataType::Float64,
-        _ => return None,
-    };
-    let record = |ty: &DataType| matches!(ty, DataType::Struct(_) | DataType::Null);
-    if samples.len() > 2 || !samples.iter().all(record) {
-        return None;
-    }
-    Some(Overload::new(std::iter::once(ty.clone()).chain(samples.iter().cloned()).collect::<Vec<_>>(), ty))
+    let [value] = types else { return None };
+    matches!(class(value), Class::Integer | Class::Float).then(|| Overload::new(types, value.clone()))
 }
 
 fn first_argument(call: &Call) -> Result<ArrayRef> {
@@ -124,11 +107,11 @@ fn field_of_first(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
 mod tests {
     use super::*;
     use crate::functions::types::INTERVAL;
-    use DataType::{Boolean, Date32, Decimal128, Float32, Float64, Int16, Int32, Int64, Null, Utf8};
+    use DataType::{Boolean, Date32, Float32, Float64, Int16, Int32, Int64, Null, Utf8};
 
     #[test]
     fn widths_and_bounds_take_the_type_of_the_time() {
-        let args = |types: &[DataType]| bucket(types, true).map(|overload| overload.args);
+        let args = |types: &[DataType]| bucket(types).map(|overload| overload.args);
         let tz = timestamptz();
         assert_eq!(args(&[Utf8, tz.clone()]), Some(vec![INTERVAL, tz.clone()]));
         assert_eq!(args(&[Utf8, tz.clone(), Utf8]), Some(vec![INTERVAL, tz.clone(), Utf8]));
@@ -145,7 +128,7 @@ mod tests {
         assert_eq!(args(&[Int32, Int16, Int64, Int32]), Some(vec![Int64; 4]));
         assert_eq!(args(&[Utf8, TIMESTAMP, Utf8, Utf8, Utf8]), None);
         assert_eq!(args(&[Int32, Int32, Boolean]), None);
-        let within = bucket(&[Utf8, tz.clone(), Utf8, Null], false).unwrap();
+        let within = bucket(&[Utf8, tz.clone(), tz.clone(), Null]).unwrap();
         assert_eq!(within.args, [INTERVAL, tz.clone(), tz.clone(), tz]);
     }
 
@@ -155,7 +138,6 @@ mod tests {
         for ty in [Int16, Int32, Int64, Float32, Float64] {
             assert_eq!(result(ty.clone()), Some(ty));
         }
-        assert_eq!(result(Decimal128(10, 2)), Some(Float64));
         assert_eq!(result(Utf8), None);
         assert_eq!(result(Boolean), None);
     }

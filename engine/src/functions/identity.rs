@@ -6,25 +6,12 @@ use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use std::sync::Arc;
-use types::{PG_TYPE, PgType};
+use types::PG_TYPE;
 
 pub const IDENTITY: &str = "identity";
-/// The same for a cell of VALUES, where a `varchar` is a text like the others of its column.
-pub const CELL: &str = "cell_of_values";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![
-        Function::new(IDENTITY, as_it_is, |call| call.array(0)).field(field).udf(),
-        Function::new(CELL, as_it_is, |call| call.array(0)).field(cell_field).udf(),
-        super::canonical::function(),
-    ]
-}
-
-fn cell_field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
-    match args.arg_fields.first().and_then(|own| PgType::from_field(own)) {
-        Some(PgType::Varchar(_)) => Ok(Some(Arc::new(Field::new(CELL, DataType::Utf8, true)))),
-        _ => field(args),
-    }
+    vec![Function::new(IDENTITY, as_it_is, |call| call.array(0)).field(field).udf(), super::canonical::function()]
 }
 
 fn as_it_is(types: &[DataType]) -> Option<Overload> {

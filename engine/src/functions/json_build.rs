@@ -3,31 +3,18 @@
 
 use super::json::{json, jsonb};
 use super::output::Output;
-use super::scalar::{Call, Function, Overload, no_function, raise};
-use super::types::{Class, class, is_textual};
-use crate::PgType;
-use crate::functions::{FUNCTIONS, call};
-use crate::semantics::Zone;
+use super::scalar::{Call, Function, Overload, raise};
+use super::types::{Class, class};
 use arrow::array::{Array, ArrayRef, AsArray};
-use arrow::datatypes::DataType;
+use arrow::buffer::{NullBuffer, OffsetBuffer};
+use arrow::datatypes::{DataType, Field};
 use datafusion::common::Result;
-use datafusion::logical_expr::expr::{AggregateFunction, AggregateFunctionParams};
-use datafusion::logical_expr::function::AccumulatorArgs;
-use datafusion::logical_expr::planner::RawAggregateExpr;
-use datafusion::logical_expr::{
-    Accumulator, AggregateUDF, AggregateUDFImpl, Expr, LogicalPlan, ScalarUDF, Signature, Volatility, lit,
-};
+use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::{ColumnText, DateStyle, Formatter, Styles, json_members, json_quoted, normalize_jsonb};
+use types::{ColumnText, DateStyle, Formatter, PgType, Styles, json_members, json_quoted, normalize_jsonb};
 
 const TEXT: DataType = DataType::Utf8;
-
-/// `(there, name, value, name, value, …)`: a row as a document, which the binder makes of a relation's name; NULL where `there`
-/// is.
-pub const ROW: &str = "json_row";
-/// `row_to_json(row[, pretty])`, once its first argument is such a document.
-pub const ROW_LINES: &str = "json_row_lines";
 
 /// In front of an element that begins on a line of its own. No JSON has this character.
 const LINE: char = '\u{1}';
@@ -40,12 +27,10 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new("jsonb_build_object", any, |call| object(call, true)).field(jsonb).udf(),
         Function::new("json_build_array", any, |call| array(call, false)).field(json).udf(),
         Function::new("jsonb_build_array", any, |call| array(call, true)).field(jsonb).udf(),
-        Function::new(ROW, any, row).field(json).udf(),
-        Function::new(ROW_LINES, row_types, lines).field(json).udf(),
+        Function::new("row_to_json", row_types, lines).field(json).udf(),
         Function::new("array_to_json", array_types, lines).field(json).udf(),
         // What aggregates are made of: one value, one pair, and the brackets around all of them.
         Function::new("json_element", one, |call| values(call, Form::Element)).udf(),
-        Function::new("json_line", one, |call| values(call, Form::Line)).udf(),
         Function::new("json_pair", any, pairs).udf(),
         Function::new("json_enclosed", three_texts, |call| enclosed(call, false)).field(json).udf(),
         Function::new("jsonb_enclosed", three_texts, |call| enclosed(call, true)).field(jsonb).udf(),
@@ -61,10 +46,10 @@ fn any(types: &[DataType]) -> Option<Overload> {
     Some(Overload::new(types.iter().map(known).collect::<Vec<_>>(), TEXT))
 }
 
-/// A row is a document by then; whether each member is to have its line may follow.
+/// A row, and whether each member is to have its own line.
 fn row_types(types: &[DataType]) -> Option<Overload> {
-    ((1..=2).contains(&types.len()) && is_textual(&types[0]))
-        .then(|| Overload::new(&[TEXT, DataType::Boolean][..types.len()], TEXT))
+    let fits = matches!(types, [DataType::Struct(_)] | [DataType::Struct(_), _]);
+    fits.then(|| Overload::new(&[types[0].clone(), DataType::Boolean][..types.len()], TEXT))
 }
 
 fn array_types(types: &[DataType]) -> Option<Overload> {
@@ -78,73 +63,107 @@ fn three_texts(types: &[DataType]) -> Option<Overload> {
 
 /// A column whose values become JSON.
 struct Source {
-    ty: PgType,
-    array: ArrayRef,
-    text: ColumnText,
-    zone: Zone,
+    nulls: Option<NullBuffer>,
+    shape: Shape,
+}
+
+enum Shape {
+    Scalar(PgType, Box<ColumnText>),
+    /// Where each array's elements are, and the elements of all arrays.
+    Array(OffsetBuffer<i32>, Box<Source>),
+    Row(Vec<(String, Source)>),
 }
 
 impl Source {
-    fn new(array: ArrayRef, ty: PgType, zone: Zone) -> Result<Source> {
-        // Dates are those of ISO 8601, whatever the session's style.
-        let Formatter { zone: time_zone, styles } = zone.formatter();
-        let formatter = Formatter { zone: time_zone, styles: Styles { date: DateStyle::Iso, ..styles } };
-        let text = ColumnText::new(array.as_ref(), &ty, &formatter).map_err(raise)?;
-        Ok(Source { ty, array, text, zone })
+    /// `ty` is the type that the column's field tells.
+    fn new(array: &ArrayRef, ty: Option<PgType>, formatter: &Formatter) -> Result<Source> {
+        let shape = match (array.data_type(), ty) {
+            (DataType::Struct(fields), _) => {
+                let member = |field: &Field, column| {
+                    Ok((field.name().clone(), Source::new(column, PgType::from_field(field), formatter)?))
+                };
+                let members = fields.iter().zip(array.as_struct().columns());
+                Shape::Row(members.map(|(field, column)| member(field, column)).collect::<Result<_>>()?)
+            }
+            (DataType::List(item), ty) => {
+                let element =
+                    if let Some(PgType::Array(element)) = ty { Some(*element) } else { PgType::from_field(item) };
+                let lists = array.as_list::<i32>();
+                Shape::Array(lists.offsets().clone(), Box::new(Source::new(lists.values(), element, formatter)?))
+            }
+            // The text of a record tells neither the names nor the types of its fields.
+            (_, None | Some(PgType::Record)) => return Err(raise(Error::unsupported("JSON of a value of this type"))),
+            (_, Some(ty)) => {
+                let text = ColumnText::new(array.as_ref(), &ty, formatter).map_err(raise)?;
+                Shape::Scalar(ty, Box::new(text))
+            }
+        };
+        Ok(Source { nulls: array.logical_nulls(), shape })
     }
 
     fn of(call: &Call, index: usize) -> Result<Source> {
-        let field = &call.fields[index];
-        let ty = PgType::from_field(field);
-        let ty = ty.ok_or_else(|| raise(Error::unsupported(format_args!("{} as JSON", field.data_type()))))?;
-        Source::new(call.array(index)?, ty, call.zone()?)
+        // Dates are those of ISO 8601, whatever the session's style.
+        let Formatter { zone, styles } = call.zone()?.formatter();
+        let formatter = Formatter { zone, styles: Styles { date: DateStyle::Iso, ..styles } };
+        Source::new(&call.array(index)?, PgType::from_field(&call.fields[index]), &formatter)
     }
 
-    fn text(&self, row: usize) -> Result<String> {
-        let mut text = Vec::new();
-        self.text.write(row, &mut text);
-        String::from_utf8(text).map_err(|error| raise(Error::internal(error.to_string())))
+    fn is_null(&self, row: usize) -> bool {
+        self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row))
     }
 
     fn write(&self, row: usize, out: &mut String) -> Result<()> {
-        if self.text.is_null(row) {
-            out.push_str("null");
-            return Ok(());
-        }
-        if let PgType::Array(element) = &self.ty
-            && let DataType::List(_) = self.array.data_type()
-        {
-            let elements = Source::new(self.array.as_list::<i32>().value(row), element.as_ref().clone(), self.zone)?;
-            out.push('[');
-            for index in 0..elements.array.len() {
-                if index > 0 {
-                    out.push(',');
+        match &self.shape {
+            _ if self.is_null(row) => out.push_str("null"),
+            Shape::Scalar(ty, column) => write_scalar(ty, &text_of(column, row)?, out),
+            Shape::Array(offsets, elements) => {
+                out.push('[');
+                for (index, place) in (offsets[row] as usize..offsets[row + 1] as usize).enumerate() {
+                    out.push_str(if index > 0 { "," } else { "" });
+                    elements.write(place, out)?;
                 }
-                elements.write(index, out)?;
+                out.push(']');
             }
-            out.push(']');
-            return Ok(());
-        }
-        let text = self.text(row)?;
-        match self.ty.unlimited() {
-            PgType::Bool => out.push_str(if text == "t" { "true" } else { "false" }),
-            PgType::Json | PgType::Jsonb | PgType::Int2 | PgType::Int4 | PgType::Int8 => out.push_str(&text),
-            // NaN and the infinities are no numbers of JSON.
-            PgType::Float4 | PgType::Float8 | PgType::Numeric(_) if text.ends_with(|c: char| c.is_ascii_digit()) => {
-                out.push_str(&text);
-            }
-            PgType::Timestamp => json_quoted(&text.replacen(' ', "T", 1), out),
-            PgType::Timestamptz => {
-                let mut text = text.replacen(' ', "T", 1);
-                // An offset of whole hours has minutes here.
-                if text.len() > 3 && matches!(text.as_bytes()[text.len() - 3], b'+' | b'-') {
-                    text.push_str(":00");
+            Shape::Row(members) => {
+                out.push('{');
+                for (index, (name, member)) in members.iter().enumerate() {
+                    out.push_str(if index > 0 { "," } else { "" });
+                    json_quoted(name, out);
+                    out.push(':');
+                    member.write(row, out)?;
                 }
-                json_quoted(&text, out);
+                out.push('}');
             }
-            _ => json_quoted(&text, out),
         }
         Ok(())
+    }
+}
+
+fn text_of(column: &ColumnText, row: usize) -> Result<String> {
+    let mut text = Vec::new();
+    column.write(row, &mut text);
+    String::from_utf8(text).map_err(|error| raise(Error::internal(error.to_string())))
+}
+
+/// `text` is the value as PostgreSQL prints it.
+fn write_scalar(ty: &PgType, text: &str, out: &mut String) {
+    match ty.unlimited() {
+        PgType::Bool => out.push_str(if text == "t" { "true" } else { "false" }),
+        PgType::Json | PgType::Jsonb | PgType::Int2 | PgType::Int4 | PgType::Int8 => out.push_str(text),
+        // NaN and the infinities are no numbers of JSON.
+        PgType::Float4 | PgType::Float8 | PgType::Numeric(_) if text.ends_with(|c: char| c.is_ascii_digit()) => {
+            out.push_str(text);
+        }
+        PgType::Timestamp => json_quoted(&text.replacen(' ', "T", 1), out),
+        PgType::Timestamptz => {
+            let mut text = text.replacen(' ', "T", 1);
+            // An offset of whole hours has minutes here.
+            if text.len() > 3 && matches!(text.as_bytes()[text.len() - 3], b'+' | b'-') {
+                text.push_str(":00");
+            }
+            json_quoted(&text, out);
+        }
+        _ => json_quoted(text, out),
     }
 }
 
@@ -156,20 +175,18 @@ fn finished(text: String, is_jsonb: bool) -> Result<String> {
 enum Form {
     Json,
     Jsonb,
-    /// Of an aggregate, where a NULL is `null`.
+    /// Of an aggregate, where a NULL is `null`, and a row or an array has a line of its own.
     Element,
-    /// The same for a row, which has a line of its own. So has an array.
-    Line,
 }
 
 /// Each value as JSON; NULL stays NULL, unless it is to be an element.
 fn values(call: &Call, form: Form) -> Result<ArrayRef> {
     let source = Source::of(call, 0)?;
-    let is_element = matches!(form, Form::Element | Form::Line);
-    let has_line = form == Form::Line || (is_element && matches!(source.ty, PgType::Array(_)));
+    let is_element = form == Form::Element;
+    let has_line = is_element && !matches!(source.shape, Shape::Scalar(..));
     let mut output = Output::new(call);
     for row in 0..call.rows {
-        let is_null = source.text.is_null(row);
+        let is_null = source.is_null(row);
         if is_null && !is_element {
             output.null();
             continue;
@@ -184,28 +201,6 @@ fn values(call: &Call, form: Form) -> Result<ArrayRef> {
     output.texts()
 }
 
-fn row(call: &Call) -> Result<ArrayRef> {
-    let there = call.array(0)?;
-    let sources = (1..call.args.len()).map(|index| Source::of(call, index)).collect::<Result<Vec<_>>>()?;
-    let mut output = Output::new(call);
-    for row in 0..call.rows {
-        if there.is_null(row) {
-            output.null();
-            continue;
-        }
-        let mut text = "{".to_owned();
-        for (index, pair) in sources.chunks(2).enumerate() {
-            text.push_str(if index > 0 { "," } else { "" });
-            json_quoted(&pair[0].text(row)?, &mut text);
-            text.push(':');
-            pair[1].write(row, &mut text)?;
-        }
-        text.push('}');
-        output.append_option(Some(text))?;
-    }
-    output.texts()
-}
-
 /// A row or an array, with each member on a line of its own where the second argument says so.
 fn lines(call: &Call) -> Result<ArrayRef> {
     let source = Source::of(call, 0)?;
@@ -216,7 +211,7 @@ fn lines(call: &Call) -> Result<ArrayRef> {
             let flags = flags.as_boolean();
             flags.is_valid(row).then(|| flags.value(row))
         });
-        let (false, Some(has_lines)) = (source.text.is_null(row), flag) else {
+        let (false, Some(has_lines)) = (source.is_null(row), flag) else {
             output.null();
             continue;
         };
@@ -275,7 +270,7 @@ fn object(call: &Call, is_jsonb: bool) -> Result<ArrayRef> {
     for row in 0..call.rows {
         let mut text = "{".to_owned();
         for (index, pair) in sources.chunks(2).enumerate() {
-            if pair[0].text.is_null(row) {
+            if pair[0].is_null(row) {
                 let position = 2 * index + 1;
                 return Err(raise(match is_jsonb {
                     true => invalid(format!("argument {position}: key must not be null")),
@@ -292,10 +287,12 @@ fn object(call: &Call, is_jsonb: bool) -> Result<ArrayRef> {
 }
 
 fn pair_text(pair: &[Source], row: usize, text: &mut String) -> Result<()> {
-    if matches!(pair[0].ty, PgType::Json | PgType::Jsonb | PgType::Array(_) | PgType::Record) {
-        return Err(raise(invalid("key value must be scalar, not array, composite, or json")));
+    match &pair[0].shape {
+        Shape::Scalar(ty, keys) if !matches!(ty, PgType::Json | PgType::Jsonb) => {
+            json_quoted(&text_of(keys, row)?, text)
+        }
+        _ => return Err(raise(invalid("key value must be scalar, not array, composite, or json"))),
     }
-    json_quoted(&pair[0].text(row)?, text);
     text.push_str(" : ");
     pair[1].write(row, text)
 }
@@ -304,7 +301,7 @@ fn pairs(call: &Call) -> Result<ArrayRef> {
     let pair = [Source::of(call, 0)?, Source::of(call, 1)?];
     let mut output = Output::new(call);
     for row in 0..call.rows {
-        if pair[0].text.is_null(row) {
+        if pair[0].is_null(row) {
             return Err(raise(invalid("field name must not be null")));
         }
         let mut text = String::new();
@@ -328,80 +325,4 @@ fn enclosed(call: &Call, is_jsonb: bool) -> Result<ArrayRef> {
         output.append_option(text.map(|text| finished(text, is_jsonb)).transpose()?)?;
     }
     output.texts()
-}
-
-/// The aggregates that `planned` replaces: they have names, and no accumulators.
-pub fn aggregates() -> Vec<Arc<AggregateUDF>> {
-    let named = |name| {
-        Arc::new(AggregateUDF::new_from_impl(Named { name, signature: Signature::variadic_any(Volatility::Immutable) }))
-    };
-    ["json_agg", "jsonb_agg", "json_object_agg", "jsonb_object_agg"].map(named).into()
-}
-
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Named {
-    name: &'static str,
-    signature: Signature,
-}
-
-impl AggregateUDFImpl for Named {
-    fn name(&self) -> &str {
-        self.name
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(TEXT)
-    }
-
-    fn accumulator(&self, _: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        Err(raise(Error::unsupported(format_args!("{} in this place", self.name))))
-    }
-}
-
-/// Whether this is a row's document, or a query that gives one.
-fn is_row(expr: &Expr) -> bool {
-    match expr {
-        Expr::ScalarFunction(call) => call.func.name() == ROW,
-        Expr::Alias(alias) => is_row(&alias.expr),
-        Expr::ScalarSubquery(query) => match query.subquery.as_ref() {
-            LogicalPlan::Projection(projection) => projection.expr.first().is_some_and(is_row),
-            _ => false,
-        },
-        _ => false,
-    }
-}
-
-/// `json_agg(x ORDER BY y)` is the `string_agg` of its elements, in brackets.
-pub fn planned(raw: &mut RawAggregateExpr) -> Result<Option<Expr>> {
-    let name = raw.func.name().to_owned();
-    let (element, before, after, count) = match name.as_str() {
-        "json_agg" | "jsonb_agg" => ("json_element", "[", "]", 1),
-        "json_object_agg" | "jsonb_object_agg" => ("json_pair", "{ ", " }", 2),
-        _ => return Ok(None),
-    };
-    if raw.args.len() != count {
-        return Err(raise(no_function(&name, &[])));
-    }
-    let is_row = raw.args.first().is_some_and(is_row);
-    let element = if is_row && count == 1 { "json_line" } else { element };
-    let element = call(element, std::mem::take(&mut raw.args));
-    let mut order_by = std::mem::take(&mut raw.order_by);
-    if raw.distinct {
-        order_by = vec![element.clone().sort(true, false)];
-    }
-    let params = AggregateFunctionParams {
-        args: vec![element, lit(", ")],
-        distinct: raw.distinct,
-        filter: raw.filter.take(),
-        order_by,
-        null_treatment: None,
-    };
-    let func = Arc::clone(FUNCTIONS.aggregate("string_agg").expect("it is registered"));
-    let joined = Expr::AggregateFunction(AggregateFunction { func, params });
-    let enclosed = if name.starts_with("jsonb") { "jsonb_enclosed" } else { "json_enclosed" };
-    Ok(Some(call(enclosed, vec![joined, lit(before), lit(after)])))
 }

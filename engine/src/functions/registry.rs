@@ -1,13 +1,12 @@
-//! Which names exist, and what answers them. Nothing outside these lists can be called: DataFusion has functions that
-//! PostgreSQL has not, and some that show its insides.
+//! The functions that plans call, by name. What a statement may call is in `tree::signatures`.
 
 use super::{
     arithmetic, array_block, array_edit, arrays, avg, bookend, bytes, cast, cast_array, clock, column_type,
     date_arithmetic, date_makers, date_parts, date_trunc, degrees, element_keys, encoding, enumeration, escapes,
     excluded, extremes, first_of_group, floats, gapfill, histogram, identity, integers, interval_arithmetic, json,
-    json_build, json_edit, json_path, json_rows, lengthening, limited_time, math, money, narrowed, network, numeric,
-    ordered_set, overlaps, planned, quantified, raise_error, regexp, row_text, sequences, series, spread, string_agg,
-    subquery, substring, sum, text, time_bucket, time_with_zone, to_char, to_number, typed_text, undefined, uuid_v7,
+    json_build, json_edit, json_path, json_rows, lengthening, limited_time, math, money, narrowed, nested_keys,
+    network, numeric, ordered_set, overlaps, quantified, raise_error, regexp, row_text, sequences, series, spread,
+    string_agg, subquery, substring, sum, text, time_bucket, time_with_zone, to_char, to_number, typed_text, uuid_v7,
     variadic,
 };
 use datafusion::execution::SessionStateDefaults;
@@ -15,6 +14,7 @@ use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{AggregateUDF, Expr, ScalarUDF, Volatility, WindowUDF};
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
+use tree::signatures::{self, Kind};
 
 /// DataFusion's functions that answer as PostgreSQL does.
 #[rustfmt::skip]
@@ -33,14 +33,14 @@ const SCALARS: &[&str] = &[
     "array_has_any", "array_max", "array_min", "array_position", "array_positions",
     "array_prepend", "array_remove_all", "array_replace_all", "array_slice",
     "cardinality", "make_array", "string_to_array", "array_distinct", "array_any_value", "array_sort",
-    // the planner itself calls these
+    // lowering and the optimizer call these
     "get_field", "named_struct", "struct",
 ];
 
 #[rustfmt::skip]
 const AGGREGATES: &[&str] = &[
     "array_agg", "bit_and", "bit_or", "bit_xor", "bool_and", "bool_or", "corr", "count", "covar_pop", "covar_samp",
-    "first_value", "grouping", "last_value", "nth_value", "percentile_cont", "regr_avgx", "regr_avgy",
+    "first_value", "last_value", "nth_value", "percentile_cont", "regr_avgx", "regr_avgy",
     "regr_count", "regr_intercept", "regr_r2", "regr_slope", "regr_sxx", "regr_sxy", "regr_syy",
 ];
 
@@ -105,11 +105,11 @@ impl Registry {
             limited_time::functions(),
             math::functions(),
             money::functions(),
+            nested_keys::functions(),
             network::functions(),
             numeric::functions(),
             to_number::functions(),
             overlaps::functions(),
-            planned::functions(),
             quantified::functions(),
             raise_error::functions(),
             regexp::functions(),
@@ -123,7 +123,6 @@ impl Registry {
             time_with_zone::functions(),
             to_char::functions(),
             typed_text::functions(),
-            undefined::functions(),
             uuid_v7::functions(),
             variadic::functions(),
         ];
@@ -136,7 +135,6 @@ impl Registry {
             extremes::functions(),
             histogram::functions(),
             crate::hyperfunctions::aggregates(),
-            json_build::aggregates(),
             ordered_set::functions(),
             spread::functions(),
             string_agg::functions(),
@@ -162,11 +160,6 @@ impl Registry {
             scalars_in_order,
             aggregates_in_order,
         }
-    }
-
-    /// Is the name a window function's, which needs an OVER?
-    pub fn is_window(&self, name: &str) -> bool {
-        self.windows.contains_key(name)
     }
 
     pub fn scalar(&self, name: &str) -> Option<&Arc<ScalarUDF>> {
@@ -221,6 +214,17 @@ fn by_name<T>(functions: &[Arc<T>], names: impl Fn(&T) -> (&str, &[String])) -> 
 pub fn call(name: &str, args: Vec<Expr>) -> Expr {
     let function = FUNCTIONS.scalar(name).expect("functions called by the planner are registered");
     Expr::ScalarFunction(ScalarFunction::new_udf(Arc::clone(function), args))
+}
+
+/// Whether a statement can call a function of this name.
+pub fn exists(name: &str) -> bool {
+    !signatures::functions(name).is_empty()
+}
+
+/// Whether some function of this name is an aggregate.
+pub fn is_aggregate(name: &str) -> bool {
+    let mut named = signatures::functions(name).iter();
+    name == "grouping" || named.any(|signature| matches!(signature.kind, Kind::Aggregate | Kind::OrderedSet))
 }
 
 /// Whether a function has the same value each time; `None` for a name that is none of a scalar function.

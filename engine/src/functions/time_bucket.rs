@@ -27,12 +27,7 @@ pub(crate) const ORIGIN_US: i64 = 946_857_600_000_000;
 const ORIGIN_MONTH: i64 = 2000 * 12;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![
-        Function::new("time_bucket", overload, evaluate).follows_unless_zoned(1).udf(),
-        // The forms with a named argument, which an untyped literal could not be told apart by.
-        Function::new("time_bucket_origin", |types| third(types, None), evaluate).follows(1).udf(),
-        Function::new("time_bucket_offset", |types| third(types, Some(INTERVAL)), evaluate).follows(1).udf(),
-    ]
+    vec![Function::new("time_bucket", overload, evaluate).follows_unless_zoned(1).udf()]
 }
 
 pub(super) fn overload(types: &[DataType]) -> Option<Overload> {
@@ -69,20 +64,6 @@ pub(super) fn overload(types: &[DataType]) -> Option<Overload> {
         _ => return None,
     }
     Some(Overload::new(args, time))
-}
-
-/// `(width, time, origin or offset)`.
-fn third(types: &[DataType], offset: Option<DataType>) -> Option<Overload> {
-    let [width, time, _] = types else { return None };
-    let plain = overload(&[width.clone(), time.clone()])?;
-    let third = match (&offset, class(&plain.result)) {
-        (Some(_), Class::Integer) => plain.result.clone(),
-        (Some(interval), _) => interval.clone(),
-        (None, _) => plain.result.clone(),
-    };
-    let mut args = plain.args;
-    args.push(third);
-    Some(Overload::new(args, plain.result))
 }
 
 fn period_error() -> Error {

@@ -2,18 +2,25 @@
 //! the result's metadata.
 
 use super::scalar::{Call, Function, Overload, raise, session_now};
-use crate::PgType;
 use crate::semantics::literal;
-use arrow::array::{ArrayRef, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::Error;
 use std::sync::Arc;
-use types::PG_TYPE;
+use types::{ColumnBuilder, PG_TYPE, PgType, TimeContext};
+
+/// `check_length(text or array of texts, the name of a type with a length)` returns its argument, or fails with 22001.
+pub const CHECK_LENGTH: &str = "check_length";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Function::new("typed_text", two_texts, evaluate).field(field).udf()]
+    let as_given = |types: &[DataType]| Some(Overload::new(types, types.first()?.clone()));
+    vec![
+        Function::new("typed_text", two_texts, evaluate).field(field).udf(),
+        Function::new(CHECK_LENGTH, as_given, check_length).udf(),
+    ]
 }
 
 /// `(value, the type's name)`.
@@ -42,4 +49,20 @@ fn evaluate(call: &Call) -> Result<ArrayRef> {
         return Ok(texts);
     }
     literal::parse_array(texts.as_string::<i32>(), &ty, call.zone()?, session_now(call.config)).map_err(raise)
+}
+
+fn check_length(call: &Call) -> Result<ArrayRef> {
+    let (values, ty) = (call.array(0)?, named_type(call.scalar(1))?);
+    let mut texts = Arc::clone(&values);
+    while let Some(lists) = texts.as_list_opt::<i32>() {
+        // Only the elements that these lists cover count.
+        let offsets = lists.value_offsets();
+        let (start, end) = (offsets[0] as usize, offsets[lists.len()] as usize);
+        texts = lists.values().slice(start, end - start);
+    }
+    let mut checked = ColumnBuilder::new(&ty, TimeContext::UTC, texts.len());
+    for text in cast(&texts, &DataType::Utf8)?.as_string::<i32>().iter().flatten() {
+        checked.append_text(text.as_bytes()).map_err(raise)?;
+    }
+    Ok(values)
 }

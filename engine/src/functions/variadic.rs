@@ -14,8 +14,6 @@ use std::sync::Arc;
 
 /// `(name of the function, its other arguments …, array)`.
 pub const CALL: &str = "variadic_call";
-/// The name that the parser gives the argument behind `VARIADIC`.
-pub const ARGUMENT: &str = "\u{2063}variadic";
 
 /// What a function returns, if it takes such an argument.
 pub fn result_of(name: &str) -> Option<PgType> {

@@ -5,7 +5,7 @@ use super::filling::{Fill, How};
 use super::node::{Bound, GapFill};
 use super::range::{bounds, column_of, is_null, is_simple};
 use super::{RANGE_HINT, invalid};
-use crate::functions::gapfill::{BUCKET, BUCKET_WITHIN, INTERPOLATE, LOCF, zone_and_range};
+use crate::functions::gapfill::{BUCKET, INTERPOLATE, LOCF, zone_and_range};
 use crate::functions::{call, raise};
 use crate::semantics::with_schema_anew;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
@@ -52,7 +52,7 @@ impl AnalyzerRule for FillGaps {
 }
 
 fn is_bucket(call: &ScalarFunction) -> bool {
-    matches!(call.name(), BUCKET | BUCKET_WITHIN)
+    call.name() == BUCKET
 }
 
 fn is_marker(call: &ScalarFunction) -> bool {
@@ -265,9 +265,6 @@ fn column_for(call: &ScalarFunction, input: &LogicalPlan, wanted: &mut Vec<Wante
     }
     let options = &call.args[1..];
     if marker == INTERPOLATE {
-        if !options.iter().all(is_null) {
-            return Err(raise(unsupported("interpolate with prev or next is not supported")));
-        }
         wanted.push(Wanted { name: name.clone(), value, how: How::Interpolate });
         return Ok(Expr::Column(Column::new_unqualified(name)));
     }

@@ -1,4 +1,4 @@
-//! The functions that read summaries. Those whose names have other meanings too are listed as `syntax` renames them.
+//! The functions that read summaries. Where SQL has several functions of one name, the accessor is `<name>_of_<kind>`.
 
 use super::arguments::Type::{self, Any, Blob, Bool, Data, Float, Floats, Int, Interval, Text, Time};
 use super::arguments::{Item, Outcome, Parameters, Row, interval, known, optional, time};
@@ -84,13 +84,13 @@ pub static ACCESSORS: &[Accessor] = &[
     }),
     float("average_x", ONE, |row| Ok(variable(row)?.average())),
     float("average_y", ONE, |row| Ok(variable(row)?.average())),
-    float("sum of summary", ONE, |row| Ok(variable(row)?.sum)),
+    float("sum_of_summary", ONE, |row| Ok(variable(row)?.sum)),
     float("sum_x", ONE, |row| Ok(variable(row)?.sum)),
     float("sum_y", ONE, |row| Ok(variable(row)?.sum)),
-    float("variance of summary", WITH_TEXT, variance),
+    float("variance_of_summary", WITH_TEXT, variance),
     float("variance_x", WITH_TEXT, variance),
     float("variance_y", WITH_TEXT, variance),
-    float("stddev of summary", WITH_TEXT, |row| variance(row).map(f64::sqrt)),
+    float("stddev_of_summary", WITH_TEXT, |row| variance(row).map(f64::sqrt)),
     float("stddev_x", WITH_TEXT, |row| variance(row).map(f64::sqrt)),
     float("stddev_y", WITH_TEXT, |row| variance(row).map(f64::sqrt)),
     float("skewness", WITH_TEXT, |row| variable(row)?.skewness(Method::of(row)?)),
@@ -102,7 +102,7 @@ pub static ACCESSORS: &[Accessor] = &[
     float("covariance", WITH_TEXT, |row| row.summary::<PairMoments>(0)?.covariance(Method::of(row)?)),
     float("determination_coeff", ONE, |row| row.summary::<PairMoments>(0)?.determination()),
     float("x_intercept", ONE, |row| row.summary::<PairMoments>(0)?.x_intercept()),
-    float("corr of summary", ONE, |row| regression(row)?.correlation()),
+    float("corr_of_summary", ONE, |row| regression(row)?.correlation()),
     float("slope", ONE, |row| regression(row)?.slope()),
     float("intercept", ONE, |row| regression(row)?.intercept()),
     value("num_vals", ONE, Int, |row| match row.any_summary(0)? {
@@ -133,7 +133,7 @@ pub static ACCESSORS: &[Accessor] = &[
         let top = row.summary::<Frequent>(0)?.top(optional(row.size(1, "n", 1..=u32::MAX))?)?;
         Ok(top.iter().map(|item| vec![item.value()]).collect())
     }),
-    rows("into_values of frequencies", WITH_ITEM, &[("value", Any), ("min_freq", Float), ("max_freq", Float)], |row| {
+    rows("into_values_of_frequencies", WITH_ITEM, &[("value", Any), ("min_freq", Float), ("max_freq", Float)], |row| {
         let sketch = row.summary::<Frequent>(0)?;
         Ok(sketch
             .items()
@@ -142,8 +142,8 @@ pub static ACCESSORS: &[Accessor] = &[
             .collect())
     }),
     array("into_array", WITH_ITEM, Any, extremes),
-    rows("into_values of extremes", WITH_ITEM, &[("", Any)], extremes),
-    rows("into_values of rows", Parameters(&[Blob, Any, Any], &[]), &[("value", Any), ("data", Data)], extremes),
+    rows("into_values_of_extremes", WITH_ITEM, &[("", Any)], extremes),
+    rows("into_values_of_rows", Parameters(&[Blob, Any, Any], &[]), &[("value", Any), ("data", Data)], extremes),
     // Counters and gauges.
     float("delta", ONE, |row| Ok(counter(row)?.delta())),
     float("rate", ONE, |row| counter(row)?.rate()),
@@ -201,7 +201,7 @@ pub static ACCESSORS: &[Accessor] = &[
     }),
     value("state_at", WITH_TIME, Text, |row| row.summary::<Timeline>(0)?.state_at(row.time(1)?).map(Item::value)),
     value("state_at_int", WITH_TIME, Int, |row| row.summary::<Timeline>(0)?.state_at(row.time(1)?).map(Item::value)),
-    rows("into_values of states", ONE, &[("state", Text), ("duration", Interval)], durations),
+    rows("into_values_of_states", ONE, &[("state", Text), ("duration", Interval)], durations),
     rows("into_int_values", ONE, &[("state", Int), ("duration", Interval)], durations),
     rows("state_timeline", ONE, TIMELINE, |row| row.summary(0).map(timeline)),
     rows("state_int_timeline", ONE, INT_TIMELINE, |row| row.summary(0).map(timeline)),
@@ -216,7 +216,7 @@ pub static ACCESSORS: &[Accessor] = &[
     value("downtime", ONE, Interval, |row| Ok(interval(heartbeats(row)?.dead().length()))),
     value("interpolated_uptime", TWO, Interval, |row| Ok(interval(heartbeats(row)?.live().length()))),
     value("interpolated_downtime", TWO, Interval, |row| Ok(interval(heartbeats(row)?.dead().length()))),
-    value("interpolate of summary", TWO, Blob, |row| heartbeats(row).map(blob)),
+    value("interpolate_of_summary", TWO, Blob, |row| heartbeats(row).map(blob)),
     value("num_live_ranges", ONE, Int, |row| Ok((heartbeats(row)?.live().iter().len() as i64).into())),
     value("num_gaps", ONE, Int, |row| Ok((heartbeats(row)?.dead().iter().len() as i64).into())),
     value("live_at", WITH_TIME, Bool, |row| {
@@ -229,13 +229,18 @@ pub static ACCESSORS: &[Accessor] = &[
     rows("live_ranges", ONE, RANGES, |row| Ok(ranges(&heartbeats(row)?.live()))),
     rows("dead_ranges", ONE, RANGES, |row| Ok(ranges(&heartbeats(row)?.dead()))),
     // Downsampling.
-    rows("unnest of summary", ONE, &[("time", Time), ("value", Float)], |row| {
+    rows("unnest_of_summary", ONE, &[("time", Time), ("value", Float)], |row| {
         Ok(row.summary::<Timevector>(0)?.0.iter().map(|point| vec![time(point.time), point.value.into()]).collect())
     }),
 ];
 
 pub fn find(name: &str) -> Option<&'static Accessor> {
     ACCESSORS.iter().find(|accessor| accessor.name == name)
+}
+
+/// The name of an accessor in SQL.
+pub fn shown_name(name: &str) -> &str {
+    name.split_once("_of_").map_or(name, |(name, _)| name)
 }
 
 fn blob(summary: impl Into<Summary>) -> ScalarValue {

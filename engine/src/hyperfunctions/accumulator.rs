@@ -1,13 +1,12 @@
 //! The aggregates as DataFusion calls them. The state of each is a summary.
 
 use super::aggregates::{AGGREGATES, Aggregate, Group, ROLLUP_OF_HISTORY, find};
-use super::arguments::{Row, Type, settled};
+use super::arguments::{Row, settled};
 use super::summary::{Overlap, Summary};
-use crate::PgType;
 use crate::functions::raise;
 use crate::semantics::Zone;
 use arrow::array::{ArrayRef, AsArray};
-use arrow::datatypes::{DataType, Field, FieldRef};
+use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::function::AccumulatorArgs;
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility};
@@ -15,8 +14,6 @@ use proto::Error;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// In the metadata of a summary's field: the type of the values in it.
-pub const ITEM_TYPE: &str = "summary.item";
 /// The aggregates whose result is the same with and without DISTINCT.
 const IGNORE_DUPLICATES: [&str; 2] = ["hyperloglog", "approx_count_distinct"];
 
@@ -60,15 +57,6 @@ impl AggregateUDFImpl for Function {
 
     fn return_type(&self, _: &[DataType]) -> Result<DataType> {
         Ok(DataType::Binary)
-    }
-
-    fn return_field(&self, arguments: &[FieldRef]) -> Result<FieldRef> {
-        let item = self.aggregate().parameters.0.iter().zip(arguments).find_map(|(ty, field)| match ty {
-            Type::Any => PgType::from_arrow(&ty.coerced(field.data_type())?).map(|ty| ty.spelled()),
-            _ => field.metadata().get(ITEM_TYPE).cloned(),
-        });
-        let field = Field::new(self.name, DataType::Binary, true);
-        Ok(Arc::new(item.into_iter().fold(field, |field, item| field.with_metadata([(ITEM_TYPE, item)]))))
     }
 
     fn accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {

@@ -72,7 +72,7 @@ impl Type {
         }
     }
 
-    /// What an argument is cast to. A literal without a type comes as text.
+    /// What an argument is cast to.
     pub fn coerced(self, given: &DataType) -> Option<DataType> {
         let own = match class(given) {
             Class::Integer => Type::Int,
@@ -221,7 +221,7 @@ impl<'a> Row<'a> {
 
     pub fn refuse<T>(&self, summary: &Summary) -> Outcome<T> {
         let text =
-            format!("function {}({}) does not exist", super::syntax::shown_name(self.function), summary.type_name());
+            format!("function {}({}) does not exist", super::accessors::shown_name(self.function), summary.type_name());
         Err(Stop::Failed(Error::new(SqlState::UNDEFINED_FUNCTION, text)))
     }
 }

@@ -2,7 +2,7 @@
 //! *accessors* say what is in one. Nodes send each other summaries, and continuous aggregates store them.
 //!
 //! `summary` all kinds, and their bytes · `arguments` parameters and their values · `aggregates` and `accessors` the functions, as
-//! tables; `accumulator` and `scalars` make DataFusion's of them · `syntax` the `->` operator and names that have other meanings too.
+//! tables; `accumulator` and `scalars` make DataFusion's of them. Their SQL signatures are in `tree::signatures`.
 //! One file for each family: `statistics`, `percentiles`, `counts`, `counter`, `time_weight`, `candlestick`, `timeline`, `downsampling`.
 //!
 //! Invariants
@@ -21,15 +21,33 @@ mod percentiles;
 mod scalars;
 mod statistics;
 mod summary;
-mod syntax;
 mod time_weight;
 mod timeline;
 
 pub(crate) use accumulator::aggregates;
 pub(crate) use aggregates::{ROLLUP, ROLLUP_OF_HISTORY, accuracy_of};
-pub(crate) use scalars::{is_accessor, row_columns, scalars};
-pub(crate) use syntax::SummaryNames;
+pub(crate) use scalars::{is_accessor, list_functions, returns_items, scalars};
 
 pub fn is_hyperfunction(name: &str) -> bool {
     aggregates::find(name).is_some() || accessors::find(name).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::accessors::{ACCESSORS, Reader, shown_name};
+    use super::aggregates::{AGGREGATES, ROLLUP_OF_HISTORY};
+    use tree::signatures::{Kind, functions};
+
+    #[test]
+    fn sql_can_call_each_aggregate_and_accessor() {
+        let aggregates = AGGREGATES.iter().filter(|aggregate| aggregate.name != ROLLUP_OF_HISTORY);
+        let accessors = ACCESSORS.iter().map(|accessor| match accessor.reader {
+            Reader::Rows(..) => (accessor.name, Kind::Rows),
+            _ => (accessor.name, Kind::Scalar),
+        });
+        for (name, kind) in aggregates.map(|aggregate| (aggregate.name, Kind::Aggregate)).chain(accessors) {
+            let signatures = functions(shown_name(name));
+            assert!(signatures.iter().any(|own| own.implementation == name && own.kind == kind), "{name}");
+        }
+    }
 }

@@ -1,54 +1,38 @@
 //! The accessors as DataFusion calls them. One that returns rows is a function for each column, which returns that as a list.
 
 use super::accessors::{ACCESSORS, Accessor, Reader, find};
-use super::accumulator::ITEM_TYPE;
 use super::arguments::{Row, Type, settled};
-use crate::PgType;
-use crate::functions::scalar::{Function, Overload, session_zone};
-use arrow::array::{ArrayRef, Float64Array, ListArray, new_empty_array, new_null_array};
+use crate::functions::scalar::session_zone;
+use arrow::array::{ArrayRef, Float64Array, ListArray, new_empty_array};
 use arrow::buffer::OffsetBuffer;
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
-use datafusion::logical_expr::{
-    ColumnarValue, ExprSchemable, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, lit,
-};
+use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility};
 use std::sync::Arc;
 
-/// NULL, of the type of the values in a summary: text where no field tells it.
-pub const NULL_ITEM: &str = "null_item";
-
 pub(crate) fn scalars() -> Vec<Arc<ScalarUDF>> {
-    let null_item = Function::new(
-        NULL_ITEM,
-        |types| (types.len() == 1).then(|| Overload::new(types, DataType::Utf8)),
-        |call| Ok(new_null_array(call.result, call.rows)),
-    )
-    .field(|call| Ok(call.arg_fields.first().map(|summary| Arc::new(Field::new(NULL_ITEM, item_type(summary), true)))))
-    // Physical plans lose the metadata.
-    .simplify(|arguments, context| {
-        Ok(Some(lit(ScalarValue::try_from(item_type(&arguments[0].to_field(context.schema().as_ref())?.1))?)))
-    });
     let functions = ACCESSORS.iter().flat_map(|accessor| {
         let names =
-            row_columns(accessor.name).unwrap_or_else(|| vec![("", accessor.name.to_owned())]).into_iter().enumerate();
-        names.map(|(column, (_, name))| Scalar {
+            list_functions(accessor.name).unwrap_or_else(|| vec![accessor.name.to_owned()]).into_iter().enumerate();
+        names.map(|(column, name)| Scalar {
             name,
             accessor: accessor.name,
             column,
             signature: Signature::user_defined(Volatility::Immutable),
         })
     });
-    functions.map(|function| Arc::new(function.into())).chain([null_item.udf()]).collect()
+    functions.map(|function| Arc::new(function.into())).collect()
 }
 
-fn item_type(summary: &Field) -> DataType {
-    summary.metadata().get(ITEM_TYPE).and_then(|name| PgType::parse(name)).map_or(DataType::Utf8, |ty| ty.arrow())
-}
-
-/// Of an accessor that returns rows: its columns, each with the function that makes its list.
-pub(crate) fn row_columns(name: &str) -> Option<Vec<(&'static str, String)>> {
+/// For an accessor that returns rows, the function that makes the list of each column.
+pub(crate) fn list_functions(name: &str) -> Option<Vec<String>> {
     let Reader::Rows(columns, _) = find(name)?.reader else { return None };
-    Some(columns.iter().map(|(column, _)| (*column, format!("{name} as list {column}"))).collect())
+    Some(columns.iter().map(|(column, _)| format!("{name} as list {column}")).collect())
+}
+
+/// Whether the rows of an accessor begin with the values in the summary. Its last argument then tells their type.
+pub(crate) fn returns_items(name: &str) -> bool {
+    find(name).is_some_and(|accessor| matches!(accessor.reader, Reader::Rows([(_, Type::Any), ..], _)))
 }
 
 /// Whether it is one that does not count days by the session's zone.
@@ -82,7 +66,7 @@ impl ScalarUDFImpl for Scalar {
     }
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
-        self.accessor().parameters.coerced(super::syntax::shown_name(self.accessor), types)
+        self.accessor().parameters.coerced(super::accessors::shown_name(self.accessor), types)
     }
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {

@@ -1,10 +1,43 @@
-//! The relations that a prepared statement depends on, and whether they are what they were.
+//! What a prepared statement depends on, and whether that has changed: its relations, and settings of its session.
 
+use crate::Settings;
 use crate::TableDef;
 use crate::fragment::scan::RelationName;
 use crate::plan::context::{Relation, Scope};
+use crate::semantics::Reading;
 use arrow::datatypes::SchemaRef;
 use std::sync::Arc;
+
+/// The settings that a plan may hold as constants: `current_user` and its like, and times that were read or converted.
+#[derive(Clone)]
+pub(super) struct FoldedSettings {
+    reading: Reading,
+    user: String,
+    database: String,
+    search_path: Vec<String>,
+}
+
+impl FoldedSettings {
+    pub fn of(settings: &Settings) -> FoldedSettings {
+        FoldedSettings {
+            reading: Reading::of(settings),
+            user: settings.user.clone(),
+            database: settings.database.clone(),
+            search_path: settings.search_path.clone(),
+        }
+    }
+
+    pub fn read_as(&self, reading: &Reading) -> bool {
+        self.reading == *reading
+    }
+
+    pub fn are_of(&self, settings: &Settings) -> bool {
+        self.reading.is_of(settings)
+            && self.user == settings.user
+            && self.database == settings.database
+            && self.search_path == settings.search_path
+    }
+}
 
 /// What of a relation a plan depends on.
 #[derive(Clone)]
@@ -12,7 +45,7 @@ pub(super) enum Used {
     Table(Arc<TableDef>),
     Target(Arc<TableDef>),
     Changed(SchemaRef),
-    View(String, Option<crate::semantics::Reading>),
+    View(String, Option<Reading>),
     Restricted(Arc<crate::security::Restricted>),
     Rows(SchemaRef),
 }

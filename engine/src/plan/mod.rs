@@ -1,9 +1,9 @@
 //! From a statement to running fragments: the coordinator's side of a query.
 //!
 //! The life of a SELECT:
-//! 1. `Engine::prepare`: `prepare::Planner` turns the syntax tree into a logical plan; relations are looked up by name
-//!    in the session's [`Relations`], views are planned in place, parameters get types. `statement_memory` first reserves
-//!    what a long statement needs, by the size that `expansion` estimates.
+//! 1. `Engine::prepare`: `prepare::Planner` has the syntax tree bound and lowered to a logical plan. Relations are looked up
+//!    by name in the session's [`Relations`], and views are planned in place. `statement_memory` first reserves what a long
+//!    statement needs, by the size that `expansion` estimates.
 //! 2. `Engine::run`: values replace parameters; DataFusion optimises and makes a physical plan. On the way
 //!    `provider::HypertableProvider::scan` excludes chunks (`bounds`) and leaves a `fragment::scan::ChunkScan`.
 //!    `last_point` tells scans of which only the last rows are wanted, `time_limit` those of which only the first in time,

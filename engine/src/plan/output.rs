@@ -1,18 +1,12 @@
 //! What a query's rows look like to a client: names and types of its columns, and which of them are a table's own.
 
-use crate::PgType;
-use crate::error::reveal;
-use crate::functions::call;
-use crate::functions::row_text::{OF_STRUCT, as_records};
+use crate::functions::arrays::innermost;
 use crate::plan::context::Scope;
-use crate::semantics::output_name;
-use arrow::datatypes::{Field, FieldRef};
-use datafusion::common::Column;
-use datafusion::execution::SessionState;
-use datafusion::logical_expr::{Expr, LogicalPlan, Projection};
-use proto::data_node::FIELD_ID;
-use proto::{ColumnId, Error, Result, TableId};
-use std::sync::Arc;
+use crate::plan::prepare::scope_name;
+use arrow::datatypes::{DataType, Field, FieldRef, Schema};
+use binder::{BoundQuery, Origin};
+use proto::{ColumnId, TableId};
+use types::PgType;
 
 /// A column of a result, as a RowDescription needs it.
 #[derive(Debug, Clone, PartialEq)]
@@ -26,65 +20,46 @@ pub struct OutputColumn {
     pub column: Option<ColumnId>,
 }
 
-/// Rows that are values, as in `VALUES (ROW(1, 2))`, leave as texts. Until then they are compared by their fields.
-pub(super) fn with_records(plan: LogicalPlan) -> datafusion::common::Result<LogicalPlan> {
-    let has_rows = |field: &FieldRef| as_records(field.data_type()).is_some();
-    if !plan.schema().fields().iter().any(has_rows) {
-        return Ok(plan);
+/// `schema` is that of the rows which the query's plan gives.
+pub(super) fn output_columns(bound: &BoundQuery, schema: &Schema, scope: &Scope) -> Vec<OutputColumn> {
+    let output = |((column, origin), field): ((&tree::Column, &Option<Origin>), &FieldRef)| {
+        let (table, id) = origin.as_ref().and_then(|origin| stored_column(origin, scope)).unzip();
+        let relation = origin.as_ref().map(|origin| origin.source.clone()).filter(|source| !source.is_empty());
+        OutputColumn { name: column.name.clone(), ty: client_type(&column.ty, field), relation, table, column: id }
+    };
+    bound.query.columns.iter().zip(&bound.origins).zip(schema.fields()).map(output).collect()
+}
+
+/// The type of a stored column for the binder. Catalog rows hold a `regclass` or its like as the object's name, so in an
+/// expression that is a text.
+pub(super) fn value_type(field: &Field) -> Option<PgType> {
+    match object_name_type(field) {
+        Some(_) => PgType::from_arrow(field.data_type()),
+        None => PgType::from_field(field),
     }
-    let shown = plan.schema().iter().map(|(relation, field)| match Expr::Column(Column::from((relation, field))) {
-        column if has_rows(field) => call(OF_STRUCT, vec![column]).alias_qualified(relation.cloned(), field.name()),
-        column => column,
-    });
-    Projection::try_new(shown.collect(), Arc::new(plan)).map(LogicalPlan::Projection)
 }
 
-/// The schema after type coercion, which is the one the rows will have.
-pub(crate) fn output_columns(state: &SessionState, plan: &LogicalPlan, scope: &Scope) -> Result<Vec<OutputColumn>> {
-    let analyzed = state.analyzer().execute_and_check(plan.clone(), state.config_options(), |_, _| {});
-    let analyzed = analyzed.map_err(reveal)?;
-    let origins = origins(&analyzed, scope);
-    let names = crate::semantics::output_columns(analyzed.schema().as_arrow());
-    let fields = analyzed.schema().fields().iter().zip(names).zip(origins).enumerate();
-    let output_column = |(index, ((field, name), origin)): (usize, ((&FieldRef, String), _))| {
-        let relation = relation_of(&analyzed, index);
-        let ty = PgType::from_field(field);
-        let ty = ty.ok_or_else(|| Error::unsupported(format!("a result column of type {}", field.data_type())))?;
-        let (table, column) = Option::unzip(origin);
-        Ok(OutputColumn { name, ty, relation, table, column })
-    };
-    fields.map(output_column).collect()
+fn object_name_type(field: &Field) -> Option<PgType> {
+    let is_text = *innermost(field.data_type()).0 == DataType::Utf8;
+    PgType::from_field(field).filter(|ty| is_text && ty.innermost().0.arrow() != DataType::Utf8)
 }
 
-/// The relation that an output column is read from, also where the column has another name for the planner.
-fn relation_of(plan: &LogicalPlan, index: usize) -> Option<String> {
-    let relation = match plan {
-        LogicalPlan::Sort(sort) => return relation_of(&sort.input, index),
-        LogicalPlan::Limit(limit) => return relation_of(&limit.input, index),
-        LogicalPlan::Projection(projection) => match projection.expr.get(index)? {
-            Expr::Column(column) => column.relation.as_ref(),
-            Expr::Alias(alias) => match alias.expr.as_ref() {
-                Expr::Column(column) if column.name == output_name(&alias.name) => column.relation.as_ref(),
-                _ => alias.relation.as_ref(),
-            },
-            _ => None,
-        },
-        other => other.schema().qualified_field(index).0,
+/// A `numeric` that the plan holds as a decimal has the precision and scale of its field. Arrow clients then get decimals, and
+/// so do the columns of CREATE TABLE AS.
+fn client_type(ty: &PgType, field: &Field) -> PgType {
+    let ty = ty.external();
+    let held = match ty.innermost().0 {
+        PgType::Numeric(_) if ty.arrow() != *field.data_type() => PgType::from_arrow(field.data_type()),
+        PgType::Text => object_name_type(field),
+        _ => None,
     };
-    relation.map(|relation| output_name(relation.table()).to_owned())
+    held.unwrap_or(ty)
 }
 
-/// For output columns that are a table's, which one. Only looks through the outermost projections; elsewhere a field
-/// that still carries a column id was passed through unchanged, but its table is not told.
-fn origins(plan: &LogicalPlan, scope: &Scope) -> Vec<Option<(TableId, ColumnId)>> {
-    let mut tables: Vec<_> = scope.used().into_iter().filter_map(|(_, relation)| relation.table().cloned()).collect();
-    tables.dedup_by_key(|table| table.id);
-    let origin = |column: Column, field: &Field| {
-        let id = ColumnId(field.metadata().get(FIELD_ID)?.parse().ok()?);
-        let [table] = &tables[..] else { return None };
-        let known = table.column_by_id(id)?;
-        (known.name == column.name || column.relation.is_none()).then_some((table.id, id))
-    };
-    let columns = plan.schema().columns();
-    columns.into_iter().zip(plan.schema().fields()).map(|(column, field)| origin(column, field)).collect()
+fn stored_column(origin: &Origin, scope: &Scope) -> Option<(TableId, ColumnId)> {
+    let (name, position) = origin.stored.as_ref()?;
+    // All relations that stand for a table begin with its columns.
+    let relation = scope.relation(&scope_name(name))?;
+    let table = relation.table()?;
+    Some((table.id, table.columns.get(*position)?.id))
 }

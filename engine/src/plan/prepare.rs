@@ -1,346 +1,240 @@
-//! Statement → logical plan: names are resolved through the session's relations, views are planned where they are
-//! named, parameters get types.
+//! From a statement to a logical plan. The [`Planner`] is the binder's catalog, and gives lowering the plan of each relation.
+//! A view is bound and lowered by itself, once for each statement that reads it.
 
-use crate::bind::{StoredRelations, bind};
 use crate::error::{hide, reveal};
 use crate::fragment::scan::RelationName;
-use crate::hyperfunctions::SummaryNames;
+use crate::lower::{self, for_client, lower};
 use crate::plan::context::{Relation, Scope};
-use crate::plan::output::with_records;
-use crate::plan::provider::{HypertableProvider, RowsProvider};
-use crate::plan::target::{CHANGED, ChangedRows};
+use crate::plan::output::{OutputColumn, output_columns, value_type};
+use crate::plan::provider::{HypertableProvider, RowsProvider, holds_rows};
 use crate::resources::interrupt;
 use crate::resources::stack::roomy;
-use crate::security::check_columns;
-use crate::semantics::{QueryMemory, rewrite, session_state};
-use crate::{PgType, Settings};
-use arrow::datatypes::{DataType, FieldRef, SchemaRef};
-use datafusion::catalog::TableFunctionArgs;
-use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TreeNode};
-use datafusion::common::{DFSchema, Result, TableReference, plan_datafusion_err};
-use datafusion::datasource::cte_worktable::CteWorkTable;
+use crate::security::{HiddenColumns, check_columns};
+use crate::semantics::Reading;
+use binder::{BoundQuery, Catalog, Environment, RelationColumn, bind_query};
+use datafusion::catalog::TableProvider;
+use datafusion::common::TableReference;
 use datafusion::datasource::provider_as_source;
-use datafusion::execution::{SessionState, SessionStateBuilder};
-use datafusion::logical_expr::expr::Placeholder;
-use datafusion::logical_expr::planner::{ContextProvider, ExprPlanner, RelationPlanner, TypePlanner};
-use datafusion::logical_expr::simplify::SimplifyContext;
-use datafusion::logical_expr::{AggregateUDF, Expr, HigherOrderUDF, LogicalPlan, ScalarUDF, TableSource, WindowUDF};
-use datafusion::optimizer::simplify_expressions::ExprSimplifier;
-use datafusion::sql::planner::{ParserOptions, PlannerContext, SqlToRel};
-use parking_lot::Mutex;
-use proto::{Error, SqlState};
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, SubqueryAlias};
+use proto::{Error, Result, SqlState};
 use sqlparser::ast::Statement;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock};
+use std::rc::Rc;
+use std::sync::Arc;
+use tree::{ExprKind, Volatility};
+use types::{Enumeration, PgType, TimeContext};
 
 /// Views may name views this deep.
 const VIEW_DEPTH_MAX: usize = 32;
-/// PostgreSQL's limit on `$n` comes from its 16-bit count.
-const PARAMETERS_MAX: usize = u16::MAX as usize;
-
-/// The state's own type planner; a state has no other way to tell.
-static TYPES: LazyLock<Option<Arc<dyn TypePlanner>>> = LazyLock::new(|| {
-    let state = session_state(&Settings::default(), QueryMemory::default());
-    SessionStateBuilder::from(state).type_planner().clone()
-});
 
 pub(crate) struct Planner<'a> {
     state: &'a SessionState,
     scope: &'a Scope,
-    relations: Vec<Arc<dyn RelationPlanner>>,
-    /// How many views we are inside of.
-    depth: AtomicUsize,
-    /// What was looked up: a view is planned once.
-    sources: Mutex<HashMap<RelationName, Arc<dyn TableSource>>>,
+    /// How the query that is being bound reads its constants. A view that has no reading of its own inherits it.
+    time: Cell<TimeContext>,
+    /// How many views are being bound.
+    depth: Cell<usize>,
+    sources: RefCell<HashMap<RelationName, Rc<Source>>>,
+    /// The columns that the reader may not see, of each relation that is restricted.
+    hidden: RefCell<HashMap<tree::RelationName, HiddenColumns>>,
+    /// As [`Planned::reads_clock`], of the queries so far.
+    reads_clock: Cell<bool>,
 }
 
-/// A plan that may still have parameters, and their types in order.
+/// A relation that the statement reads.
+struct Source {
+    columns: Vec<(String, PgType)>,
+    plan: LogicalPlan,
+}
+
+/// A plan that may still have parameters.
 pub(crate) struct Planned {
     pub plan: LogicalPlan,
     pub params: Vec<PgType>,
+    pub columns: Vec<OutputColumn>,
+    /// The binder's warnings about the statement itself, not about its views.
+    pub warnings: Vec<Error>,
+    /// The plan holds values that depend on the current time, such as `'today'`.
+    pub reads_clock: bool,
 }
 
 impl<'a> Planner<'a> {
-    pub fn new(state: &'a SessionState, scope: &'a Scope) -> Planner<'a> {
-        let mut relations = state.relation_planners().to_vec();
-        relations.push(Arc::new(ChangedRows));
-        Planner { state, scope, relations, depth: AtomicUsize::new(0), sources: Mutex::default() }
-    }
-
+    /// Constants are read as `reading` says.
+    ///
     /// # Errors
-    /// `INDETERMINATE_DATATYPE` for a parameter that appears with a hole in the numbering.
-    pub fn plan(&self, statement: &Statement, param_types: &[Option<PgType>]) -> proto::Result<Planned> {
-        let plan = self.logical(statement, param_types).map_err(reveal)?;
-        if self.scope.used().iter().any(|(_, used)| matches!(used, Relation::Restricted(_))) {
-            check_columns(&plan).map_err(reveal)?;
+    /// For a time zone that is not known.
+    pub fn new(state: &'a SessionState, scope: &'a Scope, reading: &Reading) -> Result<Planner<'a>> {
+        let time = Cell::new(reading.context(scope.context.settings.now_us)?);
+        let (depth, sources, hidden, reads_clock) = Default::default();
+        Ok(Planner { state, scope, time, depth, sources, hidden, reads_clock })
+    }
+
+    /// Plans a query whose rows go to a client.
+    ///
+    /// # Errors
+    /// Those of binding and lowering, and the analyzer's for gap filling and sub-queries that cannot be planned.
+    pub fn plan(&self, statement: &Statement, declared: &[Option<PgType>]) -> Result<Planned> {
+        let (bound, plan) = self.query(statement, declared)?;
+        let plan = for_client(plan, &bound.query.columns).map_err(reveal)?;
+        // A definition is only prepared, never run, so the analyzer's refusals must come now.
+        let analyzed = self.state.analyzer().execute_and_check(plan.clone(), self.state.config_options(), |_, _| {});
+        let columns = output_columns(&bound, analyzed.map_err(reveal)?.schema().as_arrow(), self.scope);
+        let params = bound.parameters.iter().map(PgType::external).collect();
+        Ok(Planned { plan, params, columns, warnings: bound.warnings, reads_clock: self.reads_clock.get() })
+    }
+
+    /// The plan of a view's query.
+    ///
+    /// # Errors
+    /// Those of binding and lowering.
+    pub fn view(&self, name: &RelationName, sql: &str) -> Result<LogicalPlan> {
+        Ok(self.nested(name, &view_query(name, sql)?, None)?.plan)
+    }
+
+    fn query(&self, statement: &Statement, declared: &[Option<PgType>]) -> Result<(BoundQuery, LogicalPlan)> {
+        let Statement::Query(query) = statement else { return Err(Error::internal("only queries are planned here")) };
+        let settings = &self.scope.context.settings;
+        let environment = Environment { catalog: self, time: self.time.get(), database: &settings.database };
+        let bound = bind_query(query, declared, &environment)?;
+        check_columns(&bound.query, &self.hidden.borrow())?;
+        interrupt::check()?;
+        let plan = lower(&bound.query, self, settings, self.state.config_options()).map_err(reveal)?;
+        // The bounds of a series are computed as it is lowered, also from `now()`.
+        if bound.reads_clock || (holds_rows(&plan) && calls_stable(&bound.query)) {
+            self.reads_clock.set(true);
         }
-        let params = parameters(&plan, param_types).map_err(reveal)??;
-        let plan = typed(plan, &params).and_then(with_records).map_err(reveal)?;
-        Ok(Planned { plan, params })
+        Ok((bound, plan))
     }
 
-    /// `stddev(stats)` is an aggregate, unless `stats` is a summary. Types are not known before planning, so that is the second try.
-    fn logical(&self, statement: &Statement, param_types: &[Option<PgType>]) -> Result<LogicalPlan> {
-        self.logical_with(statement.clone(), param_types, &SummaryNames::default()).or_else(|error| {
-            let mut names = SummaryNames::default();
-            for (_, relation) in self.scope.used() {
-                match relation {
-                    Relation::View { sql, .. } => {
-                        syntax::statements(&sql).iter().flatten().for_each(|view| names.add_statement(view))
-                    }
-                    other => other.table().into_iter().for_each(|table| names.add_table(table)),
-                }
-            }
-            names.add_statement(statement);
-            if names.matter_in(statement) {
-                self.logical_with(statement.clone(), param_types, &names)
-            } else {
-                Err(error)
-            }
-        })
-    }
-
-    fn logical_with(
-        &self,
-        mut statement: Statement,
-        param_types: &[Option<PgType>],
-        summaries: &SummaryNames,
-    ) -> Result<LogicalPlan> {
-        summaries.resolve(&mut statement);
-        bind(&mut statement, self).map_err(hide)?;
-        rewrite(&mut statement, &self.scope.context.settings).map_err(hide)?;
-        interrupt::check().map_err(hide)?;
-        let options = ParserOptions::from(&self.state.config_options().sql_parser);
-        let types = param_types.iter().map(|ty| ty.as_ref().map(field_of)).collect();
-        let mut context = PlannerContext::new().with_prepare_param_data_types(types);
-        SqlToRel::new_with_options(self, options).sql_statement_to_plan_with_context(statement, &mut context)
-    }
-
-    pub fn view(
-        &self,
-        name: &RelationName,
-        sql: &str,
-        reading: Option<&crate::semantics::Reading>,
-    ) -> Result<LogicalPlan> {
-        let mut statements = syntax::statements(sql)?;
-        let (Some(statement), true) = (statements.pop(), statements.is_empty()) else {
-            return Err(hide(Error::internal(format!("view \"{}\" is not one query", name.1))));
-        };
-        let plan = self.nested(name, &statement);
-        match reading {
-            Some(reading) => reading.read(plan?, self.state.config_options(), self.scope.context.settings.now_us),
-            None => plan,
-        }
-    }
-
-    fn nested(&self, name: &RelationName, statement: &Statement) -> Result<LogicalPlan> {
-        if self.depth.fetch_add(1, Ordering::Relaxed) >= VIEW_DEPTH_MAX {
+    /// The query that stands for a relation. It is not the statement's text, so its errors point nowhere.
+    fn nested(&self, name: &RelationName, statement: &Statement, reading: Option<&Reading>) -> Result<Source> {
+        let (depth, time) = (self.depth.get(), self.time.get());
+        if depth >= VIEW_DEPTH_MAX {
             let message = format!("view \"{}\" is nested more than {VIEW_DEPTH_MAX} deep", name.1);
-            return Err(hide(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message)));
+            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
         }
-        let plan = roomy(|| self.logical(statement, &[]));
-        self.depth.fetch_sub(1, Ordering::Relaxed);
-        plan
+        self.time.set(reading.map_or(Ok(time), |reading| reading.context(time.now_us))?);
+        self.depth.set(depth + 1);
+        let planned = roomy(|| self.query(statement, &[]));
+        self.depth.set(depth);
+        self.time.set(time);
+        let (bound, plan) = planned.map_err(Error::without_location)?;
+        Ok(Source { columns: bound.query.columns.into_iter().map(|column| (column.name, column.ty)).collect(), plan })
     }
 
-    fn source(&self, relation: RelationName) -> Result<Arc<dyn TableSource>> {
-        match self.scope.relation(&relation) {
-            Some(Relation::Table { def, .. }) => {
-                Ok(provider_as_source(Arc::new(HypertableProvider::new(relation, def))))
-            }
-            Some(Relation::Target { def, .. }) => {
-                Ok(provider_as_source(Arc::new(HypertableProvider::with_addresses(relation, def))))
-            }
-            Some(Relation::Changed { schema, .. }) => {
-                Ok(provider_as_source(Arc::new(RowsProvider::new(relation, schema))))
-            }
-            Some(Relation::Rows(rows)) => Ok(provider_as_source(Arc::new(RowsProvider::new(relation, rows.schema())))),
-            Some(Relation::View { sql, reading }) => {
-                let plan = self.view(&relation, &sql, reading.as_ref())?;
-                Ok(provider_as_source(Arc::new(datafusion::datasource::ViewTable::new(plan, Some(sql)))))
-            }
-            Some(Relation::Restricted(part)) => {
-                let plan = part.over(self.nested(&relation, &part.query)?)?;
-                Ok(provider_as_source(Arc::new(datafusion::datasource::ViewTable::new(plan, None))))
-            }
-            None => {
-                let full = match &relation.0 {
-                    Some(schema) => format!("{schema}.{}", relation.1),
-                    None => relation.1,
-                };
-                let message = format!("relation \"{full}\" does not exist");
-                Err(hide(Error::new(SqlState::UNDEFINED_TABLE, message)))
-            }
+    fn source(&self, name: &RelationName, relation: &Relation) -> Result<Rc<Source>> {
+        if let Some(known) = self.sources.borrow().get(name) {
+            return Ok(Rc::clone(known));
         }
+        let source = Rc::new(match relation {
+            Relation::Table { def, .. } => scan(name, HypertableProvider::new(name.clone(), Arc::clone(def)))?,
+            Relation::Target { def, .. } => {
+                scan(name, HypertableProvider::with_addresses(name.clone(), Arc::clone(def)))?
+            }
+            Relation::Changed { schema, .. } => scan(name, RowsProvider::new(name.clone(), Arc::clone(schema)))?,
+            Relation::Rows(rows) => scan(name, RowsProvider::new(name.clone(), rows.schema()))?,
+            Relation::View { sql, reading } => {
+                named(name, self.nested(name, &view_query(name, sql)?, reading.as_ref())?)?
+            }
+            Relation::Restricted(part) => {
+                let Source { columns, plan } = self.nested(name, &part.query, None)?;
+                let hidden = part.hidden(columns.iter().map(|(name, _)| name));
+                let plan = part.over(plan, &hidden).map_err(reveal)?;
+                let (schema, bare) = name.clone();
+                self.hidden.borrow_mut().insert(tree::RelationName { schema, name: bare }, hidden);
+                named(name, Source { columns, plan })?
+            }
+        });
+        self.sources.borrow_mut().insert(name.clone(), Rc::clone(&source));
+        Ok(source)
     }
 }
 
-impl StoredRelations for Planner<'_> {
-    fn columns(&self, schema: Option<&str>, relation: &str) -> Option<Vec<String>> {
-        // Its columns are those of several relations.
-        if relation == CHANGED {
-            return None;
-        }
-        let name = match schema {
-            Some(schema) => TableReference::partial(schema, relation),
-            None => TableReference::bare(relation),
+impl Catalog for Planner<'_> {
+    fn relation(&self, name: &tree::RelationName) -> Result<Option<binder::Relation>> {
+        let name = scope_name(name);
+        let Some(relation) = self.scope.relation(&name) else { return Ok(None) };
+        let is_changed = matches!(relation, Relation::Changed { .. });
+        let column = |(name, ty): &(String, PgType)| {
+            // The columns of changed rows are named as `target::changed_column` says.
+            let (relation, name) = match name.split_once('\0') {
+                Some((relation, name)) if is_changed => (Some(relation.to_owned()), name),
+                _ => (None, name.as_str()),
+            };
+            RelationColumn { name: name.to_owned(), ty: ty.clone(), hidden: name.starts_with('\0'), relation }
         };
-        // What is wrong with it is said when it is planned.
-        let source = self.get_table_source(name).ok()?;
-        Some(source.schema().fields().iter().map(|field| field.name().clone()).collect())
+        let columns = self.source(&name, &relation)?.columns.iter().map(column).collect();
+        let table = relation.table().filter(|_| !is_changed);
+        let primary_key = table.and_then(|table| {
+            let position = |id: &proto::ColumnId| table.columns.iter().position(|column| column.id == *id);
+            table.primary_key()?.columns.iter().map(position).collect::<Option<Vec<_>>>()
+        });
+        let schema = table.map(|table| table.schema.clone());
+        Ok(Some(binder::Relation { schema, columns, primary_key: primary_key.unwrap_or_default() }))
     }
 
-    fn primary_key(&self, schema: Option<&str>, relation: &str) -> Vec<String> {
-        let relation = (schema.map(str::to_owned), relation.to_owned());
-        let Some(table) = self.scope.relation(&relation).and_then(|relation| relation.table().cloned()) else {
-            return Vec::new();
-        };
-        let ids = table.primary_key().map_or(&[][..], |key| &key.columns);
-        ids.iter().filter_map(|id| Some(table.column_by_id(*id)?.name.clone())).collect()
+    /// The session has replaced the name of an enum by its whole definition.
+    fn user_type(&self, _: Option<&str>, name: &str) -> Option<PgType> {
+        Enumeration::parse(name).map(|enumeration| PgType::Enum(Box::new(enumeration)))
+    }
+
+    fn check_interrupt(&self) -> Result<()> {
+        interrupt::check()
     }
 }
 
-fn field_of(ty: &PgType) -> FieldRef {
-    Arc::new(ty.field("", true))
+impl lower::Relations for Planner<'_> {
+    fn plan(&self, name: &tree::RelationName) -> datafusion::common::Result<LogicalPlan> {
+        let plan = self.sources.borrow().get(&scope_name(name)).map(|source| source.plan.clone());
+        plan.ok_or_else(|| hide(Error::internal(format!("relation \"{}\" was not bound", name.name))))
+    }
 }
 
 /// `$1` → 0.
 pub(crate) fn position(id: &str) -> Option<usize> {
-    id.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1).filter(|n| *n < PARAMETERS_MAX)
+    id.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)
 }
 
-/// The types of `$1 …` as declared, else as the plan implies them, else text, as PostgreSQL resolves `unknown`.
-fn parameters(plan: &LogicalPlan, declared: &[Option<PgType>]) -> Result<proto::Result<Vec<PgType>>> {
-    let mut types: Vec<Option<PgType>> = declared.to_vec();
-    for (id, field) in plan.get_parameter_fields()? {
-        let Some(position) = position(&id) else {
-            let message = format!("there is no parameter {id}");
-            return Ok(Err(Error::new(SqlState::UNDEFINED_PARAMETER, message)));
-        };
-        if types.len() <= position {
-            types.resize(position + 1, None);
-        }
-        let implied = field.and_then(|field| PgType::from_field(&field)).map(|ty| ty.without_modifiers());
-        let own = &mut types[position];
-        *own = own.take().or(Some(implied.unwrap_or(PgType::Text)));
-    }
-    let hole = types.iter().position(Option::is_none);
-    Ok(match hole {
-        Some(position) if position >= declared.len() => {
-            let message = format!("could not determine data type of parameter ${}", position + 1);
-            Err(Error::new(SqlState::INDETERMINATE_DATATYPE, message))
-        }
-        _ => Ok(types.into_iter().map(|ty| ty.unwrap_or(PgType::Text)).collect()),
-    })
+pub(super) fn scope_name(name: &tree::RelationName) -> RelationName {
+    (name.schema.clone(), name.name.clone())
 }
 
-/// Writes the decided types into the placeholders.
-fn typed(plan: LogicalPlan, params: &[PgType]) -> Result<LogicalPlan> {
-    if params.is_empty() {
-        return Ok(plan);
+fn view_query(name: &RelationName, sql: &str) -> Result<Statement> {
+    let statement = syntax::statements(sql).ok().and_then(|statements| <[Statement; 1]>::try_from(statements).ok());
+    let [statement] = statement.ok_or_else(|| Error::internal(format!("view \"{}\" is not one query", name.1)))?;
+    Ok(statement)
+}
+
+fn reference((schema, name): &RelationName) -> TableReference {
+    match schema {
+        Some(schema) => TableReference::partial(schema.as_str(), name.as_str()),
+        None => TableReference::bare(name.as_str()),
     }
-    // DataFusion gives a parameter the whole type of the column beside it, which would round or cut its value.
-    let has_modifiers = |field: &FieldRef| PgType::from_field(field).is_some_and(|ty| ty != ty.without_modifiers());
-    let decide = |expr: Expr| match expr {
-        Expr::Placeholder(Placeholder { id, field }) if field.as_ref().is_none_or(has_modifiers) => {
-            let ty = position(&id).and_then(|position| params.get(position));
-            let field = ty.map(field_of);
-            Ok(Transformed::yes(Expr::Placeholder(Placeholder { id, field })))
-        }
-        other => Ok(Transformed::no(other)),
-    };
-    let rewritten = plan.transform_up_with_subqueries(|node| {
-        let changed = node.map_expressions(|expr| expr.transform_up(decide))?;
-        match changed.transformed {
-            true => changed.map_data(LogicalPlan::recompute_schema),
-            false => Ok(changed),
-        }
+}
+
+fn scan(name: &RelationName, provider: impl TableProvider + 'static) -> Result<Source> {
+    let schema = provider.schema();
+    let columns = schema.fields().iter().map(|field| match value_type(field) {
+        Some(ty) => Ok((field.name().clone(), ty)),
+        None => Err(Error::unsupported(format!("a column of type {}", field.data_type()))),
     });
-    Ok(rewritten?.data)
+    let columns = columns.collect::<Result<_>>()?;
+    let scan = LogicalPlanBuilder::scan(reference(name), provider_as_source(Arc::new(provider)), None);
+    Ok(Source { columns, plan: scan.and_then(LogicalPlanBuilder::build).map_err(reveal)? })
 }
 
-impl ContextProvider for Planner<'_> {
-    fn get_table_source(&self, name: TableReference) -> Result<Arc<dyn TableSource>> {
-        interrupt::check().map_err(hide)?;
-        let relation: RelationName = (name.schema().map(str::to_owned), name.table().to_owned());
-        if let Some(known) = self.sources.lock().get(&relation) {
-            return Ok(Arc::clone(known));
-        }
-        let source = self.source(relation.clone())?;
-        self.sources.lock().insert(relation, Arc::clone(&source));
-        Ok(source)
-    }
+/// Continuous aggregates find their views in a plan by this alias.
+fn named(name: &RelationName, source: Source) -> Result<Source> {
+    let alias = SubqueryAlias::try_new(Arc::new(source.plan), reference(name)).map_err(reveal)?;
+    Ok(Source { columns: source.columns, plan: LogicalPlan::SubqueryAlias(alias) })
+}
 
-    fn get_table_function_source(&self, name: &str, args: Vec<Expr>) -> Result<Arc<dyn TableSource>> {
-        let function = self.state.table_functions().get(name).cloned();
-        let function = function.ok_or_else(|| plan_datafusion_err!("table function '{name}' not found"))?;
-        let start = self.state.execution_props().query_execution_start_time;
-        let context = SimplifyContext::builder()
-            .with_config_options(Arc::clone(self.state.config_options()))
-            .with_query_execution_start_time(start)
-            .build();
-        let (simplifier, schema) = (ExprSimplifier::new(context), DFSchema::empty());
-        let fold = |arg| simplifier.coerce(arg, &schema).and_then(|arg| simplifier.simplify(arg));
-        let args = args.into_iter().map(fold).collect::<Result<Vec<_>>>()?;
-        let provider = function.create_table_provider_with_args(TableFunctionArgs::new(&args, self.state))?;
-        Ok(provider_as_source(provider))
-    }
-
-    fn create_cte_work_table(&self, name: &str, schema: SchemaRef) -> Result<Arc<dyn TableSource>> {
-        Ok(provider_as_source(Arc::new(CteWorkTable::new(name, schema))))
-    }
-
-    fn get_expr_planners(&self) -> &[Arc<dyn ExprPlanner>] {
-        self.state.expr_planners()
-    }
-
-    fn get_relation_planners(&self) -> &[Arc<dyn RelationPlanner>] {
-        &self.relations
-    }
-
-    fn get_type_planner(&self) -> Option<Arc<dyn TypePlanner>> {
-        TYPES.clone()
-    }
-
-    fn get_function_meta(&self, name: &str) -> Option<Arc<ScalarUDF>> {
-        self.state.scalar_functions().get(name).cloned()
-    }
-
-    fn get_higher_order_meta(&self, name: &str) -> Option<Arc<HigherOrderUDF>> {
-        self.state.higher_order_functions().get(name).cloned()
-    }
-
-    fn get_aggregate_meta(&self, name: &str) -> Option<Arc<AggregateUDF>> {
-        self.state.aggregate_functions().get(name).cloned()
-    }
-
-    fn get_window_meta(&self, name: &str) -> Option<Arc<WindowUDF>> {
-        self.state.window_functions().get(name).cloned()
-    }
-
-    fn get_variable_type(&self, _: &[String]) -> Option<DataType> {
-        None
-    }
-
-    fn options(&self) -> &ConfigOptions {
-        self.state.config_options()
-    }
-
-    fn udf_names(&self) -> Vec<String> {
-        self.state.scalar_functions().keys().cloned().collect()
-    }
-
-    fn higher_order_function_names(&self) -> Vec<String> {
-        self.state.higher_order_functions().keys().cloned().collect()
-    }
-
-    fn udaf_names(&self) -> Vec<String> {
-        self.state.aggregate_functions().keys().cloned().collect()
-    }
-
-    fn udwf_names(&self) -> Vec<String> {
-        self.state.window_functions().keys().cloned().collect()
-    }
+fn calls_stable(query: &tree::Query) -> bool {
+    let mut found = false;
+    query.visit(&mut |expr| {
+        found |= matches!(&expr.kind, ExprKind::Call(call) if call.function.volatility == Volatility::Stable);
+    });
+    found
 }

@@ -16,9 +16,10 @@ use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::memory::MemorySourceConfig;
 use datafusion::catalog::{Session, TableProvider};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::datasource::source_as_provider;
-use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableScan, TableType};
+use datafusion::logical_expr::{Expr, LogicalPlan, TableProviderFilterPushDown, TableScan, TableType};
 use datafusion::physical_plan::ExecutionPlan;
 use futures::future::{BoxFuture, ready};
 use proto::{ColumnId, Error, SqlState};
@@ -44,6 +45,17 @@ pub(crate) struct HypertableProvider {
 pub(crate) fn is_of_hypertable(scan: &TableScan) -> bool {
     let Ok(provider) = source_as_provider(&scan.source) else { return false };
     provider.downcast_ref::<HypertableProvider>().is_some_and(|own| own.table.hypertable.is_some())
+}
+
+/// Whether a plan holds rows that were made as it was planned, such as those of `generate_series`.
+pub(super) fn holds_rows(plan: &LogicalPlan) -> bool {
+    let visit = plan.apply_with_subqueries(|node| {
+        let LogicalPlan::TableScan(scan) = node else { return Ok(TreeNodeRecursion::Continue) };
+        let provider = source_as_provider(&scan.source)?;
+        let is_looked_up = provider.is::<HypertableProvider>() || provider.is::<RowsProvider>();
+        Ok(if is_looked_up { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
+    });
+    !matches!(visit, Ok(TreeNodeRecursion::Continue))
 }
 
 impl HypertableProvider {

@@ -3,11 +3,12 @@
 
 use crate::functions::FUNCTIONS;
 use crate::functions::first_of_group::FIRST_OF_GROUP;
+use arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal, lit};
+use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, Literal, lit};
 use datafusion::physical_expr::utils::split_conjunction;
 use datafusion::physical_expr::window::{StandardWindowExpr, WindowExpr};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
@@ -48,8 +49,7 @@ struct Limit {
 
 fn limit(condition: &Arc<dyn PhysicalExpr>) -> Option<Limit> {
     let condition = condition.downcast_ref::<BinaryExpr>()?;
-    let column = |side: &Arc<dyn PhysicalExpr>| side.downcast_ref::<Column>().map(Column::index);
-    let (column, op, value) = match (column(condition.left()), column(condition.right())) {
+    let (column, op, value) = match (column_of(condition.left()), column_of(condition.right())) {
         (Some(column), None) => (column, *condition.op(), condition.right()),
         (None, Some(column)) => (column, condition.op().swap()?, condition.left()),
         _ => return None,
@@ -63,11 +63,17 @@ fn limit(condition: &Arc<dyn PhysicalExpr>) -> Option<Limit> {
     value.is::<Literal>().then(|| Limit { column, relation, value: Arc::clone(value) })
 }
 
+/// The position of the column that `expr` reads. DataFusion's ranks are unsigned, so they are read through a cast to `bigint`.
+fn column_of(expr: &Arc<dyn PhysicalExpr>) -> Option<usize> {
+    let cast = expr.downcast_ref::<CastExpr>().filter(|cast| *cast.cast_type() == DataType::Int64);
+    cast.map_or(expr, CastExpr::expr).downcast_ref::<Column>().map(Column::index)
+}
+
 /// `plan` with the filter below its window; `None` when the column is no rank.
 fn below(plan: &Plan, limit: &Limit, config: &Arc<ConfigOptions>) -> Result<Option<Plan>> {
     if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
-        let column = projection.expr().get(limit.column).and_then(|column| column.expr.downcast_ref::<Column>());
-        let Some(column) = column.map(Column::index) else { return Ok(None) };
+        let column = projection.expr().get(limit.column).and_then(|column| column_of(&column.expr));
+        let Some(column) = column else { return Ok(None) };
         let limit = Limit { column, value: Arc::clone(&limit.value), ..*limit };
         let input = below(projection.input(), &limit, config)?;
         return input.map(|input| replace_children_if_necessary(Arc::clone(plan), vec![input])).transpose();

@@ -9,20 +9,18 @@
 //!
 //! What is done with the addresses is the session's business.
 
-use crate::error::hide;
 use crate::fragment::scan::RelationName;
 use crate::plan::context::{Relation, Scope};
+use crate::semantics::equality::{key_function, orders_only};
 use arrow::array::{Array, ArrayRef};
-use arrow::datatypes::Field;
+use arrow::datatypes::{DataType, Field};
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, Result, ScalarValue, TableReference};
 use datafusion::functions_aggregate::min_max::{MaxAccumulator, MinAccumulator};
-use datafusion::logical_expr::planner::{PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning};
 use datafusion::logical_expr::{Accumulator, Expr, LogicalPlan, LogicalPlanBuilder};
+use proto::ColumnId;
 use proto::data_node::FIELD_ID;
-use proto::{ColumnId, Error};
-use sqlparser::ast::TableFactor;
-use std::sync::Arc;
+use types::PgType;
 
 pub const TARGET: &str = "\0target";
 pub const CHANGED: &str = "\0changed";
@@ -90,7 +88,7 @@ fn folded(mut into: impl Accumulator, values: &ArrayRef) -> Option<ScalarValue> 
 
 pub(crate) fn address_fields() -> impl Iterator<Item = Field> {
     ADDRESS.into_iter().map(|(name, id)| {
-        let field = crate::PgType::Int8.field(name, false);
+        let field = PgType::Int8.field(name, false);
         let mut metadata = field.metadata().clone();
         metadata.insert(FIELD_ID.to_owned(), id.to_string());
         field.with_metadata(metadata)
@@ -100,6 +98,15 @@ pub(crate) fn address_fields() -> impl Iterator<Item = Field> {
 /// The name of a column of [`CHANGED`]; without a relation, of an expression's.
 pub fn changed_column(relation: &str, column: &str) -> String {
     format!("{relation}\0{column}")
+}
+
+/// Whether equal values of the column are equal to Arrow too. `1.5` and `1.50` are not, nor are `1 day` and `24:00:00`.
+fn has_one_form(field: &Field) -> bool {
+    match PgType::from_field(field).as_ref().map(PgType::unlimited) {
+        Some(PgType::Numeric(_)) => matches!(field.data_type(), DataType::Decimal128(..)),
+        Some(PgType::Float4 | PgType::Float8 | PgType::Array(_)) | None => false,
+        Some(ty) => key_function(ty).is_none_or(orders_only),
+    }
 }
 
 /// Limits the scans of targets to what their relations say.
@@ -112,45 +119,13 @@ pub(crate) fn narrowed(plan: LogicalPlan, scope: &Scope) -> Result<LogicalPlan> 
         }
         let Some(Relation::Target { only, .. }) = scope.relation(&name) else { return Ok(Transformed::no(node)) };
         let relation = scan.table_name.clone();
+        let schema = scan.source.schema();
+        let applies = |narrowing: &&Narrowing| schema.field_with_name(&narrowing.column).is_ok_and(has_one_form);
         let mut builder = LogicalPlanBuilder::from(node);
-        for narrowing in only.iter() {
+        for narrowing in only.iter().filter(applies) {
             builder = builder.filter(narrowing.filter(&relation))?;
         }
         Ok(Transformed::yes(builder.build()?))
     })?;
     Ok(narrowed.data)
-}
-
-/// Gives the columns of [`CHANGED`] back to their relations.
-#[derive(Debug)]
-pub(crate) struct ChangedRows;
-
-impl RelationPlanner for ChangedRows {
-    fn plan_relation(
-        &self,
-        relation: TableFactor,
-        context: &mut dyn RelationPlannerContext,
-    ) -> Result<RelationPlanning> {
-        let is_changed =
-            |part: &sqlparser::ast::ObjectNamePart| part.as_ident().is_some_and(|ident| ident.value == CHANGED);
-        match &relation {
-            TableFactor::Table { name, .. } if matches!(&name.0[..], [part] if is_changed(part)) => {}
-            _ => return Ok(RelationPlanning::Original(Box::new(relation))),
-        }
-        let source = context.context_provider().get_table_source(TableReference::bare(CHANGED))?;
-        let schema = source.schema();
-        let columns = schema.fields().iter().map(|field| {
-            let (of, name) = field.name().split_once('\0').ok_or_else(|| {
-                hide(Error::internal(format!("changed rows have a column \"{}\" of no relation", field.name())))
-            })?;
-            let column = Expr::Column(Column::new(Some(TableReference::bare(CHANGED)), field.name()));
-            Ok(match of {
-                "" => column.alias(name),
-                of => column.alias_qualified(Some(TableReference::bare(of)), name),
-            })
-        });
-        let columns = columns.collect::<Result<Vec<_>>>()?;
-        let plan = LogicalPlanBuilder::scan(CHANGED, Arc::clone(&source), None)?.project(columns)?.build()?;
-        Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan, None))))
-    }
 }

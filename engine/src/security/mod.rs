@@ -11,7 +11,7 @@ mod columns;
 mod policy;
 
 pub(crate) use barrier::{BarrierPlanner, PastBarrier, without_barriers};
-pub(crate) use columns::check_columns;
+pub(crate) use columns::{HiddenColumns, check_columns};
 pub use policy::{PolicyCommand, PolicyDef, RowSecurity};
 
 use crate::TableDef;
@@ -34,14 +34,20 @@ pub struct Restricted {
 }
 
 impl Restricted {
+    /// `names` are those of the columns that `query` gives.
+    pub(crate) fn hidden<'a>(&self, names: impl Iterator<Item = &'a String>) -> HiddenColumns {
+        let hidden = names.enumerate().filter(|(_, name)| self.hidden_columns.contains(name));
+        HiddenColumns { positions: hidden.map(|(position, _)| position).collect(), shown_as: self.shown_as.clone() }
+    }
+
     /// What stands for the relation, given the plan of `query`.
-    pub(crate) fn over(&self, mut plan: LogicalPlan) -> Result<LogicalPlan> {
+    pub(crate) fn over(&self, mut plan: LogicalPlan, hidden: &HiddenColumns) -> Result<LogicalPlan> {
         if self.hides_rows {
             plan = barrier::over(plan);
         }
-        match self.hidden_columns.is_empty() {
+        match hidden.positions.is_empty() {
             true => Ok(plan),
-            false => columns::hidden(plan, &self.hidden_columns, &self.shown_as),
+            false => columns::with_nulls(plan, hidden),
         }
     }
 }

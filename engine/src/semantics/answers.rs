@@ -4,16 +4,17 @@
 //! `! SQLSTATE message`; then an empty line. Floats are compared as numbers (the last digit depends on the order of
 //! additions). The files were recorded with `\gdesc` and `VERBOSITY verbose`, with `TimeZone` as the file's first line says.
 
-use super::{QueryMemory, output_columns, rewrite, session_state, text_form, to_error};
-use crate::bind::{StoredRelations, bind};
-use crate::functions::scalar::session_zone;
+use super::{Zone, text_form};
+use crate::exec::EngineOptions;
+use crate::plan::{Engine, Nodes, OutputColumn, QueryContext, Relation, Relations};
 use crate::{PgType, Settings};
 use arrow::array::{ArrayRef, AsArray, RecordBatch};
-use arrow::datatypes::{FieldRef, Schema};
-use datafusion::physical_plan::collect;
-use proto::Error;
+use futures::TryStreamExt;
+use proto::{CommitSeq, DataNode, Error, NodeName, QueryId, SystemClock};
 use std::fmt::Write;
+use std::sync::Arc;
 use syntax::{check_depth, syntax_error};
+use types::TimeZone;
 
 pub(crate) struct Answer {
     pub names: Vec<String>,
@@ -35,47 +36,46 @@ pub(crate) fn run(sql: &str, settings: &Settings) -> Result<Answer, Error> {
         .unwrap()
 }
 
-struct NoRelations;
+struct NoCluster;
 
-impl StoredRelations for NoRelations {
-    fn columns(&self, _: Option<&str>, _: &str) -> Option<Vec<String>> {
+impl Relations for NoCluster {
+    fn relation(&self, _: Option<&str>, _: &str) -> Option<Relation> {
         None
+    }
+}
+
+impl Nodes for NoCluster {
+    fn node(&self, name: &NodeName) -> Result<Arc<dyn DataNode>, Error> {
+        Err(Error::internal(format!("there is no node {name}")))
     }
 }
 
 async fn answer(sql: &str, settings: &Settings) -> Result<Answer, Error> {
     check_depth(sql)?;
-    let mut statements = syntax::statements(sql).map_err(|error| syntax_error(error, sql))?;
-    let mut statement = statements.remove(0);
-    bind(&mut statement, &NoRelations)?;
-    rewrite(&mut statement, settings)?;
-    let state = session_state(settings, QueryMemory::default());
-    let statement = datafusion::sql::parser::Statement::Statement(Box::new(statement));
-    let plan = state.statement_to_plan(statement).await.map_err(to_error)?;
-    let plan = state.optimize(&plan).map_err(to_error)?;
-    let schema = plan.schema().as_arrow().clone();
-    let physical = state.create_physical_plan(&plan).await.map_err(to_error)?;
-    let batches = collect(physical, state.task_ctx()).await.map_err(to_error)?;
-    let zone = session_zone(state.config_options()).map_err(to_error)?;
-    let types = schema.fields().iter().map(|field| match PgType::from_field(field) {
-        Some(PgType::Numeric(_)) => "numeric".to_owned(),
-        Some(PgType::Array(element)) if matches!(*element, PgType::Numeric(_)) => "numeric[]".to_owned(),
-        Some(ty) => ty.to_string(),
-        None => field.data_type().to_string(),
+    let statement = syntax::statements(sql).map_err(|error| syntax_error(error, sql))?.remove(0);
+    let context = QueryContext {
+        settings: settings.clone(),
+        relations: Arc::new(NoCluster),
+        nodes: Arc::new(NoCluster),
+        snapshot: CommitSeq::MAX,
+        txn: None,
+        query: QueryId(0),
+    };
+    let engine = Engine::new(&EngineOptions::default(), Arc::new(SystemClock::new()));
+    let result = engine.run(&engine.prepare(&statement, &[], &context)?, &[], &context).await?;
+    let (columns, batches) = (result.columns, result.stream.try_collect::<Vec<_>>().await?);
+    let zone = Zone::of(TimeZone::of_session(&settings.time_zone)?).with_styles(settings.styles);
+    let types = columns.iter().map(|column| match column.ty.innermost().0 {
+        PgType::Numeric(_) => column.ty.without_modifiers().to_string(),
+        _ => column.ty.to_string(),
     });
-    let mut rows = Vec::new();
-    for batch in &batches {
-        rows.extend(texts(batch, &schema, zone));
-    }
-    Ok(Answer { names: output_columns(&schema), types: types.collect(), rows })
+    let rows = batches.iter().flat_map(|batch| texts(batch, &columns, zone)).collect();
+    Ok(Answer { names: columns.iter().map(|column| column.name.clone()).collect(), types: types.collect(), rows })
 }
 
-fn texts(batch: &RecordBatch, schema: &Schema, zone: super::Zone) -> Vec<Vec<Option<String>>> {
-    let text = |(column, field): (&ArrayRef, &FieldRef)| match PgType::from_field(field) {
-        Some(ty) => text_form::to_text_as(column, &ty, zone).unwrap(),
-        None => text_form::to_text(column, zone).unwrap(),
-    };
-    let columns: Vec<ArrayRef> = batch.columns().iter().zip(schema.fields()).map(text).collect();
+fn texts(batch: &RecordBatch, columns: &[OutputColumn], zone: Zone) -> Vec<Vec<Option<String>>> {
+    let text = |(array, column): (&ArrayRef, &OutputColumn)| text_form::to_text_as(array, &column.ty, zone).unwrap();
+    let columns: Vec<ArrayRef> = batch.columns().iter().zip(columns).map(text).collect();
     let cell = |column: &ArrayRef, row: usize| {
         let column = column.as_string::<i32>();
         arrow::array::Array::is_valid(column, row).then(|| column.value(row).to_owned())

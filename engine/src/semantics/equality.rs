@@ -1,17 +1,18 @@
 //! `interval`, `jsonb`, addresses, enums, `money`, `timetz` and computed `numeric`: their equal values may be written differently (`1 day` and `24:00:00`, `1`
 //! and `1.0`), and Arrow sorts neither as PostgreSQL does. Where values are compared, sorted or grouped, a key takes their
-//! place that Arrow compares rightly; a group shows the first of its values.
+//! place that Arrow compares rightly; a group shows the first of its values. Arrays and rows of them get keys too.
 //!
 //! Floats have two zeros. DataFusion compares and groups them as one, but sorts `-0` before `0`. That shows only where a later
 //! key orders the ties, or where ties are peers, and only there do floats get a key.
 
-use super::comparison::read_as;
 use super::numerics::{NUMERIC_KEY, numeric_key};
 use crate::PgType;
 use crate::functions::canonical::{CANONICAL, has_intervals};
 use crate::functions::enumeration::ENUM_KEY;
 use crate::functions::money::CENTS;
+use crate::functions::nested_keys::NESTED_KEY;
 use crate::functions::network::INET_KEY;
+use crate::functions::row_text::described;
 use crate::functions::time_with_zone::TIMETZ_KEY;
 use crate::functions::types::{NUMERIC, is_exact};
 use crate::functions::{FUNCTIONS, call, raise};
@@ -41,7 +42,16 @@ pub fn key_function(ty: &PgType) -> Option<&'static str> {
         PgType::Enum(_) => Some(ENUM_KEY),
         PgType::Money => Some(CENTS),
         PgType::Timetz => Some(TIMETZ_KEY),
+        ty @ (PgType::Array(_) | PgType::Composite(_)) if has_keyed_part(ty) => Some(NESTED_KEY),
         _ => None,
+    }
+}
+
+/// Whether an element or a field needs a key.
+fn has_keyed_part(ty: &PgType) -> bool {
+    match ty.innermost().0 {
+        PgType::Composite(fields) => fields.iter().any(|(_, ty)| has_keyed_part(ty)),
+        ty => ty.arrow() == NUMERIC || key_function(ty).is_some(),
     }
 }
 
@@ -54,12 +64,13 @@ pub fn orders_only(key: &str) -> bool {
 pub fn key_of(expr: Expr, key: &str, ty: &PgType) -> Expr {
     match key {
         ENUM_KEY => call(key, vec![expr, lit(ty.spelled())]),
+        NESTED_KEY => call(key, vec![expr, lit(described(ty))]),
         key => call(key, vec![expr]),
     }
 }
 
 /// As `key_function_of`, where values are only held equal.
-pub fn equality_key_of(expr: &Expr, schema: &DFSchema) -> Option<&'static str> {
+fn equality_key_of(expr: &Expr, schema: &DFSchema) -> Option<&'static str> {
     key_function_of(expr, schema).filter(|key| !orders_only(key))
 }
 
@@ -85,7 +96,7 @@ fn key_function_of_field(field: &Field) -> Option<&'static str> {
 }
 
 /// What stands for `expr` where it is compared.
-pub fn keyed(expr: Expr, schema: &DFSchema) -> Expr {
+fn keyed(expr: Expr, schema: &DFSchema) -> Expr {
     match key_function_of(&expr, schema) {
         Some(NUMERIC_KEY) => numeric_key(expr),
         Some(key) => match expr.to_field(schema).ok().and_then(|(_, field)| PgType::from_field(&field)) {
@@ -112,25 +123,6 @@ fn key_for_sorting(expr: &mut Expr, ties_count: bool, schema: &DFSchema) -> bool
         return false;
     }
     true
-}
-
-/// `greatest` and `least` of values that have keys; `None` for others, which Arrow compares rightly.
-///
-/// # Errors
-/// Of the arguments' types.
-pub fn extreme(args: &[Expr], greatest: bool, schema: &DFSchema) -> Result<Option<Expr>> {
-    let typed = |arg: &Expr| {
-        let key = key_function_of(arg, schema).filter(|key| *key != NUMERIC_KEY)?;
-        Some((key, PgType::from_field(&arg.to_field(schema).ok()?.1)?))
-    };
-    let (Some(first), Some((key, ty))) = (args.first(), args.iter().find_map(typed)) else { return Ok(None) };
-    let better = |best: Expr, other: &Expr| {
-        let (key, other_key) = (key_of(best.clone(), key, &ty), key_of(other.clone(), key, &ty));
-        let stays = if greatest { key.gt_eq(other_key) } else { key.lt_eq(other_key) };
-        when(other.clone().is_null().or(stays), best).otherwise(other.clone())
-    };
-    let found = args[1..].iter().try_fold(first.clone(), better)?;
-    Ok(Some(if ty.has_own_text() { read_as(found, &ty) } else { found }))
 }
 
 #[derive(Debug)]
@@ -255,7 +247,16 @@ fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
         let by_key = |arg: &Expr| key_function_of(arg, schema).is_some_and(orders_only);
         matches!(name, "min" | "max") && args.first().is_some_and(by_key)
     };
+    let is_nested = |arg: &Expr| key_function_of(arg, schema) == Some(NESTED_KEY);
     Ok(match expr {
+        // Such an aggregate returns its arguments and must be sorted by them, so it compares them as Arrow does.
+        Expr::AggregateFunction(aggregate)
+            if aggregate.params.distinct
+                && aggregate.func.name() != "count"
+                && aggregate.params.args.iter().any(is_nested) =>
+        {
+            Transformed::no(Expr::AggregateFunction(aggregate))
+        }
         Expr::WindowFunction(window) if extreme(window.fun.name(), &window.params.args) => {
             return Err(raise(Error::unsupported("min and max of this type as window functions")));
         }
@@ -323,7 +324,7 @@ fn grouped_by_keys(aggregate: Aggregate) -> Result<LogicalPlan> {
     let mut values = Vec::new();
     let mut key = |expr: Expr| match equality_key_of(&expr, &input_schema) {
         None => expr,
-        Some(function) => {
+        Some(_) => {
             let (relation, name) = expr.qualified_name();
             let column = Column::new(relation, name);
             let key_name = format!("key of {}", column.flat_name());
@@ -333,7 +334,7 @@ fn grouped_by_keys(aggregate: Aggregate) -> Result<LogicalPlan> {
                 values.push(first_value(expr.clone()).alias(&value_name));
                 shown.push((column, key_name.clone(), value_name));
             }
-            call(function, vec![expr]).alias(key_name)
+            keyed(expr, &input_schema).alias(key_name)
         }
     };
     let mut keys = |exprs: Vec<Expr>| exprs.into_iter().map(&mut key).collect::<Vec<_>>();

@@ -1,11 +1,10 @@
-//! RANGE frames with a distance. The planner leaves each distance as a text; here it is read as the type of the sort key asks
-//! for. DataFusion is given a wider frame in its place, which holds the rows that `functions::ranged` needs.
+//! RANGE frames with a distance. Lowering leaves each distance as an interval or as the text of a number; here it is checked
+//! against the sort key. DataFusion is given a wider frame in its place, which holds the rows that `functions::ranged` needs.
 
-use super::{SqlOptions, literal};
-use crate::PgType;
+use super::SqlOptions;
 use crate::functions::date_arithmetic::DAY_US;
 use crate::functions::range_frame::{Bound, Distance, RangeFrame};
-use crate::functions::scalar::{raise, session_now, session_zone, type_name};
+use crate::functions::scalar::{raise, session_zone, type_name};
 use crate::functions::types::{Class, class};
 use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::{DFSchema, Result, ScalarValue};
@@ -24,8 +23,7 @@ const FLOAT_REACH_MAX: f64 = 1e30;
 /// The frame of a window, and the wider one for DataFusion; `None` unless it is a RANGE frame with a distance.
 ///
 /// # Errors
-/// 42P20 for a frame that starts after it ends, 22013 for a distance that is negative or NaN, 0A000 for a key without distances,
-/// and those of reading the distance.
+/// 22013 for a distance that is negative or NaN, 0A000 for a key without distances.
 pub(super) fn by_distance(
     window: &WindowFunctionParams,
     schema: &DFSchema,
@@ -40,31 +38,25 @@ pub(super) fn by_distance(
         Ok(match bound {
             WindowFrameBound::CurrentRow => Bound::CurrentRow,
             _ if bound.is_unbounded() => Bound::Unbounded,
-            WindowFrameBound::Preceding(text) => Bound::Preceding(distance(&text.to_string(), &ty, config)?),
-            WindowFrameBound::Following(text) => Bound::Following(distance(&text.to_string(), &ty, config)?),
+            WindowFrameBound::Preceding(value) => Bound::Preceding(distance(value, &ty, config)?),
+            WindowFrameBound::Following(value) => Bound::Following(distance(value, &ty, config)?),
         })
     };
     let (start, end) = (read(&written.start_bound)?, read(&written.end_bound)?);
-    let row = match (&start, &end) {
-        (Bound::CurrentRow, Bound::Preceding(_)) => Some("current"),
-        (Bound::Following(_), Bound::Preceding(_) | Bound::CurrentRow) => Some("following"),
-        _ => None,
-    };
-    if let Some(row) = row {
-        let message = format!("frame starting from {row} row cannot have preceding rows");
-        return Err(raise(Error::new(SqlState::new("42P20"), message)));
-    }
     let frame = RangeFrame { start, end, descending: !key.asc, nulls_first: key.nulls_first };
     let wider = wider(&frame, &ty);
     Ok(Some((frame, wider)))
 }
 
-fn distance(text: &str, key: &DataType, config: &ConfigOptions) -> Result<Distance> {
-    match class(key) {
-        Class::Integer | Class::Numeric | Class::Float => number(text, key).map_err(raise),
-        Class::Date | Class::Time | Class::Timestamp | Class::Timestamptz | Class::Interval => {
-            interval(text, key, config)
+fn distance(value: &ScalarValue, key: &DataType, config: &ConfigOptions) -> Result<Distance> {
+    match (class(key), value) {
+        (Class::Integer | Class::Numeric | Class::Float, ScalarValue::Utf8(Some(text))) => {
+            number(text, key).map_err(raise)
         }
+        (
+            Class::Date | Class::Time | Class::Timestamp | Class::Timestamptz | Class::Interval,
+            ScalarValue::IntervalMonthDayNano(Some(length)),
+        ) => interval(*length, key, config),
         _ => Err(raise(no_distance(&format!("column type {}", type_name(key))))),
     }
 }
@@ -85,12 +77,9 @@ fn number(text: &str, key: &DataType) -> proto::Result<Distance> {
     Ok(Distance::Number(digits))
 }
 
-fn interval(text: &str, key: &DataType, config: &ConfigOptions) -> Result<Distance> {
+fn interval(length: IntervalMonthDayNano, key: &DataType, config: &ConfigOptions) -> Result<Distance> {
     let session = session_zone(config)?;
-    let read = literal::parse(text, &PgType::Interval, session, session_now(config)).map_err(raise)?;
-    let ScalarValue::IntervalMonthDayNano(Some(IntervalMonthDayNano { months, days, nanoseconds })) = read else {
-        return Err(raise(Error::internal("a text was read as an interval and is none")));
-    };
+    let IntervalMonthDayNano { months, days, nanoseconds } = length;
     // Between times of day, months and days do not count.
     let whole_days = if class(key) == Class::Time { 0 } else { i128::from(months) * 30 + i128::from(days) };
     let length_us = whole_days * i128::from(DAY_US) + i128::from(nanoseconds / 1000);

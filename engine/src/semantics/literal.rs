@@ -3,22 +3,15 @@
 
 use super::Zone;
 use crate::PgType;
-use crate::functions::scalar_value::parse_scalar;
 use arrow::array::{Array, ArrayRef, StringArray};
-use datafusion::common::ScalarValue;
 use proto::Error;
 use std::borrow::Cow;
 use types::ColumnBuilder;
 
-/// Reads text as a value of `ty`; times without an offset are in `zone`, `today` and its kin are around `now_us`.
+/// Reads texts as values of `ty`; times without an offset are in `zone`, `today` and its kin are around `now_us`.
 ///
 /// # Errors
 /// 22P02, 22007, 22008 or 22003, in PostgreSQL's words.
-pub fn parse(text: &str, ty: &PgType, zone: Zone, now_us: i64) -> Result<ScalarValue, Error> {
-    parse_scalar(ty, &shortened(text, ty), &zone.context(now_us))
-}
-
-/// A whole column of text.
 pub fn parse_array(texts: &StringArray, ty: &PgType, zone: Zone, now_us: i64) -> Result<ArrayRef, Error> {
     let mut builder = ColumnBuilder::new(ty, zone.context(now_us), texts.len());
     for text in texts.iter() {

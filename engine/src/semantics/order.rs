@@ -133,7 +133,8 @@ fn below(plan: &LogicalPlan, seen: Seen) -> Vec<Seen> {
     }
 }
 
-fn collects(expr: &Expr) -> bool {
+/// Whether the result of an aggregate has the order of its rows.
+pub(crate) fn collects(expr: &Expr) -> bool {
     match expr {
         Expr::Alias(alias) => collects(&alias.expr),
         Expr::AggregateFunction(call) => {

@@ -2,17 +2,11 @@
 //!
 //! It has no file formats, no table factories and no object stores: no statement can reach a file or an address.
 
-use super::casts::PgCasts;
+use super::bucket_ranges::BucketRanges;
 use super::equality::EqualValues;
 use super::interruptible;
-use super::labels::Labels;
-use super::operators::PgOperators;
 use super::optimizer::optimizer_rules;
 use super::order::VisibleOrder;
-use super::relations::SetReturningFunctions;
-use super::times::MixedTimes;
-use super::type_names::PgTypes;
-use super::untyped::UntypedLiterals;
 use super::windows::WindowCalls;
 use crate::Settings;
 use crate::functions::FUNCTIONS;
@@ -23,14 +17,12 @@ use chrono::DateTime;
 use datafusion::common::{Result, extensions_options};
 use datafusion::config::{ConfigEntry, ConfigExtension, ConfigOptions, ExtensionOptions};
 use datafusion::error::DataFusionError;
-use datafusion::execution::SessionStateDefaults;
 use datafusion::execution::memory_pool::MemoryPool;
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::session_state::{SessionState, SessionStateBuilder};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::AnalyzerRule;
-use datafusion::optimizer::analyzer::resolve_grouping_function::ResolveGroupingFunction;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercion;
 use datafusion::prelude::SessionConfig;
 use std::any::Any;
@@ -97,7 +89,7 @@ impl ExtensionOptions for QueryMemory {
 
 static BASE: LazyLock<SessionState> = LazyLock::new(base);
 
-/// A state with all functions, planners and rules, for one statement under `settings`.
+/// A state with all functions and rules, for one statement under `settings`.
 pub fn session_state(settings: &Settings, memory: QueryMemory) -> SessionState {
     let mut state = BASE.clone();
     *state.config_mut() = config(settings);
@@ -144,15 +136,8 @@ pub fn config(settings: &Settings) -> SessionConfig {
 fn base_config() -> SessionConfig {
     let mut options = ConfigOptions::new();
     options.extensions.insert(SqlOptions::default());
-    options.sql_parser.dialect = datafusion::config::Dialect::PostgreSQL;
-    options.sql_parser.parse_float_as_decimal = true;
-    options.sql_parser.map_string_types_to_utf8view = false;
-    options.sql_parser.enable_ident_normalization = true;
     options.catalog.information_schema = false;
     options.catalog.create_default_catalog_and_schema = false;
-    options.sql_parser.collect_spans = true;
-    // `order` knows which sorts nobody sees.
-    options.sql_parser.enable_subquery_sort_elimination = false;
     // It refuses `SELECT DISTINCT b IS TRUE`: plans disagree about whether that may be NULL.
     options.execution.skip_physical_aggregate_schema_check = true;
     // Partitions of one join may run apart from each other, where its fallback would wait for all of them.
@@ -167,23 +152,17 @@ fn base_config() -> SessionConfig {
 /// # Errors
 /// When there are none.
 pub fn coerced(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
-    let rules: [&dyn AnalyzerRule; 4] = [&UntypedLiterals, &MixedTimes, &WindowCalls, &TypeCoercion::new()];
+    let rules: [&dyn AnalyzerRule; 2] = [&WindowCalls, &TypeCoercion::new()];
     rules.into_iter().try_fold(plan, |plan, rule| rule.analyze(plan, config))
 }
 
 fn base() -> SessionState {
-    let mut expr_planners: Vec<Arc<dyn datafusion::logical_expr::planner::ExprPlanner>> = vec![Arc::new(PgOperators)];
-    expr_planners.extend(SessionStateDefaults::default_expr_planners());
     let analyzer: Vec<Arc<dyn AnalyzerRule + Send + Sync>> = vec![
         Arc::new(Lift),
-        Arc::new(ResolveGroupingFunction::new()),
-        Arc::new(Labels),
-        Arc::new(UntypedLiterals),
-        Arc::new(MixedTimes),
         Arc::new(WindowCalls),
         Arc::new(EqualValues),
         Arc::new(TypeCoercion::new()),
-        Arc::new(PgCasts),
+        Arc::new(BucketRanges),
         Arc::new(FillGaps),
         Arc::new(VisibleOrder),
         Arc::new(Seal),
@@ -191,9 +170,6 @@ fn base() -> SessionState {
     SessionStateBuilder::new()
         .with_config(base_config())
         .with_runtime_env(runtime())
-        .with_expr_planners(expr_planners)
-        .with_relation_planners(vec![Arc::new(SetReturningFunctions)])
-        .with_type_planner(Arc::new(PgTypes))
         .with_analyzer_rules(interruptible::analyzer_rules(analyzer))
         .with_optimizer_rules(interruptible::optimizer_rules(optimizer_rules()))
         .with_query_planner(Arc::new(Planner))

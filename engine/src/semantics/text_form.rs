@@ -16,15 +16,15 @@ use types::ColumnText;
 pub fn to_text(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
     match PgType::from_arrow(array.data_type()) {
         Some(ty) => to_text_as(array, &ty, zone),
-        None => match as_records(array.data_type()) {
-            Some(ty) => to_text_as(&structs_as_texts(array, zone)?, &ty, zone),
-            None => Ok(cast(array, &DataType::Utf8)?),
-        },
+        None => Ok(cast(array, &DataType::Utf8)?),
     }
 }
 
 /// The same for a column of a known Postgres type.
 pub fn to_text_as(array: &ArrayRef, ty: &PgType, zone: Zone) -> Result<ArrayRef> {
+    if let Some(records) = as_records(array.data_type()) {
+        return to_text_as(&structs_as_texts(array, zone)?, &records, zone);
+    }
     let column = ColumnText::new(array.as_ref(), ty, &zone.formatter()).map_err(raise)?;
     let mut texts = StringBuilder::new();
     let mut bytes = Vec::new();
@@ -44,8 +44,11 @@ pub fn to_text_as(array: &ArrayRef, ty: &PgType, zone: Zone) -> Result<ArrayRef>
 /// Rows become records, also as the elements of arrays.
 pub fn structs_as_texts(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
     if let Some(rows) = array.as_struct_opt() {
-        let fields = rows.columns().iter().map(|field| to_text(field, zone)).collect::<Result<Vec<_>>>()?;
-        return Ok(records(&fields, rows));
+        let texts = rows.columns().iter().zip(rows.fields()).map(|(column, field)| match PgType::from_field(field) {
+            Some(ty) => to_text_as(column, &ty, zone),
+            None => to_text(column, zone),
+        });
+        return Ok(records(&texts.collect::<Result<Vec<_>>>()?, rows));
     }
     let Some(DataType::List(item)) = as_records(array.data_type()).map(|ty| ty.arrow()) else {
         return Err(raise(Error::internal("these are no rows")));
@@ -55,7 +58,7 @@ pub fn structs_as_texts(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {
 }
 
 /// `(1,"two words",)` out of the texts of the fields; NULL where `there` is.
-pub fn records(fields: &[ArrayRef], there: &dyn Array) -> ArrayRef {
+fn records(fields: &[ArrayRef], there: &dyn Array) -> ArrayRef {
     let quoted = |text: &str| {
         let plain = !text.is_empty() && !text.contains(|c: char| c.is_ascii_whitespace() || "\"\\(),".contains(c));
         if plain { text.to_owned() } else { format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")) }

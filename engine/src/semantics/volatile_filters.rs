@@ -45,9 +45,9 @@ impl OptimizerRule for PushDownStableFilters {
 /// As in PostgreSQL, a condition on one side of a join goes to that side, also a volatile one.
 fn stays_above(input: &LogicalPlan, condition: &Expr) -> bool {
     match input {
-        LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_) | LogicalPlan::Unnest(_) | LogicalPlan::Window(_) => {
-            condition.is_volatile()
-        }
+        // Without keys there is a group even of no rows.
+        LogicalPlan::Aggregate(_) => condition.is_volatile() || !condition.any_column_refs(),
+        LogicalPlan::Distinct(_) | LogicalPlan::Unnest(_) | LogicalPlan::Window(_) => condition.is_volatile(),
         LogicalPlan::Join(_) => condition.is_volatile() && !condition.any_column_refs(),
         _ => false,
     }

@@ -2,7 +2,7 @@
 //! distance becomes one of `functions::ranged`. Running the rule twice changes nothing.
 
 use super::frames;
-use crate::functions::excluded::Exclusion;
+use crate::functions::excluded::is_excluding;
 use crate::functions::ranged::{Ranged, RangedOptions};
 use crate::functions::windowed::{WindowedAggregate, WindowedFunction};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
@@ -76,7 +76,10 @@ fn wrapped(call: WindowFunction, schema: &DFSchema, config: &ConfigOptions) -> R
 
 /// `lag`, `rank` and their like do not.
 fn looks_at_frame(function: &WindowFunctionDefinition) -> bool {
-    matches!(function, WindowFunctionDefinition::AggregateUDF(_))
-        || matches!(function.name(), "first_value" | "last_value" | "nth_value")
-        || Exclusion::of(function.name()).is_some()
+    match function {
+        WindowFunctionDefinition::AggregateUDF(_) => true,
+        WindowFunctionDefinition::WindowUDF(function) => {
+            matches!(function.name(), "first_value" | "last_value" | "nth_value") || is_excluding(function)
+        }
+    }
 }

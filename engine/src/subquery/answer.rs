@@ -6,10 +6,9 @@
 use super::outer::used;
 use super::{MARK, projected};
 use crate::functions::FUNCTIONS;
-use crate::semantics::compared;
 use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::AggregateFunction;
-use datafusion::logical_expr::{Aggregate, Expr, Limit, LogicalPlan, Operator, lit, when};
+use datafusion::logical_expr::{Aggregate, Expr, Limit, LogicalPlan, Operator, binary_expr, lit, when};
 use std::sync::Arc;
 
 /// What is asked of a sub-query's rows.
@@ -35,7 +34,7 @@ impl Question {
     /// The answer as a plan. Values are spelled as an inner plan spells them.
     ///
     /// # Errors
-    /// When there is no such comparison.
+    /// When the values cannot be compared with the columns.
     pub fn answered(self, inner: LogicalPlan) -> Result<LogicalPlan> {
         let Question::Any { values, op } = self else {
             let (skip, fetch) = (None, Some(Box::new(lit(1_i64))));
@@ -43,7 +42,7 @@ impl Question {
             let counted = grouped(one, vec![call("count", lit(1_i64)).alias(name("rows"))])?;
             return projected(counted, vec![column("rows").gt(lit(0_i64)).alias(name("answer"))]);
         };
-        let hit = hit(values, op, inner.schema())?;
+        let hit = hit(values, op, inner.schema());
         let compared = projected(inner, vec![hit.alias(name("hit"))])?;
         let aggregates = vec![
             call("bool_or", column("hit")).alias(name("any")),
@@ -59,11 +58,10 @@ impl Question {
 }
 
 /// Whether an inner row is such.
-fn hit(values: Vec<Expr>, op: Operator, inner: &DFSchema) -> Result<Expr> {
+fn hit(values: Vec<Expr>, op: Operator, inner: &DFSchema) -> Expr {
     let columns = inner.columns().into_iter().map(Expr::Column);
-    let parts = values.into_iter().zip(columns).map(|(value, column)| compared(value, op, column, inner));
-    let parts = parts.collect::<Result<Vec<_>>>()?;
-    Ok(parts.into_iter().reduce(Expr::and).unwrap_or_else(|| lit(true)))
+    let parts = values.into_iter().zip(columns).map(|(value, column)| binary_expr(value, op, column));
+    parts.reduce(Expr::and).unwrap_or_else(|| lit(true))
 }
 
 fn name(of: &str) -> String {

@@ -14,7 +14,7 @@ use datafusion::common::{Column, DFSchema, ExprSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::{Case, InSubquery, SetComparison, SetQuantifier, in_subquery_tuple_values};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Subquery};
-use proto::{Error, SqlState};
+use proto::Error;
 use std::sync::Arc;
 
 /// Takes the sub-queries out of one statement.
@@ -119,7 +119,7 @@ impl<'a> Lifter<'a> {
         let (mut tried, mut branches) = (Tried::nothing(), Vec::with_capacity(case.when_then_expr.len()));
         for (when, then) in case.when_then_expr {
             let when = self.expr(*when, &mut place.guarded(tried.then(None)))?;
-            let condition = asked(operand.as_deref(), &when, place.input.schema())?;
+            let condition = asked(operand.as_deref(), &when);
             let then = self.expr(*then, &mut place.guarded(tried.then(Some(&condition))))?;
             tried.failed(&condition);
             branches.push((Box::new(when), Box::new(then)));
@@ -147,11 +147,6 @@ impl<'a> Lifter<'a> {
                     Some(values) => values.into_owned(),
                     None => vec![expr.as_ref().clone()],
                 };
-                if values.len() != subquery.subquery.schema().fields().len() {
-                    let few = values.len() > subquery.subquery.schema().fields().len();
-                    let message = format!("subquery has too {} columns", if few { "few" } else { "many" });
-                    return Err(raise(Error::new(SqlState::SYNTAX_ERROR, message)));
-                }
                 let values = self.values_of(values, place)?;
                 asked(Question::Any { values, op: Operator::Eq }, subquery, *negated)
             }

@@ -1,10 +1,8 @@
 //! When a part of an expression is needed. CASE and coalesce look at some of their parts for some rows only: a sub-query
 //! in such a part must not be run for the others, on which it may fail.
 
-use crate::semantics::compared;
-use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::expr::Case;
-use datafusion::logical_expr::{Expr, Operator, lit};
+use datafusion::logical_expr::{Expr, lit};
 
 /// `conditions` as CASE tries them. `None` when they can't be tried twice.
 pub struct Tried {
@@ -40,11 +38,8 @@ impl Tried {
 }
 
 /// What a WHEN asks: a condition, or whether the operand is equal to it.
-pub fn asked(operand: Option<&Expr>, when: &Expr, schema: &DFSchema) -> Result<Expr> {
-    match operand {
-        None => Ok(when.clone()),
-        Some(operand) => compared(operand.clone(), Operator::Eq, when.clone(), schema),
-    }
+pub fn asked(operand: Option<&Expr>, when: &Expr) -> Expr {
+    operand.map_or_else(|| when.clone(), |operand| operand.clone().eq(when.clone()))
 }
 
 /// Both must hold; the second is tried only where the first does.

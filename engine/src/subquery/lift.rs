@@ -3,16 +3,16 @@
 
 use super::expression::{Asked, Lifter, Place, has, inside};
 use super::node::{Apply, Kind};
-use super::outer::{from_inside, from_outside, refers, used};
+use super::outer::{from_inside, from_outside, used};
 use super::{filtered, narrowed, projected, unnest};
 use crate::as_of;
 use crate::functions::raise;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
-use datafusion::common::{Column, DFSchema, JoinType, Result, ScalarValue};
+use datafusion::common::{DFSchema, JoinType, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{EmptyRelation, Expr, Extension, Filter, Join, LogicalPlan, Sort, Union, Values};
+use datafusion::logical_expr::{EmptyRelation, Expr, Extension, Filter, Join, LogicalPlan, Union, Values};
 use datafusion::optimizer::AnalyzerRule;
 use proto::Error;
 use std::sync::Arc;
@@ -89,35 +89,6 @@ impl AnalyzerRule for Seal {
     }
 }
 
-/// An aggregate is one of the nearest query that its columns are of, wherever it stands. `input` are those of its own query.
-fn belongs_outside(expr: &Expr, input: &DFSchema) -> bool {
-    let outside = |part: &Expr| {
-        if !matches!(part, Expr::AggregateFunction(_)) || !part.column_refs().is_empty() {
-            return Ok(false);
-        }
-        let (mut own, mut outer) = (false, false);
-        part.apply(|within| {
-            let subquery = match within {
-                Expr::ScalarSubquery(subquery) => Some(subquery),
-                Expr::Exists(exists) => Some(&exists.subquery),
-                Expr::InSubquery(found) => Some(&found.subquery),
-                _ => None,
-            };
-            for column in
-                std::iter::once(within).chain(subquery.iter().flat_map(|subquery| &subquery.outer_ref_columns))
-            {
-                if let Expr::OuterReferenceColumn(_, column) = column {
-                    own |= input.has_column(column);
-                    outer |= !input.has_column(column);
-                }
-            }
-            Ok(TreeNodeRecursion::Continue)
-        })?;
-        Ok(outer && !own)
-    };
-    expr.exists(outside).expect("looking does not fail")
-}
-
 /// What a WHERE still asks after its joins.
 enum Condition {
     Asked(Asked),
@@ -138,12 +109,6 @@ impl Lifter<'_> {
             LogicalPlan::Subquery(lateral) => Ok(Arc::unwrap_or_clone(lateral.subquery)),
             LogicalPlan::Join(join) => self.join(join),
             LogicalPlan::Values(values) => self.values(values),
-            LogicalPlan::Aggregate(aggregate)
-                if aggregate.aggr_expr.iter().any(|call| belongs_outside(call, aggregate.input.schema())) =>
-            {
-                let message = "an aggregate that belongs to the query around its sub-query";
-                Err(raise(Error::unsupported(message)))
-            }
             node => {
                 let mut found = false;
                 node.apply_expressions(|expr| {
@@ -153,7 +118,10 @@ impl Lifter<'_> {
                 match node {
                     node if !found => Ok(node),
                     LogicalPlan::Filter(filter) => self.filter(filter),
-                    LogicalPlan::Sort(sort) => self.sort(sort),
+                    LogicalPlan::Sort(_) => {
+                        let columns = node.schema().columns();
+                        narrowed(self.operator(node)?, columns)
+                    }
                     node => self.operator(node),
                 }
             }
@@ -207,37 +175,6 @@ impl Lifter<'_> {
             true => Ok(None),
             false => unnest::semi(input, question, inner, *negated, &self.numbers),
         }
-    }
-
-    /// ORDER BY may ask about columns that the select list has left out.
-    fn sort(&self, sort: Sort) -> Result<LogicalPlan> {
-        let columns = sort.input.schema().columns();
-        let below = match sort.input.as_ref() {
-            LogicalPlan::Projection(projection) => {
-                let mut missing = false;
-                for key in &sort.expr {
-                    missing |=
-                        refers(&key.expr, projection.input.schema())? && !refers(&key.expr, sort.input.schema())?;
-                }
-                missing.then(|| projection.clone())
-            }
-            _ => None,
-        };
-        let Some(projection) = below else {
-            let sorted = self.operator(LogicalPlan::Sort(sort))?;
-            return narrowed(sorted, columns);
-        };
-        let (mut base, mut exprs, mut keys) = (Arc::unwrap_or_clone(projection.input), projection.expr, Vec::new());
-        for mut key in sort.expr {
-            if has(&key.expr) {
-                let name = self.numbers.name();
-                exprs.push(self.expr(key.expr, &mut Place::new(&mut base))?.alias(&name));
-                key.expr = Expr::Column(Column::new_unqualified(name));
-            }
-            keys.push(key);
-        }
-        let input = Arc::new(projected(base, exprs)?);
-        narrowed(LogicalPlan::Sort(Sort { expr: keys, input, fetch: sort.fetch }), columns)
     }
 
     /// DataFusion computes VALUES while it plans. With sub-queries, each row is a SELECT.

@@ -109,6 +109,7 @@ impl ColumnBuilder {
                     nulls: NullBufferBuilder::new(capacity),
                 }))
             }
+            PgType::Composite(_) | PgType::State(_) => return ColumnBuilder::new(&ty.external(), context, capacity),
             PgType::Text
             | PgType::Void
             | PgType::Varchar(_)

@@ -63,6 +63,18 @@ pub enum PgType {
     Array(Box<PgType>),
     /// `time`, `timestamp`, `timestamptz` or `interval` with limits: `timestamp(3)`, `interval day to hour`.
     Limited(Box<PgType>, TimeLimits),
+    /// A row whose fields are known. Their names may repeat. Clients see a `record`.
+    Composite(Vec<(String, PgType)>),
+    /// The state of a two-step aggregate. Clients and tables see a `bytea`.
+    State(Box<AggregateState>),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct AggregateState {
+    /// The aggregate that makes such states.
+    pub aggregate: String,
+    /// The type of the values that it summarises, where its accessors return them.
+    pub value: Option<PgType>,
 }
 
 /// `(type, oid, array oid, format_type name, pg_type.typname, typlen)`; array oid 0 where we serve none.
@@ -118,6 +130,8 @@ impl PgType {
             PgType::Numeric(_) => &PgType::Numeric(None),
             PgType::Varchar(_) => &PgType::Varchar(None),
             PgType::Bpchar(_) => &PgType::Bpchar(None),
+            PgType::Composite(_) => &PgType::Record,
+            PgType::State(_) => &PgType::Bytea,
             PgType::Array(element) | PgType::Limited(element, _) => return element.row(),
             other => other,
         };
@@ -209,6 +223,34 @@ impl PgType {
         }
     }
 
+    /// The type that clients and tables see.
+    pub fn external(&self) -> PgType {
+        match self {
+            PgType::Composite(_) => PgType::Record,
+            PgType::State(_) => PgType::Bytea,
+            PgType::Array(element) => PgType::Array(Box::new(element.external())),
+            other => other.clone(),
+        }
+    }
+
+    /// Whether it is a [`PgType::Composite`] or an array of them, which no table stores.
+    pub fn has_fields(&self) -> bool {
+        matches!(self.innermost().0, PgType::Composite(_))
+    }
+
+    /// Whether the types are equal apart from modifiers, the names of fields and an enum's labels. A state is a `bytea` here.
+    pub fn same_as(&self, other: &PgType) -> bool {
+        match (self.unlimited(), other.unlimited()) {
+            (PgType::Array(left), PgType::Array(right)) => left.same_as(right),
+            (PgType::Enum(left), PgType::Enum(right)) => left.oid == right.oid,
+            (PgType::Composite(left), PgType::Composite(right)) => {
+                left.len() == right.len() && left.iter().zip(right).all(|((_, left), (_, right))| left.same_as(right))
+            }
+            (PgType::Bytea | PgType::State(_), PgType::Bytea | PgType::State(_)) => true,
+            (left, right) => std::mem::discriminant(left) == std::mem::discriminant(right),
+        }
+    }
+
     /// The type below all dimensions of an array, and how many there are.
     pub fn innermost(&self) -> (&PgType, usize) {
         match self {
@@ -278,7 +320,7 @@ impl PgType {
             PgType::Numeric(None) => numeric::FREE,
             ty if ty.is_wide() => numeric::FREE,
             PgType::Numeric(Some((precision, scale))) => DataType::Decimal128(*precision as u8, *scale as i8),
-            PgType::Bytea => DataType::Binary,
+            PgType::Bytea | PgType::State(_) => DataType::Binary,
             PgType::Date => DataType::Date32,
             PgType::Time => DataType::Time64(TimeUnit::Microsecond),
             PgType::Timestamp => DataType::Timestamp(TimeUnit::Microsecond, None),
@@ -295,6 +337,9 @@ impl PgType {
             PgType::OidVector => PgType::Array(Box::new(PgType::Oid)).arrow(),
             PgType::Array(element) => DataType::List(Arc::new(element.field("item", true))),
             PgType::Limited(ty, _) => ty.arrow(),
+            PgType::Composite(fields) => {
+                DataType::Struct(fields.iter().map(|(name, ty)| ty.field(name, true)).collect())
+            }
             PgType::Text
             | PgType::Varchar(_)
             | PgType::Bpchar(_)
@@ -318,7 +363,9 @@ impl PgType {
     /// An Arrow field of this type; carries `pg.type` where the Arrow type alone would be read as another one.
     pub fn field(&self, name: &str, nullable: bool) -> Field {
         let field = Field::new(name, self.arrow(), nullable);
-        match PgType::from_arrow(field.data_type()).as_ref() == Some(self) {
+        // These have no name that tells more than the Arrow type.
+        let is_unnamed = matches!(self.innermost().0, PgType::Composite(_) | PgType::State(_));
+        match is_unnamed || PgType::from_arrow(field.data_type()).as_ref() == Some(self) {
             true => field,
             false => field.with_metadata([(PG_TYPE, self.spelled())]),
         }
@@ -353,6 +400,10 @@ impl PgType {
             DataType::Interval(_) | DataType::Duration(_) => PgType::Interval,
             DataType::Dictionary(_, value) => return PgType::from_arrow(value),
             DataType::List(item) | DataType::LargeList(item) => PgType::Array(Box::new(PgType::from_field(item)?)),
+            DataType::Struct(fields) => {
+                let fields = fields.iter().map(|field| Some((field.name().clone(), PgType::from_field(field)?)));
+                PgType::Composite(fields.collect::<Option<_>>()?)
+            }
             _ => return None,
         })
     }

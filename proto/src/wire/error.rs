@@ -50,6 +50,7 @@ pub(super) fn from_failure(failure: v1::Failure) -> Error {
         hint: failure.hint,
         context: failure.context.map(Into::into),
         position: failure.position,
+        location: None,
         reaction: REACTIONS.get(failure.reaction as usize).copied().unwrap_or(Reaction::Report),
         obstacle: blocker.or(failure.constraint.map(Obstacle::Constraint)).map(Box::new),
         place: None,

@@ -40,6 +40,24 @@ impl Message {
         });
         values.collect()
     }
+
+    /// The type ids of a ParameterDescription.
+    pub fn parameter_types(&self) -> Vec<u32> {
+        self.body[2..].as_chunks::<4>().0.iter().map(|id| u32::from_be_bytes(*id)).collect()
+    }
+
+    /// The type ids of a RowDescription.
+    pub fn column_types(&self) -> Vec<u32> {
+        let mut rest = &self.body[2..];
+        let mut types = Vec::new();
+        while let Some(name_end) = rest.iter().position(|byte| *byte == 0) {
+            // After the name come the table (4 bytes), column (2), type (4), size (2), modifier (4) and format (2).
+            let (field, tail) = rest[name_end + 1..].split_at(18);
+            types.push(u32::from_be_bytes([field[6], field[7], field[8], field[9]]));
+            rest = tail;
+        }
+        types
+    }
 }
 
 pub struct RawClient {
@@ -60,6 +78,11 @@ impl RawClient {
         client.send_startup(&[("user", user), ("database", database)]);
         let greeting = client.read_until('Z');
         (client, greeting)
+    }
+
+    /// Turns Nagle's algorithm off, which delays a series of small messages by tens of milliseconds.
+    pub fn send_at_once(&self) {
+        self.stream.set_nodelay(true).unwrap();
     }
 
     pub fn send_startup(&mut self, parameters: &[(&str, &str)]) {

@@ -5,6 +5,7 @@
 //! failure printed, `SERIATIM_ROUNDS=n` does so many runs, each with rows of its own.
 
 mod expression;
+mod forms;
 mod query;
 mod tables;
 mod write;

@@ -5,7 +5,6 @@ use super::page::Page;
 use super::parts::{Part, Parts, check, code};
 use crate::cluster::{Cluster, Session, Shape, free_addrs};
 use coordinator::sql::timescale::{Function, functions};
-use engine::functions::FUNCTIONS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -39,12 +38,10 @@ async fn the_functions_are_those_of_the_server() {
 #[test]
 fn every_hyperfunction_is_described() {
     let page = Page::read("docs/hyperfunctions.md");
-    let names = FUNCTIONS.scalars_by_name().keys().chain(FUNCTIONS.aggregates_by_name().keys());
-    // An accessor that returns rows is registered once for each column. Only the planner calls `rollup_of_history`.
-    let names = names.filter_map(|name| name.split(" as list ").next());
-    let names = names.filter(|name| engine::is_hyperfunction(name) && *name != "rollup_of_history");
-    // Users write `sum of summary` as `sum`.
-    let names = names.filter_map(|name| name.split(' ').next()).collect::<BTreeSet<_>>();
+    let own = tree::signatures::all().filter(|signature| engine::is_hyperfunction(signature.implementation));
+    // Only continuous aggregates call `rollup_of_history`.
+    let names =
+        own.map(|signature| signature.name).filter(|name| *name != "rollup_of_history").collect::<BTreeSet<_>>();
     assert!(names.contains("stats_agg") && names.contains("vwap"), "{names:?}");
     let missing = names.into_iter().filter(|name| !page.text.contains(&format!("`{name}("))).collect::<Vec<_>>();
     assert!(missing.is_empty(), "{} lacks {missing:?}", page.path);

@@ -32,7 +32,7 @@ pub struct Mode {
 }
 
 /// What the server said instead of an answer.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Refusal {
     pub code: String,
     pub text: String,
@@ -124,7 +124,11 @@ fn bound(session: &mut RawClient, values: &[String]) -> Result<Vec<Row>, Refusal
     answer(&session.read_until('Z'))
 }
 
-fn answer(messages: &[Message]) -> Result<Vec<Row>, Refusal> {
+/// The rows among the messages.
+///
+/// # Errors
+/// When one of the messages is an error.
+pub fn answer(messages: &[Message]) -> Result<Vec<Row>, Refusal> {
     if let Some(error) = messages.iter().find(|message| message.tag == 'E') {
         let field = |code| error.field(code).unwrap_or_default();
         return Err(Refusal { code: field('C'), text: field('M') });

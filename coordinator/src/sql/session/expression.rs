@@ -1,9 +1,9 @@
 //! What is to be known of an expression before it is copied, or written into another query: there it must mean the same.
 
 use super::ddl::object_name;
+use binder::returns_rows;
 use datafusion::logical_expr::Volatility;
-use engine::functions::{FUNCTIONS, volatility};
-use engine::semantics::returns_rows;
+use engine::functions::{is_aggregate, volatility};
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArguments, Query, Visitor};
 use std::ops::ControlFlow;
 use syntax::walk::{Tree, visit, visit_expressions};
@@ -50,8 +50,8 @@ pub(super) fn calls_over_rows(expr: &Expr) -> bool {
 
         fn pre_visit_expr(&mut self, part: &Expr) -> ControlFlow<()> {
             let Expr::Function(call) = part else { return ControlFlow::Continue(()) };
-            let is_aggregate = FUNCTIONS.aggregate(&object_name(&call.name).1).is_some();
-            match self.depth == 0 && (call.over.is_some() || is_aggregate || returns_rows(part)) {
+            let aggregates = is_aggregate(&object_name(&call.name).1);
+            match self.depth == 0 && (call.over.is_some() || aggregates || returns_rows(part)) {
                 true => ControlFlow::Break(()),
                 false => ControlFlow::Continue(()),
             }

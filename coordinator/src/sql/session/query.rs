@@ -15,9 +15,10 @@ use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::plan::{ExplainOptions, Explained, PlanNode, Prepared, QueryContext, Title};
 use engine::resources::interrupt::stop_if_interrupted;
+use engine::semantics::Reading;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
-use service::{Outcome, OutputColumn, RowStream, Tag};
+use service::{Notice, Outcome, OutputColumn, RowStream, Tag};
 use sqlparser::ast::{Expr, Statement};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -58,10 +59,10 @@ impl QueryPlan {
         }
     }
 
-    /// For other sessions too. `None` for catalog queries, and for those that name the session.
+    /// For other sessions too. `None` for catalog queries, and for those that name the session or cause a warning.
     pub fn shared(self) -> Option<QueryPlan> {
         match self {
-            QueryPlan::Engine { prepared, columns, folded: None } => {
+            QueryPlan::Engine { prepared, columns, folded: None } if prepared.warnings().is_empty() => {
                 prepared.shared().map(|prepared| QueryPlan::Engine { prepared, columns, folded: None })
             }
             _ => None,
@@ -86,7 +87,16 @@ pub(super) async fn prepare_with(
     declared: &[Option<PgType>],
     own: &LocalRelations,
 ) -> Result<QueryPlan> {
-    prepared(session, statement, declared, own).await
+    prepared(session, statement, declared, own, None).await
+}
+
+/// With its constants read as `reading` says; without one, as the session reads them.
+pub(super) async fn prepare_as(
+    session: &mut Session,
+    statement: &Statement,
+    reading: Option<&Reading>,
+) -> Result<QueryPlan> {
+    prepared(session, statement, &[], &LocalRelations::default(), reading).await
 }
 
 /// A plan that does not depend on who asks. `None` for catalog queries, and for those that name the session.
@@ -115,15 +125,16 @@ async fn prepared(
     statement: &Statement,
     declared: &[Option<PgType>],
     own: &LocalRelations,
+    reading: Option<&Reading>,
 ) -> Result<QueryPlan> {
     let catalog = session.catalog().await;
     if !own.is_empty() || !is_catalog_query(session, &catalog, statement) {
-        return by_engine(session, &catalog, statement, declared, own).await;
+        return by_engine(session, &catalog, statement, declared, own, reading).await;
     }
     if pgcatalog::reads_relations(statement) {
         return match by_catalogs(statement, declared) {
             Err(error) if is_unknown(&error) => {
-                by_engine(session, &catalog, statement, declared, own).await.map_err(|_| error)
+                by_engine(session, &catalog, statement, declared, own, reading).await.map_err(|_| error)
             }
             planned => planned,
         };
@@ -140,7 +151,7 @@ async fn prepared(
     if !is_known {
         return by_catalogs(statement, declared);
     }
-    match by_engine(session, &catalog, statement, declared, own).await {
+    match by_engine(session, &catalog, statement, declared, own, reading).await {
         Err(error) if is_unknown(&error) => by_catalogs(statement, declared).map_err(|_| error),
         planned => planned,
     }
@@ -165,6 +176,7 @@ async fn by_engine(
     statement: &Statement,
     declared: &[Option<PgType>],
     own: &LocalRelations,
+    reading: Option<&Reading>,
 ) -> Result<QueryPlan> {
     let (context, relations) = context(session, catalog, own).await?;
     let (mut folded, mut types) = (statement.clone(), declared.to_vec());
@@ -172,10 +184,12 @@ async fn by_engine(
     let system = System::new(session, catalog.clone());
     let explained = |error| with_set_config_hint(statement, error);
     let outputs = pgcatalog::fold_constant_calls(&mut folded, &system).map_err(explained)?;
-    let prepared = session.server.engine.prepare(&folded, &types, &context);
+    let reading = reading.cloned().unwrap_or_else(|| Reading::of(&context.settings));
+    let prepared = session.server.engine.prepare_as(&folded, &types, reading, &context);
     stop_if_interrupted().await;
     let prepared = prepared.map_err(explained).map_err(with_catalog_limit)?;
     relations.check_readable(session.current_user())?;
+    prepared.warnings().iter().for_each(|warning| warn_once(session, warning));
     let mut columns = prepared.columns().iter().map(|column| output_column(catalog, column)).collect::<Vec<_>>();
     for (place, ty) in outputs {
         // Whatever else is text to the planner: a name, an object, nothing.
@@ -190,6 +204,14 @@ async fn by_engine(
     let folded = (folded != *statement)
         .then(|| Box::new(Folded { original: statement.clone(), folded, declared: declared.to_vec() }));
     Ok(QueryPlan::Engine { prepared, columns, folded })
+}
+
+/// A statement that writes prepares the same expression in several queries.
+fn warn_once(session: &mut Session, warning: &Error) {
+    let notice = Notice::warning(warning.code, &warning.message);
+    if !session.notices.contains(&notice) {
+        session.notice(notice);
+    }
 }
 
 /// The engine reports the functions that only the catalogs' executor has as missing. This names the real limit instead.
@@ -342,7 +364,7 @@ async fn rows_and_source(
         QueryPlan::Engine { prepared, columns, folded } => {
             let catalog = session.catalog().await;
             let anew = match folded {
-                Some(folded) => Box::pin(folded.anew(session, &catalog, columns, own)).await?,
+                Some(folded) => Box::pin(folded.anew(session, &catalog, columns, own, prepared.reading())).await?,
                 None => None,
             };
             let prepared = anew.as_ref().unwrap_or(prepared);
@@ -375,13 +397,14 @@ impl Folded {
         catalog: &Arc<CatalogState>,
         columns: &[OutputColumn],
         own: &LocalRelations,
+        reading: Option<&Reading>,
     ) -> Result<Option<Prepared>> {
         let mut folded = self.original.clone();
         pgcatalog::fold_constant_calls(&mut folded, &System::new(session, catalog.clone()))?;
         if folded == self.folded {
             return Ok(None);
         }
-        match by_engine(session, catalog, &self.original, &self.declared, own).await? {
+        match by_engine(session, catalog, &self.original, &self.declared, own, reading).await? {
             QueryPlan::Engine { prepared, columns: now, .. } if now == columns => Ok(Some(prepared)),
             _ => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")),
         }

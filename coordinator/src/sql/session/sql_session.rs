@@ -71,7 +71,7 @@ impl SqlSession for Session {
                     let parsed = self.with_user_types(&parsed).await?.unwrap_or(parsed);
                     let parsed = self.with_routines(&parsed).await?.unwrap_or(parsed);
                     let prepared = Box::pin(dispatch::prepare(self, &parsed, &declared)).await;
-                    prepared.map_err(|error| parsed.locate(self.with_schema_hint(&parsed, error)))
+                    prepared.map_err(|error| parsed.locate_bound(self.with_schema_hint(&parsed, error)))
                 }
             };
             self.wrote.store(wrote, Ordering::Relaxed);
@@ -121,7 +121,8 @@ impl SqlSession for Session {
             {
                 // Its constants may have other types now.
                 own = parsed_anew(&prepared.statement, &own)?;
-                let typed = Box::pin(dispatch::prepare(self, &own, &[])).await.map_err(|error| own.locate(error))?;
+                let typed =
+                    Box::pin(dispatch::prepare(self, &own, &[])).await.map_err(|error| own.locate_bound(error))?;
                 if typed.columns.as_deref() != prepared.columns.as_deref() {
                     return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
                 }

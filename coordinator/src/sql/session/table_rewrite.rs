@@ -3,7 +3,7 @@
 
 use super::Session;
 use super::parse::{Command, parse};
-use super::query::{self, QueryPlan};
+use super::query;
 use super::relations::unchecked_name;
 use super::write::{RowCoercion, quoted};
 use catalog::CatalogChange;
@@ -53,12 +53,9 @@ impl Session {
                 "rewriting a hypertable whose continuous aggregates have seen retention or are materialized only",
             ));
         }
-        // It knows the chunks there are now, whose files stay until nobody reads them.
-        let mut plan = query::prepare(self, statement, &[]).await?;
         let reading = table.query.as_ref().and_then(|query| query.reading.as_ref());
-        if let (QueryPlan::Engine { prepared, .. }, Some(reading)) = (&mut plan, reading) {
-            prepared.read_as(reading);
-        }
+        // It knows the chunks there are now, whose files stay until nobody reads them.
+        let plan = query::prepare_as(self, statement, reading).await?;
         let (_, mut rows) = query::rows(self, &plan, &[]).await?;
         self.change(CatalogChange::Truncate(table.id)).await?;
         for change in changes {

@@ -3,7 +3,7 @@
 //!
 //! Only operators that treat each row of the source by itself are looked through. The rows may therefore be grouped before them.
 
-use crate::semantics::numbered_name;
+use crate::lower::numbered_name;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, DFSchemaRef, JoinType, NullEquality, TableReference};
 use datafusion::execution::SessionState;

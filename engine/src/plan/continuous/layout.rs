@@ -16,7 +16,7 @@ use crate::plan::{QueryContext, Relation, Relations};
 use crate::resources::stack::roomy;
 use crate::semantics::{QueryMemory, Reading, session_state};
 use crate::{PgType, Settings};
-use arrow::datatypes::Fields;
+use arrow::datatypes::{DataType, Fields};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchema, DataFusionError, Result};
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
@@ -176,31 +176,44 @@ impl Rewriter<'_> {
         layout.outdated(aggregate, &stored)
     }
 
+    /// As `derive`, with the precision that decimals have in the partials. Another release may have estimated a different one
+    /// for the same values.
+    pub(super) fn stored_layout(&self, aggregate: &ContinuousDef) -> Result<(Layout, LogicalPlan)> {
+        let (mut layout, source) = derive(aggregate.view, aggregate.source, &aggregate.reading, &self.scope.context)?;
+        let partials = self.aggregates.unchecked(&self.aggregates.names(aggregate.partials).0);
+        let stored = partials.iter().filter_map(Relation::table).flat_map(|table| &table.columns);
+        for ((_, ty), stored) in layout.columns.iter_mut().zip(stored) {
+            if let (DataType::Decimal128(_, scale), DataType::Decimal128(_, stored_scale)) =
+                (ty.arrow(), stored.ty.arrow())
+                && scale == stored_scale
+            {
+                ty.clone_from(&stored.ty);
+            }
+        }
+        Ok((layout, source))
+    }
+
     pub(super) fn layout(&self, aggregate: &ContinuousDef, source: &LogicalPlan) -> Result<Arc<Layout>> {
         let known = aggregate.layout.0.lock().clone();
         if let Some(known) = known.filter(|known| known.source == *source.schema().fields()) {
             return Ok(known);
         }
-        let layout = Arc::new(derive(aggregate.view, aggregate.source, &aggregate.reading, &self.scope.context)?.0);
+        let layout = Arc::new(self.stored_layout(aggregate)?.0);
         *aggregate.layout.0.lock() = Some(Arc::clone(&layout));
         Ok(layout)
     }
 }
 
 /// The layout, and the source as the view reads it.
-pub(super) fn derive(
-    view: TableId,
-    source: TableId,
-    reading: &Reading,
-    context: &QueryContext,
-) -> Result<(Layout, LogicalPlan)> {
+fn derive(view: TableId, source: TableId, reading: &Reading, context: &QueryContext) -> Result<(Layout, LogicalPlan)> {
     let scope =
         Scope::new(&QueryContext { relations: Arc::new(Unchecked(Arc::clone(&context.relations))), ..context.clone() });
     let state = session_state(&context.settings, QueryMemory::default());
     let rewriter = Rewriter::new(&state, &scope)?;
     let (name, _) = rewriter.aggregates.names(view);
     let Some(Relation::View { sql, .. }) = scope.relation(&name) else { return Err(invalid("Its view is gone.")) };
-    let plan = unsealed(Planner::new(&state, &scope).view(&name, &sql, Some(reading))?, &state)?;
+    let plan = Planner::new(&state, &scope, reading).and_then(|planner| planner.view(&name, &sql));
+    let plan = unsealed(plan.map_err(hide)?, &state)?;
     let (mut found, mut has_groups) = (None, false);
     plan.apply_with_subqueries(|node| {
         if let LogicalPlan::Aggregate(groups) = node {
@@ -245,7 +258,10 @@ fn bucket_column(view: &LogicalPlan, grouping: &Grouping, bucket_key: &Expr) -> 
 
 fn stored_type(expr: &Expr, schema: &DFSchema) -> Result<PgType> {
     let (_, field) = expr.to_field(schema)?;
-    let is_storable = |ty: &PgType| !matches!(ty, PgType::Array(element) if matches!(element.unlimited(), PgType::Array(_) | PgType::Interval));
+    let is_storable = |ty: &PgType| match ty {
+        PgType::Array(element) if matches!(element.unlimited(), PgType::Array(_) | PgType::Interval) => false,
+        _ => !ty.has_fields(),
+    };
     PgType::from_field(&field)
         .filter(is_storable)
         .ok_or_else(|| invalid(format!("Values of type {} cannot be stored.", field.data_type())))

@@ -2,7 +2,7 @@
 
 use super::Rewriter;
 use super::answer::{filtered, grouped, numbered, projected};
-use super::layout::{Layout, derive};
+use super::layout::Layout;
 use crate::continuous::{ContinuousDef, in_ranges, span_start};
 use crate::functions::scalar::cast_to;
 use crate::plan::context::Scope;
@@ -39,7 +39,7 @@ impl Maintenance {
         scope: &Scope,
     ) -> Result<LogicalPlan> {
         let (rewriter, none) = (Rewriter::new(state, scope)?, TimeRanges::default());
-        let (layout, source) = derive(aggregate.view, aggregate.source, &aggregate.reading, &scope.context)?;
+        let (layout, source) = rewriter.stored_layout(aggregate)?;
         match self {
             Maintenance::Compute { times, chunks, late } => {
                 let conditions = [vec![in_ranges(layout.time.clone(), times)], layout.filters.clone()].concat();

@@ -1,24 +1,24 @@
 //! The coordinator's door to all of this: prepare a statement, run it, explain it.
 
-use crate::PgType;
 use crate::continuous::ContinuousDef;
 use crate::error::reveal;
 use crate::exec::executor::{EngineOptions, PARTITIONS_MAX, runtime, task};
 use crate::exec::operators::{conditions_in_turn, on_coordinator};
 use crate::fragment::scan::RelationName;
+use crate::functions::cast::convert_scalar;
 use crate::plan::context::{QueryContext, Scope};
 use crate::plan::continuous::{self, Maintenance};
 use crate::plan::cut::fragment;
-use crate::plan::dependencies::{Used, is_unchanged, used};
+use crate::plan::dependencies::{FoldedSettings, Used, is_unchanged, used};
 use crate::plan::direct::Direct;
 use crate::plan::expansion::expressions_count;
 use crate::plan::explain::{self, Analyzed, ExplainOptions, Explained};
 use crate::plan::join_fallback;
-use crate::plan::output::{OutputColumn, output_columns};
+use crate::plan::output::OutputColumn;
 use crate::plan::plan_cache::constants::{self, Marks};
 use crate::plan::plan_cache::template::{Instance, Template, Templates};
 use crate::plan::prepare::Planner;
-use crate::plan::provider::{HypertableProvider, RowsProvider};
+use crate::plan::provider::holds_rows;
 use crate::plan::statement_memory::{Memory, StatementMemory};
 use crate::plan::target::{is_brought_along, narrowed};
 use crate::plan::time_limit;
@@ -27,11 +27,11 @@ use crate::resources::cooperative::{Scheduling, interruptible};
 use crate::resources::stack::{roomy, roomy_future};
 use crate::resources::workers::Rows;
 use crate::resources::workers::Workers;
+use crate::semantics::Zone;
 use crate::semantics::{QueryMemory, Reading, config, session_state, with_sequences};
+use crate::{PgType, Settings};
 use arrow::array::RecordBatch;
 use datafusion::common::ScalarValue;
-use datafusion::common::tree_node::TreeNode;
-use datafusion::datasource::source_as_provider;
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{SessionState, TaskContext};
@@ -44,8 +44,8 @@ use proto::{Clock, Error, Result, SqlState};
 use sqlparser::ast::Statement;
 use std::sync::Arc;
 
-/// A statement whose names and types are known. Stays valid while its relations keep their shape; `run` plans it anew
-/// when they changed.
+/// A statement whose names and types are known. `run` plans it anew when its relations have changed, or when the plan holds
+/// settings or a time that are not those of the run.
 #[derive(Clone)]
 pub struct Prepared {
     statement: Statement,
@@ -57,8 +57,13 @@ pub struct Prepared {
     /// What it looked up, for a run in the same breath.
     fresh: Option<Arc<Scope>>,
     templates: Arc<Templates>,
-    /// How its constants were to be read; `None`: as whoever runs it reads them.
+    /// How its constants are read; `None`: as whoever runs it reads them.
     reading: Option<Reading>,
+    /// Those under which `plan` was made.
+    settings: FoldedSettings,
+    /// The `now()` under which `plan` was made, if that matters.
+    now_us: Option<i64>,
+    warnings: Vec<Error>,
     /// With all that planning copies.
     expressions_count: usize,
 }
@@ -73,9 +78,14 @@ impl Prepared {
         &self.columns
     }
 
-    /// Reads its constants in the zone and the styles in which the query was written.
-    pub fn read_as(&mut self, reading: &Reading) {
-        self.reading = Some(reading.clone());
+    /// What the client is to be warned of, once.
+    pub fn warnings(&self) -> &[Error] {
+        &self.warnings
+    }
+
+    /// How its constants are read; `None` once it is shared.
+    pub fn reading(&self) -> Option<&Reading> {
+        self.reading.as_ref()
     }
 
     /// Whether its relations are what they were when it was prepared. Those that a statement which writes brings along
@@ -85,18 +95,16 @@ impl Prepared {
         self.used.iter().filter(|(name, _)| !is_brought_along(name)).all(|used| is_unchanged(used, &scope))
     }
 
-    /// For whoever runs it again and again, and from other sessions: it keeps nothing of the one that prepared it. `None`
-    /// when the plan holds rows that were made as it was planned, such as those of `generate_series`.
+    /// For whoever runs it again and again, and from other sessions: it keeps nothing of the one that prepared it, and its
+    /// constants are read as each run's session reads them. `None` when the plan holds rows that were made as it was planned,
+    /// such as those of `generate_series`, or constants that were read in another way.
     pub fn shared(self) -> Option<Prepared> {
-        let held = self.plan.exists(|node| match node {
-            LogicalPlan::TableScan(scan) => {
-                let provider = source_as_provider(&scan.source)?;
-                Ok(!provider.is::<HypertableProvider>() && !provider.is::<RowsProvider>())
-            }
-            _ => Ok(false),
-        });
-        let lasting = matches!(held, Ok(false));
-        lasting.then(|| Prepared { fresh: None, templates: Arc::new(Templates::expected()), reading: None, ..self })
+        let is_lasting = !holds_rows(&self.plan) && self.reading.as_ref().is_none_or(|own| self.settings.read_as(own));
+        is_lasting.then(|| Prepared { fresh: None, templates: Arc::new(Templates::expected()), reading: None, ..self })
+    }
+
+    fn holds_for(&self, settings: &Settings) -> bool {
+        self.settings.are_of(settings) && self.now_us.is_none_or(|now_us| now_us == settings.now_us)
     }
 }
 
@@ -156,29 +164,38 @@ impl Engine {
         param_types: &[Option<PgType>],
         context: &QueryContext,
     ) -> Result<Prepared> {
-        if !matches!(statement, Statement::Query(_)) {
-            return Err(Error::internal("only queries are planned here"));
-        }
+        self.prepare_as(statement, param_types, Reading::of(&context.settings), context)
+    }
+
+    /// As [`Engine::prepare`], for a query that was written in another zone or style than the session has.
+    ///
+    /// # Errors
+    /// As [`Engine::prepare`].
+    pub fn prepare_as(
+        &self,
+        statement: &Statement,
+        param_types: &[Option<PgType>],
+        reading: Reading,
+        context: &QueryContext,
+    ) -> Result<Prepared> {
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &self.runtime);
         roomy(|| {
             let expressions_count = expressions_count(statement);
             let _memory = self.statements.for_planning(expressions_count, &[])?;
-            let planned = Planner::new(&state, &scope).plan(statement, param_types)?;
-            let columns = output_columns(&state, &planned.plan, &scope)?;
-            let (statement, params) = (statement.clone(), planned.params);
-            let (used, templates) = (scope.used().into_iter().map(used).collect(), Arc::default());
-            let fresh = Some(Arc::clone(&scope));
-            let reading = Some(Reading::of(&context.settings));
+            let planned = Planner::new(&state, &scope, &reading)?.plan(statement, param_types)?;
             Ok(Prepared {
-                statement,
+                statement: statement.clone(),
                 plan: planned.plan,
-                params,
-                columns,
-                used,
-                fresh,
-                templates,
-                reading,
+                params: planned.params,
+                columns: planned.columns,
+                used: scope.used().into_iter().map(used).collect(),
+                fresh: Some(Arc::clone(&scope)),
+                templates: Arc::default(),
+                reading: Some(reading),
+                settings: FoldedSettings::of(&context.settings),
+                now_us: planned.reads_clock.then_some(context.settings.now_us),
+                warnings: planned.warnings,
                 expressions_count,
             })
         })
@@ -305,16 +322,10 @@ impl Engine {
             options.optimizer.enable_round_robin_repartition = false;
             options.optimizer.repartition_file_scans = false;
         }
-        let is_as_prepared = unchanged(prepared, &scope);
-        let logical = match is_as_prepared {
+        let has_same_relations = unchanged(prepared, &scope);
+        let logical = match has_same_relations && prepared.holds_for(&context.settings) {
             true => prepared.plan.clone(),
             false => self.planned_anew(prepared, &state, &scope)?,
-        };
-        let logical = match &prepared.reading {
-            Some(reading) if !reading.is_of(&context.settings) => {
-                reading.read(logical, state.config_options(), context.settings.now_us).map_err(reveal)?
-            }
-            _ => logical,
         };
         let params = typed(prepared, params)?;
         if !continuous::candidates(&scope).is_empty() {
@@ -324,7 +335,8 @@ impl Engine {
                 return self.over_partials(analyzed, &state, &scope).await;
             }
         }
-        let marked = match is_as_prepared && joins == Joins::Hashed && prepared.templates.is_wanted() {
+        let may_be_kept = has_same_relations && prepared.now_us.is_none();
+        let marked = match may_be_kept && joins == Joins::Hashed && prepared.templates.is_wanted() {
             true => marked(&logical, &params, &state, &scope)?,
             false => None,
         };
@@ -387,11 +399,11 @@ impl Engine {
 
     fn planned_anew(&self, prepared: &Prepared, state: &SessionState, scope: &Scope) -> Result<LogicalPlan> {
         let types = prepared.params.iter().cloned().map(Some).collect::<Vec<_>>();
-        let planned = Planner::new(state, scope).plan(&prepared.statement, &types)?;
+        let reading = prepared.reading.clone().unwrap_or_else(|| Reading::of(&scope.context.settings));
+        let planned = Planner::new(state, scope, &reading)?.plan(&prepared.statement, &types)?;
         let same_shape = |a: &OutputColumn, b: &OutputColumn| a.name == b.name && a.ty == b.ty;
-        let columns = output_columns(state, &planned.plan, scope)?;
-        let same = columns.len() == prepared.columns.len()
-            && columns.iter().zip(&prepared.columns).all(|(a, b)| same_shape(a, b));
+        let same = planned.columns.len() == prepared.columns.len()
+            && planned.columns.iter().zip(&prepared.columns).all(|(a, b)| same_shape(a, b));
         match same {
             true => Ok(planned.plan),
             false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")),
@@ -464,9 +476,6 @@ fn marked(
     state: &SessionState,
     scope: &Scope,
 ) -> Result<Option<(LogicalPlan, Marks)>> {
-    if constants::names_a_day(plan).map_err(reveal)? {
-        return Ok(None);
-    }
     let analyzed = state.analyzer().execute_and_check(plan.clone(), state.config_options(), |_, _| {});
     constants::mark(analyzed.map_err(reveal)?, params, scope).map_err(reveal)
 }
@@ -499,7 +508,10 @@ fn typed(prepared: &Prepared, values: &[ScalarValue]) -> Result<Vec<ScalarValue>
             format!("bind message supplies {} parameters, but the statement requires {}", values.len(), types.len());
         return Err(Error::new(SqlState::PROTOCOL_VIOLATION, message));
     }
-    let typed = values.iter().zip(types).map(|(value, ty)| value.cast_to(&ty.arrow()));
+    let typed = values.iter().zip(types).map(|(value, ty)| match ty {
+        PgType::Numeric(_) => convert_scalar(value, &ty.arrow(), Zone::UTC, 0),
+        _ => value.cast_to(&ty.arrow()),
+    });
     typed.collect::<datafusion::common::Result<Vec<_>>>().map_err(reveal)
 }
 

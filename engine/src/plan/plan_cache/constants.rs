@@ -8,6 +8,7 @@
 
 use crate::Settings;
 use crate::fragment::parameter;
+use crate::functions::arrays::innermost;
 use crate::functions::cast::TIME_CASTS;
 use crate::functions::in_set::LIST_ITEMS_MAX;
 use crate::functions::types::{Class, class};
@@ -129,20 +130,12 @@ fn volatile(plan: &LogicalPlan) -> Result<bool> {
         Expr::ScalarFunction(call) if TIME_CASTS.contains(&call.func.name()) => {
             call.args.iter().any(|arg| arg.get_type(schema).map_or(true, |ty| class(&ty) == Class::Text))
         }
+        // Its elements may be read as `'today'`, too.
+        Expr::ScalarFunction(call) if call.func.name() == "cast_array" => {
+            part.get_type(schema).map_or(true, |ty| innermost(&ty).0.is_temporal())
+        }
         Expr::ScalarFunction(call) => call.func.signature().volatility != Volatility::Immutable,
         Expr::ScalarVariable(..) => true,
-        _ => false,
-    })
-}
-
-/// Whether a text of the statement may be a time that is not the same tomorrow, `'today'`. Analysis makes constants of
-/// them, so the plan is looked at before.
-pub(crate) fn names_a_day(plan: &LogicalPlan) -> Result<bool> {
-    any_expr(plan, |part, _| match part {
-        Expr::Literal(ScalarValue::Utf8(Some(text)), _) => {
-            let text = text.to_ascii_lowercase();
-            ["now", "today", "tomorrow", "yesterday"].iter().any(|day| text.contains(day))
-        }
         _ => false,
     })
 }

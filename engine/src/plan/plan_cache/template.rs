@@ -16,6 +16,7 @@ use crate::plan::bounds;
 use crate::plan::context::{Relation, Scope};
 use crate::plan::continuous;
 use crate::plan::cut::{can_travel, fragment, ids_on};
+use crate::plan::dependencies::FoldedSettings;
 use crate::plan::exchange::{RemoteExec, Run};
 use crate::plan::plan_cache::constants::{Marks, values_of};
 use crate::plan::small_query::Load;
@@ -30,7 +31,6 @@ use proto::{ColumnPredicate, NodeName, ScanChunks};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
-use types::Styles;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -53,10 +53,7 @@ pub(crate) struct Templates {
 }
 
 pub(crate) struct Template {
-    time_zone: String,
-    styles: Styles,
-    /// `current_user` in a view is a constant of the plan.
-    user: String,
+    settings: FoldedSettings,
     push_down: bool,
     /// The continuous aggregates that could not answer it, and under which setting.
     aggregates: (Vec<proto::TableId>, crate::AggregateUse),
@@ -172,9 +169,7 @@ impl Template {
         // With several scans a mark may be lost in one arm and be found in another; and joins learn before they leave.
         let fits = look.is_ok() && fits && scans.len() <= 1 && found.len() == marks.exchanged.len();
         fits.then(|| Template {
-            time_zone: settings.time_zone.clone(),
-            styles: settings.styles,
-            user: settings.user.clone(),
+            settings: FoldedSettings::of(settings),
             push_down: settings.push_down,
             aggregates: (continuous::candidates(scope), settings.aggregates),
             fixed: marks.fixed,
@@ -186,9 +181,7 @@ impl Template {
     }
 
     fn is_for(&self, params: &[ScalarValue], settings: &Settings) -> bool {
-        self.time_zone == settings.time_zone
-            && self.styles == settings.styles
-            && self.user == settings.user
+        self.settings.are_of(settings)
             && self.push_down == settings.push_down
             && self.fixed.iter().all(|(position, value)| params.get(*position) == Some(value))
     }

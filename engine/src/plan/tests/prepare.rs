@@ -1,8 +1,11 @@
 //! Names, views, parameter and result types.
 
-use super::cluster::{Cluster, statement};
+use super::cluster::{Cluster, statement, text};
 use crate::PgType;
-use crate::plan::{Prepared, Relation};
+use crate::plan::{Prepared, QueryContext, Relation};
+use crate::semantics::Reading;
+use arrow::array::RecordBatch;
+use futures::TryStreamExt;
 use proto::{ColumnId, SqlState, TableId};
 use std::sync::Arc;
 
@@ -67,10 +70,57 @@ async fn catalog_rows_can_be_queried_and_joined() {
     let catalog = super::cluster::rows(&def, 3, 1, 5);
     cluster.relations.lock().insert("catalog".into(), Relation::Rows(catalog));
     let answer = cluster.query("SELECT count(*) AS n FROM catalog", true).await.unwrap();
-    assert_eq!(super::cluster::text(&answer, true), ["| n |", "| 3 |"]);
+    assert_eq!(text(&answer, true), ["| n |", "| 3 |"]);
     let joined = "SELECT count(*) FROM catalog k JOIN conditions c ON c.device = k.device";
     let (on, off) = (cluster.query(joined, true).await.unwrap(), cluster.query(joined, false).await.unwrap());
-    assert_eq!(super::cluster::text(&on, true), super::cluster::text(&off, true));
+    assert_eq!(text(&on, true), text(&off, true));
+}
+
+/// The one value that a statement gives.
+async fn value(cluster: &Cluster, prepared: &Prepared, context: &QueryContext) -> String {
+    let result = cluster.engine.run(prepared, &[], context).await.unwrap();
+    let batches: Vec<RecordBatch> = result.stream.try_collect().await.unwrap();
+    let batch = batches.iter().find(|batch| batch.num_rows() > 0).unwrap();
+    arrow::util::display::array_value_to_string(batch.column(0), 0).unwrap()
+}
+
+#[tokio::test]
+async fn a_prepared_statement_keeps_its_times_and_a_shared_one_reads_them_again() {
+    let cluster = Cluster::new(&["dn1"]);
+    let sql = "SELECT extract(epoch FROM '1970-01-02 00:00'::timestamptz)::bigint";
+    let mut tokyo = cluster.context(true);
+    tokyo.settings.time_zone = "Asia/Tokyo".to_owned();
+    let prepared = prepare(&cluster, sql, &[]).unwrap();
+    assert_eq!(value(&cluster, &prepared, &tokyo).await, "86400");
+    assert_eq!(value(&cluster, &prepared.shared().unwrap(), &tokyo).await, "54000");
+
+    let (utc, reading) = (cluster.context(true), Reading::of(&tokyo.settings));
+    let written_in_tokyo = cluster.engine.prepare_as(&statement(sql), &[], reading.clone(), &utc).unwrap();
+    assert_eq!(value(&cluster, &written_in_tokyo, &utc).await, "54000");
+    cluster.relations.lock().insert("v".into(), Relation::View { sql: sql.into(), reading: Some(reading) });
+    assert_eq!(value(&cluster, &prepare(&cluster, "SELECT * FROM v", &[]).unwrap(), &utc).await, "54000");
+}
+
+#[tokio::test]
+async fn a_plan_does_not_keep_the_user_who_prepared_it() {
+    let cluster = Cluster::new(&["dn1"]);
+    cluster.relations.lock().insert("me".into(), Relation::View { sql: "SELECT current_user".into(), reading: None });
+    let prepared = prepare(&cluster, "SELECT * FROM me", &[]).unwrap().shared().unwrap();
+    for user in ["alice", "bob", "alice"] {
+        let mut context = cluster.context(true);
+        context.settings.user = user.to_owned();
+        assert_eq!(value(&cluster, &prepared, &context).await, user);
+    }
+}
+
+#[tokio::test]
+async fn an_error_within_a_view_points_to_its_name() {
+    let cluster = Cluster::new(&["dn1"]);
+    let sql = "SELECT device,\n  nothing FROM conditions";
+    assert_eq!(prepare(&cluster, sql, &[]).err().unwrap().location, Some((2, 3)));
+    cluster.relations.lock().insert("broken".into(), Relation::View { sql: sql.into(), reading: None });
+    let error = prepare(&cluster, "SELECT * FROM broken", &[]).err().unwrap();
+    assert_eq!((error.code, error.location), (SqlState::UNDEFINED_COLUMN, Some((1, 15))));
 }
 
 /// Statements as clients build them. Deeper ones are refused before they are planned (`syntax::check_depth`).

@@ -1,14 +1,15 @@
 //! Each operator that may travel is encoded and decoded. What comes back must look the same and give the same rows: a property
 //! that the encoding drops is lost without any error.
 
-use super::cluster::{statement, text};
+use super::cluster::{Cluster, statement, text};
 use crate::Settings;
 use crate::as_of::{AsOfMergeExec, Columns, Matching};
-use crate::bind::{StoredRelations, bind};
 use crate::fragment::codec::{decode, encode};
+use crate::plan::context::Scope;
 use crate::plan::cut::TRAVELLING;
+use crate::plan::prepare::Planner;
 use crate::resources::stack::{roomy, roomy_future};
-use crate::semantics::{QueryMemory, rewrite, session_state};
+use crate::semantics::{QueryMemory, Reading, session_state};
 use arrow::compute::{SortOptions, concat_batches};
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::execution::SessionState;
@@ -71,20 +72,11 @@ fn state(prefers_hash_join: bool) -> SessionState {
     state
 }
 
-struct NoRelations;
-
-impl StoredRelations for NoRelations {
-    fn columns(&self, _: Option<&str>, _: &str) -> Option<Vec<String>> {
-        None
-    }
-}
-
 async fn planned(sql: &str, state: &SessionState) -> Plan {
-    let mut parsed = statement(&sql.replace("$m", ROWS));
-    roomy(|| bind(&mut parsed, &NoRelations)).unwrap();
-    roomy(|| rewrite(&mut parsed, &Settings::default())).unwrap();
-    let parsed = datafusion::sql::parser::Statement::Statement(Box::new(parsed));
-    let logical = roomy_future(state.statement_to_plan(parsed)).await.unwrap_or_else(|error| panic!("{sql}: {error}"));
+    let scope = Scope::new(&Arc::new(Cluster::empty(&[])).context(true));
+    let planner = || Planner::new(state, &scope, &Reading::of(&Settings::default()));
+    let planned = roomy(|| planner()?.plan(&statement(&sql.replace("$m", ROWS)), &[]));
+    let logical = planned.unwrap_or_else(|error| panic!("{sql}: {error}")).plan;
     roomy_future(state.create_physical_plan(&logical)).await.unwrap_or_else(|error| panic!("{sql}: {error}"))
 }
 

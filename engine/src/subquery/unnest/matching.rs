@@ -12,12 +12,12 @@ use super::super::answer::{Question, call, grouped};
 use super::super::outer::{from_outside, once};
 use super::super::{MARK, filtered, projected};
 use super::{Numbers, Pulled, Wanted, exchanged, is_repeatable, pulled};
-use crate::semantics::compared;
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, DFSchema, JoinType, NullEquality, Result, ScalarValue, TableReference};
 use datafusion::logical_expr::utils::{can_hash, conjunction};
 use datafusion::logical_expr::{
-    BinaryExpr, Distinct, Expr, ExprSchemable, Join, JoinConstraint, LogicalPlan, Operator, SubqueryAlias, lit, when,
+    BinaryExpr, Distinct, Expr, ExprSchemable, Join, JoinConstraint, LogicalPlan, Operator, SubqueryAlias, binary_expr,
+    lit, when,
 };
 use std::sync::Arc;
 
@@ -71,11 +71,10 @@ impl Side {
         }
         let plan = projected(plan, exprs)?;
         let plan = LogicalPlan::SubqueryAlias(SubqueryAlias::try_new(Arc::new(plan), relation.clone())?);
-        let both = input.join(plan.schema())?;
         let (mut matches, mut never_null) = (Vec::new(), true);
         for (value, output) in values.iter().zip(outputs) {
             never_null &= !value.nullable(input)? && !output.nullable(plan.schema())?;
-            matches.push(compared(value.clone(), op, output, &both)?);
+            matches.push(binary_expr(value.clone(), op, output));
         }
         Ok(Some(Side { plan, relation, matches, conditions, never_null }))
     }

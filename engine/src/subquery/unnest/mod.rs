@@ -20,10 +20,11 @@ pub use value::looked_up;
 
 use super::outer::{refers, used};
 use super::{MARK, filtered, projected};
+use crate::semantics::order::collects;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
-use datafusion::logical_expr::{Distinct, Expr, Join, LogicalPlan, SubqueryAlias};
+use datafusion::logical_expr::{Aggregate, Distinct, Expr, Join, LogicalPlan, SubqueryAlias};
 use std::cell::Cell;
 use std::sync::Arc;
 
@@ -115,7 +116,7 @@ fn pulled(plan: LogicalPlan, outer: &DFSchema, wanted: Wanted, numbers: &Numbers
         }
         LogicalPlan::Distinct(Distinct::All(input)) => partition::distinct(Arc::unwrap_or_clone(input), outer, numbers),
         LogicalPlan::Limit(limit) => partition::limited(limit, outer, wanted, numbers),
-        LogicalPlan::Aggregate(aggregate) if !aggregate.group_expr.is_empty() => {
+        LogicalPlan::Aggregate(aggregate) if !aggregate.group_expr.is_empty() && !sees_order(&aggregate)? => {
             partition::grouped(aggregate, outer, numbers)
         }
         LogicalPlan::Join(join) => match join.join_type {
@@ -126,6 +127,11 @@ fn pulled(plan: LogicalPlan, outer: &DFSchema, wanted: Wanted, numbers: &Numbers
         },
         _ => Ok(None),
     }
+}
+
+/// Whether an aggregate collects rows in the order of a sort below it, which a join would lose.
+fn sees_order(aggregate: &Aggregate) -> Result<bool> {
+    Ok(aggregate.aggr_expr.iter().any(collects) && partition::is_sorted(&aggregate.input)?)
 }
 
 fn fills_gaps(plan: &LogicalPlan) -> bool {
@@ -220,6 +226,7 @@ pub fn obstacle(plan: &LogicalPlan, outer: &DFSchema) -> Result<&'static str> {
                 "the sub-query has a LIMIT or OFFSET over rows that are found by more than equations"
             }
             LogicalPlan::Aggregate(_) if fills_gaps(node) => "the sub-query fills gaps",
+            LogicalPlan::Aggregate(aggregate) if sees_order(aggregate)? => "the sub-query collects sorted rows",
             LogicalPlan::Aggregate(_) => "the sub-query aggregates rows that are found by more than equations",
             LogicalPlan::Distinct(_) => "the sub-query has a DISTINCT over rows that are found by more than equations",
             LogicalPlan::Window(_) => "the sub-query has window functions",

@@ -10,7 +10,7 @@ use super::super::{filtered, projected};
 use super::{Numbers, Pulled, Wanted, pulled};
 use crate::PgType;
 use crate::functions::FUNCTIONS;
-use crate::functions::gapfill::{BUCKET, BUCKET_WITHIN};
+use crate::functions::gapfill::BUCKET;
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, DFSchema, ExprSchema, Result};
@@ -126,8 +126,7 @@ pub(super) fn distinct(input: LogicalPlan, outer: &DFSchema, numbers: &Numbers) 
 
 /// The group key that calls `time_bucket_gapfill`. Gaps are filled after sub-queries have become joins.
 pub(super) fn gap_filling_bucket(groups: &[Expr]) -> Option<&Expr> {
-    let is_call =
-        |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(call) if matches!(call.name(), BUCKET | BUCKET_WITHIN)));
+    let is_call = |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(call) if call.name() == BUCKET));
     groups.iter().find(|group| group.exists(is_call).expect("looking does not fail"))
 }
 

@@ -15,7 +15,7 @@ use super::super::node::Kind;
 use super::super::outer::{from_outside, once};
 use super::super::{MARK, filtered, projected};
 use super::partition::{is_sorted, keys};
-use super::{Numbers, Pulled, Wanted, exchanged, pulled};
+use super::{Numbers, Pulled, Wanted, exchanged, pulled, sees_order};
 use crate::functions::subquery::SINGLE_ROW;
 use crate::functions::{FUNCTIONS, call as scalar};
 use crate::plan::unique_keys;
@@ -149,7 +149,9 @@ impl Query<'_> {
                 LogicalPlan::Aggregate(aggregate) if aggregate.group_expr.is_empty() => {
                     // Its one row is sorted and limited already.
                     let rows = Rows::Aggregated(aggregate);
-                    let plain = are_plain(&aggregate.aggr_expr)? && !outputs.iter().any(Expr::contains_outer);
+                    let plain = are_plain(&aggregate.aggr_expr)?
+                        && !outputs.iter().any(Expr::contains_outer)
+                        && !sees_order(aggregate)?;
                     return Ok(plain.then_some(Query { outputs, rows, base: &aggregate.input }));
                 }
                 _ => break,

@@ -58,3 +58,21 @@ fn oids_are_postgres_ones() {
     assert_eq!(PgType::Varchar(Some(22)).typmod(), 26);
     assert_eq!(PgType::Numeric(Some((10, 2))).typmod(), 655_366);
 }
+
+#[test]
+fn a_row_keeps_its_fields_in_arrow_and_is_a_record_outside() {
+    let row = |name: &str, ty| PgType::Composite(vec![(name.to_owned(), ty), (name.to_owned(), PgType::Uuid)]);
+    let rows = PgType::Array(Box::new(row("a", PgType::Varchar(Some(3)))));
+    assert_eq!(PgType::from_field(&rows.field("c", true)).as_ref(), Some(&rows));
+    assert_eq!((rows.oid(), rows.external()), (2287, PgType::Array(Box::new(PgType::Record))));
+    assert!(row("a", PgType::Varchar(Some(3))).same_as(&row("b", PgType::Varchar(None))));
+    assert!(!row("a", PgType::Varchar(None)).same_as(&row("a", PgType::Text)));
+}
+
+#[test]
+fn a_state_is_a_bytea_outside() {
+    let state = PgType::State(Box::new(AggregateState { aggregate: "max_n".to_owned(), value: Some(PgType::Int8) }));
+    assert_eq!(state.field("c", true), PgType::Bytea.field("c", true));
+    assert_eq!((state.oid(), state.to_string(), state.external()), (17, "bytea".to_owned(), PgType::Bytea));
+    assert!(state.same_as(&PgType::Bytea));
+}

@@ -61,7 +61,7 @@ impl Binder<'_> {
             }
             E::Interval(interval) => {
                 let bound = self.expr(&interval.value)?;
-                if let Some(ty) = engine::semantics::interval_type(interval)? {
+                if let Some(ty) = binder::interval_type(interval)? {
                     return Ok(Bound::new(self.convert(bound, &type_of(&ty)?), PgType::Interval));
                 }
                 let unit = interval.leading_field.as_ref().map(|unit| unit.to_string().to_lowercase());

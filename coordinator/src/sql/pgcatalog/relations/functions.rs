@@ -178,8 +178,8 @@ pub(crate) fn exists(name: &str) -> bool {
     const SESSION: [&str; 5] = ["set_config", "pg_cancel_backend", "pg_terminate_backend", "pg_sleep", "pg_sleep_for"];
     functions::exists(name)
         || FUNCTIONS.scalar(name).is_some()
-        || FUNCTIONS.aggregate(name).is_some()
-        || FUNCTIONS.is_window(name)
+        || engine::functions::is_aggregate(name)
+        || engine::functions::exists(name)
         || SESSION.contains(&name)
         || name.starts_with("pg_advisory_")
         || name.starts_with("pg_try_advisory_")

@@ -125,8 +125,11 @@ pub fn checked_name(name: String) -> Result<String> {
 /// # Errors
 /// `42704 type "x" does not exist`.
 pub fn column_type(ast: &DataType) -> Result<PgType> {
-    if let Some(own) = engine::semantics::own_type(ast) {
-        return Ok(own);
+    // The session has replaced the name of an enum by its whole definition.
+    if let DataType::Custom(name, _) = ast
+        && let Some(own) = types::Enumeration::parse(&super::object_name(name).1)
+    {
+        return Ok(PgType::Enum(Box::new(own)));
     }
     let ty = match ast {
         DataType::Array(
@@ -138,7 +141,7 @@ pub fn column_type(ast: &DataType) -> Result<PgType> {
         }
         // Their precision and scale are checked there.
         DataType::Numeric(_) | DataType::Decimal(_) | DataType::Dec(_) | DataType::Time(..) => {
-            return engine::semantics::pg_type(ast);
+            return binder::builtin_type(ast);
         }
         other => spelled(&other.to_string()),
     };

@@ -5,9 +5,9 @@
 use super::grouping;
 use super::words::Words;
 use crate::sql::session::setting_statements::list_value;
-use engine::semantics::VARIADIC;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use syntax::marks::VARIADIC;
 use syntax::print_token;
 
 /// Before the text of an expression, and of the predicate, among the names behind `ON CONFLICT`.

@@ -1,12 +1,17 @@
 //! Frames of windows as sqlparser reads them: without the cast of an offset (`RANGE '2 days'::interval PRECEDING`), and
-//! without EXCLUDE. `EXCLUDE NO OTHERS` says nothing; the others go behind the window's name, where `engine::bind` finds them.
+//! without EXCLUDE. `EXCLUDE NO OTHERS` says nothing; the others go behind the window's name, where the binder finds them.
 
 use super::fold;
-use engine::semantics::Exclusion;
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
+use syntax::marks::{exclusion_name, exclusion_of};
 use syntax::print_token;
+
+/// The exclusions, by the numbers that `syntax::marks` gives them.
+const CURRENT_ROW: u8 = 1;
+const GROUP: u8 = 2;
+const TIES: u8 = 3;
 
 pub(super) fn read_frames(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let concerned = [Keyword::EXCLUDE, Keyword::PRECEDING, Keyword::FOLLOWING];
@@ -27,9 +32,9 @@ pub(super) fn read_frames(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
         if is(0, "EXCLUDE") && (in_frame(-1) || is(-1, "ROW")) {
             let (exclusion, words) = match () {
                 () if is(1, "NO") && is(2, "OTHERS") => (None, 3),
-                () if is(1, "CURRENT") && is(2, "ROW") => (Some(Exclusion::CurrentRow), 3),
-                () if is(1, "GROUP") => (Some(Exclusion::Group), 2),
-                () if is(1, "TIES") => (Some(Exclusion::Ties), 2),
+                () if is(1, "CURRENT") && is(2, "ROW") => (Some(CURRENT_ROW), 3),
+                () if is(1, "GROUP") => (Some(GROUP), 2),
+                () if is(1, "TIES") => (Some(TIES), 2),
                 () => continue,
             };
             if let Some(exclusion) = exclusion {
@@ -81,8 +86,8 @@ fn opening(tokens: &[TokenWithSpan], places: &[usize]) -> Option<usize> {
 }
 
 /// The window that begins with the first of the places, under a name with the exclusion.
-fn named(exclusion: Exclusion, tokens: &[TokenWithSpan], places: &[usize]) -> Option<(usize, Vec<Token>)> {
-    let named = |name: &str| Token::make_word(&exclusion.named(name), Some('"'));
+fn named(exclusion: u8, tokens: &[TokenWithSpan], places: &[usize]) -> Option<(usize, Vec<Token>)> {
+    let named = |name: &str| Token::make_word(&exclusion_name(name, exclusion), Some('"'));
     let clauses = ["PARTITION", "ORDER", "ROWS", "RANGE", "GROUPS"];
     let [open, first, ..] = places else { return None };
     Some(match &tokens[*first].token {
@@ -100,8 +105,8 @@ pub(super) fn is_word(word: &Word, wanted: &str) -> bool {
 
 /// A stored query as its author may read it: each EXCLUDE and VARIADIC in its place again.
 pub fn shown_frames(sql: &str) -> String {
-    let sql = &sql.replace(&format!("\"{}\" =>", engine::semantics::VARIADIC), "VARIADIC");
-    if !Exclusion::ALL.iter().any(|exclusion| sql.contains(&exclusion.named(""))) {
+    let sql = &sql.replace(&format!("\"{}\" =>", syntax::marks::VARIADIC), "VARIADIC");
+    if ![CURRENT_ROW, GROUP, TIES].into_iter().any(|exclusion| sql.contains(&exclusion_name("", exclusion))) {
         return sql.to_owned();
     }
     let Ok(tokens) = syntax::bare_tokens(sql) else { return sql.to_owned() };
@@ -112,14 +117,14 @@ pub fn shown_frames(sql: &str) -> String {
             Token::LParen => open.push(None),
             Token::RParen => {
                 let words = open.pop().flatten().map(|exclusion| match exclusion {
-                    Exclusion::CurrentRow => " EXCLUDE CURRENT ROW",
-                    Exclusion::Group => " EXCLUDE GROUP",
-                    Exclusion::Ties => " EXCLUDE TIES",
+                    CURRENT_ROW => " EXCLUDE CURRENT ROW",
+                    GROUP => " EXCLUDE GROUP",
+                    _ => " EXCLUDE TIES",
                 });
                 shown.push_str(words.unwrap_or_default());
             }
             Token::Word(word) if word.quote_style.is_some() => {
-                if let (Some((name, exclusion)), Some(window)) = (Exclusion::of(&word.value), open.last_mut()) {
+                if let (Some((name, exclusion)), Some(window)) = (exclusion_of(&word.value), open.last_mut()) {
                     *window = Some(exclusion);
                     match name {
                         "" => drop(tokens.next_if(|next| matches!(next, Token::Whitespace(_)))),

@@ -58,13 +58,13 @@ use super::notifications::ChannelCommand;
 use cluster::ingest::copy::{Clauses, CopySetting};
 use engine::plan::{Engine, Memory};
 use engine::resources::interrupt;
-use position::{byte_offset, named_token, near, parser_error, position, quoted_literal, slice, syntax};
+use position::{byte_offset, named_token, near, parser_error, position, quoted_literal, slice, syntax, token_at};
 use proto::{Error, Result, SqlState};
 use spelling::{RelationName, Spelled};
 use sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, Owner, Statement};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use syntax::{SQL_BYTES_MAX, adapted};
 
 /// To the column that is an identity.
@@ -242,6 +242,8 @@ pub struct Parsed {
     pub text: String,
     /// Characters before it in the query string.
     pub offset: u32,
+    /// Where it begins in the text that the spans of `command` point into; `None` when they are not to be used.
+    pub start: Option<Location>,
     /// Relations that it named with ONLY.
     pub only: Vec<RelationName>,
     /// The memory that working on it takes, if it is part of a long text.
@@ -250,7 +252,7 @@ pub struct Parsed {
 
 impl Parsed {
     pub fn new(command: Command, text: String, offset: u32, only: Vec<RelationName>) -> Parsed {
-        Parsed { command, text, offset, only, memory_bytes: None }
+        Parsed { command, text, offset, start: None, only, memory_bytes: None }
     }
 
     /// To be held while it is prepared or runs. A statement that only waits holds nothing, or a pool of idle connections would
@@ -260,6 +262,15 @@ impl Parsed {
     /// `53200` when there is not enough.
     pub fn reserve(&self, engine: &Engine) -> Result<Option<Memory>> {
         self.memory_bytes.map(|bytes| engine.statement_memory(bytes)).transpose()
+    }
+
+    /// As [`Parsed::locate`], for an error of preparing this very statement: the binder may have said where it is.
+    pub fn locate_bound(&self, error: Error) -> Error {
+        let position = error.location.zip(self.start).and_then(|(at, start)| token_at(&self.text, start, at));
+        match position {
+            Some(position) => error.without_location().position(self.offset + position),
+            None => self.locate(error.without_location()),
+        }
     }
 
     /// Points an error at the name or the literal it is about, as PostgreSQL does, where that is a token of the statement.
@@ -313,8 +324,11 @@ fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
     check_numbers(sql, &tokens)?;
     check_unicode_escapes(sql, &tokens)?;
     let parts = tokens.split(|token| token.token == Token::SemiColon);
-    let parts = parts.filter(|part| part.iter().any(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF)));
-    parts.map(|part| parse_one(sql, part)).collect()
+    let located = |part: &[TokenWithSpan]| {
+        let first = part.iter().find(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF))?;
+        Some(parse_one(sql, part).map(|parsed| Parsed { start: Some(first.span.start), ..parsed }))
+    };
+    parts.filter_map(located).collect()
 }
 
 /// `0b101` is no 0 with the name `b101`. A keyword may follow a number at once, as before PostgreSQL 15.
@@ -473,6 +487,15 @@ mod tests {
         let texts = parsed.iter().map(|p| p.text.as_str()).collect::<Vec<_>>();
         assert_eq!(texts, ["select ';'", "select $$ a;b $$", "select 3"]);
         assert!(parse(" ; -- nothing").unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_location_of_the_binder_becomes_a_position_in_the_query_string() {
+        let second = parse("SELECT 'é'; SELECT a  + b,\n  c").unwrap().remove(1);
+        let position = |line, column| second.locate_bound(Error::internal("").location(line, column)).position;
+        assert_eq!([position(1, 20), position(1, 21), position(2, 3)], [Some(20), Some(23), Some(30)]);
+        // In the first statement, within a word, and nowhere.
+        assert_eq!([position(1, 8), position(1, 14), position(0, 0)], [None; 3]);
     }
 
     #[test]

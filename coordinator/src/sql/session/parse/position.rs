@@ -38,6 +38,19 @@ pub(super) fn named_token(text: &str, message: &str) -> Option<u32> {
     Some(position(text, tokens[first].span.start))
 }
 
+/// The position in a statement of the token at this line and column of the query string, in which the statement begins at
+/// `start`. Blanks are skipped. `None` when no token of the statement begins there.
+pub(super) fn token_at(text: &str, start: Location, (line, column): (u32, u32)) -> Option<u32> {
+    let at = match u64::from(line).checked_sub(start.line)? {
+        0 => Location { line: 1, column: u64::from(column).checked_sub(start.column)? + 1 },
+        below => Location { line: below + 1, column: column.into() },
+    };
+    let tokens = syntax::tokens(text).ok()?;
+    let mut rest = tokens.iter().skip_while(|token| token.span.start != at);
+    let found = rest.find(|token| !matches!(token.token, Token::Whitespace(_)))?;
+    Some(position(text, found.span.start))
+}
+
 /// The statement's own text, from its first to its last token.
 pub(super) fn slice(sql: &str, tokens: &[&TokenWithSpan]) -> String {
     let (Some(first), Some(last)) = (tokens.first(), tokens.last()) else { return String::new() };

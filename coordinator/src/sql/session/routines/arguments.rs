@@ -4,11 +4,11 @@ use crate::sql::session::Session;
 use crate::sql::session::ddl::object_name;
 use crate::sql::session::parse::fold;
 use crate::sql::session::write::parsed_expr;
+use binder::ARGUMENT;
 use catalog::{CatalogState, FunctionDef};
 use datafusion::logical_expr::Volatility;
 use engine::PgType;
-use engine::functions::planned::ARGUMENT;
-use engine::functions::{FUNCTIONS, volatility};
+use engine::functions::{is_aggregate, volatility};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, ObjectName, Query, Select,
@@ -173,7 +173,7 @@ pub(super) fn is_simple(value: &Expr) -> bool {
     let lasts = |name: &str| {
         let volatility = volatility(name);
         name == ARGUMENT
-            || FUNCTIONS.aggregate(name).is_some()
+            || is_aggregate(name)
             || volatility.is_some_and(|volatility| volatility != Volatility::Volatile)
     };
     let other = visit_expressions(given(value), |expr| match expr {

@@ -132,7 +132,7 @@ impl Session {
                 false => Box::pin(inlining::query(self, catalog, &def)).await.map(Arc::new),
             };
             self.functions.wanted.remove(&def.oid);
-            self.functions.known.insert(def.oid, (Arc::clone(&def), query));
+            self.functions.known.insert(def.oid, (Arc::clone(&def), query.map_err(Error::without_location)));
         }
         Ok(())
     }
@@ -153,7 +153,7 @@ impl Session {
         let declared = params.iter().map(|(ty, _)| Some(ty.clone())).collect::<Vec<_>>();
         *values = params.into_iter().map(|(_, value)| value).collect();
         let typed = Box::pin(dispatch::prepare(self, &expanded, &declared)).await;
-        let typed = typed.map_err(|error| expanded.locate(error))?;
+        let typed = typed.map_err(|error| expanded.locate_bound(error))?;
         let shape = |column: &OutputColumn| (column.name.clone(), column.ty.clone());
         let now = typed.columns.as_ref().map(|columns| columns.iter().map(shape).collect::<Vec<_>>());
         let then = prepared.columns.as_ref().map(|columns| columns.iter().map(shape).collect::<Vec<_>>());

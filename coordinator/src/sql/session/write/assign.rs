@@ -13,7 +13,8 @@ use datafusion::scalar::ScalarValue;
 use engine::{ColumnDef, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{Expr, Query, Statement, Value as Literal};
-use sqlparser::parser::ParserError;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::TokenWithSpan;
 use std::sync::Arc;
 use types::{ColumnBuilder, TimeContext, limited_column, numeric};
 
@@ -130,16 +131,21 @@ pub fn stored_type(ty: &PgType) -> String {
 }
 
 pub fn parsed_query(sql: &str) -> Result<Query> {
-    let mut statements = syntax::statements(sql).map_err(|error| unreadable(sql, &error))?;
-    match statements.pop() {
+    let statements = parser_without_spans(sql).and_then(|mut parser| parser.parse_statements());
+    match statements.map_err(|error| unreadable(sql, &error))?.pop() {
         Some(Statement::Query(query)) => Ok(*query),
         _ => Err(Error::internal("a SELECT reads back as a query")),
     }
 }
 
 pub fn parsed_expr(sql: &str) -> Result<Expr> {
-    let parser = syntax::parser(sql);
+    let parser = parser_without_spans(sql);
     parser.and_then(|mut parser| parser.parse_expr()).map_err(|error| unreadable(sql, &error))
+}
+
+/// No error is to point into a text that the client has never seen.
+fn parser_without_spans(sql: &str) -> Result<Parser<'static>, ParserError> {
+    Ok(syntax::parser_of(syntax::bare_tokens(sql)?.into_iter().map(TokenWithSpan::wrap).collect()))
 }
 
 fn unreadable(sql: &str, error: &ParserError) -> Error {

@@ -4,10 +4,10 @@ use super::assign::{check_literal, type_literal, type_parameter};
 use super::new_row::cast_to;
 use crate::sql::session::ddl::object_name;
 use crate::sql::session::parse::PUT;
-use engine::semantics::call;
 use engine::{ColumnDef, PgType};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments};
+use syntax::call;
 
 /// The value and the subscripts; `None`: the whole column is set.
 pub(super) fn parts(value: &Expr) -> Option<Vec<Expr>> {

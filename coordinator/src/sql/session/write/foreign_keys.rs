@@ -295,11 +295,23 @@ async fn found(
     );
     let chunks = Arc::new(catalog.chunks(table.id).iter().cloned().collect());
     let other = Relation::Table { def: Arc::clone(table), chunks };
-    let own = vec![((None, INCOMING.to_owned()), Relation::Rows(keys.clone())), ((None, OTHER.to_owned()), other)];
+    let own =
+        vec![((None, INCOMING.to_owned()), incoming_keys(table, columns, keys)?), ((None, OTHER.to_owned()), other)];
     let batches = rows_of(session, &sql, &own).await?;
     let Some(first) = batches.first() else { return Ok(None) };
     let all = concat_batches(&first.schema(), &batches).map_err(internal)?;
     Ok((all.num_rows() > 0).then_some(all))
+}
+
+/// Keys as a relation to be compared with these columns. Arrow's type alone would not tell a `uuid` or an enum from a text.
+pub(super) fn incoming_keys(table: &TableDef, columns: &[ColumnId], keys: &RecordBatch) -> Result<Relation> {
+    let schema = keys.schema();
+    let fields = schema.fields().iter().zip(columns).map(|(field, id)| match table.column_by_id(*id) {
+        Some(column) if column.ty.arrow() == *field.data_type() => column.ty.field(field.name(), true),
+        _ => field.as_ref().clone(),
+    });
+    let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+    RecordBatch::try_new(schema, keys.columns().to_vec()).map(Relation::Rows).map_err(internal)
 }
 
 /// `r.id = n.c0 AND …`.
@@ -352,7 +364,7 @@ async fn shown_key(
     }
     let texts = (0..keys.num_columns()).map(|n| format!("n.c{n}::text")).collect::<Vec<_>>().join(", ");
     let sql = format!("SELECT {texts} FROM {} AS n LIMIT 1", quoted(INCOMING));
-    let own = vec![((None, INCOMING.to_owned()), Relation::Rows(keys.slice(0, 1)))];
+    let own = vec![((None, INCOMING.to_owned()), incoming_keys(table, columns, &keys.slice(0, 1))?)];
     let batches = rows_of(session, &sql, &own).await?;
     let first = batches.iter().find(|batch| batch.num_rows() > 0);
     let values = first.into_iter().flat_map(|batch| batch.columns());

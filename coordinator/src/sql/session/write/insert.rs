@@ -19,10 +19,10 @@ use crate::sql::session::parse::Overriding;
 use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
 use arrow::array::RecordBatch;
+use binder::returns_rows;
 use datafusion::scalar::ScalarValue;
 use engine::plan::{PlanNode, Title};
 use engine::security::PolicyCommand;
-use engine::semantics::returns_rows;
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
@@ -271,8 +271,9 @@ fn with_typed_literals(mut source: Query, targets: &[ColumnDef], declared: &mut 
             let is_single = values.rows.len() == 1;
             for row in &mut values.rows {
                 for (expr, target) in row.content.iter_mut().zip(targets) {
+                    let was_cast = matches!(expr, Expr::Cast { .. });
                     type_literal(expr, target)?;
-                    if !is_single && !matches!(expr, Expr::Cast { .. }) {
+                    if !is_single && (was_cast || !matches!(expr, Expr::Cast { .. })) {
                         cast_cell(expr, target)?;
                     }
                 }

@@ -2,14 +2,13 @@
 
 use super::assign::{RowCoercion, quoted};
 use super::computed::{RowRules, begin};
-use super::foreign_keys::{columns_of, equal, internal, referred_columns, rows_of, take_away};
+use super::foreign_keys::{columns_of, equal, incoming_keys, internal, referred_columns, rows_of, take_away};
 use super::target::{Target, Writing};
 use super::triggers::Event;
 use crate::sql::session::Session;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::compute::{take, take_record_batch};
 use cluster::ingest::Addresses;
-use engine::plan::Relation;
 use engine::plan::target::INCOMING;
 use engine::{ColumnDef, ForeignKeyDef, TableDef};
 use proto::{ColumnId, Result};
@@ -62,7 +61,8 @@ async fn change_rows(
         equal(table, &key.columns)
     );
     let catalog = session.catalog().await;
-    let own = vec![((None, INCOMING.to_owned()), Relation::Rows(gone.clone())), target.relation(&catalog, Vec::new())];
+    let gone = incoming_keys(table, &key.columns, gone)?;
+    let own = vec![((None, INCOMING.to_owned()), gone), target.relation(&catalog, Vec::new())];
     let referred = referred_columns(&catalog, table);
     let rules = RowRules::of(session, table, Some(&event)).await?;
     begin(session, rules.as_ref()).await?;

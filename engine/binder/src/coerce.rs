@@ -1,0 +1,173 @@
+//! Conversions between types. An untyped literal is read here, once its type is known, and a parameter gets its type here.
+
+use crate::errors::{self, type_name};
+use crate::{Binder, builtin_type};
+use proto::{Error, Result, SqlState};
+use tree::signatures::{cast_context, common_type};
+use tree::{Coercion, Constant, Expr, ExprKind};
+use types::{ColumnBuilder, DIMENSIONS_MAX, Formatter, PgType, dimensions_of};
+
+/// Words for times that are not the same tomorrow.
+const CLOCK_WORDS: [&str; 4] = ["now", "today", "tomorrow", "yesterday"];
+
+impl Binder<'_> {
+    /// `value` as a `ty`, where the rules of types have called for that. Modifiers are neither applied nor removed.
+    pub(crate) fn convert(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
+        if value.ty == PgType::Unknown {
+            return self.give_type(value, &ty.without_modifiers());
+        }
+        match (value, ty) {
+            (Expr { kind: ExprKind::Row { fields, presence }, .. }, PgType::Composite(wanted))
+                if fields.len() == wanted.len() =>
+            {
+                let fields = fields.into_iter().zip(wanted).map(|(field, (_, ty))| self.convert(field, ty));
+                let fields = fields.collect::<Result<Vec<_>>>()?;
+                let own = wanted.iter().zip(&fields).map(|((name, _), field)| (name.clone(), field.ty.clone()));
+                Ok(Expr::new(PgType::Composite(own.collect()), ExprKind::Row { fields, presence }))
+            }
+            (value, ty) if value.ty.same_as(ty) && !has_more_labels(ty, &value.ty) => Ok(value),
+            (value, ty) => Ok(self.cast_node(value, ty.without_modifiers(), Coercion::Implicit)),
+        }
+    }
+
+    /// `CAST(value AS ty)`.
+    pub(crate) fn cast(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
+        let value = match (&value.ty, ty) {
+            // The fields of an interval decide what a lone number counts.
+            (PgType::Unknown, PgType::Limited(..)) if value.as_constant().is_some() => self.give_type(value, ty)?,
+            _ => self.typed_as(value, ty)?,
+        };
+        let ty = &with_dimensions(ty, value.ty.innermost().1);
+        // A computed numeric may have a scale that the plan knows, which this cast takes away.
+        if value.ty == *ty && *ty != PgType::Numeric(None) {
+            return Ok(value);
+        }
+        if !value.ty.same_as(ty) && cast_context(&value.ty, ty).is_none() {
+            let message = format!("cannot cast type {} to {}", type_name(&value.ty), type_name(ty));
+            return Err(Error::new(SqlState::new("42846"), message));
+        }
+        Ok(self.cast_node(value, ty.clone(), Coercion::Explicit))
+    }
+
+    /// `value` as the `ty` that a clause such as WHERE or LIMIT takes.
+    pub(crate) fn argument_of(&mut self, clause: &str, value: Expr, ty: &PgType) -> Result<Expr> {
+        let value = self.typed_as(value, ty)?;
+        if !value.ty.same_as(ty) && cast_context(&value.ty, ty).is_none_or(|context| context == Coercion::Explicit) {
+            let given = type_name(&value.ty);
+            return Err(errors::mismatch(format!("argument of {clause} must be type {ty}, not type {given}")));
+        }
+        self.convert(value, ty)
+    }
+
+    /// An untyped value is text where nothing says otherwise.
+    pub(crate) fn typed(&mut self, value: Expr) -> Result<Expr> {
+        self.typed_as(value, &PgType::Text)
+    }
+
+    fn typed_as(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
+        match value.ty {
+            PgType::Unknown => self.convert(value, ty),
+            _ => Ok(value),
+        }
+    }
+
+    /// The values in their common type, and that type. `construct` names them in an error.
+    pub(crate) fn unify(&mut self, construct: &str, values: Vec<Expr>) -> Result<(Vec<Expr>, PgType)> {
+        let mut types = values.iter().map(|value| &value.ty).collect::<Vec<_>>();
+        // A `character(n)` gets its blanks from its type, so a literal beside it must not take the length away.
+        if types.iter().any(|ty| matches!(ty, PgType::Bpchar(Some(_)))) {
+            types.retain(|ty| **ty != PgType::Unknown);
+        }
+        let ty = common_of(construct, &types)?;
+        let values = values.into_iter().map(|value| self.convert(value, &ty)).collect::<Result<Vec<_>>>()?;
+        Ok((values, ty))
+    }
+
+    fn cast_node(&mut self, value: Expr, ty: PgType, context: Coercion) -> Expr {
+        if let Some(Constant::Text(text)) = value.as_constant() {
+            self.note_constant(text, &ty);
+        }
+        Expr::new(ty, ExprKind::Cast(Box::new(value), context))
+    }
+
+    fn give_type(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
+        match value.kind {
+            ExprKind::Parameter(at) => {
+                let own = self.parameters[at].get_or_insert_with(|| ty.external()).clone();
+                if !own.same_as(ty) && cast_context(&own, ty).is_none() {
+                    let message = format!("inconsistent types deduced for parameter ${}", at + 1);
+                    let error = Error::new(SqlState::new("42P08"), message);
+                    return Err(error.detail(format!("{} versus {}", type_name(&own), type_name(ty))));
+                }
+                self.convert(Expr::new(own, ExprKind::Parameter(at)), ty)
+            }
+            ExprKind::Constant(Constant::Text(text)) => {
+                self.read(&text, ty).inspect_err(|_| self.unreadable_literal = Some(text))
+            }
+            _ => Ok(Expr::null(ty.clone())),
+        }
+    }
+
+    /// The constant that `text` spells. An array has as many dimensions as its text.
+    pub(crate) fn read(&mut self, text: &str, ty: &PgType) -> Result<Expr> {
+        let has_elements = text.contains(|c: char| !matches!(c, '{' | '}' | ' '));
+        let ty = match ty {
+            PgType::Text | PgType::Varchar(None) => return Ok(Expr::constant(ty.clone(), text)),
+            PgType::Regtype => return Ok(Expr::constant(PgType::Regtype, self.type_spelled(text)?)),
+            PgType::Composite(_) | PgType::Record => {
+                return Err(errors::not_allowed("input of anonymous composite types is not implemented"));
+            }
+            PgType::Array(_) if has_elements => with_dimensions(ty, dimensions_of(text).min(DIMENSIONS_MAX)),
+            ty => ty.external(),
+        };
+        self.note_constant(text, &ty);
+        let mut builder = ColumnBuilder::new(&ty, self.environment.time, 1);
+        builder.append_text(text.as_bytes())?;
+        let mut written = Vec::new();
+        Formatter::UTC.format(&builder.finish(), 0, &ty, &mut written)?;
+        Ok(constant(ty, String::from_utf8_lossy(&written).into_owned()))
+    }
+
+    fn type_spelled(&self, text: &str) -> Result<String> {
+        let written = syntax::parser(text).and_then(|mut parser| parser.parse_data_type());
+        let written = written.map_err(|_| errors::syntax(format!("invalid type name \"{text}\"")))?;
+        Ok(type_name(&builtin_type(&written)?))
+    }
+
+    fn note_constant(&mut self, text: &str, ty: &PgType) {
+        use PgType::{Date, Interval, Time, Timestamp, Timestamptz, Timetz};
+        if matches!(ty.innermost().0.unlimited(), Date | Time | Timetz | Timestamp | Timestamptz | Interval) {
+            let text = text.to_ascii_lowercase();
+            self.reads_zone = true;
+            self.reads_clock |= CLOCK_WORDS.iter().any(|word| text.contains(word));
+        }
+    }
+}
+
+/// The constant for a text that the type itself has written.
+pub(crate) fn constant(ty: PgType, text: String) -> Expr {
+    match (&ty, text.parse::<i64>()) {
+        (PgType::Int2 | PgType::Int4 | PgType::Int8, Ok(value)) => Expr::integer(ty, value),
+        (PgType::Bool, _) => Expr::boolean(text == "t"),
+        _ => Expr::constant(ty, text),
+    }
+}
+
+pub(crate) fn common_of(construct: &str, types: &[&PgType]) -> Result<PgType> {
+    common_type(types).map_err(|(a, b)| {
+        errors::mismatch(format!("{construct} types {} and {} cannot be matched", type_name(&a), type_name(&b)))
+    })
+}
+
+/// An array type with so many dimensions. Other types stay as they are, and so does any type for none.
+pub(crate) fn with_dimensions(ty: &PgType, dimensions: usize) -> PgType {
+    match ty.innermost() {
+        (element, 1..) if dimensions > 0 => (0..dimensions).fold(element.clone(), |ty, _| PgType::Array(Box::new(ty))),
+        _ => ty.clone(),
+    }
+}
+
+/// A stored definition may know an enum from before it got another label.
+fn has_more_labels(ty: &PgType, other: &PgType) -> bool {
+    matches!((ty, other), (PgType::Enum(own), PgType::Enum(other)) if own.labels.len() > other.labels.len())
+}

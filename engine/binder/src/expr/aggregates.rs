@@ -1,0 +1,262 @@
+//! Calls of aggregates. Each becomes a column of the innermost query whose columns it reads.
+
+use super::calls::Given;
+use super::sort_key;
+use crate::Binder;
+use crate::errors;
+use crate::scope::{Clause, Role};
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{self, DuplicateTreatment, FunctionArgumentClause, FunctionArguments, NullTreatment};
+use tree::signatures::{CallForm, Kind, functions};
+use tree::{Aggregate, Call, Comparison, Computed, Expr, ExprKind, SortKey, Test, Volatility};
+use types::PgType;
+
+/// PostgreSQL's limit: the result of GROUPING is an `integer`.
+const GROUPING_ARGUMENTS_MAX: usize = 31;
+
+/// Whether it has more than a name and arguments.
+pub(super) fn has_aggregate_syntax(function: &ast::Function) -> bool {
+    let in_list = matches!(&function.args, FunctionArguments::List(list)
+        if list.duplicate_treatment == Some(DuplicateTreatment::Distinct) || !list.clauses.is_empty());
+    in_list
+        || !function.within_group.is_empty()
+        || function.filter.is_some()
+        || function.null_treatment.is_some()
+        || function.over.is_some()
+}
+
+pub(super) fn plain(call: Call) -> Aggregate {
+    let Call { function, args, .. } = call;
+    Aggregate { function, args, distinct: false, order_by: Vec::new(), filter: None, ignore_nulls: false }
+}
+
+/// What is written within and after the parentheses, besides the arguments.
+struct Clauses<'a> {
+    distinct: bool,
+    order_by: &'a [ast::OrderByExpr],
+    ignore_nulls: bool,
+}
+
+fn clauses(function: &ast::Function) -> Result<Clauses<'_>> {
+    let ignore_nulls = function.null_treatment == Some(NullTreatment::IgnoreNulls);
+    let mut found = Clauses { distinct: false, order_by: &[], ignore_nulls };
+    let FunctionArguments::List(list) = &function.args else { return Ok(found) };
+    found.distinct = list.duplicate_treatment == Some(DuplicateTreatment::Distinct);
+    for clause in &list.clauses {
+        match clause {
+            FunctionArgumentClause::OrderBy(keys) => found.order_by = keys,
+            FunctionArgumentClause::IgnoreOrRespectNulls(how) => {
+                found.ignore_nulls = *how == NullTreatment::IgnoreNulls
+            }
+            other => return Err(Error::unsupported(format!("{other} in a call"))),
+        }
+    }
+    match (function.within_group.is_empty(), found.order_by.is_empty(), found.distinct) {
+        (false, false, _) => Err(errors::syntax("cannot use multiple ORDER BY clauses with WITHIN GROUP")),
+        (false, _, true) => Err(errors::syntax("cannot use DISTINCT with WITHIN GROUP")),
+        _ => Ok(found),
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn aggregate_or_window(
+        &mut self,
+        name: &str,
+        given: Vec<Given>,
+        function: &ast::Function,
+    ) -> Result<Expr> {
+        let clauses = clauses(function)?;
+        let filter = function.filter.as_deref().map(|filter| self.condition("FILTER", filter)).transpose()?;
+        if self.roles_read(&filter, self.depth()).contains(&Role::Aggregate) && function.over.is_none() {
+            return Err(errors::grouping("aggregate functions are not allowed in FILTER"));
+        }
+        if !function.within_group.is_empty() {
+            return self.ordered_set(name, given, function, filter);
+        }
+        if super::special::is_special(name, &given) {
+            return Err(errors::syntax(format!("{name} takes no DISTINCT, ORDER BY, FILTER or OVER")));
+        }
+        let bound = self.resolve(name, given, CallForm { over: function.over.is_some(), ..CallForm::default() })?;
+        let kind = bound.call.function.kind;
+        let order_by = self.sort_keys(clauses.order_by)?;
+        let (distinct, ignore_nulls) = (clauses.distinct, clauses.ignore_nulls);
+        let call = Aggregate { distinct, order_by, filter, ignore_nulls, ..plain(bound.call) };
+        match (kind, &function.over) {
+            (Kind::Aggregate | Kind::Window, Some(over)) => self.window_column(call, bound.ty, over),
+            (Kind::Aggregate, None) => self.aggregate_column(call, bound.ty),
+            (Kind::Window, None) => {
+                Err(errors::wrong_object(format!("window function {name} requires an OVER clause")))
+            }
+            _ => Err(not_an_aggregate(name, &call, function)),
+        }
+    }
+
+    fn ordered_set(
+        &mut self,
+        name: &str,
+        mut given: Vec<Given>,
+        function: &ast::Function,
+        filter: Option<Expr>,
+    ) -> Result<Expr> {
+        if function.over.is_some() {
+            return Err(errors::not_allowed(format!("OVER is not supported for ordered-set aggregate {name}")));
+        }
+        let keys = self.sort_keys(&function.within_group)?;
+        if matches!(name, "rank" | "dense_rank" | "percent_rank" | "cume_dist") {
+            return self.hypothetical(name, given.into_iter().map(|given| given.value).collect(), keys, filter);
+        }
+
+        let (direct_count, ordered_count) = (given.len(), keys.len());
+        given.extend(keys.into_iter().map(|key| Given::unnamed(key.expr)));
+        if functions(name).iter().all(|it| it.kind != Kind::OrderedSet) && super::calls::is_callable(name, &given) {
+            let message = format!("{name} is not an ordered-set aggregate, so it cannot have WITHIN GROUP");
+            return Err(errors::wrong_object(message));
+        }
+        let mut bound = self.resolve(name, given, CallForm { ordered_count, ..CallForm::default() })?;
+        let keys = bound.call.args.split_off(direct_count).into_iter().zip(&function.within_group);
+        let order_by = keys.map(|(expr, written)| sort_key(expr, written)).collect::<Result<_>>()?;
+        self.aggregate_column(Aggregate { order_by, filter, ..plain(bound.call) }, bound.ty)
+    }
+
+    /// The column that the call's query computes for it.
+    pub(super) fn aggregate_column(&mut self, call: Aggregate, ty: PgType) -> Result<Expr> {
+        let level = self.level_of(call.expressions(), "aggregate functions")?;
+        for role in self.roles_read(call.expressions(), level) {
+            match role {
+                Role::Aggregate => return Err(errors::grouping("aggregate function calls cannot be nested")),
+                Role::Window => {
+                    return Err(errors::grouping("aggregate function calls cannot contain window function calls"));
+                }
+                Role::Set(_) => {
+                    let message = "aggregate function calls cannot contain set-returning function calls";
+                    let hint = "You might be able to move the set-returning function into a LATERAL FROM item.";
+                    return Err(errors::not_allowed(message).hint(hint));
+                }
+                Role::Input | Role::Output => {}
+            }
+        }
+        let is_argument = |key: &SortKey| call.args.iter().any(|arg| *arg == key.expr || is_cast_of(arg, &key.expr));
+        if call.distinct && !call.order_by.iter().all(is_argument) {
+            let message = "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
+            return Err(errors::bad_reference(message));
+        }
+        let is_stable = call.expressions().iter().all(|expr| expr.volatility() != Volatility::Volatile);
+        if let Some(known) = self.levels[level].aggregates.iter().find(|known| is_stable && known.value == call) {
+            return Ok(known.column.read());
+        }
+        let column = self.new_column(call.function.name, ty, Role::Aggregate);
+        self.facts_mut(column.id).level = level;
+        let value = column.read();
+        self.levels[level].aggregates.push(Computed { column, value: call });
+        Ok(value)
+    }
+
+    /// `GROUPING(a, b)`. Its arguments are matched with the keys once those are known.
+    pub(super) fn grouping_mask(&mut self, arguments: Vec<Expr>) -> Result<Expr> {
+        if arguments.len() > GROUPING_ARGUMENTS_MAX {
+            return Err(Error::new(SqlState::new("54023"), "GROUPING must have fewer than 32 arguments"));
+        }
+        let arguments = arguments.into_iter().map(|value| self.typed(value)).collect::<Result<Vec<_>>>()?;
+        let level = self.level_of(&arguments, "grouping operations")?;
+        if let Some(known) = self.levels[level].masks.iter().find(|known| known.value == arguments) {
+            return Ok(known.column.read());
+        }
+        let column = self.new_column("grouping", PgType::Int4, Role::Aggregate);
+        self.facts_mut(column.id).level = level;
+        let value = column.read();
+        self.levels[level].masks.push(Computed { column, value: arguments });
+        Ok(value)
+    }
+
+    /// The query that an aggregate over these expressions belongs to.
+    ///
+    /// # Errors
+    /// `42803` when that query is in a clause that comes before its groups.
+    fn level_of<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>, what: &str) -> Result<usize> {
+        let levels = self.columns_read(exprs).into_iter().map(|column| self.facts(column).level);
+        let level = levels.max().unwrap_or(self.depth());
+        match self.levels[level].clause {
+            Clause::Select | Clause::Having | Clause::Qualify => Ok(level),
+            clause => Err(errors::grouping(format!("{what} are not allowed in {}", clause.name()))),
+        }
+    }
+
+    /// `rank(3) WITHIN GROUP (ORDER BY x)` and the like count the rows before a further one. Counts are pushed down.
+    fn hypothetical(
+        &mut self,
+        name: &str,
+        values: Vec<Expr>,
+        keys: Vec<SortKey>,
+        filter: Option<Expr>,
+    ) -> Result<Expr> {
+        if values.len() != keys.len() {
+            let error =
+                Error::new(SqlState::UNDEFINED_FUNCTION, format!("function {name} does not exist for these arguments"));
+            return Err(error.hint("It takes as many values as there are keys in ORDER BY."));
+        }
+        if !self.columns_read(&values).is_empty() {
+            return Err(Error::unsupported(format!("{name} WITHIN GROUP of a column")));
+        }
+        let counted = Expr::all(filter.into_iter().collect());
+        let before = self.comes_first(&keys, &values, name == "cume_dist")?;
+        let before = Expr::all(vec![counted.clone(), before]);
+        let one = || Expr::integer(PgType::Int8, 1);
+        let (dividend, divisor) = match (name, &keys[..]) {
+            ("rank", _) => return self.count(None, before).and_then(|count| self.operator("+", vec![count, one()])),
+            ("dense_rank", [key]) => {
+                let nulls =
+                    self.count(None, Expr::all(vec![before.clone(), key.expr.clone().is(Test::Null, false)]))?;
+                let terms = vec![self.count(Some(&key.expr), before)?, self.call_by_name("least", vec![nulls, one()])?];
+                return self.operator("+", terms).and_then(|count| self.operator("+", vec![count, one()]));
+            }
+            ("dense_rank", _) => return Err(Error::unsupported("dense_rank WITHIN GROUP by several keys")),
+            ("percent_rank", _) => {
+                let all = self.count(None, counted)?;
+                (self.count(None, before)?, self.call_by_name("greatest", vec![all, one()])?)
+            }
+            _ => {
+                let (before, all) = (self.count(None, before)?, self.count(None, counted)?);
+                (self.operator("+", vec![before, one()])?, self.operator("+", vec![all, one()])?)
+            }
+        };
+        let dividend = self.cast(dividend, &PgType::Float8)?;
+        self.operator("/", vec![dividend, divisor])
+    }
+
+    /// Counts the rows that fulfil `filter`, or their distinct values.
+    fn count(&mut self, distinct: Option<&Expr>, filter: Expr) -> Result<Expr> {
+        let bound = self.builtin_call("count", distinct.into_iter().cloned().collect())?;
+        let call = Aggregate { distinct: distinct.is_some(), filter: Some(filter), ..plain(bound.call) };
+        self.aggregate_column(call, bound.ty)
+    }
+
+    /// Whether a row is sorted before one that has these values.
+    fn comes_first(&mut self, keys: &[SortKey], values: &[Expr], if_equal: bool) -> Result<Expr> {
+        keys.iter().zip(values).rev().try_fold(Expr::boolean(if_equal), |rest, (key, value)| {
+            let op = if key.descending { Comparison::Gt } else { Comparison::Lt };
+            let by_value = self.compare(key.expr.clone(), op, value.clone())?;
+            let value_is_null = self.typed(value.clone())?.is(Test::Null, key.nulls_first);
+            let by_null = Expr::all(vec![key.expr.clone().is(Test::Null, !key.nulls_first), value_is_null]);
+            let equal = self.compare(key.expr.clone(), Comparison::NotDistinct, value.clone())?;
+            Ok(Expr::any(vec![by_value, by_null, Expr::all(vec![equal, rest])]))
+        })
+    }
+}
+
+fn is_cast_of(expr: &Expr, inner: &Expr) -> bool {
+    matches!(&expr.kind, ExprKind::Cast(own, tree::Coercion::Implicit) if **own == *inner)
+}
+
+fn not_an_aggregate(name: &str, call: &Aggregate, function: &ast::Function) -> Error {
+    let clause = match () {
+        () if call.distinct => "DISTINCT",
+        () if !call.order_by.is_empty() => "ORDER BY",
+        () if call.filter.is_some() => "FILTER",
+        () if function.over.is_some() => {
+            let message = format!("OVER specified, but {name} is not a window function nor an aggregate function");
+            return errors::wrong_object(message);
+        }
+        () => "IGNORE NULLS",
+    };
+    errors::wrong_object(format!("{clause} specified, but {name} is not an aggregate function"))
+}

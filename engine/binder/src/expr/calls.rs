@@ -1,0 +1,267 @@
+//! Calls of functions: their arguments, the choice of a signature, and set-returning functions in a select list.
+
+use crate::Binder;
+use crate::errors::{self, no_function, type_name};
+use crate::names::{folded, parts};
+use crate::scope::{Clause, Role};
+use proto::{Error, Result};
+use sqlparser::ast::{self, Expr as Written, FunctionArg, FunctionArgExpr, FunctionArguments};
+use std::ops::ControlFlow;
+use tree::signatures::{Argument, CallForm, Kind, Passed, Resolved, Unresolved, functions, resolve_function};
+use tree::{Call, Column, Expr, ExprKind, SetCall, Volatility};
+use types::PgType;
+
+/// The schemas in which PostgreSQL, TimescaleDB and its toolkit keep the functions that are built in here.
+const FUNCTION_SCHEMAS: [&str; 5] =
+    ["pg_catalog", "public", "_timescaledb_functions", "_timescaledb_internal", "toolkit_experimental"];
+
+/// An argument as it was written.
+pub(crate) struct Given {
+    pub name: Option<String>,
+    pub value: Expr,
+}
+
+pub(crate) struct BoundCall {
+    pub call: Call,
+    pub ty: PgType,
+    /// The named columns of its result, if it has such.
+    pub columns: Vec<(String, PgType)>,
+}
+
+/// What a name with arguments has turned out to be.
+pub(crate) enum Called {
+    Function(BoundCall),
+    /// A form of SQL that only looks like a call.
+    Value(Expr),
+}
+
+impl Given {
+    pub fn unnamed(value: Expr) -> Given {
+        Given { name: None, value }
+    }
+}
+
+pub(super) fn written_arguments(function: &ast::Function) -> &[FunctionArg] {
+    if let FunctionArguments::List(list) = &function.args { &list.args } else { &[] }
+}
+
+/// Whether one of its functions may return rows.
+pub fn returns_rows(expr: &Written) -> bool {
+    let is_set = |name: String| functions(&name).iter().any(|signature| signature.kind == Kind::Rows);
+    let found = syntax::walk::visit_expressions(expr, |part| match part {
+        Written::Function(call) if parts(&call.name).pop().is_some_and(is_set) => ControlFlow::Break(()),
+        _ => ControlFlow::Continue(()),
+    });
+    found.is_break()
+}
+
+fn choose(name: &str, given: &[Given], form: CallForm) -> std::result::Result<Resolved, Unresolved> {
+    let arguments = given.iter().map(|given| Argument {
+        name: given.name.as_deref().filter(|name| *name != syntax::marks::VARIADIC),
+        ty: &given.value.ty,
+    });
+    let mut arguments = arguments.collect::<Vec<_>>();
+    match resolve_function(name, &arguments, form) {
+        // As an extension, an untyped literal is text where nothing else decides a polymorphic type.
+        Err(Unresolved::Polymorphic) => {
+            arguments.iter_mut().filter(|it| *it.ty == PgType::Unknown).for_each(|it| it.ty = &PgType::Text);
+            resolve_function(name, &arguments, form).map_err(|_| Unresolved::Polymorphic)
+        }
+        resolved => resolved,
+    }
+}
+
+pub(super) fn is_callable(name: &str, given: &[Given]) -> bool {
+    choose(name, given, CallForm::default()).is_ok()
+}
+
+/// `name(integer, b => text)`
+pub(super) fn described(name: &str, given: &[Given]) -> String {
+    let types = given.iter().map(|given| match given.name.as_deref() {
+        None | Some(syntax::marks::VARIADIC) => type_name(&given.value.ty),
+        Some(name) => format!("{name} => {}", type_name(&given.value.ty)),
+    });
+    format!("{name}({})", types.collect::<Vec<_>>().join(", "))
+}
+
+impl Binder<'_> {
+    pub(super) fn function(&mut self, function: &ast::Function, written: &Written) -> Result<Expr> {
+        let name = self.function_name(&function.name)?;
+        match (name.as_str(), &function.args) {
+            ("array", FunctionArguments::Subquery(query)) => return self.array_subquery(query),
+            (_, FunctionArguments::Subquery(_)) => return Err(errors::syntax("syntax error at or near \"SELECT\"")),
+            ("row", _) if function.name.0.len() == 1 => {
+                return self.operand(written).and_then(|row| self.typed_row(row));
+            }
+            _ => {}
+        }
+        let arguments = self.arguments(&name, written_arguments(function))?;
+        if super::aggregates::has_aggregate_syntax(function) {
+            return self.aggregate_or_window(&name, arguments, function);
+        }
+        let called = self.call(&name, arguments)?;
+        self.value_of_call(called)
+    }
+
+    /// A name in a schema without built-in functions stays whole, so that no signature has it.
+    pub(crate) fn function_name(&self, name: &ast::ObjectName) -> Result<String> {
+        Ok(match self.qualified(parts(name))? {
+            (Some(schema), name) if !FUNCTION_SCHEMAS.contains(&schema.as_str()) => format!("{schema}.{name}"),
+            (_, name) => name,
+        })
+    }
+
+    /// The `*` of `count(*)` is no argument.
+    pub(crate) fn arguments(&mut self, function: &str, written: &[FunctionArg]) -> Result<Vec<Given>> {
+        let mut given: Vec<Given> = Vec::with_capacity(written.len());
+        for argument in written {
+            let (name, value) = match argument {
+                FunctionArg::Unnamed(value) => (None, value),
+                FunctionArg::Named { name, arg, .. }
+                | FunctionArg::ExprNamed { name: Written::Identifier(name), arg, .. } => (Some(folded(name)), arg),
+                FunctionArg::ExprNamed { operator, .. } => {
+                    return Err(errors::syntax(format!("syntax error at or near \"{operator}\"")));
+                }
+            };
+            if name.is_none() && given.last().is_some_and(|before| before.name.is_some()) {
+                return Err(errors::syntax("positional argument cannot follow named argument"));
+            }
+            if let Some(name) = name.as_ref().filter(|_| given.iter().any(|before| before.name == name)) {
+                return Err(errors::syntax(format!("argument name \"{name}\" used more than once")));
+            }
+            match value {
+                // There are no range types, so the bounds of a counter are two arguments.
+                FunctionArgExpr::Expr(Written::Function(range))
+                    if matches!(function, "counter_agg" | "gauge_agg" | "with_bounds")
+                        && parts(&range.name) == ["tstzrange"] =>
+                {
+                    given.extend(self.arguments("tstzrange", written_arguments(range))?);
+                }
+                FunctionArgExpr::Expr(Written::Cast { data_type, .. })
+                    if function == super::ARGUMENT && given.len() == 1 =>
+                {
+                    given.push(Given::unnamed(Expr::null(self.data_type(data_type)?)));
+                }
+                FunctionArgExpr::Expr(value) => given.push(Given { name, value: self.expression(value)? }),
+                FunctionArgExpr::QualifiedWildcard(relation) => {
+                    given.push(Given { name, value: self.row_of(relation)? })
+                }
+                FunctionArgExpr::Wildcard if written.len() == 1 => {}
+                _ => return Err(errors::syntax("syntax error at or near \"*\"")),
+            }
+        }
+        Ok(given)
+    }
+
+    pub(crate) fn call(&mut self, name: &str, arguments: Vec<Given>) -> Result<Called> {
+        match super::special::is_special(name, &arguments) {
+            true => self.special_call(name, arguments).map(Called::Value),
+            false => self.resolve(name, arguments, CallForm::default()).map(Called::Function),
+        }
+    }
+
+    /// A call that the binder itself makes for some form of SQL.
+    pub(crate) fn call_by_name(&mut self, name: &str, arguments: Vec<Expr>) -> Result<Expr> {
+        let called = self.call(name, arguments.into_iter().map(Given::unnamed).collect())?;
+        self.value_of_call(called)
+    }
+
+    pub(super) fn call_of<'e>(&mut self, name: &str, written: impl IntoIterator<Item = &'e Written>) -> Result<Expr> {
+        let arguments = self.expressions(written)?;
+        self.call_by_name(name, arguments)
+    }
+
+    /// The call of a signature, even where the name is also that of a special form.
+    pub(super) fn builtin_call(&mut self, name: &str, arguments: Vec<Expr>) -> Result<BoundCall> {
+        self.resolve(name, arguments.into_iter().map(Given::unnamed).collect(), CallForm::default())
+    }
+
+    pub(super) fn resolve(&mut self, name: &str, given: Vec<Given>, form: CallForm) -> Result<BoundCall> {
+        let variadic = given.last().is_some_and(|last| last.name.as_deref() == Some(syntax::marks::VARIADIC));
+        if variadic && given.last().is_some_and(|last| !matches!(last.value.ty, PgType::Array(_) | PgType::Unknown)) {
+            return Err(errors::mismatch("VARIADIC argument must be an array"));
+        }
+        let resolved = choose(name, &given, CallForm { variadic, ..form });
+        let resolved = resolved.map_err(|why| no_function(&described(name, &given), why))?;
+        self.apply(resolved, given.into_iter().map(|given| given.value).collect(), variadic)
+    }
+
+    /// Puts the arguments in the order and the types of the signature.
+    pub(super) fn apply(&mut self, resolved: Resolved, given: Vec<Expr>, variadic: bool) -> Result<BoundCall> {
+        let mut given = given.into_iter().map(Some).collect::<Vec<_>>();
+        let mut args = Vec::with_capacity(resolved.arguments.len());
+        for (passed, ty) in &resolved.arguments {
+            args.push(match passed {
+                Passed::Given(at) => self.convert(given[*at].take().expect("an argument is passed once"), ty)?,
+                Passed::Default(Some(text)) => self.read(text, ty)?,
+                Passed::Default(None) => Expr::null(ty.clone()),
+            });
+        }
+        self.unrepeatable_count += usize::from(resolved.function.volatility == Volatility::Volatile);
+        let call = Call { function: resolved.function, args, variadic };
+        Ok(BoundCall { call, ty: resolved.result, columns: resolved.columns })
+    }
+
+    pub(crate) fn value_of_call(&mut self, called: Called) -> Result<Expr> {
+        let bound = match called {
+            Called::Value(value) => return Ok(value),
+            Called::Function(bound) => bound,
+        };
+        let name = bound.call.function.name;
+        match bound.call.function.kind {
+            _ if bound.ty == PgType::Record => {
+                let message = "function returning record called in context that cannot accept type record";
+                Err(errors::not_allowed(message))
+            }
+            Kind::Scalar | Kind::Operator => Ok(Expr::new(bound.ty, ExprKind::Call(bound.call))),
+            Kind::Aggregate | Kind::OrderedSet => self.aggregate_column(super::aggregates::plain(bound.call), bound.ty),
+            Kind::Window => Err(errors::wrong_object(format!("window function {name} requires an OVER clause"))),
+            Kind::Rows => self.set_columns(bound),
+        }
+    }
+
+    /// A set-returning function becomes columns of its level, after the functions that its arguments call.
+    fn set_columns(&mut self, bound: BoundCall) -> Result<Expr> {
+        match self.level().clause {
+            Clause::Select | Clause::GroupBy => {}
+            Clause::Function => {
+                return Err(errors::not_allowed("set-returning functions must appear at top level of FROM"));
+            }
+            clause => {
+                let message = format!("set-returning functions are not allowed in {}", clause.name());
+                return Err(Error::new(proto::SqlState::FEATURE_NOT_SUPPORTED, message));
+            }
+        }
+        let after = |role| if let Role::Set(position) = role { position + 1 } else { 0 };
+        let position = self.roles_read(&bound.call.args, self.depth()).into_iter().map(after).max().unwrap_or(0);
+        if self.level().sets.len() == position {
+            self.level().sets.push(Vec::new());
+        }
+        let is_stable = bound.call.args.iter().all(|arg| arg.volatility() != Volatility::Volatile);
+        let known = self.level().sets[position].iter().find(|set| is_stable && set.call == bound.call).cloned();
+        let set = known.unwrap_or_else(|| {
+            let set = self.set_call(bound.call, &bound.ty, bound.columns, Role::Set(position));
+            self.level().sets[position].push(set.clone());
+            set
+        });
+        let mut fields = set.columns.iter().map(Column::read).collect::<Vec<_>>();
+        Ok(match fields.len() {
+            1 => fields.remove(0),
+            _ => Expr::new(bound.ty, ExprKind::Row { fields, presence: Some(Box::new(Expr::boolean(true))) }),
+        })
+    }
+
+    /// Without `columns` it has one, which is named after the function.
+    pub(crate) fn set_call(
+        &mut self,
+        call: Call,
+        ty: &PgType,
+        mut columns: Vec<(String, PgType)>,
+        role: Role,
+    ) -> SetCall {
+        if columns.is_empty() {
+            columns.push((call.function.name.to_owned(), ty.clone()));
+        }
+        SetCall { call, columns: columns.into_iter().map(|(name, ty)| self.new_column(name, ty, role)).collect() }
+    }
+}

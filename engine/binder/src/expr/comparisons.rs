@@ -1,0 +1,243 @@
+//! Comparisons of values and of rows, BETWEEN, IN, and ANY and ALL of arrays.
+
+use super::operators::symbol_of;
+use super::rows::{fields_of, is_constructor};
+use crate::Binder;
+use crate::coerce::{constant, with_dimensions};
+use crate::errors::{self, no_operator, type_name};
+use crate::names::bare;
+use proto::Result;
+use sqlparser::ast::{BinaryOperator, Expr as Written, UnaryOperator};
+use tree::signatures::{common_type, resolve_operator};
+use tree::{ArrayTest, Comparison, Constant, Expr, ExprKind};
+use types::{PgType, split_array};
+
+pub(super) fn comparison_of(symbol: &str) -> Option<Comparison> {
+    use Comparison::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+    [Eq, NotEq, Lt, LtEq, Gt, GtEq].into_iter().find(|op| op.symbol() == symbol || (*op == NotEq && symbol == "!="))
+}
+
+/// The type in which values of these types are compared. `symbol` names the operator in an error.
+pub(crate) fn compared_type(left: &PgType, symbol: &str, right: &PgType) -> Result<PgType> {
+    if let (PgType::Composite(own), PgType::Composite(other)) = (left, right) {
+        if own.len() != other.len() {
+            return Err(errors::mismatch("cannot compare record types with different numbers of columns"));
+        }
+        let field = |((name, a), (_, b)): (&(String, PgType), &(String, PgType))| {
+            Ok((name.clone(), compared_type(a, symbol, b)?))
+        };
+        return own.iter().zip(other).map(field).collect::<Result<_>>().map(PgType::Composite);
+    }
+    let missing = |why| no_operator(symbol, &[left, right], why);
+    let resolved = resolve_operator("=", &[left, right]).map_err(missing)?;
+    let types = resolved.arguments.iter().map(|(_, ty)| ty).collect::<Vec<_>>();
+    common_type(&types).map_err(|_| missing(tree::signatures::Unresolved::NoMatch))
+}
+
+impl Binder<'_> {
+    pub(super) fn comparison(&mut self, left: &Written, op: Comparison, right: &Written) -> Result<Expr> {
+        let left = self.operand(left)?;
+        let right = match (&left.kind, bare(right)) {
+            (ExprKind::Row { fields, .. }, Written::Subquery(query)) if is_constructor(&left) => {
+                self.row_subquery(query, fields.len())?
+            }
+            (_, right) => self.operand(right)?,
+        };
+        self.compare(left, op, right)
+    }
+
+    pub(crate) fn compare(&mut self, left: Expr, op: Comparison, right: Expr) -> Result<Expr> {
+        if is_constructor(&left) && is_constructor(&right) {
+            return self.compare_fields(fields_of(left), op, fields_of(right));
+        }
+        let ty = compared_type(&left.ty, op.symbol(), &right.ty)?;
+        let (left, right) = (Box::new(self.convert(left, &ty)?), Box::new(self.convert(right, &ty)?));
+        Ok(Expr::condition(ExprKind::Compare { left, op, right }))
+    }
+
+    /// `(a, b) = (c, d)` compares each pair, and `(a, b) < (c, d)` the first pair that differs.
+    fn compare_fields(&mut self, left: Vec<Expr>, op: Comparison, right: Vec<Expr>) -> Result<Expr> {
+        if left.len() != right.len() {
+            return Err(errors::syntax("unequal number of entries in row expressions"));
+        }
+        if left.is_empty() {
+            return Err(errors::not_allowed("cannot compare rows of zero length"));
+        }
+        let pairs = left.into_iter().zip(right);
+        let strict = match op {
+            Comparison::Lt | Comparison::LtEq => Comparison::Lt,
+            Comparison::Gt | Comparison::GtEq => Comparison::Gt,
+            _ => {
+                let each = pairs.map(|(a, b)| self.compare(a, op, b)).collect::<Result<Vec<_>>>()?;
+                let must_all_hold = matches!(op, Comparison::Eq | Comparison::NotDistinct);
+                return Ok(if must_all_hold { Expr::all(each) } else { Expr::any(each) });
+            }
+        };
+        let mut rest = None;
+        for (a, b) in pairs.rev() {
+            rest = Some(match rest {
+                None => self.compare(a, op, b)?,
+                Some(rest) => {
+                    let decides = self.compare(a.clone(), strict, b.clone())?;
+                    Expr::any(vec![decides, Expr::all(vec![self.compare(a, Comparison::Eq, b)?, rest])])
+                }
+            });
+        }
+        Ok(rest.expect("there is a pair"))
+    }
+
+    pub(super) fn between(&mut self, value: &Written, low: &Written, high: &Written, negated: bool) -> Result<Expr> {
+        let unmarked = without_symmetric(low);
+        let value = self.operand(value)?;
+        let (low, high) = (self.operand(unmarked.as_ref().unwrap_or(low))?, self.operand(high)?);
+        let mut orders = vec![(low, high)];
+        if unmarked.is_some() {
+            orders.push((orders[0].1.clone(), orders[0].0.clone()));
+        }
+        let mut within = Vec::new();
+        for (low, high) in orders {
+            let above = self.compare(value.clone(), Comparison::GtEq, low)?;
+            within.push(Expr::all(vec![above, self.compare(value.clone(), Comparison::LtEq, high)?]));
+        }
+        Ok(if negated { Expr::any(within).negated() } else { Expr::any(within) })
+    }
+
+    /// As in PostgreSQL, several items that read no column are first brought to one type with the value.
+    pub(super) fn in_list(&mut self, value: &Written, list: &[Written], negated: bool) -> Result<Expr> {
+        let op = if negated { Comparison::NotEq } else { Comparison::Eq };
+        let value = self.operand(value)?;
+        let items = list.iter().map(|item| self.operand(item)).collect::<Result<Vec<_>>>()?;
+        let is_fixed = |item: &Expr| item.as_constant().is_some() || self.roles_read([item], self.depth()).is_empty();
+        let (mut fixed, mut others): (Vec<_>, Vec<_>) = items.into_iter().partition(is_fixed);
+        let common = common_type(&[&value].into_iter().chain(&fixed).map(|it| &it.ty).collect::<Vec<_>>());
+        let mut tests = Vec::new();
+        match common {
+            Ok(ty) if fixed.len() > 1 && !matches!(ty, PgType::Composite(_) | PgType::Array(_)) => {
+                let items = fixed.into_iter().map(|item| self.convert(item, &ty)).collect::<Result<_>>()?;
+                tests.push(self.among(value.clone(), items, &ty, negated)?);
+            }
+            _ => {
+                fixed.append(&mut others);
+                others = fixed;
+            }
+        }
+        for item in others {
+            tests.push(self.compare(value.clone(), op, item)?);
+        }
+        Ok(if negated { Expr::all(tests) } else { Expr::any(tests) })
+    }
+
+    /// `value IN (items)`, where the items are of `item_type`.
+    fn among(&mut self, value: Expr, items: Vec<Expr>, item_type: &PgType, negated: bool) -> Result<Expr> {
+        let ty = compared_type(&value.ty, if negated { "<>" } else { "=" }, item_type)?;
+        let items = items.into_iter().map(|item| self.convert(item, &ty)).collect::<Result<_>>()?;
+        Ok(Expr::condition(ExprKind::InList { value: Box::new(self.convert(value, &ty)?), items, negated }))
+    }
+
+    pub(super) fn quantified(
+        &mut self,
+        left: &Written,
+        op: &BinaryOperator,
+        right: &Written,
+        all: bool,
+    ) -> Result<Expr> {
+        let symbol = symbol_of(op);
+        let array = match (right, bare(right)) {
+            (Written::Subquery(query), _) if comparison_of(&symbol).is_some() => {
+                return self.quantified_subquery(left, &symbol, query, all);
+            }
+            (Written::Subquery(query), _) => self.array_subquery(query)?,
+            // As an extension, untyped elements take the type of the value.
+            (_, Written::Array(array)) if array.elem.iter().all(is_quoted) && !array.elem.is_empty() => {
+                let (value, items) = (self.expression(left)?, self.expressions(&array.elem)?);
+                return self.against_each(value, &symbol, items, &PgType::Unknown, all);
+            }
+            (_, array) => self.expression(array)?,
+        };
+
+        let value = self.expression(left)?;
+        let element = match &array.ty {
+            PgType::Array(_) | PgType::Unknown => array.ty.innermost().0,
+            _ => return Err(errors::wrong_object("op ANY/ALL (array) requires array on right side")),
+        };
+        let (test, value_type, element) = element_test(&value.ty, &symbol, element)?;
+        if let PgType::Array(_) = element {
+            let message = format!("could not find array type for data type {}", type_name(&element));
+            return Err(proto::Error::new(proto::SqlState::UNDEFINED_OBJECT, message));
+        }
+        let array_type = with_dimensions(&PgType::Array(Box::new(element)), array.ty.innermost().1);
+        let array = if array.ty == PgType::Unknown { self.convert(array, &array_type)? } else { array };
+        if let Some(items) = elements_of(&array)? {
+            return self.against_each(value, &symbol, items, array.ty.innermost().0, all);
+        }
+        let array_type = with_dimensions(&array_type, array.ty.innermost().1);
+        let (value, array) = (Box::new(self.convert(value, &value_type)?), Box::new(self.convert(array, &array_type)?));
+        Ok(Expr::condition(ExprKind::Quantified { value, op: test, all, array }))
+    }
+
+    /// ANY or ALL over elements that are known one by one, so that a scan can use them.
+    fn against_each(&mut self, value: Expr, symbol: &str, items: Vec<Expr>, ty: &PgType, all: bool) -> Result<Expr> {
+        if items.is_empty() {
+            self.convert(value, ty)?;
+            return Ok(Expr::boolean(all));
+        }
+        let tests = match (comparison_of(symbol), all) {
+            (Some(Comparison::Eq), false) | (Some(Comparison::NotEq), true) => {
+                return self.among(value, items, ty, all);
+            }
+            (Some(op), _) => items.into_iter().map(|item| self.compare(value.clone(), op, item)).collect::<Result<_>>(),
+            (None, _) => {
+                element_test(&value.ty, symbol, ty)?;
+                items.into_iter().map(|item| self.operator(symbol, vec![value.clone(), item])).collect()
+            }
+        };
+        Ok(if all { Expr::all(tests?) } else { Expr::any(tests?) })
+    }
+}
+
+/// The test, and the types that it takes the value and an element in.
+fn element_test(value: &PgType, symbol: &str, element: &PgType) -> Result<(ArrayTest, PgType, PgType)> {
+    if let Some(op) = comparison_of(symbol) {
+        let ty = compared_type(value, op.symbol(), element)?.without_modifiers();
+        return Ok((ArrayTest::Compare(op), ty.clone(), ty));
+    }
+    let resolved =
+        resolve_operator(symbol, &[value, element]).map_err(|why| no_operator(symbol, &[value, element], why))?;
+    match (&resolved.result, &resolved.arguments[..]) {
+        (PgType::Bool, [(_, value), (_, element)]) => {
+            Ok((ArrayTest::Operator(resolved.function), value.clone(), element.without_modifiers()))
+        }
+        _ => Err(errors::wrong_object("op ANY/ALL (array) requires operator to yield boolean")),
+    }
+}
+
+/// The elements of a constant or constructed array of one dimension.
+fn elements_of(array: &Expr) -> Result<Option<Vec<Expr>>> {
+    let (element, 1) = array.ty.innermost() else { return Ok(None) };
+    Ok(match &array.kind {
+        ExprKind::Array(elements) => Some(elements.clone()),
+        ExprKind::Constant(Constant::Text(text)) => {
+            let item = |text: Option<String>| match text {
+                Some(text) => constant(element.clone(), text),
+                None => Expr::null(element.clone()),
+            };
+            Some(split_array(text)?.into_iter().map(item).collect())
+        }
+        _ => None,
+    })
+}
+
+fn is_quoted(written: &Written) -> bool {
+    matches!(written, Written::Value(value) if !matches!(value.value, sqlparser::ast::Value::Number(..) | sqlparser::ast::Value::Boolean(_) | sqlparser::ast::Value::Placeholder(_)))
+}
+
+/// The lower bound of BETWEEN SYMMETRIC, which `syntax` marks with a prefix operator that PostgreSQL lacks.
+fn without_symmetric(low: &Written) -> Option<Written> {
+    match low {
+        Written::UnaryOp { op: UnaryOperator::PGPrefixFactorial, expr } => Some((**expr).clone()),
+        Written::BinaryOp { left, op, right } => {
+            Some(Written::BinaryOp { left: Box::new(without_symmetric(left)?), op: op.clone(), right: right.clone() })
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,133 @@
+//! Operators other than comparisons, and the forms of SQL that stand for them.
+
+use super::calls::Given;
+use super::comparisons::comparison_of;
+use super::literals::signed_number;
+use crate::errors::no_operator;
+use crate::names::{bare, parts};
+use crate::{Binder, errors};
+use proto::Result;
+use sqlparser::ast::{self, BinaryOperator, Expr as Written, UnaryOperator};
+use tree::signatures::resolve_operator;
+use tree::{Expr, ExprKind};
+use types::PgType;
+
+impl Binder<'_> {
+    pub(super) fn binary(&mut self, left: &Written, op: &BinaryOperator, right: &Written) -> Result<Expr> {
+        if *op == BinaryOperator::Overlaps {
+            return self.overlaps(left, right);
+        }
+        let symbol = symbol_of(op);
+        if let Some(op) = comparison_of(&symbol) {
+            return self.comparison(left, op, right);
+        }
+        let left = self.expression(left)?;
+        match (op, &left.ty, right) {
+            (BinaryOperator::Arrow, PgType::State(_) | PgType::Bytea, Written::Function(accessor)) => {
+                self.accessor(left, accessor)
+            }
+            _ => {
+                let right = self.expression(right)?;
+                self.operator(&symbol, vec![left, right])
+            }
+        }
+    }
+
+    pub(super) fn unary(&mut self, op: &UnaryOperator, operand: &Written, whole: &Written) -> Result<Expr> {
+        if *op == UnaryOperator::Not {
+            return Ok(self.condition("NOT", operand)?.negated());
+        }
+        if let Some(digits) = signed_number(whole) {
+            return self.number(&digits);
+        }
+        let operand = self.expression(operand)?;
+        self.operator(&op.to_string(), vec![operand])
+    }
+
+    pub(super) fn operator(&mut self, symbol: &str, operands: Vec<Expr>) -> Result<Expr> {
+        let types = operands.iter().map(|operand| &operand.ty).collect::<Vec<_>>();
+        let resolved = resolve_operator(symbol, &types).map_err(|why| no_operator(symbol, &types, why))?;
+        let bound = self.apply(resolved, operands, false)?;
+        Ok(Expr::new(bound.ty, ExprKind::Call(bound.call)))
+    }
+
+    /// The parser takes the ALL of `x LIKE ALL (array)` for a function.
+    pub(super) fn like(
+        &mut self,
+        value: &Written,
+        op: &BinaryOperator,
+        pattern: &Written,
+        escape: Option<&Written>,
+        any: bool,
+    ) -> Result<Expr> {
+        match (any, argument_of_all(pattern)) {
+            (true, _) => return self.quantified(value, op, pattern, false),
+            (false, Some(array)) => return self.quantified(value, op, array, true),
+            (false, None) => {}
+        }
+        let (value, mut pattern) = (self.expression(value)?, self.expression(pattern)?);
+        if let Some(escape) = escape {
+            if value.ty == PgType::Bytea {
+                pattern = self.convert(pattern, &PgType::Bytea)?;
+            }
+            let escape = self.expression(escape)?;
+            pattern = self.call_by_name("like_escape", vec![pattern, escape])?;
+        }
+        self.operator(&symbol_of(op), vec![value, pattern])
+    }
+
+    pub(super) fn similar(
+        &mut self,
+        value: &Written,
+        pattern: &Written,
+        escape: Option<&Written>,
+        negated: bool,
+    ) -> Result<Expr> {
+        let value = self.expression(value)?;
+        let pattern = self.call_of("similar_to_escape", [pattern].into_iter().chain(escape))?;
+        self.operator(if negated { "!~" } else { "~" }, vec![value, pattern])
+    }
+
+    fn overlaps(&mut self, left: &Written, right: &Written) -> Result<Expr> {
+        let mut ends = Vec::new();
+        for (side, period) in [("left", left), ("right", right)] {
+            match self.operand(period)?.kind {
+                ExprKind::Row { fields, .. } if fields.len() == 2 => ends.extend(fields),
+                _ => {
+                    return Err(errors::syntax(format!(
+                        "wrong number of parameters on {side} side of OVERLAPS expression"
+                    )));
+                }
+            }
+        }
+        self.call_by_name("overlaps", ends)
+    }
+
+    /// `state -> accessor(x)` is `accessor(state, x)`, or `accessor(x, state)` for those that take the state last.
+    fn accessor(&mut self, state: Expr, accessor: &ast::Function) -> Result<Expr> {
+        let name = self.function_name(&accessor.name)?;
+        let mut arguments = self.arguments(&name, super::calls::written_arguments(accessor))?;
+        arguments.insert(0, Given::unnamed(state));
+        if arguments.len() > 1 && !super::calls::is_callable(&name, &arguments) {
+            arguments.swap(0, 1);
+        }
+        let called = self.call(&name, arguments)?;
+        self.value_of_call(called)
+    }
+}
+
+/// `OPERATOR(pg_catalog.+)` is `+`.
+pub(super) fn symbol_of(op: &BinaryOperator) -> String {
+    match op {
+        BinaryOperator::PGCustomBinaryOperator(parts) => parts.last().cloned().unwrap_or_default(),
+        other => other.to_string(),
+    }
+}
+
+fn argument_of_all(pattern: &Written) -> Option<&Written> {
+    let Written::Function(call) = bare(pattern) else { return None };
+    match super::calls::written_arguments(call) {
+        [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(array))] if parts(&call.name) == ["all"] => Some(array),
+        _ => None,
+    }
+}

@@ -1,0 +1,103 @@
+//! Rows as values: constructors, whole rows of relations, and their fields.
+
+use super::calls::written_arguments;
+use crate::Binder;
+use crate::errors::{self, type_name};
+use crate::names::{bare, parts};
+use proto::Result;
+use sqlparser::ast::{self, Expr as Written, FunctionArg, FunctionArgExpr};
+use tree::{Expr, ExprKind, Test};
+use types::PgType;
+
+/// A row with the fields `f1`, `f2` and so on.
+pub(crate) fn constructed(fields: Vec<Expr>) -> Expr {
+    let ty = fields.iter().zip(1..).map(|(field, number)| (format!("f{number}"), field.ty.clone())).collect();
+    Expr::new(PgType::Composite(ty), ExprKind::Row { fields, presence: None })
+}
+
+/// Whether it was written as `(a, b)` or `ROW(a, b)`. Such rows are compared field by field, with SQL's rules for NULL.
+pub(super) fn is_constructor(row: &Expr) -> bool {
+    matches!(row.kind, ExprKind::Row { presence: None, .. })
+}
+
+/// The fields of a row; any other value is its own only field.
+pub(crate) fn fields_of(row: Expr) -> Vec<Expr> {
+    match (&row.ty, row.kind) {
+        (_, ExprKind::Row { fields, .. }) => fields,
+        (PgType::Composite(types), kind) => {
+            let row = Expr::new(row.ty.clone(), kind);
+            let field = |(at, (_, ty)): (usize, &(String, PgType))| {
+                Expr::new(ty.clone(), ExprKind::Field(Box::new(row.clone()), at))
+            };
+            types.iter().enumerate().map(field).collect()
+        }
+        (_, kind) => vec![Expr::new(row.ty, kind)],
+    }
+}
+
+impl Binder<'_> {
+    /// An operand of a comparison: the untyped fields of a row constructor stay untyped.
+    pub(super) fn operand(&mut self, written: &Written) -> Result<Expr> {
+        let mut fields = Vec::new();
+        match bare(written) {
+            Written::Tuple(written) => written.iter().try_for_each(|field| self.add_field(field, &mut fields))?,
+            Written::Function(call) if parts(&call.name) == ["row"] => {
+                for argument in written_arguments(call) {
+                    match argument {
+                        FunctionArg::Unnamed(FunctionArgExpr::Expr(field)) => self.add_field(field, &mut fields)?,
+                        FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => {
+                            fields.extend(fields_of(self.row_of(name)?));
+                        }
+                        other => return Err(errors::syntax(format!("syntax error at or near \"{other}\""))),
+                    }
+                }
+            }
+            other => return self.expression(other),
+        }
+        Ok(constructed(fields))
+    }
+
+    /// One item of a row constructor or of VALUES: `t.*` is all columns of `t`.
+    pub(crate) fn add_field(&mut self, written: &Written, fields: &mut Vec<Expr>) -> Result<()> {
+        match written {
+            Written::QualifiedWildcard(name, _) => fields.extend(fields_of(self.row_of(name)?)),
+            other => fields.push(self.operand(other)?),
+        }
+        Ok(())
+    }
+
+    /// An [`operand`](Binder::operand) as a value: what is still untyped is text.
+    pub(super) fn typed_row(&mut self, row: Expr) -> Result<Expr> {
+        match is_constructor(&row) {
+            true => {
+                fields_of(row).into_iter().map(|field| self.typed_row(field)).collect::<Result<_>>().map(constructed)
+            }
+            false => self.typed(row),
+        }
+    }
+
+    /// `t.*` as one value.
+    pub(crate) fn row_of(&mut self, name: &ast::ObjectName) -> Result<Expr> {
+        let relation = self.relation_named(parts(name))?.clone();
+        Ok(self.whole_row(&relation))
+    }
+
+    /// A row is NULL if all its fields are, and NOT NULL if none is.
+    pub(super) fn null_test(&mut self, written: &Written, negated: bool) -> Result<Expr> {
+        let value = self.value(written)?;
+        Ok(Expr::all(fields_of(value).into_iter().map(|field| field.is(Test::Null, negated)).collect()))
+    }
+
+    /// `(row).name`
+    pub(super) fn field(&mut self, row: Expr, name: &str) -> Result<Expr> {
+        let PgType::Composite(types) = &row.ty else {
+            let ty = type_name(&row.ty);
+            let message = format!("column notation .{name} applied to type {ty}, which is not a composite type");
+            return Err(errors::wrong_object(message));
+        };
+        match types.iter().position(|(own, _)| own == name) {
+            Some(at) => Ok(fields_of(row).swap_remove(at)),
+            None => Err(errors::undefined_column(format!("could not identify column \"{name}\" in record data type"))),
+        }
+    }
+}

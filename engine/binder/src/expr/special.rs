@@ -1,0 +1,176 @@
+//! The forms of SQL that have a syntax of their own, or look like calls and follow rules of their own.
+
+use super::calls::{Given, described};
+use super::comparisons::compared_type;
+use crate::Binder;
+use crate::errors::{self, no_function, type_name};
+use crate::names::trim_function;
+use proto::{Error, Result};
+use sqlparser::ast::{CeilFloorKind, DateTimeField, Expr as Written};
+use tree::signatures::{Unresolved, cast_context, functions};
+use tree::{Case, Coercion, Comparison, Constant, Expr, ExprKind};
+use types::{PgType, TimeLimits};
+
+/// An argument of a user-defined function whose body was put in the place of its call: the value, the same cast to the
+/// parameter's type, and the function's name.
+pub const ARGUMENT: &str = "argument_of_function";
+
+/// Whether [`Binder::special_call`] is the one to bind it.
+pub(super) fn is_special(name: &str, arguments: &[Given]) -> bool {
+    if arguments.iter().any(|argument| argument.name.is_some()) {
+        return false;
+    }
+    match (name, arguments) {
+        ("coalesce" | "greatest" | "least" | "grouping", [_, ..])
+        | ("nullif", [_, _])
+        | ("pg_typeof", [_])
+        | (ARGUMENT, [_, _, _])
+        | ("current_date" | "current_role" | "current_catalog" | "user", [])
+        | ("timestamp" | "timestamptz", [_, _]) => true,
+        ("current_timestamp" | "localtimestamp" | "current_time" | "localtime", arguments) => arguments.len() <= 1,
+        ("array_fill", [_, lengths]) => matches!(&lengths.value.kind, ExprKind::Array(lengths) if lengths.len() > 1),
+        (name, [_]) => functions(name).is_empty() && type_called(name).is_some(),
+        _ => false,
+    }
+}
+
+/// `float8(x)` is a cast.
+fn type_called(name: &str) -> Option<PgType> {
+    PgType::parse(name).filter(|ty| ty.internal_name() == name)
+}
+
+impl Binder<'_> {
+    pub(super) fn special_call(&mut self, name: &str, given: Vec<Given>) -> Result<Expr> {
+        let mut arguments = given.into_iter().map(|given| given.value).collect::<Vec<_>>();
+        match name {
+            "coalesce" | "greatest" | "least" => {
+                let (arguments, ty) = self.unify(&name.to_ascii_uppercase(), arguments)?;
+                Ok(Expr::new(ty, ExprKind::Call(self.builtin_call(name, arguments)?.call)))
+            }
+            "nullif" => self.nullif(arguments.remove(0), arguments.remove(0)),
+            "grouping" => self.grouping_mask(arguments),
+            "pg_typeof" => {
+                let name = type_name(&arguments[0].ty);
+                self.typed(arguments.remove(0))?;
+                Ok(Expr::constant(PgType::Regtype, name))
+            }
+            ARGUMENT => checked_argument(arguments).and_then(|(value, ty)| self.cast(value, &ty)),
+            "current_role" | "user" => self.call_by_name("current_user", arguments),
+            "current_catalog" => self.call_by_name("current_database", arguments),
+            "current_date" => self.now_as(PgType::Date, None),
+            "current_timestamp" => self.now_as(PgType::Timestamptz, arguments.first()),
+            "localtimestamp" => self.now_as(PgType::Timestamp, arguments.first()),
+            "localtime" => self.now_as(PgType::Time, arguments.first()),
+            "current_time" => {
+                let now = self.now_as(PgType::Timestamptz, arguments.first())?;
+                self.cast(now, &PgType::Timetz)
+            }
+            "array_fill" => self.filled(arguments.remove(0), arguments.remove(0)),
+            _ => {
+                // With two arguments it is `timestamptz(day, time)`.
+                let value = if arguments.len() == 2 { self.operator("+", arguments)? } else { arguments.remove(0) };
+                self.cast(value, &type_called(name).expect("only the names of types are left"))
+            }
+        }
+    }
+
+    /// The two are compared as by `=`, and the result has the type of the first.
+    fn nullif(&mut self, first: Expr, second: Expr) -> Result<Expr> {
+        let ty = compared_type(&first.ty, "=", &second.ty)?;
+        let keeps_type =
+            first.ty == PgType::Unknown || first.ty.same_as(&ty) || !has_mixed_operators(&first.ty, &second.ty);
+        if keeps_type {
+            let arguments = vec![self.convert(first, &ty)?, self.convert(second, &ty)?];
+            let ty = arguments[0].ty.clone();
+            return Ok(Expr::new(ty, ExprKind::Call(self.builtin_call("nullif", arguments)?.call)));
+        }
+        let (ty, equal) = (first.ty.clone(), self.compare(first.clone(), Comparison::Eq, second)?);
+        let case = Case { operand: None, branches: vec![(equal, Expr::null(ty.clone()))], otherwise: Some(first) };
+        Ok(Expr::new(ty, ExprKind::Case(Box::new(case))))
+    }
+
+    fn now_as(&mut self, ty: PgType, precision: Option<&Expr>) -> Result<Expr> {
+        let limits = match precision.map(Expr::as_constant) {
+            None => TimeLimits::default(),
+            Some(Some(Constant::Integer(digits @ 0..))) => TimeLimits::precision(digits.cast_unsigned()),
+            Some(_) => return Err(errors::syntax("the precision of the current time must be a whole number")),
+        };
+        let now = self.call_by_name("now", Vec::new())?;
+        self.cast(now, &ty.limited(limits))
+    }
+
+    /// `array_fill(x, ARRAY[2, 3])` is `array_fill(array_fill(x, ARRAY[3]), ARRAY[2])`, since dimensions are part of a type.
+    fn filled(&mut self, value: Expr, lengths: Expr) -> Result<Expr> {
+        let ExprKind::Array(each) = lengths.kind else { unreachable!("it was looked at") };
+        each.into_iter().rev().try_fold(value, |value, length| {
+            let length = Expr::new(lengths.ty.clone(), ExprKind::Array(vec![length]));
+            let mut bound =
+                self.builtin_call("array_fill", vec![Expr::null(value.ty.innermost().0.clone()), length])?;
+            let ty = PgType::Array(Box::new(value.ty.without_modifiers()));
+            bound.call.args[0] = value;
+            Ok(Expr::new(ty, ExprKind::Call(bound.call)))
+        })
+    }
+
+    /// The functions that SQL writes with keywords. Anything else is the syntax of another database.
+    pub(super) fn special_syntax(&mut self, written: &Written) -> Result<Expr> {
+        let plain = CeilFloorKind::DateTimeField(DateTimeField::NoDateTime);
+        match written {
+            Written::AtTimeZone { timestamp, time_zone } => self.call_of("timezone", [&**time_zone, timestamp]),
+            Written::Extract { field, expr, .. } => {
+                let unit = field.to_string().trim_matches(['\'', '"']).to_ascii_lowercase();
+                let arguments = vec![Expr::constant(PgType::Unknown, unit), self.expression(expr)?];
+                self.call_by_name("extract", arguments)
+            }
+            Written::Ceil { expr, field } if *field == plain => self.call_of("ceil", [&**expr]),
+            Written::Floor { expr, field } if *field == plain => self.call_of("floor", [&**expr]),
+            Written::Position { expr, r#in } => self.call_of("position", [&**r#in, expr]),
+            Written::Overlay { expr, overlay_what, overlay_from, overlay_for } => {
+                self.call_of("overlay", [&**expr, overlay_what, overlay_from].into_iter().chain(overlay_for.as_deref()))
+            }
+            Written::Substring { expr, substring_from, substring_for, shorthand, .. } => {
+                let mut arguments = vec![self.expression(expr)?];
+                if substring_from.is_none() && substring_for.is_some() {
+                    arguments.push(Expr::integer(PgType::Int4, 1));
+                }
+                arguments
+                    .extend(self.expressions(substring_from.as_deref().into_iter().chain(substring_for.as_deref()))?);
+                self.call_by_name(if *shorthand { "substr" } else { "substring" }, arguments)
+            }
+            Written::Trim { expr, trim_where, trim_what, trim_characters } => {
+                let characters = trim_what.as_deref().into_iter().chain(trim_characters.iter().flatten());
+                self.call_of(trim_function(trim_where.as_ref()), [&**expr].into_iter().chain(characters))
+            }
+            Written::IsNormalized { .. } => Err(Error::unsupported("IS NORMALIZED")),
+            Written::IsJson { .. } => Err(Error::unsupported("IS JSON")),
+            other => {
+                let text = other.to_string();
+                let word = text.split(['(', ' ']).find(|word| !word.is_empty()).unwrap_or_default();
+                Err(errors::syntax(format!("syntax error at or near \"{word}\"")))
+            }
+        }
+    }
+}
+
+/// Whether PostgreSQL compares the two without converting the first.
+fn has_mixed_operators(first: &PgType, second: &PgType) -> bool {
+    use PgType::{Date, Float4, Int2, Int4, Int8, Name, Timestamp, Timestamptz};
+    matches!(
+        (first.unlimited(), second.unlimited()),
+        (Int2 | Int4, Int4 | Int8) | (Float4 | Name, _) | (Date | Timestamp, Timestamp | Timestamptz)
+    )
+}
+
+/// See [`ARGUMENT`]. The value must be one that PostgreSQL converts without being asked.
+fn checked_argument(mut arguments: Vec<Expr>) -> Result<(Expr, PgType)> {
+    let (value, cast) = (arguments.remove(0), arguments.remove(0));
+    let fits = value.ty == PgType::Unknown
+        || value.ty.same_as(&cast.ty)
+        || cast_context(&value.ty, &cast.ty) == Some(Coercion::Implicit);
+    match (fits, arguments[0].as_constant()) {
+        (false, Some(Constant::Text(name))) => {
+            Err(no_function(&described(name, &[Given::unnamed(value)]), Unresolved::NoMatch))
+        }
+        _ => Ok((value, cast.ty)),
+    }
+}

@@ -1,0 +1,188 @@
+//! Calls over windows, named windows, and frames.
+
+use crate::Binder;
+use crate::errors::{self, type_name, windowing};
+use crate::names::folded;
+use crate::scope::{Clause, Role};
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{self, NamedWindowExpr, WindowFrameBound, WindowFrameUnits, WindowSpec, WindowType};
+use syntax::marks::{exclusion_name, exclusion_of};
+use tree::signatures::Kind;
+use tree::{Aggregate, Computed, Exclusion, Expr, Frame, FrameBound, FrameUnits, SortKey, Volatility, WindowCall};
+use types::PgType;
+
+impl Binder<'_> {
+    /// The WINDOW clause.
+    pub(crate) fn name_windows(&mut self, definitions: &[ast::NamedWindowDefinition]) -> Result<()> {
+        for ast::NamedWindowDefinition(name, definition) in definitions {
+            let name = folded(name);
+            if self.level().named_windows.iter().any(|(other, _)| *other == name) {
+                return Err(windowing(format!("window \"{name}\" is already defined")));
+            }
+            let window = match definition {
+                NamedWindowExpr::NamedWindow(base) => self.named_window(&folded(base))?,
+                NamedWindowExpr::WindowSpec(window) => self.completed(window)?,
+            };
+            self.level().named_windows.push((name, window));
+        }
+        Ok(())
+    }
+
+    fn named_window(&mut self, name: &str) -> Result<WindowSpec> {
+        let found = self.level().named_windows.iter().find(|(known, _)| known == name);
+        let missing = || Error::new(SqlState::UNDEFINED_OBJECT, format!("window \"{name}\" does not exist"));
+        found.map(|(_, window)| window.clone()).ok_or_else(missing)
+    }
+
+    /// With the partitions and the order of the window that it is based on. Of its name, only the mark of EXCLUDE is left.
+    fn completed(&mut self, window: &WindowSpec) -> Result<WindowSpec> {
+        let written = window.window_name.as_ref().map(folded).unwrap_or_default();
+        let (name, mark) = match exclusion_of(&written) {
+            Some((name, exclusion)) => (name, Some(ast::Ident::new(exclusion_name("", exclusion)))),
+            None => (written.as_str(), None),
+        };
+        let mut window = WindowSpec { window_name: mark, ..window.clone() };
+        if name.is_empty() {
+            return Ok(window);
+        }
+        let base = self.named_window(name)?;
+        if !window.partition_by.is_empty() {
+            return Err(windowing(format!("cannot override PARTITION BY clause of window \"{name}\"")));
+        }
+        if !window.order_by.is_empty() && !base.order_by.is_empty() {
+            return Err(windowing(format!("cannot override ORDER BY clause of window \"{name}\"")));
+        }
+        if base.window_frame.is_some() {
+            return Err(windowing(format!("cannot copy window \"{name}\" because it has a frame clause")));
+        }
+        window.partition_by = base.partition_by;
+        window.order_by.extend(base.order_by);
+        Ok(window)
+    }
+
+    /// The column that the innermost query computes for the call.
+    pub(super) fn window_column(&mut self, call: Aggregate, ty: PgType, over: &WindowType) -> Result<Expr> {
+        let clause = self.level().clause;
+        if !matches!(clause, Clause::Select | Clause::Qualify) {
+            return Err(windowing(format!("window functions are not allowed in {}", clause.name())));
+        }
+        if !call.order_by.is_empty() {
+            return Err(errors::not_allowed("aggregate ORDER BY is not implemented for window functions"));
+        }
+        if call.filter.is_some() && call.function.kind == Kind::Window {
+            return Err(errors::not_allowed("FILTER is not implemented for non-aggregate window functions"));
+        }
+        let roles = self.roles_read(call.expressions(), self.depth());
+        if roles.contains(&Role::Window) {
+            return Err(windowing("window function calls cannot be nested"));
+        }
+        let window = self.window(call, over)?;
+        let roles = self.roles_read(window.expressions(), self.depth());
+        if roles.contains(&Role::Window) {
+            return Err(windowing("window functions are not allowed in window definitions"));
+        }
+        if roles.iter().any(|role| matches!(role, Role::Set(_))) {
+            return Err(errors::not_allowed("window function calls cannot contain set-returning function calls"));
+        }
+        self.unrepeatable_count += 1;
+        let is_stable = window.expressions().iter().all(|expr| expr.volatility() != Volatility::Volatile);
+        if let Some(known) = self.level().windows.iter().find(|known| is_stable && known.value == window) {
+            return Ok(known.column.read());
+        }
+        let column = self.new_column(window.call.function.name, ty, Role::Window);
+        let value = column.read();
+        self.level().windows.push(Computed { column, value: window });
+        Ok(value)
+    }
+
+    fn window(&mut self, call: Aggregate, over: &WindowType) -> Result<WindowCall> {
+        let written = match over {
+            WindowType::NamedWindow(name) => self.named_window(&folded(name))?,
+            WindowType::WindowSpec(window) => self.completed(window)?,
+        };
+        let partition_by = written.partition_by.iter().map(|key| self.value(key)).collect::<Result<_>>()?;
+        let order_by = self.sort_keys(&written.order_by)?;
+        let mark = written.window_name.as_ref().and_then(|name| exclusion_of(&name.value)).map(|(_, mark)| mark);
+        let exclusion =
+            [Exclusion::CurrentRow, Exclusion::Group, Exclusion::Ties].into_iter().find(|it| Some(*it as u8) == mark);
+        let frame = written.window_frame.as_ref().map(|frame| self.frame(frame, &order_by, exclusion)).transpose()?;
+        Ok(WindowCall { call, partition_by, order_by, frame })
+    }
+
+    fn frame(&mut self, written: &ast::WindowFrame, keys: &[SortKey], exclusion: Option<Exclusion>) -> Result<Frame> {
+        use WindowFrameBound::{CurrentRow, Following, Preceding};
+        let end = written.end_bound.as_ref().unwrap_or(&CurrentRow);
+        let mistake = match (&written.start_bound, end) {
+            (Following(None), _) => Some("frame start cannot be UNBOUNDED FOLLOWING"),
+            (_, Preceding(None)) => Some("frame end cannot be UNBOUNDED PRECEDING"),
+            (CurrentRow, Preceding(_)) => Some("frame starting from current row cannot have preceding rows"),
+            (Following(_), _) if written.end_bound.is_none() => {
+                Some("frame starting from following row cannot end with current row")
+            }
+            (Following(_), Preceding(_) | CurrentRow) => {
+                Some("frame starting from following row cannot have preceding rows")
+            }
+            _ if written.units == WindowFrameUnits::Groups && keys.is_empty() => {
+                Some("GROUPS mode requires an ORDER BY clause")
+            }
+            _ => None,
+        };
+        if let Some(mistake) = mistake {
+            return Err(windowing(mistake));
+        }
+        let units = match written.units {
+            WindowFrameUnits::Rows => FrameUnits::Rows,
+            WindowFrameUnits::Range => FrameUnits::Range,
+            WindowFrameUnits::Groups => FrameUnits::Groups,
+        };
+        let mut bound = |bound: &WindowFrameBound| match bound {
+            CurrentRow => Ok(FrameBound::CurrentRow),
+            Preceding(None) | Following(None) => Ok(FrameBound::Unbounded),
+            Preceding(Some(offset)) => self.frame_offset(offset, written.units, keys).map(FrameBound::Preceding),
+            Following(Some(offset)) => self.frame_offset(offset, written.units, keys).map(FrameBound::Following),
+        };
+        Ok(Frame { units, start: bound(&written.start_bound)?, end: bound(end)?, exclusion })
+    }
+
+    fn frame_offset(&mut self, written: &ast::Expr, units: WindowFrameUnits, keys: &[SortKey]) -> Result<Expr> {
+        // The parser takes a quoted offset for an interval, whatever it is the distance of.
+        let offset = match written {
+            ast::Expr::Interval(ast::Interval { value, leading_field: None, .. }) => self.expression(value)?,
+            other => self.expression(other)?,
+        };
+        if !self.roles_read([&offset], self.depth()).is_empty() {
+            return Err(errors::bad_reference(format!("argument of {units} must not contain variables")));
+        }
+        match (units, keys) {
+            (WindowFrameUnits::Range, [key]) => self.distance(offset, &key.expr.ty),
+            (WindowFrameUnits::Range, _) => {
+                Err(windowing("RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column"))
+            }
+            _ => self.argument_of(&units.to_string(), offset, &PgType::Int8),
+        }
+    }
+
+    /// The offset of a RANGE frame, in the type of distances between keys.
+    fn distance(&mut self, offset: Expr, key: &PgType) -> Result<Expr> {
+        use PgType::{
+            Date, Float4, Float8, Int2, Int4, Int8, Interval, Numeric, Time, Timestamp, Timestamptz, Unknown,
+        };
+        let refused = |types: String| {
+            errors::not_allowed(format!(
+                "RANGE with offset PRECEDING/FOLLOWING is not supported for column type {types}"
+            ))
+        };
+        let (ty, fits) = match (key.unlimited(), offset.ty.unlimited()) {
+            (Int2 | Int4 | Int8, given) => (Int8, matches!(given, Int2 | Int4 | Int8)),
+            (Numeric(_), given) => (Numeric(None), matches!(given, Int2 | Int4 | Int8 | Numeric(_))),
+            (Float4 | Float8, given) => (Float8, matches!(given, Int2 | Int4 | Int8 | Numeric(_) | Float4 | Float8)),
+            (Date | Time | Timestamp | Timestamptz | Interval, given) => (Interval, *given == Interval),
+            (PgType::Varchar(_), _) => return Err(refused(PgType::Text.to_string())),
+            _ => return Err(refused(type_name(key))),
+        };
+        match fits || offset.ty == Unknown {
+            true => self.convert(offset, &ty),
+            false => Err(refused(format!("{} and offset type {}", type_name(key), type_name(&offset.ty)))),
+        }
+    }
+}

@@ -1,0 +1,339 @@
+//! FROM: its relations and joins, and the names that they make visible.
+
+use super::selection;
+use crate::coerce::common_of;
+use crate::names::{folded, parts};
+use crate::scope::{Clause, NamedColumn, NamedRelation, Namespace, Role, find_column};
+use crate::{Binder, Origin, Relation, RelationColumn, errors};
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableSampleKind};
+use std::rc::Rc;
+use tree::{Column, Comparison, Expr, FromItem, Join, JoinKind, RelationName, Rows, Select, Source};
+use types::PgType;
+
+/// A part of a FROM, with its names.
+pub(super) struct Item {
+    pub from: FromItem,
+    pub names: Namespace,
+}
+
+impl Binder<'_> {
+    /// Leaves the names in the innermost level. While an item is bound, those before it are there for LATERAL.
+    pub(super) fn sources(&mut self, written: &[ast::TableWithJoins]) -> Result<Option<FromItem>> {
+        let mut from = None;
+        for item in written {
+            let Item { from: right, names } = self.joins(item)?;
+            self.level().namespace.extend(names)?;
+            from = Some(match from {
+                Some(left) => FromItem::Join(Box::new(Join { kind: JoinKind::Inner, left, right, condition: None })),
+                None => right,
+            });
+        }
+        Ok(from)
+    }
+
+    fn joins(&mut self, written: &ast::TableWithJoins) -> Result<Item> {
+        let at_start = self.self_references();
+        let mut left = self.factor(&written.relation)?;
+        for join in &written.joins {
+            let (mut visible, between) = (self.level().namespace.clone(), self.self_references());
+            visible.extend(left.names.clone())?;
+            let right = self.in_namespace(&mut visible, |binder| binder.factor(&join.relation))?;
+            left = self.join(left, &join.join_operator, right)?;
+            let at_end = self.self_references();
+            let optional = match &left.from {
+                FromItem::Join(join) => match join.kind {
+                    JoinKind::Left | JoinKind::AsOf(_) => (&between, &at_end),
+                    JoinKind::Right => (&at_start, &between),
+                    JoinKind::Full => (&at_start, &at_end),
+                    JoinKind::Inner => continue,
+                },
+                FromItem::Source(_) => continue,
+            };
+            self.check_no_recursion(optional.0, optional.1, "within an outer join")?;
+        }
+        Ok(left)
+    }
+
+    fn join(&mut self, mut left: Item, operator: &JoinOperator, mut right: Item) -> Result<Item> {
+        let (mut kind, constraint) = match operator {
+            JoinOperator::Join(on) | JoinOperator::Inner(on) | JoinOperator::CrossJoin(on) => (JoinKind::Inner, on),
+            JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => (JoinKind::Left, on),
+            JoinOperator::AsOf { constraint, .. } => (JoinKind::Left, constraint),
+            JoinOperator::Right(on) | JoinOperator::RightOuter(on) => (JoinKind::Right, on),
+            JoinOperator::FullOuter(on) => (JoinKind::Full, on),
+            _ => {
+                return Err(
+                    Error::unsupported("this kind of join").hint("Write it with EXISTS, NOT EXISTS or LATERAL.")
+                );
+            }
+        };
+        if matches!(kind, JoinKind::Right | JoinKind::Full) {
+            self.check_not_lateral(&left, &right)?;
+            left.names.relations.iter_mut().for_each(|relation| relation.is_optional = true);
+        }
+        if matches!(kind, JoinKind::Left | JoinKind::Full) {
+            right.names.relations.iter_mut().for_each(|relation| relation.is_optional = true);
+        }
+        let keys = match constraint {
+            JoinConstraint::Using(names) => names.iter().filter_map(|name| parts(name).pop()).collect(),
+            JoinConstraint::Natural => {
+                let is_common = |name: &String| right.names.columns.iter().any(|other| other.name == *name);
+                left.names.columns.iter().filter(|it| !it.hidden).map(|it| it.name.clone()).filter(is_common).collect()
+            }
+            JoinConstraint::On(_) | JoinConstraint::None => Vec::new(),
+        };
+        let (merged, equalities) = self.merge(&left.names, &kind, &right.names, &keys)?;
+        let mut names = left.names;
+        names.extend(right.names)?;
+        let mut condition = |binder: &mut Self, clause: &str, written: &ast::Expr| {
+            binder.in_namespace(&mut names, |binder| binder.in_clause(Clause::Join, |it| it.condition(clause, written)))
+        };
+        if let JoinOperator::AsOf { match_condition, .. } = operator {
+            kind = JoinKind::AsOf(condition(self, "MATCH_CONDITION", match_condition)?);
+        }
+        let condition = match (constraint, operator) {
+            (JoinConstraint::On(written), _) => Some(condition(self, "JOIN/ON", written)?),
+            (JoinConstraint::None, JoinOperator::CrossJoin(_) | JoinOperator::AsOf { .. }) => None,
+            (JoinConstraint::None, _) => {
+                let warning = errors::syntax("a JOIN without ON or USING pairs every row with every other");
+                self.warnings.push(warning.hint("Write CROSS JOIN if that is what you mean."));
+                None
+            }
+            _ => (!equalities.is_empty()).then(|| Expr::all(equalities)),
+        };
+        names.columns.retain(|column| !keys.contains(&column.name));
+        names.columns.splice(..0, merged);
+        Ok(Item { from: FromItem::Join(Box::new(Join { kind, left: left.from, right: right.from, condition })), names })
+    }
+
+    /// The columns of USING, and the conditions that both sides are equal in them. Of an inner or left join such a column is
+    /// the left one, so that a condition on it is one on a stored column.
+    fn merge(
+        &mut self,
+        left: &Namespace,
+        kind: &JoinKind,
+        right: &Namespace,
+        keys: &[String],
+    ) -> Result<(Vec<Rc<NamedColumn>>, Vec<Expr>)> {
+        let (mut merged, mut equalities) = (Vec::<Rc<NamedColumn>>::new(), Vec::new());
+        for key in keys {
+            if merged.iter().any(|before| before.name == *key) {
+                let message = format!("column name \"{key}\" appears more than once in USING clause");
+                return Err(Error::new(SqlState::DUPLICATE_COLUMN, message));
+            }
+            let (a, b) = (join_key(left, "left", key)?, join_key(right, "right", key)?);
+            let ty = common_of("JOIN/USING", &[&a.ty, &b.ty])?;
+            equalities.push(self.compare(a.clone(), Comparison::Eq, b.clone())?);
+            let value = match kind {
+                JoinKind::Full => self.call_by_name("coalesce", vec![a, b])?,
+                JoinKind::Right => self.convert(b, &ty)?,
+                _ => self.convert(a, &ty)?,
+            };
+            merged.push(Rc::new(NamedColumn::new(key.clone(), value)));
+        }
+        Ok((merged, equalities))
+    }
+
+    fn check_not_lateral(&self, left: &Item, right: &Item) -> Result<()> {
+        let read = self.columns_read(right.from.expressions());
+        let is_read = |column: &Rc<NamedColumn>| column.value.as_column().is_some_and(|id| read.contains(&id));
+        match left.names.relations.iter().find(|relation| relation.columns.iter().any(is_read)) {
+            None => Ok(()),
+            Some(NamedRelation { name, .. }) => {
+                let error =
+                    errors::bad_reference(format!("invalid reference to FROM-clause entry for table \"{name}\""));
+                Err(error.detail("The combining JOIN type must be INNER or LEFT for a LATERAL reference."))
+            }
+        }
+    }
+
+    fn factor(&mut self, written: &TableFactor) -> Result<Item> {
+        match written {
+            TableFactor::Table { name, alias, args: None, sample, with_hints, .. } if with_hints.is_empty() => {
+                let item = self.table(name, alias.as_ref()).map_err(|error| errors::at_name(error, name))?;
+                match sample {
+                    Some(TableSampleKind::BeforeTableAlias(sample) | TableSampleKind::AfterTableAlias(sample)) => {
+                        self.sampled(item, sample)
+                    }
+                    None => Ok(item),
+                }
+            }
+            TableFactor::Derived { lateral, subquery, alias, sample: None } => {
+                let query = match lateral {
+                    true => self.query(subquery)?,
+                    false => self.in_namespace(&mut Namespace::default(), |binder| binder.query(subquery))?,
+                };
+                let columns = query.columns.clone();
+                self.source_of_query("", Rows::Query(query), &columns, alias.as_ref())
+            }
+            TableFactor::NestedJoin { table_with_joins, alias } => {
+                let item = self.joins(table_with_joins)?;
+                alias.iter().try_fold(item, aliased_join)
+            }
+            TableFactor::Table {
+                name,
+                alias,
+                args: Some(ast::TableFunctionArgs { args, .. }),
+                with_ordinality,
+                ..
+            }
+            | TableFactor::Function { name, args, alias, with_ordinality, .. } => self
+                .function_source(name, args, *with_ordinality, alias.as_ref())
+                .map_err(|error| errors::at_name(error, name)),
+            TableFactor::UNNEST { alias, array_exprs, with_ordinality, with_offset: false, .. } => {
+                self.unnest_source(array_exprs, *with_ordinality, alias.as_ref())
+            }
+            TableFactor::JsonTable { .. } => Err(Error::unsupported("JSON_TABLE")),
+            TableFactor::XmlTable { .. } => Err(Error::unsupported("XMLTABLE")),
+            other => Err(Error::unsupported(format!("\"{other}\" in FROM"))),
+        }
+    }
+
+    fn table(&mut self, written: &ast::ObjectName, alias: Option<&TableAlias>) -> Result<Item> {
+        let (schema, name) = self.qualified(parts(written))?;
+        if schema.is_none()
+            && let Some(named) = self.read_cte(&name)
+        {
+            let (rows, columns) = (Rows::Cte(named.id), named.columns.clone());
+            return self.source_of_query(&name, rows, &columns, alias);
+        }
+        let stored = RelationName { schema, name };
+        let Some(mut relation) = self.environment.catalog.relation(&stored)? else {
+            let schema = stored.schema.map(|schema| schema + ".").unwrap_or_default();
+            return Err(errors::undefined_table(format!("relation \"{schema}{}\" does not exist", stored.name)));
+        };
+        relation.schema = relation.schema.or(stored.schema.clone());
+        let origins = (0..relation.columns.len()).map(|at| Some((stored.clone(), at))).collect();
+        self.source(&stored.name, Rows::Relation(stored.clone()), relation, origins, alias)
+    }
+
+    pub(super) fn source_of_query(
+        &mut self,
+        name: &str,
+        rows: Rows,
+        columns: &[Column],
+        alias: Option<&TableAlias>,
+    ) -> Result<Item> {
+        let origins = columns.iter().map(|column| self.facts(column.id).origin.clone()?.stored).collect();
+        let column =
+            |own: &Column| RelationColumn { name: own.name.clone(), ty: own.ty.clone(), hidden: false, relation: None };
+        let relation =
+            Relation { schema: None, columns: columns.iter().map(column).collect(), primary_key: Vec::new() };
+        self.source(name, rows, relation, origins, alias)
+    }
+
+    /// Gives the columns of `rows` their ids, and their names under the alias.
+    fn source(
+        &mut self,
+        own_name: &str,
+        rows: Rows,
+        relation: Relation,
+        origins: Vec<Option<(RelationName, usize)>>,
+        alias: Option<&TableAlias>,
+    ) -> Result<Item> {
+        let name = alias.map_or_else(|| own_name.to_owned(), |alias| folded(&alias.name));
+        let is_stored = matches!(rows, Rows::Relation(_));
+        let mut aliases = column_aliases("table", alias, relation.columns.iter().filter(|it| !it.hidden).count())?;
+        let presence = self.new_column(format!("{name}.*"), PgType::Bool, Role::Input).id;
+        let takes_schema = is_stored && alias.is_none();
+        let own = NamedRelation {
+            schema: relation.schema,
+            name: name.clone(),
+            takes_schema,
+            presence: Some(presence),
+            ..NamedRelation::default()
+        };
+        let (mut names, mut columns) = (Namespace::of(own), Vec::new());
+        for (stored, origin) in relation.columns.into_iter().zip(origins) {
+            let shown = if stored.hidden { None } else { aliases.next() }.unwrap_or_else(|| stored.name.clone());
+            let source = stored.relation.unwrap_or_else(|| name.clone());
+            let column = self.new_column(&shown, stored.ty, Role::Input);
+            let facts = self.facts_mut(column.id);
+            facts.label = if source.is_empty() { shown.clone() } else { format!("{source}.{shown}") };
+            facts.origin = (!source.is_empty()).then(|| Origin { source: source.clone(), stored: origin });
+            let field_name = if is_stored { stored.name } else { shown.clone() };
+            let named = Rc::new(NamedColumn { name: shown, field_name, value: column.read(), hidden: stored.hidden });
+            let at = names.relations.iter().position(|known| known.name == source).unwrap_or_else(|| {
+                names.relations.push(NamedRelation { name: source, takes_schema, ..NamedRelation::default() });
+                names.relations.len() - 1
+            });
+            names.relations[at].columns.push(Rc::clone(&named));
+            names.columns.push(named);
+            columns.push(column);
+        }
+        names.relations[0].primary_key = relation.primary_key.iter().map(|at| columns[*at].id).collect();
+        let name = if name.is_empty() { "subquery".to_owned() } else { name };
+        Ok(Item { from: FromItem::Source(Box::new(Source { name, rows, columns, presence: Some(presence) })), names })
+    }
+
+    /// `TABLESAMPLE BERNOULLI (10)` takes each row with a chance of a tenth. So does SYSTEM, which may choose as it likes.
+    fn sampled(&mut self, item: Item, sample: &ast::TableSample) -> Result<Item> {
+        if sample.seed.is_some() || sample.bucket.is_some() || sample.offset.is_some() {
+            return Err(Error::unsupported("TABLESAMPLE with REPEATABLE"));
+        }
+        let percentage = sample.quantity.as_ref().and_then(|quantity| quantity.value.to_string().parse::<f64>().ok());
+        let percentage =
+            percentage.ok_or_else(|| Error::unsupported("TABLESAMPLE with a percentage that is not a literal"))?;
+        if !(0.0..=100.0).contains(&percentage) {
+            return Err(Error::new(SqlState::new("2202H"), "sample percentage must be between 0 and 100"));
+        }
+        let FromItem::Source(mut source) = item.from else { unreachable!("a table is a source") };
+        let inner = source.columns.iter().map(|column| self.new_column(&column.name, column.ty.clone(), Role::Output));
+        let inner = Source { columns: inner.collect(), presence: None, ..(*source).clone() };
+        let (drawn, chance) =
+            (self.call_by_name("random", Vec::new())?, self.read(&(percentage / 100.0).to_string(), &PgType::Float8)?);
+        let filter = Some(self.compare(drawn, Comparison::Lt, chance)?);
+        let outputs = inner.columns.iter().map(|column| self.computed(&column.name, column.read())).collect();
+        let from = Some(FromItem::Source(Box::new(inner)));
+        source.rows = Rows::Query(selection(Select { from, filter, outputs, ..Select::default() }));
+        Ok(Item { from: FromItem::Source(source), names: item.names })
+    }
+
+    /// Each source has a presence column at first. Only those stay that a whole row reads.
+    pub(super) fn keep_presences_read(&self, from: &mut FromItem) {
+        match from {
+            FromItem::Source(source) => source.presence = source.presence.filter(|it| self.presences.contains(it)),
+            FromItem::Join(join) => {
+                self.keep_presences_read(&mut join.left);
+                self.keep_presences_read(&mut join.right);
+            }
+        }
+    }
+}
+
+fn join_key(names: &Namespace, side: &str, key: &str) -> Result<Expr> {
+    let twice =
+        |_| errors::ambiguous_column(format!("common column name \"{key}\" appears more than once in {side} table"));
+    find_column(&names.columns, key).map_err(twice)?.ok_or_else(|| {
+        errors::undefined_column(format!("column \"{key}\" specified in USING clause does not exist in {side} table"))
+    })
+}
+
+/// `(a JOIN b) AS j` hides the names `a` and `b`.
+fn aliased_join(item: Item, alias: &TableAlias) -> Result<Item> {
+    let shown = item.names.columns.iter().filter(|column| !column.hidden).collect::<Vec<_>>();
+    let mut aliases = column_aliases("join expression", Some(alias), shown.len())?;
+    let renamed = |own: &Rc<NamedColumn>| {
+        Rc::new(NamedColumn::new(aliases.next().unwrap_or_else(|| own.name.clone()), own.value.clone()))
+    };
+    let columns = shown.into_iter().map(renamed).collect();
+    let names = Namespace::of(NamedRelation { name: folded(&alias.name), columns, ..NamedRelation::default() });
+    Ok(Item { from: item.from, names })
+}
+
+/// The names that an alias gives to the first columns.
+pub(super) fn column_aliases(
+    kind: &str,
+    alias: Option<&TableAlias>,
+    available: usize,
+) -> Result<std::vec::IntoIter<String>> {
+    let Some(alias) = alias else { return Ok(Vec::new().into_iter()) };
+    if alias.columns.len() > available {
+        let (name, named) = (folded(&alias.name), alias.columns.len());
+        return Err(errors::bad_reference(format!(
+            "{kind} \"{name}\" has {available} columns available but {named} columns specified"
+        )));
+    }
+    Ok(alias.columns.iter().map(|column| folded(&column.name)).collect::<Vec<_>>().into_iter())
+}

@@ -1,0 +1,126 @@
+//! Functions in FROM. Their arguments may read the relations before them, with or without LATERAL.
+
+use super::from::{Item, column_aliases};
+use super::selection;
+use crate::expr::{BoundCall, Called, fields_of};
+use crate::names::folded;
+use crate::scope::{Clause, NamedColumn, Role};
+use crate::{Binder, errors};
+use proto::Result;
+use sqlparser::ast::{self, FunctionArg, FunctionArgExpr, TableAlias};
+use std::rc::Rc;
+use tree::signatures::Kind;
+use tree::{Expr, Rows, Select, SetCall};
+use types::PgType;
+
+impl Binder<'_> {
+    pub(super) fn function_source(
+        &mut self,
+        name: &ast::ObjectName,
+        arguments: &[FunctionArg],
+        ordinality: bool,
+        alias: Option<&TableAlias>,
+    ) -> Result<Item> {
+        let name = self.function_name(name)?;
+        let calls = match name == "unnest" && arguments.len() > 1 {
+            true => arguments.chunks(1).collect(),
+            false => vec![arguments],
+        };
+        self.in_clause(Clause::Function, |binder| binder.side_by_side(&name, &calls, ordinality, alias))
+    }
+
+    /// `unnest(a, b)` is one call for each array.
+    pub(super) fn unnest_source(
+        &mut self,
+        arrays: &[ast::Expr],
+        ordinality: bool,
+        alias: Option<&TableAlias>,
+    ) -> Result<Item> {
+        let arguments = arrays.iter().map(|array| FunctionArg::Unnamed(FunctionArgExpr::Expr(array.clone())));
+        self.function_source(&vec![ast::Ident::new("unnest")].into(), &arguments.collect::<Vec<_>>(), ordinality, alias)
+    }
+
+    fn side_by_side(
+        &mut self,
+        name: &str,
+        calls: &[&[FunctionArg]],
+        ordinality: bool,
+        alias: Option<&TableAlias>,
+    ) -> Result<Item> {
+        // The one column of a function's values is named after the relation.
+        let own = alias.filter(|_| calls.len() == 1).map_or_else(|| name.to_owned(), |alias| folded(&alias.name));
+        let (mut sets, mut is_scalar) = (Vec::new(), calls.len() == 1 && !ordinality);
+        for arguments in calls {
+            let arguments = self.arguments(name, arguments)?;
+            let bound = match self.call(name, arguments)? {
+                Called::Function(bound) if matches!(bound.call.function.kind, Kind::Rows | Kind::Scalar) => bound,
+                other => {
+                    let value = self.value_of_call(other)?;
+                    return self.value_source(&own, value, ordinality, alias);
+                }
+            };
+            is_scalar &= bound.columns.len() <= 1 && bound.ty != PgType::Record;
+            sets.push(self.columns_of_call(&own, bound, alias)?);
+        }
+        let mut columns = sets.iter().flat_map(|set| set.columns.clone()).collect::<Vec<_>>();
+        columns.extend(ordinality.then(|| self.new_column("ordinality", PgType::Int8, Role::Output)));
+        let rows = Rows::Functions { calls: sets, ordinality };
+        if columns.iter().any(|column| matches!(column.ty, PgType::Composite(_))) {
+            let alias_alone = alias.map(|alias| TableAlias { columns: Vec::new(), ..alias.clone() });
+            return with_fields(self.source_of_query(name, rows, &columns, alias_alone.as_ref())?, alias);
+        }
+        let mut item = self.source_of_query(name, rows, &columns, alias)?;
+        item.names.relations[0].is_scalar = is_scalar;
+        Ok(item)
+    }
+
+    /// A function that returns `record` has the columns that the alias defines.
+    fn columns_of_call(&mut self, own: &str, bound: BoundCall, alias: Option<&TableAlias>) -> Result<SetCall> {
+        let written = alias.map_or(&[][..], |alias| &alias.columns);
+        let defined = written.iter().filter_map(|column| Some((folded(&column.name), column.data_type.as_ref()?)));
+        let defined = defined.map(|(name, ty)| Ok((name, self.data_type(ty)?))).collect::<Result<Vec<_>>>()?;
+        let columns = match (bound.ty == PgType::Record, defined.is_empty()) {
+            (true, false) if defined.len() == written.len() => defined,
+            (true, _) => {
+                return Err(errors::syntax("a column definition list is required for functions returning \"record\""));
+            }
+            (false, false) => {
+                return Err(errors::syntax(
+                    "a column definition list is only allowed for functions returning \"record\"",
+                ));
+            }
+            (false, true) if bound.columns.is_empty() => vec![(own.to_owned(), bound.ty.clone())],
+            (false, true) => bound.columns,
+        };
+        Ok(self.set_call(bound.call, &bound.ty, columns, Role::Output))
+    }
+
+    /// A form of SQL such as `coalesce(…)`, as a relation of one row.
+    fn value_source(&mut self, name: &str, value: Expr, ordinality: bool, alias: Option<&TableAlias>) -> Result<Item> {
+        let mut outputs = vec![self.computed(name, value)];
+        outputs.extend(ordinality.then(|| self.computed("ordinality", Expr::integer(PgType::Int8, 1))));
+        let query = selection(Select { outputs, ..Select::default() });
+        let columns = query.columns.clone();
+        let mut item = self.source_of_query(name, Rows::Query(query), &columns, alias)?;
+        item.names.relations[0].is_scalar = !ordinality;
+        Ok(item)
+    }
+}
+
+/// Shows the fields of the rows that a function returns as columns.
+fn with_fields(mut item: Item, alias: Option<&TableAlias>) -> Result<Item> {
+    let mut columns = Vec::new();
+    for column in &item.names.columns {
+        match &column.value.ty {
+            PgType::Composite(types) => {
+                columns.extend(types.iter().map(|(name, _)| name.clone()).zip(fields_of(column.value.clone())));
+            }
+            _ => columns.push((column.name.clone(), column.value.clone())),
+        }
+    }
+    let mut aliases = column_aliases("table", alias, columns.len())?;
+    let named = |(name, value)| Rc::new(NamedColumn::new(aliases.next().unwrap_or(name), value));
+    item.names.columns = columns.into_iter().map(named).collect();
+    item.names.relations[0].columns.clone_from(&item.names.columns);
+    Ok(item)
+}

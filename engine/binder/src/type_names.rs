@@ -1,0 +1,148 @@
+//! The types that SQL's names of types mean.
+
+use crate::Binder;
+use crate::names::parts;
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
+    ArrayElemTypeDef, DataType as SqlType, DateTimeField, ExactNumberInfo, Interval, IntervalFields as SqlFields,
+    TimezoneInfo,
+};
+use types::{IntervalFields, PgType, TimeLimits};
+
+impl Binder<'_> {
+    /// A user-defined or built-in type.
+    pub(crate) fn data_type(&self, written: &SqlType) -> Result<PgType> {
+        match written {
+            SqlType::Array(ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::Qualified(element, _)) => {
+                Ok(PgType::Array(Box::new(self.data_type(element)?)))
+            }
+            SqlType::Custom(name, _) => {
+                let (schema, name) = self.qualified(parts(name))?;
+                self.environment.catalog.user_type(schema.as_deref(), &name).map_or_else(|| builtin_type(written), Ok)
+            }
+            _ => builtin_type(written),
+        }
+    }
+}
+
+/// The built-in type that SQL spells this way.
+///
+/// # Errors
+/// 42704 for unknown names, 0A000 for types that have no values here (`regclass` and its kin).
+pub fn builtin_type(sql_type: &SqlType) -> Result<PgType> {
+    Ok(match sql_type {
+        SqlType::Array(
+            ArrayElemTypeDef::SquareBracket(element, _)
+            | ArrayElemTypeDef::AngleBracket(element)
+            | ArrayElemTypeDef::Qualified(element, _),
+        ) => PgType::Array(Box::new(builtin_type(element)?)),
+        SqlType::Timestamp(digits, TimezoneInfo::Tz | TimezoneInfo::WithTimeZone) => {
+            PgType::Timestamptz.limited(precision(digits))
+        }
+        SqlType::Timestamp(digits, _) => PgType::Timestamp.limited(precision(digits)),
+        SqlType::Time(digits, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => {
+            PgType::Time.limited(precision(digits))
+        }
+        SqlType::Time(Some(0..6), _) => {
+            return Err(Error::unsupported("a time with time zone of fewer than 6 decimals"));
+        }
+        SqlType::Time(..) => PgType::Timetz,
+        SqlType::Interval { fields, precision: digits } => {
+            PgType::Interval.limited(TimeLimits { fields: fields.as_ref().map(interval_fields), ..precision(digits) })
+        }
+        SqlType::Float(ExactNumberInfo::Precision(digits)) if *digits <= 24 => PgType::Float4,
+        SqlType::Float(_) | SqlType::Double(_) | SqlType::DoublePrecision => PgType::Float8,
+        SqlType::Numeric(bounds) | SqlType::Decimal(bounds) | SqlType::Dec(bounds) => match bounds {
+            ExactNumberInfo::None => PgType::Numeric(None),
+            ExactNumberInfo::Precision(precision) => numeric(*precision, 0)?,
+            ExactNumberInfo::PrecisionAndScale(precision, scale) => numeric(*precision, *scale)?,
+        },
+        other => named(&other.to_string())?,
+    })
+}
+
+fn precision(digits: &Option<u64>) -> TimeLimits {
+    digits.map_or(TimeLimits::default(), TimeLimits::precision)
+}
+
+fn interval_fields(fields: &SqlFields) -> IntervalFields {
+    match fields {
+        SqlFields::Year => IntervalFields::Year,
+        SqlFields::Month => IntervalFields::Month,
+        SqlFields::Day => IntervalFields::Day,
+        SqlFields::Hour => IntervalFields::Hour,
+        SqlFields::Minute => IntervalFields::Minute,
+        SqlFields::Second => IntervalFields::Second,
+        SqlFields::YearToMonth => IntervalFields::YearToMonth,
+        SqlFields::DayToHour => IntervalFields::DayToHour,
+        SqlFields::DayToMinute => IntervalFields::DayToMinute,
+        SqlFields::DayToSecond => IntervalFields::DayToSecond,
+        SqlFields::HourToMinute => IntervalFields::HourToMinute,
+        SqlFields::HourToSecond => IntervalFields::HourToSecond,
+        SqlFields::MinuteToSecond => IntervalFields::MinuteToSecond,
+    }
+}
+
+fn numeric(precision: u64, scale: i64) -> Result<PgType> {
+    let bound = |message: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, message);
+    if !(1..=1000).contains(&precision) {
+        return Err(bound(format!("NUMERIC precision {precision} must be between 1 and 1000")));
+    }
+    if !(-1000..=1000).contains(&scale) {
+        return Err(bound(format!("NUMERIC scale {scale} must be between -1000 and 1000")));
+    }
+    Ok(PgType::Numeric(Some((precision as u16, scale as i16))))
+}
+
+fn named(text: &str) -> Result<PgType> {
+    let lower = text.to_ascii_lowercase();
+    let bare = lower.strip_prefix("pg_catalog.").unwrap_or(&lower);
+    let plain = match bare {
+        "nvarchar" | "char varying" => "varchar",
+        "jsonpath" => "text",
+        other => other,
+    };
+    let plain = plain.replace("character varying", "varchar").replace("char varying", "varchar");
+    let unquoted = if plain == "\"char\"" { plain.clone() } else { plain.replace('"', "") };
+    match PgType::parse(&unquoted) {
+        Some(PgType::Regclass | PgType::Regtype | PgType::Regproc | PgType::Regnamespace | PgType::Regrole) => {
+            Err(Error::unsupported(format!("a value of type {unquoted} in this place")))
+        }
+        Some(ty) => Ok(ty),
+        None => Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{bare}\" does not exist"))),
+    }
+}
+
+/// The type of `INTERVAL '…'` with its fields and precision; `None` for none, and for units that SQL has not got there.
+///
+/// # Errors
+/// 42601 for fields that do not go together.
+pub fn interval_type(interval: &Interval) -> Result<Option<SqlType>> {
+    use DateTimeField::{Day, Hour, Minute, Month, Second, Year};
+    let Some(leading) = &interval.leading_field else { return Ok(None) };
+    let fields = match (leading, &interval.last_field) {
+        (Year, None) => SqlFields::Year,
+        (Month, None) => SqlFields::Month,
+        (Day, None) => SqlFields::Day,
+        (Hour, None) => SqlFields::Hour,
+        (Minute, None) => SqlFields::Minute,
+        (Second, None) => SqlFields::Second,
+        (Year, Some(Month)) => SqlFields::YearToMonth,
+        (Day, Some(Hour)) => SqlFields::DayToHour,
+        (Day, Some(Minute)) => SqlFields::DayToMinute,
+        (Day, Some(Second)) => SqlFields::DayToSecond,
+        (Hour, Some(Minute)) => SqlFields::HourToMinute,
+        (Hour, Some(Second)) => SqlFields::HourToSecond,
+        (Minute, Some(Second)) => SqlFields::MinuteToSecond,
+        (_, None) => return Ok(None),
+        (first, Some(last)) => {
+            return Err(Error::new(SqlState::SYNTAX_ERROR, format!("syntax error at or near \"{last}\""))
+                .detail(format!("An interval has no fields from {first} to {last}.")));
+        }
+    };
+    let digits = match (leading, interval.leading_precision, interval.fractional_seconds_precision) {
+        (Second, digits, None) | (_, None, digits) => digits,
+        _ => return Err(Error::new(SqlState::SYNTAX_ERROR, "only the seconds of an interval have a precision")),
+    };
+    Ok(Some(SqlType::Interval { fields: Some(fields), precision: digits }))
+}

@@ -1,0 +1,162 @@
+//! Calls of aggregates. Each becomes one call of a registered aggregate, and an expression over its column that gives the
+//! SQL value.
+
+use super::Context;
+use super::calls::registered;
+use super::casts::convert;
+use super::scalar::expression;
+use super::value::{Value, holds};
+use crate::functions::{BETWEEN, FUNCTIONS, raise};
+use arrow::datatypes::DataType;
+use datafusion::common::Result;
+use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment, Sort};
+use datafusion::logical_expr::{AggregateUDF, Expr, TypeSignature};
+use proto::Error;
+use std::sync::Arc;
+use tree::signatures::Kind;
+use tree::{ExprKind, SortKey};
+use types::PgType;
+
+/// The aggregates whose result depends on the order of their rows. DataFusion would pass the sort keys to the accumulators
+/// of the others, which do not expect them.
+const ORDERED: &[&str] = &[
+    "array_agg",
+    "string_agg",
+    "first",
+    "last",
+    "first_value",
+    "last_value",
+    "nth_value",
+    "mode",
+    "percentile_disc",
+    BETWEEN,
+];
+
+/// Makes the SQL value of a column that DataFusion has computed.
+pub(super) type Finish = Box<dyn Fn(Value, &Context) -> Result<Value>>;
+
+pub(super) struct Lowered {
+    /// An aggregate or a window function, without an alias.
+    pub call: Expr,
+    pub finish: Finish,
+}
+
+/// A registered aggregate with the arguments that it takes.
+pub(super) struct Accumulation {
+    pub function: Arc<AggregateUDF>,
+    pub args: Vec<Value>,
+    pub finish: Finish,
+}
+
+pub(super) fn aggregate(call: &tree::Aggregate, ty: &PgType, context: &Context) -> Result<Lowered> {
+    let Accumulation { mut function, args, finish } = accumulation(call, ty, context)?;
+    // DataFusion's interpolates in steps of a millionth.
+    if function.name() == "percentile_cont" {
+        function = registered_aggregate(BETWEEN)?;
+    }
+    let order_by = match ORDERED.contains(&function.name()) {
+        true => order(call, function.name(), &args[0], context)?,
+        false => Vec::new(),
+    };
+    let filter = call.filter.as_ref().map(|filter| expression(filter, context)).transpose()?;
+    let filter = filter.map(|filter| Box::new(filter.expr));
+    let args = args.into_iter().map(|arg| arg.expr).collect();
+    let call = AggregateFunction::new_udf(function, args, call.distinct, filter, order_by, null_treatment(call));
+    Ok(Lowered { call: Expr::AggregateFunction(call), finish })
+}
+
+/// What a call has in common over a group and over a window.
+pub(super) fn accumulation(call: &tree::Aggregate, ty: &PgType, context: &Context) -> Result<Accumulation> {
+    // An ordered-set aggregate takes the ordered value first.
+    let ordered = call.order_by.iter().filter(|_| call.function.kind == Kind::OrderedSet).map(|key| &key.expr);
+    let args = ordered.chain(&call.args).map(|arg| expression(arg, context));
+    let mut args = args.collect::<Result<Vec<_>>>()?;
+    let (name, finish) = match call.function.implementation {
+        "json_agg" | "jsonb_agg" | "json_object_agg" | "jsonb_object_agg" => {
+            // They are the `string_agg` of their elements, in brackets.
+            let element = if args.len() == 1 { "json_element" } else { "json_pair" };
+            args = vec![registered(element, args, &PgType::Text, context)?, Value::literal(", ")];
+            ("string_agg", json_brackets(call, ty))
+        }
+        "count" if args.is_empty() => {
+            args.push(Value::literal(1_i64));
+            ("count", result_of(ty))
+        }
+        name => (name, result_of(ty)),
+    };
+    let function = registered_aggregate(name)?;
+    if call.ignore_nulls && !function.supports_null_handling_clause() {
+        return Err(raise(Error::unsupported(format_args!("{} with IGNORE NULLS", call.function.name))));
+    }
+    if matches!(name, "string_agg" | "nth_value") {
+        require_constants(name, &args[1..])?;
+    }
+    if function.signature().type_signature == TypeSignature::UserDefined {
+        let given = args.iter().map(|arg| arg.data_type().clone()).collect::<Vec<_>>();
+        let wanted = function.coerce_types(&given)?;
+        args = args.into_iter().zip(&wanted).map(|(arg, to)| convert(arg, to, context)).collect::<Result<_>>()?;
+    }
+    Ok(Accumulation { function, args, finish })
+}
+
+/// Brings a column to the Arrow type of `ty`: DataFusion ranks in unsigned integers, and joins texts into large ones.
+pub(super) fn result_of(ty: &PgType) -> Finish {
+    let ty = ty.clone();
+    Box::new(move |column, context| {
+        let fits = holds(column.data_type(), &ty) && *column.data_type() != DataType::LargeUtf8;
+        let column = if fits { column } else { convert(column, &ty.arrow(), context)? };
+        Ok(column.typed(&ty))
+    })
+}
+
+pub(super) fn null_treatment(call: &tree::Aggregate) -> Option<NullTreatment> {
+    call.ignore_nulls.then_some(NullTreatment::IgnoreNulls)
+}
+
+pub(super) fn sort_key(key: &SortKey, context: &Context) -> Result<Sort> {
+    Ok(expression(&key.expr, context)?.expr.sort(!key.descending, key.nulls_first))
+}
+
+/// Refuses arguments that change from row to row, where DataFusion reads them once.
+pub(super) fn require_constants(function: &str, args: &[Value]) -> Result<()> {
+    match args.iter().any(|arg| arg.expr.any_column_refs()) {
+        true => Err(raise(
+            Error::unsupported(format_args!("{function} with an argument that varies from row to row"))
+                .hint("Only the value itself may depend on the row."),
+        )),
+        false => Ok(()),
+    }
+}
+
+fn registered_aggregate(name: &str) -> Result<Arc<AggregateUDF>> {
+    let function = FUNCTIONS.aggregate(name).cloned();
+    function.ok_or_else(|| raise(Error::internal(format!("the aggregate {name} is not registered"))))
+}
+
+/// The order of the rows for an aggregate that depends on it. `value` is its first argument.
+fn order(call: &tree::Aggregate, function: &str, value: &Value, context: &Context) -> Result<Vec<Sort>> {
+    let by_value = |key: &SortKey| value.expr.clone().sort(!key.descending, key.nulls_first);
+    // PostgreSQL sorts to find duplicates, and these two show that order. DataFusion sorts distinct values only by themselves.
+    if call.distinct && matches!(function, "array_agg" | "string_agg") {
+        let is_value = |key: &&SortKey| match &call.args[0].kind {
+            ExprKind::Cast(inner, _) if **inner == key.expr => true,
+            _ => call.args[0] == key.expr,
+        };
+        let key = call.order_by.iter().find(is_value);
+        return Ok(vec![key.map_or_else(|| value.expr.clone().sort(true, false), by_value)]);
+    }
+    match call.function.kind {
+        Kind::OrderedSet => Ok(call.order_by.iter().map(by_value).collect()),
+        _ => call.order_by.iter().map(|key| sort_key(key, context)).collect(),
+    }
+}
+
+fn json_brackets(call: &tree::Aggregate, ty: &PgType) -> Finish {
+    let (before, after) = if call.args.len() == 1 { ("[", "]") } else { ("{ ", " }") };
+    let function = if *ty == PgType::Jsonb { "jsonb_enclosed" } else { "json_enclosed" };
+    let ty = ty.clone();
+    Box::new(move |joined, context| {
+        let args = vec![joined, Value::literal(before), Value::literal(after)];
+        registered(function, args, &ty, context)
+    })
+}

@@ -1,0 +1,127 @@
+//! Calls of scalar functions. Most are calls of the registered function that their signature names; this file has the others,
+//! apart from those of `array_calls`, `conditionals` and `timescale`.
+
+use super::casts::convert;
+use super::value::{Value, holds};
+use super::{Context, array_calls, conditionals, timescale};
+use crate::functions::escapes::{LIKE_ESCAPE, SIMILAR, like_text};
+use crate::functions::scalar::{no_function, raise};
+use crate::functions::types::{TIME, TIMESTAMP};
+use crate::functions::{FUNCTIONS, variadic};
+use arrow::datatypes::DataType;
+use datafusion::common::Result;
+use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
+use datafusion::logical_expr::{ScalarUDF, TypeSignature};
+use proto::Error;
+use std::sync::Arc;
+use types::PgType;
+
+/// `args` are the lowered arguments of `call`, and `ty` is its type.
+pub(super) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
+    if let Some(value) = timescale::function(call, &args, ty, context)? {
+        return Ok(value);
+    }
+    let (name, settings) = (call.function.implementation, context.settings);
+    if call.variadic {
+        return with_variadic_array(name, args, ty, context);
+    }
+    let types: Vec<&PgType> = call.args.iter().map(|arg| &arg.ty).collect();
+    match (name, types.as_slice()) {
+        ("current_user", _) => return Ok(Value::literal(settings.user.as_str())),
+        ("current_database", _) => return Ok(Value::literal(settings.database.as_str())),
+        ("current_schema", _) => {
+            return Ok(Value::literal(settings.search_path.first().map_or("public", String::as_str)));
+        }
+        ("coalesce", _) => return conditionals::coalesce(args, ty, context),
+        ("greatest" | "least", _) => return conditionals::extreme(name, args, ty, context),
+        ("nullif", _) => return conditionals::nullif(args, ty, context),
+        ("extract" | "date_part", [_, PgType::Timetz]) => return timetz_field(name, &args[0], &args[1], ty, context),
+        // Unlike `extract`, it knows the hour of a date.
+        ("date_part", [_, PgType::Date]) => args[1] = convert(args[1].clone(), &TIMESTAMP, context)?,
+        // The blanks of a `character(n)` are not stored.
+        ("octet_length", [PgType::Bpchar(Some(length))]) => {
+            args.push(Value::literal(i64::from(*length)));
+            args = vec![called("rpad", args, context)?];
+        }
+        ("regexp_group", [_, _, _]) => {
+            let pattern = called(SIMILAR, args.split_off(1), context)?;
+            args.push(pattern);
+        }
+        ("set_masklen", [PgType::Cidr, _]) => {
+            return registered("network", vec![called(name, args, context)?], ty, context);
+        }
+        // A scan can only use a pattern that is a literal.
+        (LIKE_ESCAPE, _) => {
+            if let (Some(pattern), Some(escape)) = (text_literal(&args[0]), text_literal(&args[1])) {
+                return like_text(pattern, escape).map(Value::literal).map_err(raise);
+            }
+        }
+        _ => {}
+    }
+    array_calls::function(name, args, ty, context)
+}
+
+/// Calls a registered function. Its arguments are converted to the Arrow types that it takes, and its result to that of `ty`.
+pub(super) fn registered(name: &str, args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
+    let value = called(name, args, context)?;
+    if holds(value.data_type(), ty) { Ok(value) } else { convert(value, &ty.arrow(), context) }
+}
+
+/// As [`registered`], but the result has the type that the function gives it.
+pub(super) fn called(name: &str, args: Vec<Value>, context: &Context) -> Result<Value> {
+    let missing = || raise(Error::internal(format!("function {name} has no implementation")));
+    let function = FUNCTIONS.scalar(name).ok_or_else(missing)?;
+    let wanted = argument_types(function, &args)?;
+    let args = args.into_iter().zip(&wanted).map(|(arg, ty)| convert(arg, ty, context));
+    Value::call(name, args.collect::<Result<_>>()?)
+}
+
+fn argument_types(function: &ScalarUDF, args: &[Value]) -> Result<Vec<DataType>> {
+    let types: Vec<DataType> = args.iter().map(|arg| arg.data_type().clone()).collect();
+    // DataFusion would refuse conversions that only our casts know, such as a decimal's to a numeric.
+    let wanted = if function.signature().type_signature == TypeSignature::UserDefined {
+        function.coerce_types(&types)
+    } else {
+        let fields: Vec<_> = args.iter().map(|arg| Arc::clone(&arg.field)).collect();
+        fields_with_udf(&fields, function).map(|fields| fields.iter().map(|field| field.data_type().clone()).collect())
+    };
+    let wanted = wanted.ok().filter(|wanted| wanted.len() == types.len());
+    wanted.ok_or_else(|| raise(no_function(function.name(), &types)))
+}
+
+fn text_literal(value: &Value) -> Option<&str> {
+    value.as_literal()?.try_as_str()?
+}
+
+/// `f(…, VARIADIC array)`.
+fn with_variadic_array(name: &str, mut args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
+    if variadic::result_of(name).is_none() {
+        return Err(raise(Error::unsupported(format_args!("VARIADIC in a call of {name}"))));
+    }
+    args.insert(0, Value::literal(name));
+    registered(variadic::CALL, args, ty, context)
+}
+
+/// `extract` or `date_part` of a `timetz`.
+fn timetz_field(name: &str, unit: &Value, time: &Value, ty: &PgType, context: &Context) -> Result<Value> {
+    let Some(field) = unit.as_literal() else {
+        return Err(raise(Error::unsupported(format_args!("{name} of a time with time zone and a computed unit"))));
+    };
+    let local = || registered(name, vec![unit.clone(), convert(time.clone(), &TIME, context)?], ty, context);
+    let east_s = called("timetz_east", vec![time.clone()], context)?;
+    let by = |operator, value, number: i64| called(operator, vec![value, Value::literal(number)], context);
+    let whole = match field.try_as_str().flatten().unwrap_or_default().to_ascii_lowercase().as_str() {
+        "timezone" => east_s,
+        "timezone_h" | "timezone_hour" => by("int_div", east_s, 3600)?,
+        "timezone_m" | "timezone_minute" => by("int_mod", by("int_div", east_s, 60)?, 60)?,
+        "epoch" => {
+            let minus = if *ty == PgType::Float8 { "float_sub" } else { "numeric_sub" };
+            return registered(minus, vec![local()?, convert(east_s, &ty.arrow(), context)?], ty, context);
+        }
+        _ => return local(),
+    };
+    convert(whole, &ty.arrow(), context)
+}
+
+#[cfg(test)]
+mod tests;

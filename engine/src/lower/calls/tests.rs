@@ -1,0 +1,75 @@
+//! Every signature of a scalar function can be lowered.
+
+use super::super::context::{Columns, Statement};
+use super::super::value::holds;
+use super::super::{Relations, scalar};
+use crate::Settings;
+use arrow::datatypes::Schema;
+use datafusion::common::{DFSchema, Result};
+use datafusion::logical_expr::{ExprSchemable, LogicalPlan, ident};
+use std::sync::Arc;
+use tree::signatures::{Argument, CallForm, Kind, all, resolve_function};
+use tree::{Builtin, Call, ColumnRef, Expr, ExprKind, RelationName};
+use types::PgType;
+
+struct NoRelations;
+
+impl Relations for NoRelations {
+    fn plan(&self, _: &RelationName) -> Result<LogicalPlan> {
+        unreachable!("calls read no relations")
+    }
+}
+
+/// A type that the parameter takes.
+fn example(function: &str, parameter: &str) -> PgType {
+    let integers = || PgType::Array(Box::new(PgType::Int4));
+    match parameter.trim_start_matches("variadic ") {
+        "anyarray" | "anycompatiblearray" => integers(),
+        _ if function == "array_concat" => integers(),
+        "any" | "anyelement" | "anycompatible" => PgType::Int4,
+        "record" => PgType::Composite(vec![("a".to_owned(), PgType::Int4)]),
+        name if name.starts_with("state") => PgType::Bytea,
+        name => PgType::parse(name).unwrap_or_else(|| panic!("{name} is a type")),
+    }
+}
+
+/// Lowers a call whose arguments are columns, except for those that must be constants.
+fn check(function: Builtin) -> Result<(), String> {
+    let written = function.to_string();
+    let parameters = written[function.name.len() + 1..written.len() - 1].split(", ").filter(|name| !name.is_empty());
+    let types: Vec<PgType> = parameters.map(|name| example(function.implementation, name)).collect();
+    let arguments: Vec<Argument> = types.iter().map(|ty| Argument { name: None, ty }).collect();
+    let resolved = resolve_function(function.name, &arguments, CallForm::default());
+    let result = resolved.map_err(|error| format!("{error:?}"))?.result;
+
+    let name = |position: usize| format!("c{position}");
+    let id = |position: usize| ColumnRef(position as u32);
+    let fields: Vec<_> = types.iter().enumerate().map(|(position, ty)| ty.field(&name(position), true)).collect();
+    let schema = DFSchema::try_from(Schema::new(fields)).unwrap();
+    let columns: Columns = (0..types.len()).map(|position| (id(position), ident(name(position)))).collect();
+    let args = types.into_iter().enumerate().map(|(position, ty)| match (function.name, position) {
+        ("extract" | "date_part", 0) => Expr::constant(ty, "epoch"),
+        ("interpolate", 1..) => Expr::null(ty),
+        _ => Expr::new(ty, ExprKind::Column(id(position))),
+    });
+    let call = Expr::new(result, ExprKind::Call(Call { function, args: args.collect(), variadic: false }));
+
+    let settings = Settings::default();
+    let config = Arc::clone(crate::semantics::config(&settings).options());
+    let statement = Statement::new(&NoRelations, &settings, &config);
+    let context = statement.outermost().over_columns(&schema, &columns);
+    let value = scalar::expression(&call, &context).map_err(|error| error.to_string())?;
+    let computed = value.expr.get_type(&schema).map_err(|error| error.to_string())?;
+    match computed == *value.data_type() && holds(&computed, &call.ty) {
+        true => Ok(()),
+        false => Err(format!("the result is a {computed}, and not a {}", call.ty)),
+    }
+}
+
+#[test]
+fn every_scalar_function_is_lowered_to_its_declared_type() {
+    let scalars = all().filter(|function| function.kind == Kind::Scalar);
+    let failures: Vec<String> =
+        scalars.filter_map(|function| check(function).err().map(|error| format!("{function}: {error}"))).collect();
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}

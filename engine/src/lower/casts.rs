@@ -1,0 +1,238 @@
+//! Lowers casts. [`cast`] converts between PostgreSQL types, and [`convert`] between the Arrow types that hold them.
+//!
+//! Arrow's own cast is used where it means what PostgreSQL's does, because the optimizer sees through it. A cast of a literal
+//! becomes a literal, except from a text to a time: the text may be `'now'`, and plans are cached.
+
+use super::value::{Value, is_plain_text};
+use super::{Context, rows};
+use crate::functions::arrays::innermost;
+use crate::functions::cast::{cast_call, convert_scalar};
+use crate::functions::row_text::as_records;
+use crate::functions::scalar::{raise, session_zone, type_name};
+use crate::functions::typed_text::CHECK_LENGTH;
+use crate::functions::types::{Class, NUMERIC, as_decimal, class};
+use crate::functions::{json_edit, money};
+use crate::semantics::Zone;
+use crate::semantics::casts::{CANNOT_COERCE, differs_from_arrow};
+use arrow::datatypes::{DataType, Field};
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs};
+use proto::Error;
+use std::sync::Arc;
+use tree::Coercion;
+use types::PgType;
+
+/// Casts `value`, which is of the type `from`.
+pub(super) fn cast(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
+    if from == to && *to != PgType::Numeric(None) {
+        return Ok(value);
+    }
+    if value.is_null_literal() {
+        return Value::null(to);
+    }
+    // First the type, then its limits.
+    if let Some(plain) = to.without_limits() {
+        let value = convert(cast(value, from, &plain, coercion, context)?, &plain.arrow(), context)?;
+        return computed("limited_time", vec![value, name_of(to)], context);
+    }
+    let value = match (from.innermost().0, to.innermost().0) {
+        (PgType::Composite(_), PgType::Composite(_)) => return rows::cast(value, from, to, coercion, context),
+        (PgType::Composite(_), PgType::Record) => return Ok(rows::as_record(value)),
+        (_, PgType::Composite(_)) | (PgType::Text | PgType::Varchar(_) | PgType::Unknown, PgType::Record) => {
+            return Err(raise(Error::unsupported("input of anonymous composite types")));
+        }
+        (PgType::Composite(_), _) => cast(rows::as_record(value), &from.external(), to, coercion, context)?,
+        _ if matches!(to, PgType::Array(_)) => to_array(value, from, to, coercion, context)?,
+        _ => to_scalar(value, from.unlimited(), to, coercion, context)?,
+    };
+    Ok(value.typed(to))
+}
+
+fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
+    let wanted = to.arrow();
+    let through_text = |text: Value| to_scalar(text, &PgType::Text, to, coercion, context);
+    match (from, to) {
+        (PgType::Char, PgType::Int2 | PgType::Int4 | PgType::Int8)
+        | (PgType::Int2 | PgType::Int4 | PgType::Int8, PgType::Char) => {
+            Err(raise(Error::unsupported("a cast between integer and \"char\"")))
+        }
+        (PgType::Money, PgType::Numeric(_)) => through_text(computed(money::DIGITS, vec![value], context)?),
+        (PgType::Jsonb, _)
+            if matches!(class(&wanted), Class::Bool | Class::Integer | Class::Numeric | Class::Float) =>
+        {
+            let text = computed(json_edit::SCALAR, vec![value, Value::literal(type_name(&wanted))], context)?;
+            // A fraction is rounded.
+            match class(&wanted) {
+                Class::Integer => convert(convert(text, &NUMERIC, context)?, &wanted, context),
+                _ => through_text(text),
+            }
+        }
+        (PgType::Time | PgType::Timestamptz, PgType::Timetz) => Value::call("timetz_of", vec![value]),
+        // A network loses the host. A cast to text adds the length of the network, unless it is the implicit one that
+        // PostgreSQL lacks.
+        (PgType::Inet, PgType::Cidr) => computed("network", vec![value], context),
+        (PgType::Inet | PgType::Cidr, _) if *to != PgType::Inet && coercion != Coercion::Implicit => {
+            through_text(computed("inet_text", vec![value], context)?)
+        }
+        (PgType::Regtype, PgType::Oid | PgType::Int4 | PgType::Int8) if value.data_type().is_string() => {
+            let named = value.as_literal().and_then(|name| PgType::parse(name.try_as_str()??));
+            let named = named.ok_or_else(|| raise(Error::unsupported("the oid of this regtype")))?;
+            convert(Value::literal(named.oid()), &wanted, context)
+        }
+        // Where an operator or a function asks for it, an exact number stays a decimal, because its scale is known.
+        (_, PgType::Numeric(None)) if coercion == Coercion::Implicit => {
+            let held_as = as_decimal(value.data_type()).unwrap_or(NUMERIC);
+            convert(value, &held_as, context)
+        }
+        _ if wanted == DataType::Utf8 => to_text(value, from, to, coercion, context),
+        _ => convert(value, &wanted, context),
+    }
+}
+
+/// Casts to any of the types that Arrow holds as text.
+fn to_text(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
+    let is_as_it_is = keeps_text(from, to);
+    if is_as_it_is && value.data_type().is_string() {
+        return Ok(value);
+    }
+    let text = convert(value, &DataType::Utf8, context)?;
+    match is_as_it_is {
+        true => Ok(text),
+        false => computed("typed_text", vec![length_checked(text, to, coercion, context)?, name_of(to)], context),
+    }
+}
+
+/// Whether the text of every value of `from` is the text of the same value of `to`.
+fn keeps_text(from: &PgType, to: &PgType) -> bool {
+    match (from, to) {
+        (_, PgType::Text | PgType::Varchar(None) | PgType::Unknown) | (PgType::Bpchar(_), PgType::Bpchar(None)) => true,
+        (PgType::Varchar(Some(short)), PgType::Varchar(Some(long))) => short <= long,
+        (PgType::Enum(from), PgType::Enum(to)) => from.oid == to.oid,
+        _ => false,
+    }
+}
+
+/// Only an explicit cast cuts a text that is too long for `to`. The others fail with 22001.
+fn length_checked(texts: Value, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
+    match to.innermost().0 {
+        limited @ (PgType::Varchar(Some(_)) | PgType::Bpchar(Some(_))) if coercion != Coercion::Explicit => {
+            computed(CHECK_LENGTH, vec![texts, name_of(limited)], context)
+        }
+        _ => Ok(texts),
+    }
+}
+
+fn to_array(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
+    let PgType::Array(element) = to else { unreachable!("the caller has looked at the type") };
+    let (given, leaf) = (from.innermost().0.unlimited(), to.innermost().0);
+    let is_list = class(value.data_type()) == Class::List;
+    if is_list && has_own_cast(given, leaf) {
+        let message = format!("a cast of an array from {given} to {leaf}");
+        return Err(raise(Error::unsupported(message)));
+    }
+    let is_text = leaf.arrow() == DataType::Utf8;
+    if is_list && (!is_text || keeps_text(given, leaf)) {
+        return convert(value, &to.arrow(), context);
+    }
+    let value = match leaf {
+        PgType::Varchar(Some(_)) | PgType::Bpchar(Some(_)) if coercion != Coercion::Explicit => {
+            let texts = (0..to.innermost().1).fold(PgType::Text, |ty, _| PgType::Array(Box::new(ty)));
+            length_checked(convert(value, &texts.arrow(), context)?, to, coercion, context)?
+        }
+        _ => value,
+    };
+    match is_time(&leaf.arrow()) {
+        true => Value::call("cast_array", vec![value, name_of(element)]),
+        false => computed("cast_array", vec![value, name_of(element)], context),
+    }
+}
+
+/// Whether the cast is more than reading a value's text as the other type, which is all that `cast_array` does with texts.
+fn has_own_cast(from: &PgType, to: &PgType) -> bool {
+    match (from, to) {
+        (PgType::Money, PgType::Numeric(_)) | (PgType::Time | PgType::Timestamptz, PgType::Timetz) => true,
+        (PgType::Inet | PgType::Cidr, to) => is_plain_text(to),
+        (PgType::Char, to) => to.arrow().is_integer(),
+        (from, PgType::Char) => from.arrow().is_integer(),
+        _ => false,
+    }
+}
+
+/// Converts a value to another Arrow type, as PostgreSQL casts between the types that these hold.
+pub(super) fn convert(value: Value, to: &DataType, context: &Context) -> Result<Value> {
+    match value.data_type() == to {
+        true => Ok(value),
+        false => convert_in(value, to, session_zone(context.config)?),
+    }
+}
+
+/// [`convert`] between Arrow types that hold one PostgreSQL type, or numbers. The session does not matter to these.
+pub(super) fn reshape(value: Value, to: &DataType) -> Result<Value> {
+    match value.data_type() == to {
+        true => Ok(value),
+        false => convert_in(value, to, Zone::UTC),
+    }
+}
+
+fn convert_in(value: Value, to: &DataType, zone: Zone) -> Result<Value> {
+    if value.is_null_literal() {
+        return Ok(Value::literal(ScalarValue::try_from(to)?));
+    }
+    let from = value.data_type().clone();
+    match (as_records(&from).is_some(), as_records(to).is_some()) {
+        (true, true) => return rows::convert(value, to),
+        (true, false) => return convert_in(rows::as_record(value), to, zone),
+        _ if from == *to => return Ok(value),
+        _ => {}
+    }
+    if let DataType::List(item) = to {
+        return match is_cast_by_element(&from, to, zone) {
+            true => Value::call("cast_array", vec![value, name_of(&element_type(item, &from)?)]),
+            false => Ok(value.arrow_cast(to)),
+        };
+    }
+    if let Some(literal) = value.as_literal().filter(|_| !(from.is_string() && is_time(to))) {
+        return Ok(Value::literal(convert_scalar(literal, to, zone, 0)?.cast_to(to)?));
+    }
+    if !differs_from_arrow(&from, to, zone) {
+        return Ok(value.arrow_cast(to));
+    }
+    match cast_call(Expr::default(), to) {
+        Some(Expr::ScalarFunction(mut call)) => {
+            call.args[0] = value.expr;
+            Ok(Value::of_type(Expr::ScalarFunction(call), to.clone()))
+        }
+        _ => Ok(value.arrow_cast(to)),
+    }
+}
+
+/// Whether Arrow would cast the elements of an array differently, or take the inner arrays of one for elements.
+fn is_cast_by_element(from: &DataType, to: &DataType, zone: Zone) -> bool {
+    let ((from, from_dimensions), (to, to_dimensions)) = (innermost(from), innermost(to));
+    !from.is_null() && (from_dimensions != to_dimensions || differs_from_arrow(from, to, zone))
+}
+
+fn element_type(item: &Field, from: &DataType) -> Result<PgType> {
+    let message = || format!("cannot cast type {} to an array of {}", type_name(from), type_name(item.data_type()));
+    PgType::from_field(item).ok_or_else(|| raise(Error::new(CANNOT_COERCE, message())))
+}
+
+fn is_time(ty: &DataType) -> bool {
+    matches!(class(ty), Class::Date | Class::Time | Class::Timestamp | Class::Timestamptz)
+}
+
+fn name_of(ty: &PgType) -> Value {
+    Value::literal(ty.spelled())
+}
+
+/// A call of one of our immutable functions, or its result if all arguments are literals of the types that it takes.
+fn computed(name: &str, args: Vec<Value>, context: &Context) -> Result<Value> {
+    let literals = args.iter().map(|arg| arg.as_literal().cloned().map(ColumnarValue::Scalar));
+    let literals = literals.collect::<Option<Vec<_>>>();
+    let arg_fields = args.iter().map(|arg| Arc::clone(&arg.field)).collect();
+    let value = Value::call(name, args)?;
+    let (Some(args), Expr::ScalarFunction(call)) = (literals, &value.expr) else { return Ok(value) };
+    let (return_field, config_options) = (Arc::clone(&value.field), Arc::clone(context.config));
+    let args = ScalarFunctionArgs { args, arg_fields, number_rows: 1, return_field, config_options };
+    Ok(Value::literal(ScalarValue::try_from_array(&call.func.invoke_with_args(args)?.into_array(1)?, 0)?))
+}

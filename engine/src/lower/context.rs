@@ -1,0 +1,137 @@
+//! What lowering knows at one place of a statement: the input of the operator, the queries around it, and the queries of WITH.
+
+use super::value::Value;
+use super::{Relations, scalar, subquery};
+use crate::Settings;
+use crate::functions::raise;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::{DFSchema, ExprSchema, Result};
+use datafusion::config::ConfigOptions;
+use datafusion::logical_expr::{Expr, LogicalPlan, SortExpr};
+use proto::Error;
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::sync::Arc;
+use tree::{ColumnRef, CteRef};
+
+/// What each column of the tree is in a plan: one of the plan's columns, or an expression over them.
+pub(super) type Columns = HashMap<ColumnRef, Expr>;
+
+/// A plan that further operators may read.
+pub(super) struct Input {
+    pub plan: LogicalPlan,
+    pub columns: Columns,
+}
+
+impl Input {
+    /// `columns` are the first columns of the plan.
+    pub fn new<'a>(plan: LogicalPlan, columns: impl IntoIterator<Item = &'a tree::Column>) -> Input {
+        let ids = columns.into_iter().map(|column| column.id);
+        let columns = ids.zip(plan.schema().columns().into_iter().map(Expr::Column)).collect();
+        Input { plan, columns }
+    }
+}
+
+/// What is the same throughout a statement.
+pub(super) struct Statement<'a> {
+    pub relations: &'a dyn Relations,
+    /// The name of each query of a WITH, and the plan that reads it.
+    pub ctes: RefCell<HashMap<CteRef, (String, LogicalPlan)>>,
+    settings: &'a Settings,
+    config: &'a Arc<ConfigOptions>,
+}
+
+impl<'a> Statement<'a> {
+    pub fn new(relations: &'a dyn Relations, settings: &'a Settings, config: &'a Arc<ConfigOptions>) -> Statement<'a> {
+        Statement { relations, ctes: RefCell::default(), settings, config }
+    }
+
+    pub fn outermost(&self) -> Around<'_> {
+        Around { statement: self, outer: None }
+    }
+}
+
+/// What is around a query.
+#[derive(Clone, Copy)]
+pub(super) struct Around<'a> {
+    pub statement: &'a Statement<'a>,
+    outer: Option<&'a Context<'a>>,
+}
+
+impl<'a> Around<'a> {
+    /// The context of an operator that reads `input`.
+    pub fn over(self, input: &'a Input) -> Context<'a> {
+        self.over_columns(input.plan.schema(), &input.columns)
+    }
+
+    pub fn over_columns(self, schema: &'a DFSchema, columns: &'a Columns) -> Context<'a> {
+        let (settings, config) = (self.statement.settings, self.statement.config);
+        Context { settings, config, around: self, schema, columns, is_read_inside: Cell::new(false) }
+    }
+
+    /// The schemas that outer references may name, the nearest first.
+    pub fn schemas(self) -> impl Iterator<Item = &'a DFSchema> {
+        self.contexts().map(|context| context.schema)
+    }
+
+    fn contexts(self) -> impl Iterator<Item = &'a Context<'a>> {
+        std::iter::successors(self.outer, |context| context.around.outer)
+    }
+}
+
+/// Where an expression is computed.
+pub(super) struct Context<'a> {
+    pub settings: &'a Settings,
+    pub config: &'a Arc<ConfigOptions>,
+    around: Around<'a>,
+    schema: &'a DFSchema,
+    columns: &'a Columns,
+    is_read_inside: Cell<bool>,
+}
+
+impl Context<'_> {
+    /// A column of the input, or else an outer reference.
+    pub fn column(&self, id: ColumnRef) -> Result<Value> {
+        if let Some(expr) = self.columns.get(&id) {
+            return Value::new(expr.clone(), self.schema);
+        }
+        let found = self.around.contexts().find_map(|outer| Some((outer, outer.columns.get(&id)?)));
+        let (outer, expr) = found.ok_or_else(|| raise(Error::internal(format!("column {} is out of reach", id.0))))?;
+        outer.is_read_inside.set(true);
+        let reference = expr.clone().transform_up(|part| match part {
+            Expr::Column(column) => {
+                let field = Arc::clone(outer.schema.field_from_column(&column)?);
+                Ok(Transformed::yes(Expr::OuterReferenceColumn(field, column)))
+            }
+            part => Ok(Transformed::no(part)),
+        });
+        Value::new(reference.data()?, self.schema)
+    }
+
+    /// The schema of the operator's input.
+    pub fn schema(&self) -> &DFSchema {
+        self.schema
+    }
+
+    pub fn subquery(&self, subquery: &tree::Subquery) -> Result<Value> {
+        subquery::value(subquery, self)
+    }
+
+    pub fn expr(&self, expr: &tree::Expr) -> Result<Expr> {
+        Ok(scalar::expression(expr, self)?.expr)
+    }
+
+    pub fn sort_keys(&self, keys: &[tree::SortKey]) -> Result<Vec<SortExpr>> {
+        keys.iter().map(|key| Ok(self.expr(&key.expr)?.sort(!key.descending, key.nulls_first))).collect()
+    }
+
+    /// What is around a sub-query, or the right side of a join, that may read this input.
+    pub fn inside(&self) -> Around<'_> {
+        Around { statement: self.around.statement, outer: Some(self) }
+    }
+
+    /// Whether something that was lowered [`inside`](Self::inside) has read this input.
+    pub fn is_read_inside(&self) -> bool {
+        self.is_read_inside.get()
+    }
+}

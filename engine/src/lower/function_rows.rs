@@ -1,0 +1,84 @@
+//! The rows of set-returning functions, in a select list and in FROM. Each column is computed as a list, and the lists are unnested
+//! side by side: the shorter ones are padded with NULL, and a list that is NULL has no rows.
+
+use super::context::{Around, Columns, Context, Input};
+use super::names::Names;
+use super::set_returning::{self, List};
+use super::value::Value;
+use super::{nodes, scalar};
+use arrow::datatypes::DataType;
+use datafusion::common::{Column, NullHandling, Result, UnnestOptions};
+use datafusion::logical_expr::{Expr, LogicalPlan, Unnest, cast};
+use std::collections::HashSet;
+use std::sync::Arc;
+use tree::signatures::Kind;
+use tree::{ColumnRef, ExprKind, SetCall};
+
+/// The columns of functions in FROM, as expressions over a plan.
+pub(super) fn source(calls: &[SetCall], ordinality: bool, around: Around) -> Result<(Vec<Expr>, LogicalPlan)> {
+    let one = Input::new(nodes::one_row(), []);
+    let context = around.over(&one);
+    let stream = if let [call] = calls { set_returning::stream(call, &context)? } else { None };
+    let (mut exprs, mut plan) = match stream {
+        Some(plan) => (nodes::columns_of(&plan), plan),
+        None if calls.iter().all(is_scalar) => {
+            (calls.iter().map(|call| context.expr(&value_of(call))).collect::<Result<_>>()?, one.plan)
+        }
+        None => {
+            let rows = unnested(one, calls, &HashSet::new(), around)?;
+            let columns = calls.iter().flat_map(|call| &call.columns).map(|column| rows.columns[&column.id].clone());
+            (columns.collect(), rows.plan)
+        }
+    };
+    if ordinality {
+        let name = Names::beside(plan.schema(), around).unique("ordinality");
+        plan = nodes::numbered(plan, "row_number", Vec::new(), Vec::new(), &name)?;
+        exprs.push(cast(Expr::Column(Column::new_unqualified(name)), DataType::Int64));
+    }
+    Ok((exprs, plan))
+}
+
+/// Each row of `input` with the rows that `calls` yield for it. Of its own columns, only the `kept` ones remain.
+pub(super) fn unnested(input: Input, calls: &[SetCall], kept: &HashSet<ColumnRef>, around: Around) -> Result<Input> {
+    let columns: Columns =
+        input.columns.iter().filter(|(id, _)| kept.contains(id)).map(|(id, expr)| (*id, expr.clone())).collect();
+    let read = columns.values().flat_map(Expr::column_refs).collect::<HashSet<_>>();
+    let passed = input.plan.schema().columns().into_iter().filter(|column| read.contains(column));
+    let mut exprs = passed.map(Expr::Column).collect::<Vec<_>>();
+    let (context, mut names) = (around.over(&input), Names::beside(input.plan.schema(), around));
+    let mut results = Vec::new();
+    for call in calls {
+        for (column, List { list, finish }) in call.columns.iter().zip(lists(call, &context)?) {
+            let name = names.unique(call.call.function.name);
+            exprs.push(list.expr.alias(&name));
+            results.push((column.id, Column::new_unqualified(name), finish));
+        }
+    }
+    let lists = results.iter().map(|(_, list, _)| list.clone()).collect();
+    let options = UnnestOptions::new().with_null_handling(NullHandling::Drop);
+    let unnest = Unnest::try_new(Arc::new(nodes::projected(input.plan, exprs)?), lists, options)?;
+    let mut output = Input { plan: LogicalPlan::Unnest(unnest), columns };
+    for (id, column, finish) in results {
+        let value = finish(Value::new(Expr::Column(column), output.plan.schema())?, &around.over(&output))?;
+        output.columns.insert(id, value.expr);
+    }
+    Ok(output)
+}
+
+fn lists(call: &SetCall, context: &Context) -> Result<Vec<List>> {
+    if !is_scalar(call) {
+        return set_returning::lists(call, context);
+    }
+    let value = value_of(call);
+    let list = tree::Expr::new(types::PgType::Array(Box::new(value.ty.clone())), ExprKind::Array(vec![value]));
+    Ok(vec![List { list: scalar::expression(&list, context)?, finish: Box::new(|value, _| Ok(value)) }])
+}
+
+/// Whether it yields one row with one value.
+fn is_scalar(call: &SetCall) -> bool {
+    call.call.function.kind != Kind::Rows
+}
+
+fn value_of(call: &SetCall) -> tree::Expr {
+    tree::Expr::new(call.columns[0].ty.clone(), ExprKind::Call(call.call.clone()))
+}

@@ -1,0 +1,114 @@
+//! Lowers the operators of `tree::signatures`, apart from comparisons. Most are calls of the function that their signature
+//! names. `arithmetic` has those of numbers and money.
+
+use super::calls::registered;
+use super::casts::{cast, convert};
+use super::comparisons::has_equality_key;
+use super::value::Value;
+use super::{Context, arithmetic, array_calls};
+use crate::functions::arrays::{FLATTEN, innermost};
+use crate::functions::nested_keys::ELEMENT_KEYS;
+use crate::functions::raise;
+use crate::functions::row_text::described;
+use crate::functions::types::TIMESTAMP;
+use arrow::datatypes::DataType;
+use datafusion::common::Result;
+use datafusion::logical_expr::{Expr, Like};
+use proto::Error;
+use tree::Coercion;
+use types::PgType;
+
+/// A lowered operand, and the type that the binder gave it.
+pub(super) struct Operand<'a> {
+    pub value: Value,
+    pub ty: &'a PgType,
+}
+
+pub(super) fn operator(call: &tree::Call, args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
+    let (symbol, function) = (call.function.name, call.function.implementation);
+    let mut operands = args.into_iter().zip(&call.args).map(|(value, arg)| Operand { value, ty: arg.ty.unlimited() });
+    let (left, right) = match (operands.next(), operands.next()) {
+        (Some(left), Some(right)) if is_swapped(symbol, function, left.ty) => (right, left),
+        (Some(left), Some(right)) => (left, right),
+        (Some(operand), None) => return arithmetic::prefix(function, operand.value, ty, context),
+        (None, _) => return Err(raise(Error::internal("an operator has no operand"))),
+    };
+    let value = match function {
+        "power" => return registered(function, vec![left.value, right.value], ty, context),
+        _ if is_number(left.ty) && is_number(right.ty) => return arithmetic::binary(symbol, function, left, right, ty),
+        "text_concat" => chained(function, as_text(left, context)?, as_text(right, context)?)?,
+        "array_concat" => array_calls::concatenated(vec![left.value, right.value], ty, context)?,
+        "array_contains" | "array_overlaps" => Value::call(function, vec![elements(left)?, elements(right)?])?,
+        "like" if *left.ty != PgType::Bytea => {
+            let (text, pattern) = (Box::new(padded(left)?.untagged()), Box::new(right.value.expr));
+            let like = Like::new(symbol.starts_with('!'), text, pattern, None, symbol.ends_with('*'));
+            return Ok(Value::condition(Expr::Like(like)));
+        }
+        "like" => Value::call("bytea_like", vec![left.value, right.value])?,
+        "regexp_is_match" | "regexp_imatch" => Value::call(function, vec![padded(left)?, right.value])?,
+        "time_add" | "time_sub" if *left.ty == PgType::Date => {
+            Value::call(function, vec![convert(left.value, &TIMESTAMP, context)?, right.value])?
+        }
+        "timetz_minus" => {
+            Value::call("timetz_plus", vec![left.value, Value::call("interval_neg", vec![right.value])?])?
+        }
+        _ => registered(function, vec![left.value, right.value], ty, context)?,
+    };
+    Ok(if symbol.starts_with('!') { Value::condition(!value.expr) } else { value })
+}
+
+/// Whether the function takes the right operand first.
+fn is_swapped(symbol: &str, function: &str, left: &PgType) -> bool {
+    matches!(
+        (symbol, function, left),
+        ("<@" | ">>=", ..)
+            | (">>", "network_sub", _)
+            | (_, "time_add" | "clock_add" | "timetz_plus", PgType::Interval)
+            | (_, "date_add_days", PgType::Int4)
+            | (_, "date_add_time", PgType::Time)
+            | (_, "timetz_on_day", PgType::Date)
+            | (_, "interval_mul", PgType::Float8)
+    )
+}
+
+fn is_number(ty: &PgType) -> bool {
+    use PgType::{Float4, Float8, Int2, Int4, Int8, Money, Numeric};
+    matches!(ty, Int2 | Int4 | Int8 | Float4 | Float8 | Numeric(_) | Money)
+}
+
+/// A call of a function that takes any number of operands. If `left` is such a call, `right` joins it, so that a long chain does
+/// not become a deep expression.
+pub(super) fn chained(function: &str, mut left: Value, right: Value) -> Result<Value> {
+    if left.data_type() == right.data_type()
+        && let Expr::ScalarFunction(call) = &mut left.expr
+        && call.name() == function
+    {
+        call.args.push(right.expr);
+        return Ok(left);
+    }
+    Value::call(function, vec![left, right])
+}
+
+fn as_text(operand: Operand, context: &Context) -> Result<Value> {
+    let text = cast(operand.value, operand.ty, &PgType::Text, Coercion::Explicit, context)?;
+    convert(text, &DataType::Utf8, context)
+}
+
+/// A pattern sees the blanks of a `character(n)`, which are not stored.
+fn padded(operand: Operand) -> Result<Value> {
+    match operand.ty {
+        PgType::Bpchar(Some(length)) => Value::call("rpad", vec![operand.value, Value::literal(i64::from(*length))]),
+        _ => Ok(operand.value),
+    }
+}
+
+/// All elements of an array in one dimension, as keys where Arrow would tell equal ones apart.
+fn elements(Operand { mut value, ty }: Operand) -> Result<Value> {
+    if innermost(value.data_type()).1 > 1 {
+        value = Value::call(FLATTEN, vec![value])?;
+    }
+    match has_equality_key(ty) {
+        true => Value::call(ELEMENT_KEYS, vec![value, Value::literal(described(ty.innermost().0))]),
+        false => Ok(value),
+    }
+}

@@ -1,0 +1,40 @@
+//! A whole query: WITH, the body, ORDER BY and the limit.
+
+use super::context::{Around, Input};
+use super::{limit, nodes, select, sets, values, with};
+use crate::functions::raise;
+use crate::resources::{interrupt, stack::roomy};
+use datafusion::common::Result;
+use datafusion::logical_expr::{LogicalPlan, SortExpr};
+use tree::Body;
+
+/// The rows of a query before they are sorted. The columns of the result come first; the keys may read further ones.
+pub(super) struct Unsorted {
+    pub plan: LogicalPlan,
+    pub keys: Vec<SortExpr>,
+}
+
+/// The plan has the columns of the query, in their order.
+pub(super) fn query(query: &tree::Query, around: Around) -> Result<LogicalPlan> {
+    interrupt::check().map_err(raise)?;
+    roomy(|| with::around(&query.with, around, &|| limited(query, around)))
+}
+
+fn limited(query: &tree::Query, around: Around) -> Result<LogicalPlan> {
+    let by_numbers = limit::needs_row_numbers(query);
+    let with_keys = |plan| {
+        let input = Input::new(plan, &query.columns);
+        let keys = around.over(&input).sort_keys(&query.order_by)?;
+        Ok(Unsorted { plan: input.plan, keys })
+    };
+    let Unsorted { mut plan, keys } = match &query.body {
+        Body::Select(select) => select::select(select, query, by_numbers, around),
+        Body::Values(rows) => values::values(rows, &query.columns, around).and_then(with_keys),
+        Body::SetOperation(operation) => sets::set_operation(operation, &query.columns, around).and_then(with_keys),
+    }?;
+    if by_numbers {
+        plan = limit::by_row_numbers(plan, &keys, query, around)?;
+    }
+    let plan = nodes::narrowed(nodes::sorted(plan, keys), query.columns.len())?;
+    if by_numbers { Ok(plan) } else { limit::by_counts(plan, query, around) }
+}

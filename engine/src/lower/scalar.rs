@@ -1,0 +1,160 @@
+//! Lowers scalar expressions: the dispatch by kind, boolean logic and CASE.
+
+use super::value::{Value, holds};
+use super::{Context, arrays, calls, casts, comparisons, constants, operators, rows};
+use crate::functions::call;
+use crate::functions::canonical::CANONICAL;
+use crate::functions::row_text::as_records;
+use crate::functions::types::{Class, class};
+use crate::resources::stack::roomy;
+use arrow::datatypes::DataType;
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::expr::Case;
+use datafusion::logical_expr::{Expr, Operator, binary_expr, lit};
+use tree::signatures::Kind;
+use tree::{ExprKind, Test};
+use types::PgType;
+
+pub(super) use super::comparisons::comparable;
+pub(super) use super::constants::constant_value;
+
+/// Up to this many operands of AND or OR form a chain. More form a balanced tree, because DataFusion recurses into each.
+const CHAIN_OPERANDS_MAX: usize = 32;
+
+pub(super) fn expression(expr: &tree::Expr, context: &Context) -> Result<Value> {
+    roomy(|| lowered(expr, context))
+}
+
+pub(super) fn expressions<'a>(
+    exprs: impl IntoIterator<Item = &'a tree::Expr>,
+    context: &Context,
+) -> Result<Vec<Value>> {
+    exprs.into_iter().map(|expr| expression(expr, context)).collect()
+}
+
+fn lowered(expr: &tree::Expr, context: &Context) -> Result<Value> {
+    let ty = &expr.ty;
+    match &expr.kind {
+        ExprKind::Column(id) => context.column(*id),
+        ExprKind::Subquery(subquery) => Ok(context.subquery(subquery)?.typed(ty)),
+        ExprKind::Parameter(index) => Ok(constants::parameter(*index, ty)),
+        ExprKind::Constant(constant) => constants::constant(constant, ty),
+        ExprKind::Call(call) => called(call, expressions(&call.args, context)?, ty, context),
+        ExprKind::Cast(value, coercion) => casts::cast(expression(value, context)?, &value.ty, ty, *coercion, context),
+        ExprKind::And(conditions) => Ok(joined(expressions(conditions, context)?, Operator::And)),
+        ExprKind::Or(conditions) => Ok(joined(expressions(conditions, context)?, Operator::Or)),
+        ExprKind::Not(condition) => Ok(Value::condition(!expression(condition, context)?.expr)),
+        ExprKind::Is { value, test, negated } => Ok(tested(expression(value, context)?, *test, *negated)),
+        ExprKind::Compare { left, op, right } => comparisons::compare(left, *op, right, context),
+        ExprKind::InList { value, items, negated } => comparisons::in_list(value, items, *negated, context),
+        ExprKind::Quantified { value, op, all, array } => arrays::quantified(value, op, *all, array, context),
+        ExprKind::Case(branches) => case(branches, ty, context),
+        ExprKind::Array(elements) => arrays::array(expressions(elements, context)?, ty),
+        ExprKind::Element { array, subscripts } => Ok(arrays::element(array, subscripts, context)?.typed(ty)),
+        ExprKind::Slice { array, bounds } => Ok(arrays::slice(array, bounds, context)?.typed(ty)),
+        ExprKind::Row { fields, presence } => {
+            let presence = presence.as_deref().map(|presence| expression(presence, context)).transpose()?;
+            rows::row(expressions(fields, context)?, presence, ty)
+        }
+        ExprKind::Field(row, position) => match &row.kind {
+            ExprKind::Row { fields, presence: None } => expression(&fields[*position], context),
+            _ => Ok(rows::field(expression(row, context)?, *position)?.typed(ty)),
+        },
+    }
+}
+
+/// A call of a function or an operator, whose arguments are lowered already.
+pub(super) fn called(call: &tree::Call, args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
+    let value = match call.function.kind {
+        Kind::Operator => operators::operator(call, args, ty, context)?,
+        _ => calls::function(call, args, ty, context)?,
+    };
+    Ok(value.typed(ty))
+}
+
+/// The conditions joined by AND or OR, in their order.
+pub(super) fn joined(mut conditions: Vec<Value>, op: Operator) -> Value {
+    if conditions.len() > CHAIN_OPERANDS_MAX {
+        let second = conditions.split_off(conditions.len() / 2);
+        return Value::condition(binary_expr(joined(conditions, op).expr, op, joined(second, op).expr));
+    }
+    let chain = conditions.into_iter().map(|value| value.expr).reduce(|left, right| binary_expr(left, op, right));
+    Value::condition(chain.unwrap_or_else(|| lit(op == Operator::And)))
+}
+
+fn tested(value: Value, test: Test, negated: bool) -> Value {
+    let value = value.untagged();
+    Value::condition(match (test, negated) {
+        (Test::Null, false) => value.is_null(),
+        (Test::Null, true) => value.is_not_null(),
+        (Test::True, false) => value.is_true(),
+        (Test::True, true) => value.is_not_true(),
+        (Test::False, false) => value.is_false(),
+        (Test::False, true) => value.is_not_false(),
+    })
+}
+
+fn case(case: &tree::Case, ty: &PgType, context: &Context) -> Result<Value> {
+    let tests = case.branches.iter().map(|(test, _)| test);
+    let (operand, tests) = match &case.operand {
+        Some(given) => {
+            let (operand, values) = comparisons::operands(given, tests, false, context)?;
+            match given.ty {
+                // Unlike `=`, DataFusion's CASE tells -0 from 0.
+                PgType::Float4 | PgType::Float8 => {
+                    let canonical = |float| call(CANONICAL, vec![float]);
+                    (Some(Box::new(canonical(operand))), values.into_iter().map(canonical).collect())
+                }
+                _ => (Some(Box::new(operand)), values),
+            }
+        }
+        None => (None, expressions(tests, context)?.into_iter().map(|test| test.expr).collect()),
+    };
+    let results = case.branches.iter().map(|(_, result)| result).chain(&case.otherwise);
+    let results = results.enumerate().map(|(position, result)| match expression(result, context) {
+        // A cast of a constant is computed here, and must not fail in a branch that is never taken.
+        Err(_) if is_never_taken(case, position, context) => Value::null(ty),
+        result => result,
+    });
+    let results = alike(results.collect::<Result<_>>()?, ty)?;
+    let arrow = results.first().map_or_else(|| ty.arrow(), |result| result.data_type().clone());
+    let mut results = results.into_iter().map(|result| Box::new(result.untagged()));
+    let branches = tests.into_iter().map(Box::new).zip(results.by_ref()).collect();
+    Ok(Value::of_type(Expr::Case(Case::new(operand, branches, results.next())), arrow).typed(ty))
+}
+
+/// Whether constant conditions rule out the result at `position`. ELSE comes after the last branch.
+fn is_never_taken(case: &tree::Case, position: usize, context: &Context) -> bool {
+    let is_taken = |(test, _): &(tree::Expr, tree::Expr)| {
+        let value = match &case.operand {
+            Some(operand) => {
+                let (left, right) = (Box::new(operand.clone()), Box::new(test.clone()));
+                let equal = ExprKind::Compare { left, op: tree::Comparison::Eq, right };
+                constant_value(&tree::Expr::condition(equal), context)
+            }
+            None => constant_value(test, context),
+        };
+        Some(value.ok()?? == ScalarValue::Boolean(Some(true)))
+    };
+    case.branches.get(position).and_then(is_taken) == Some(false)
+        || case.branches[..position].iter().any(|branch| is_taken(branch) == Some(true))
+}
+
+/// Brings values of the type `ty` to one Arrow type. Each numeric keeps its digits.
+pub(super) fn alike(values: Vec<Value>, ty: &PgType) -> Result<Vec<Value>> {
+    let shared = shared_type(&values, ty).unwrap_or_else(|| ty.arrow());
+    values.into_iter().map(|value| Ok(casts::reshape(value, &shared)?.typed(ty))).collect()
+}
+
+/// An Arrow type that the values have already, or a decimal type of their one scale.
+fn shared_type(values: &[Value], ty: &PgType) -> Option<DataType> {
+    let mut types = values.iter().filter(|value| !value.is_null_literal()).map(Value::data_type);
+    let first = types.next().filter(|first| holds(first, ty) && as_records(first).is_none())?;
+    types.try_fold(first.clone(), |shared, other| match (&shared, other) {
+        (DataType::Decimal128(digits, scale), DataType::Decimal128(more, same)) if scale == same => {
+            Some(DataType::Decimal128(*digits.max(more), *scale))
+        }
+        _ if class(other) == Class::Unknown || shared == *other => Some(shared),
+        _ => None,
+    })
+}

@@ -1,0 +1,77 @@
+//! Sub-queries within expressions, in the forms that the analyzer's first rule takes out again (`crate::subquery`). That rule
+//! compares as Arrow does, so both sides of IN, ANY and ALL are made comparable here.
+
+use super::context::{Context, Input};
+use super::value::Value;
+use super::{aggregates, nodes, query, scalar};
+use crate::functions::subquery::ARRAY_OF_ROWS;
+use crate::functions::{call, raise};
+use datafusion::common::Result;
+use datafusion::functions::core::expr_fn::r#struct;
+use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison, SetQuantifier};
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Operator};
+use proto::Error;
+use std::sync::Arc;
+use tree::signatures::{Argument, CallForm, resolve_function};
+use tree::{Comparison, SubqueryKind};
+
+pub(super) fn value(subquery: &tree::Subquery, context: &Context) -> Result<Value> {
+    let plan = query::query(&subquery.query, context.inside())?;
+    let expr = match &subquery.kind {
+        SubqueryKind::Scalar => Expr::ScalarSubquery(nodes::subquery(plan)),
+        SubqueryKind::Exists => Expr::Exists(Exists::new(nodes::subquery(plan), false)),
+        SubqueryKind::Array => {
+            let array = collected(plan, &subquery.query.columns[0], context)?;
+            call(ARRAY_OF_ROWS, vec![Expr::ScalarSubquery(nodes::subquery(array))])
+        }
+        SubqueryKind::Quantified { values, op, all } => quantified(values, *op, *all, plan, context)?,
+    };
+    Value::new(expr, context.schema())
+}
+
+/// `array_agg` of the one column. The analyzer keeps the order that it sees (`semantics::order`).
+fn collected(plan: LogicalPlan, column: &tree::Column, context: &Context) -> Result<LogicalPlan> {
+    let resolved = resolve_function("array_agg", &[Argument { name: None, ty: &column.ty }], CallForm::default());
+    let resolved = resolved.map_err(|_| raise(Error::unsupported(format!("ARRAY(SELECT …) of type {}", column.ty))))?;
+    let aggregate = tree::Aggregate {
+        function: resolved.function,
+        args: vec![column.read()],
+        distinct: false,
+        order_by: Vec::new(),
+        filter: None,
+        ignore_nulls: false,
+    };
+    let (around, rows) = (context.inside(), Input::new(plan, [column]));
+    let lowered = aggregates::aggregate(&aggregate, &resolved.result, &around.over(&rows))?;
+    let grouped = Aggregate::try_new(Arc::new(rows.plan), Vec::new(), vec![lowered.call])?;
+    let row = Input::new(LogicalPlan::Aggregate(grouped), []);
+    let array = (lowered.finish)(nodes::values_of(&row.plan).swap_remove(0), &around.over(&row))?;
+    nodes::projected(row.plan, vec![array.expr.alias("array")])
+}
+
+fn quantified(values: &[tree::Expr], op: Comparison, all: bool, plan: LogicalPlan, context: &Context) -> Result<Expr> {
+    let ordered = !matches!(op, Comparison::Eq | Comparison::NotEq);
+    let (mut outer, mut inner) = (Vec::new(), Vec::new());
+    for (value, column) in values.iter().zip(nodes::values_of(&plan)) {
+        let mut pair = scalar::comparable(vec![scalar::expression(value, context)?, column], &value.ty, ordered)?;
+        outer.push(pair.swap_remove(0).expr);
+        inner.push(pair.swap_remove(0).expr);
+    }
+    let rows = nodes::subquery(nodes::replaced(plan, inner)?);
+    let value = Box::new(if outer.len() == 1 { outer.swap_remove(0) } else { r#struct(outer) });
+    let op = match (op, all) {
+        (Comparison::Eq, false) | (Comparison::NotEq, true) => {
+            return Ok(Expr::InSubquery(InSubquery::new(value, rows, all)));
+        }
+        (Comparison::Eq, _) => Operator::Eq,
+        (Comparison::NotEq, _) => Operator::NotEq,
+        (Comparison::Lt, _) => Operator::Lt,
+        (Comparison::LtEq, _) => Operator::LtEq,
+        (Comparison::Gt, _) => Operator::Gt,
+        (Comparison::GtEq, _) => Operator::GtEq,
+        (Comparison::Distinct, _) => Operator::IsDistinctFrom,
+        (Comparison::NotDistinct, _) => Operator::IsNotDistinctFrom,
+    };
+    let quantifier = if all { SetQuantifier::All } else { SetQuantifier::Any };
+    Ok(Expr::SetComparison(SetComparison::new(value, rows, op, quantifier)))
+}

@@ -1,0 +1,52 @@
+//! The scalar functions of TimescaleDB and its toolkit whose arguments differ from those of their signatures.
+
+use super::Context;
+use super::calls::registered;
+use super::scalar::alike;
+use super::value::Value;
+use crate::functions::gapfill::{BUCKET, INTERPOLATE, LOCF};
+use crate::functions::raise;
+use datafusion::common::{Result, ScalarValue};
+use proto::{Error, SqlState};
+use tree::Constant;
+use types::PgType;
+
+/// `None` for any other function. Arguments that were left out do not appear in the plan.
+pub(super) fn function(call: &tree::Call, args: &[Value], ty: &PgType, context: &Context) -> Result<Option<Value>> {
+    let name = call.function.implementation;
+    let has_zone = call.args.get(2).is_some_and(|third| third.ty.same_as(&PgType::Text));
+    let args = match name {
+        "time_bucket" | BUCKET if has_zone => args[..given_count(call, 3)].to_vec(),
+        BUCKET => args[..given_count(call, 2)].to_vec(),
+        LOCF => carried(call, args, ty)?,
+        INTERPOLATE if given_count(call, 1) > 1 => {
+            let message = "interpolate with prev or next is not supported";
+            return Err(raise(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)));
+        }
+        INTERPOLATE => args[..1].to_vec(),
+        // The NULL tells the type of the values in the state.
+        "into_array" => vec![args[0].clone(), Value::null(ty.innermost().0)?],
+        _ => return Ok(None),
+    };
+    registered(name, args, ty, context).map(Some)
+}
+
+/// The number of arguments without the NULL constants at their end, but at least `required`.
+fn given_count(call: &tree::Call, required: usize) -> usize {
+    call.args.iter().rposition(|arg| !is_null(arg)).map_or(0, |last| last + 1).max(required)
+}
+
+fn is_null(arg: &tree::Expr) -> bool {
+    arg.as_constant() == Some(&Constant::Null)
+}
+
+/// The arguments of `locf`, with `prev` in the Arrow type of the value.
+fn carried(call: &tree::Call, args: &[Value], ty: &PgType) -> Result<Vec<Value>> {
+    let mut carried = match is_null(&call.args[1]) {
+        true => vec![args[0].clone(), Value::literal(ScalarValue::try_from(args[0].data_type())?)],
+        false => alike(args[..2].to_vec(), ty)?,
+    };
+    carried.push(args[2].clone());
+    carried.truncate(given_count(call, 1));
+    Ok(carried)
+}

@@ -1,0 +1,77 @@
+//! WITH. A query is planned in each place that reads it, unless it must be computed once.
+
+use super::context::{Around, Input};
+use super::names::{Names, numbered_name};
+use super::value::Value;
+use super::{casts, nodes, query, values};
+use crate::functions::raise;
+use arrow::datatypes::{Field, Schema};
+use datafusion::common::{Result, TableReference};
+use datafusion::datasource::cte_worktable::CteWorkTable;
+use datafusion::datasource::provider_as_source;
+use datafusion::logical_expr::logical_plan::{
+    MaterializedCte, MaterializedCteId, MaterializedCtePlan, MaterializedCteScan,
+};
+use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, RecursiveQuery};
+use proto::Error;
+use std::sync::Arc;
+use tree::{Body, Cte};
+use types::PgType;
+
+/// The plan of `body`, which may read `ctes`.
+pub(super) fn around(ctes: &[Cte], around: Around, body: &dyn Fn() -> Result<LogicalPlan>) -> Result<LogicalPlan> {
+    let mut shared = Vec::new();
+    for cte in ctes {
+        // A recursive term finds its work table by name.
+        let is_taken = around.statement.ctes.borrow().values().any(|(name, _)| *name == cte.name);
+        let name = if is_taken { numbered_name(&cte.name, cte.id.0 as usize) } else { cte.name.clone() };
+        let mut plan = match cte.recursive {
+            true => self::around(&cte.query.with, around, &|| recursive(cte, &name, around))?,
+            false => query::query(&cte.query, around)?,
+        };
+        // What reads a query around it would have to be computed again for each of that query's rows.
+        if cte.shared && plan.all_out_ref_exprs().is_empty() {
+            let (id, rows) = (MaterializedCteId::next(), nodes::qualified(plan, TableReference::bare(name.clone()))?);
+            let scan = MaterializedCteScan::new(id, &name, Arc::clone(rows.schema()));
+            plan = LogicalPlan::MaterializedCte(MaterializedCtePlan::Scan(scan));
+            shared.push((id, name.clone(), rows));
+        }
+        around.statement.ctes.borrow_mut().insert(cte.id, (name, plan));
+    }
+    // A later query may read an earlier one, so the first is the outermost.
+    shared.into_iter().rev().try_fold(body()?, |plan, (id, name, rows)| {
+        let cte = MaterializedCte::try_new(id, name, Arc::new(rows), Arc::new(plan))?;
+        Ok(LogicalPlan::MaterializedCte(MaterializedCtePlan::Cte(cte)))
+    })
+}
+
+fn recursive(cte: &Cte, name: &str, around: Around) -> Result<LogicalPlan> {
+    let Body::SetOperation(union) = &cte.query.body else {
+        return Err(raise(Error::internal("a recursive query is not a UNION")));
+    };
+    let names = Names::default().of_columns(&cte.query.columns);
+    let field = |(column, name): (&tree::Column, &String)| match column.ty.innermost().0 {
+        // Each round may yield more digits.
+        PgType::Numeric(_) => column.ty.without_modifiers().field(name, true),
+        _ => column.ty.field(name, true),
+    };
+    let fields = cte.query.columns.iter().zip(&names).map(field).collect::<Vec<_>>();
+    let first = term(&union.left, &fields, &names, around)?;
+    let table = provider_as_source(Arc::new(CteWorkTable::new(name, Arc::new(Schema::new(fields.clone())))));
+    let scan = LogicalPlanBuilder::scan(TableReference::bare(name), table, None)?.build()?;
+    around.statement.ctes.borrow_mut().insert(cte.id, (name.to_owned(), scan));
+    let next = term(&union.right, &fields, &names, around)?;
+    RecursiveQuery::try_new(name.to_owned(), first, next, !union.all).map(LogicalPlan::RecursiveQuery)
+}
+
+/// DataFusion requires that both terms and the work table have equal fields, metadata included.
+fn term(term: &tree::Query, fields: &[Field], names: &[String], around: Around) -> Result<Arc<LogicalPlan>> {
+    let input = Input::new(query::query(term, around)?, []);
+    let context = around.over(&input);
+    let exprs = nodes::values_of(&input.plan).into_iter().zip(fields).map(|(value, field)| {
+        let converted = casts::convert(value, field.data_type(), &context)?;
+        Ok(values::telling(Value::new(converted.expr, context.schema())?, field).expr)
+    });
+    let exprs = exprs.collect::<Result<_>>()?;
+    nodes::renamed(input.plan, exprs, names).map(Arc::new)
+}

@@ -1,0 +1,65 @@
+//! `time_bucket(w, t) = x` also says something about `t` alone. This rule adds that to the filter, because chunks and row
+//! groups are pruned by conditions on bare columns.
+
+use super::Zone;
+use crate::functions::bucket_ranges::{implied_range, plain_call};
+use crate::functions::cast::{TIME_CASTS, convert_scalar};
+use crate::functions::scalar::{session_now, session_zone};
+use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::common::{DFSchema, Result};
+use datafusion::config::ConfigOptions;
+use datafusion::logical_expr::utils::split_conjunction;
+use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
+use datafusion::optimizer::AnalyzerRule;
+
+#[derive(Debug)]
+pub struct BucketRanges;
+
+impl AnalyzerRule for BucketRanges {
+    fn name(&self) -> &str {
+        "bucket_ranges"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
+        let (zone, now_us) = (session_zone(config)?, session_now(config));
+        let with_ranges = |plan| {
+            let LogicalPlan::Filter(mut filter) = plan else { return Ok(Transformed::no(plan)) };
+            let conditions = split_conjunction(&filter.predicate).into_iter();
+            let implied: Vec<Expr> = conditions.filter_map(|condition| implied(condition, zone, now_us)).collect();
+            let changed = !implied.is_empty();
+            filter.predicate = implied.into_iter().fold(filter.predicate, Expr::and);
+            Ok(Transformed::new_transformed(LogicalPlan::Filter(filter), changed))
+        };
+        Ok(plan.transform_up_with_subqueries(with_ranges)?.data)
+    }
+}
+
+fn implied(condition: &Expr, zone: Zone, now_us: i64) -> Option<Expr> {
+    let Expr::BinaryExpr(comparison) = condition else { return None };
+    let is_bucket = |expr: &Expr| matches!(expr, Expr::ScalarFunction(call) if call.name() == "time_bucket");
+    let (bucket, op, bound) = match (comparison.left.as_ref(), comparison.right.as_ref()) {
+        (bucket, bound) if is_bucket(bucket) => (bucket, comparison.op, bound),
+        (bound, bucket) if is_bucket(bucket) => (bucket, comparison.op.swap()?, bound),
+        _ => return None,
+    };
+    let (bucket, bound) = (with_casts_done(bucket, zone, now_us).ok()?, with_casts_done(bound, zone, now_us).ok()?);
+    let (width, time) = plain_call(&bucket)?;
+    implied_range(width, time, op, bound.as_literal()?)
+}
+
+/// The value of a parameter is a literal that may still be under a cast.
+fn with_casts_done(expr: &Expr, zone: Zone, now_us: i64) -> Result<Expr> {
+    let done = expr.clone().transform_up(|part| {
+        let operand = match &part {
+            Expr::Cast(cast) => cast.expr.as_literal(),
+            Expr::ScalarFunction(call) if TIME_CASTS.contains(&call.name()) || call.name() == "cast_interval" => {
+                call.args[0].as_literal()
+            }
+            _ => None,
+        };
+        let Some(operand) = operand else { return Ok(Transformed::no(part)) };
+        let value = convert_scalar(operand, &part.get_type(&DFSchema::empty())?, zone, now_us)?;
+        Ok(Transformed::yes(Expr::Literal(value, None)))
+    });
+    Ok(done?.data)
+}

@@ -1,0 +1,228 @@
+//! Scalar expressions. Aggregates, window functions and set-returning functions are not among them: their [`Select`]
+//! computes them as columns.
+//!
+//! [`Select`]: crate::Select
+
+use crate::{Builtin, Coercion, Query};
+use serde::{Deserialize, Serialize};
+use types::PgType;
+
+/// Identifies a column within one statement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ColumnRef(pub u32);
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Expr {
+    pub ty: PgType,
+    pub kind: ExprKind,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum ExprKind {
+    /// A column of this query, or of one around it.
+    Column(ColumnRef),
+    /// `$1` is 0.
+    Parameter(usize),
+    Constant(Constant),
+    /// A scalar function or an operator.
+    Call(Call),
+    /// Converts a value to the expression's type. Only an explicit cast cuts a text that is too long.
+    Cast(Box<Expr>, Coercion),
+    And(Vec<Expr>),
+    Or(Vec<Expr>),
+    Not(Box<Expr>),
+    /// `value IS [NOT] …`. A row counts as one value here.
+    Is {
+        value: Box<Expr>,
+        test: Test,
+        negated: bool,
+    },
+    /// Both sides have one type. Between rows, two NULL fields are equal and NULL sorts last.
+    Compare {
+        left: Box<Expr>,
+        op: Comparison,
+        right: Box<Expr>,
+    },
+    /// The value and all items have one type.
+    InList {
+        value: Box<Expr>,
+        items: Vec<Expr>,
+        negated: bool,
+    },
+    /// `value op ANY (array)` or `value op ALL (array)`. The value has the type of the array's elements.
+    Quantified {
+        value: Box<Expr>,
+        op: ArrayTest,
+        all: bool,
+        array: Box<Expr>,
+    },
+    Case(Box<Case>),
+    /// `ARRAY[…]`. The elements have one type, which is an array type if the result has several dimensions.
+    Array(Vec<Expr>),
+    /// An element of an array, by `integer` subscripts. It is NULL unless there is one for each dimension.
+    Element {
+        array: Box<Expr>,
+        subscripts: Vec<Expr>,
+    },
+    /// A slice of an array, by lower and upper `integer` bounds. A missing bound is the array's own.
+    Slice {
+        array: Box<Expr>,
+        bounds: Vec<(Option<Expr>, Option<Expr>)>,
+    },
+    /// A value of a [`PgType::Composite`], which names the fields. The row is NULL where `presence` is.
+    Row {
+        fields: Vec<Expr>,
+        presence: Option<Box<Expr>>,
+    },
+    /// The field of a row at this position.
+    Field(Box<Expr>, usize),
+    Subquery(Box<Subquery>),
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Constant {
+    Null,
+    Bool(bool),
+    /// A `smallint`, `integer` or `bigint`.
+    Integer(i64),
+    /// A value of any other type, as PostgreSQL writes it in UTC and with ISO styles.
+    Text(String),
+}
+
+/// The arguments are in the order of the signature, with its defaults filled in.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Call {
+    pub function: Builtin,
+    pub args: Vec<Expr>,
+    /// The last argument is an array of the variadic ones: `f(VARIADIC array)`.
+    pub variadic: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Test {
+    Null,
+    True,
+    False,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Comparison {
+    Eq,
+    NotEq,
+    Lt,
+    LtEq,
+    Gt,
+    GtEq,
+    Distinct,
+    NotDistinct,
+}
+
+/// What a value is tested for against each element of an array.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum ArrayTest {
+    Compare(Comparison),
+    /// Another operator that returns a boolean, such as `~~`. The value and the elements have the types that it takes.
+    Operator(Builtin),
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Case {
+    /// With an operand, the first of each pair is a value of its type. Without one it is a condition.
+    pub operand: Option<Expr>,
+    pub branches: Vec<(Expr, Expr)>,
+    pub otherwise: Option<Expr>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Subquery {
+    pub kind: SubqueryKind,
+    pub query: Query,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum SubqueryKind {
+    /// The one column of at most one row.
+    Scalar,
+    Exists,
+    /// `ARRAY(SELECT …)`, in the order of the query.
+    Array,
+    /// `values op ANY (…)` or `values op ALL (…)`, with one value of its type for each column. Several values come only
+    /// as `= ANY` (IN) and `<> ALL` (NOT IN).
+    Quantified {
+        values: Vec<Expr>,
+        op: Comparison,
+        all: bool,
+    },
+}
+
+impl Comparison {
+    pub fn symbol(self) -> &'static str {
+        match self {
+            Comparison::Eq | Comparison::Distinct | Comparison::NotDistinct => "=",
+            Comparison::NotEq => "<>",
+            Comparison::Lt => "<",
+            Comparison::LtEq => "<=",
+            Comparison::Gt => ">",
+            Comparison::GtEq => ">=",
+        }
+    }
+}
+
+impl Expr {
+    pub fn new(ty: PgType, kind: ExprKind) -> Expr {
+        Expr { ty, kind }
+    }
+
+    pub fn null(ty: PgType) -> Expr {
+        Expr::new(ty, ExprKind::Constant(Constant::Null))
+    }
+
+    pub fn boolean(value: bool) -> Expr {
+        Expr::condition(ExprKind::Constant(Constant::Bool(value)))
+    }
+
+    pub fn integer(ty: PgType, value: i64) -> Expr {
+        Expr::new(ty, ExprKind::Constant(Constant::Integer(value)))
+    }
+
+    /// `text` is in the form of [`Constant::Text`].
+    pub fn constant(ty: PgType, text: impl Into<String>) -> Expr {
+        Expr::new(ty, ExprKind::Constant(Constant::Text(text.into())))
+    }
+
+    pub fn condition(kind: ExprKind) -> Expr {
+        Expr::new(PgType::Bool, kind)
+    }
+
+    /// Whether all of them hold; true for none.
+    pub fn all(mut conditions: Vec<Expr>) -> Expr {
+        match conditions.len() {
+            0 | 1 => conditions.pop().unwrap_or_else(|| Expr::boolean(true)),
+            _ => Expr::condition(ExprKind::And(conditions)),
+        }
+    }
+
+    /// Whether one of them holds; false for none.
+    pub fn any(mut conditions: Vec<Expr>) -> Expr {
+        match conditions.len() {
+            0 | 1 => conditions.pop().unwrap_or_else(|| Expr::boolean(false)),
+            _ => Expr::condition(ExprKind::Or(conditions)),
+        }
+    }
+
+    pub fn negated(self) -> Expr {
+        Expr::condition(ExprKind::Not(Box::new(self)))
+    }
+
+    pub fn is(self, test: Test, negated: bool) -> Expr {
+        Expr::condition(ExprKind::Is { value: Box::new(self), test, negated })
+    }
+
+    pub fn as_column(&self) -> Option<ColumnRef> {
+        if let ExprKind::Column(column) = self.kind { Some(column) } else { None }
+    }
+
+    pub fn as_constant(&self) -> Option<&Constant> {
+        if let ExprKind::Constant(constant) = &self.kind { Some(constant) } else { None }
+    }
+}

@@ -1,0 +1,211 @@
+//! Which types convert to which, and the common type of several. `casts.txt` has the pairs. Casts through text, and those of
+//! arrays and rows, are rules here.
+
+use super::{Coercion, table};
+use std::collections::{HashMap, HashSet};
+use std::sync::LazyLock;
+use types::PgType;
+
+pub(super) const FILE: &str = include_str!("casts.txt");
+
+/// The oid of `anyenum`, which stands for every enum in the table.
+const ANY_ENUM: u32 = 3500;
+
+static CASTS: LazyLock<Casts> = LazyLock::new(|| {
+    let mut casts = Casts::default();
+    for line in table::lines(FILE) {
+        casts.read(line);
+    }
+    casts
+});
+
+/// The casts by the oids of their source and target.
+#[derive(Default)]
+pub(super) struct Casts {
+    contexts: HashMap<(u32, u32), Coercion>,
+    lenient: HashSet<((u32, u32), Leniency)>,
+}
+
+/// How far a match may go beyond PostgreSQL's implicit casts. Each level allows the conversions of those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Leniency {
+    None,
+    /// A value takes the type of another value beside it.
+    Beside,
+    /// Conversions for operands and all arguments.
+    Anywhere,
+    /// Conversions for the arguments of functions other than aggregates and window functions.
+    Argument,
+}
+
+/// `pg_type.typcategory`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Category {
+    Array,
+    Boolean,
+    DateTime,
+    Enum,
+    Internal,
+    Network,
+    Number,
+    Pseudo,
+    String,
+    Timespan,
+    User,
+}
+
+impl Casts {
+    /// Adds a line `source … -> target … context`. Returns `None` if the line is malformed.
+    pub(super) fn read(&mut self, line: &str) -> Option<()> {
+        let (sources, rest) = line.split_once(" -> ")?;
+        let (targets, context) = rest.rsplit_once(' ')?;
+        let oids = |names: &str| -> Option<Vec<u32>> {
+            let oid = |name| if name == "anyenum" { Some(ANY_ENUM) } else { named(name).map(|ty| ty.oid()) };
+            names.split(' ').map(oid).collect()
+        };
+        let (sources, targets) = (oids(sources)?, oids(targets)?);
+        let pairs = sources.iter().flat_map(|source| targets.iter().map(move |target| (*source, *target)));
+        match context {
+            "implicit" => self.contexts.extend(pairs.map(|pair| (pair, Coercion::Implicit))),
+            "assignment" => self.contexts.extend(pairs.map(|pair| (pair, Coercion::Assignment))),
+            "explicit" => self.contexts.extend(pairs.map(|pair| (pair, Coercion::Explicit))),
+            "beside" => self.lenient.extend(pairs.map(|pair| (pair, Leniency::Beside))),
+            "anywhere" => self.lenient.extend(pairs.map(|pair| (pair, Leniency::Anywhere))),
+            "argument" => self.lenient.extend(pairs.map(|pair| (pair, Leniency::Argument))),
+            _ => return None,
+        }
+        Some(())
+    }
+}
+
+/// The type that has this name in `pg_type`, with `[]` for each dimension.
+pub(super) fn named(name: &str) -> Option<PgType> {
+    static NAMES: LazyLock<HashMap<String, PgType>> =
+        LazyLock::new(|| PgType::all().map(|ty| (ty.internal_name(), ty)).collect());
+    match name.strip_suffix("[]") {
+        Some(element) => Some(array_of(named(element)?, 1)),
+        None => NAMES.get(name).cloned(),
+    }
+}
+
+pub(super) fn array_of(element: PgType, dimensions: usize) -> PgType {
+    (0..dimensions).fold(element, |ty, _| PgType::Array(Box::new(ty)))
+}
+
+fn key(ty: &PgType) -> u32 {
+    if let PgType::Enum(_) = ty { ANY_ENUM } else { ty.oid() }
+}
+
+/// The weakest context that allows the cast, or `None` if there is no such cast. Modifiers and the number of an array's
+/// dimensions do not count.
+pub fn cast_context(from: &PgType, to: &PgType) -> Option<Coercion> {
+    match (from, to) {
+        (PgType::Unknown, _) | (PgType::Composite(_), PgType::Record) => Some(Coercion::Implicit),
+        _ if from.same_as(to) => Some(Coercion::Implicit),
+        (PgType::Array(_), PgType::Array(_)) => cast_context(from.innermost().0, to.innermost().0),
+        (PgType::Composite(from), PgType::Composite(to)) if from.len() == to.len() => {
+            let mut fields = from.iter().zip(to).map(|((_, from), (_, to))| cast_context(from, to));
+            fields.try_fold(Coercion::Implicit, |context, field| Some(context.max(field?)))
+        }
+        _ => match CASTS.contexts.get(&(key(from), key(to))) {
+            Some(context) => Some(*context),
+            None if category(to) == Category::String => Some(Coercion::Assignment),
+            None if category(from) == Category::String => Some(Coercion::Explicit),
+            None => None,
+        },
+    }
+}
+
+pub(super) fn is_implicit(from: &PgType, to: &PgType) -> bool {
+    cast_context(from, to) == Some(Coercion::Implicit)
+}
+
+/// Whether the table lists the conversion, which PostgreSQL does not make unasked, under this level.
+pub(super) fn is_lenient(from: &PgType, to: &PgType, level: Leniency) -> bool {
+    match (from, to) {
+        (PgType::Array(_), PgType::Array(_)) => is_lenient(from.innermost().0, to.innermost().0, level),
+        _ => CASTS.lenient.contains(&((key(from), key(to)), level)),
+    }
+}
+
+/// The type of a UNION's column, of CASE and of their like. It is `text` if all types are unknown. It has modifiers only if all
+/// types have the same ones.
+///
+/// # Errors
+/// Two of the types that cannot be matched.
+pub fn common_type(types: &[&PgType]) -> Result<PgType, (PgType, PgType)> {
+    common(types, Leniency::Beside)
+}
+
+pub(super) fn common(types: &[&PgType], level: Leniency) -> Result<PgType, (PgType, PgType)> {
+    let known = || types.iter().copied().filter(|ty| **ty != PgType::Unknown);
+    let Some(first) = known().next() else { return Ok(PgType::Text) };
+    match first {
+        PgType::Array(_) if known().all(|ty| matches!(ty, PgType::Array(_))) => {
+            let elements: Vec<_> = types.iter().map(|ty| ty.innermost().0).collect();
+            let dimensions = known().map(|ty| ty.innermost().1).max().unwrap_or(1);
+            let element = common(&elements, level).map_err(|(left, right)| (array_of(left, 1), array_of(right, 1)))?;
+            return Ok(array_of(element, dimensions));
+        }
+        PgType::Composite(fields) if known().all(|ty| fields_of(ty).is_some_and(|own| own.len() == fields.len())) => {
+            let field = |(position, (name, _)): (usize, &(String, PgType))| {
+                let column: Vec<_> = known().filter_map(fields_of).map(|fields| &fields[position].1).collect();
+                common(&column, level).map(|ty| (name.clone(), ty))
+            };
+            return fields.iter().enumerate().map(field).collect::<Result<_, _>>().map(PgType::Composite);
+        }
+        _ if types.iter().all(|ty| *ty == first) => return Ok(first.clone()),
+        _ => {}
+    }
+    let yields = |from: &PgType, to: &PgType| level != Leniency::None && is_lenient(from, to, Leniency::Beside);
+    let mut chosen = first;
+    for next in known() {
+        match (chosen, next) {
+            // The later version of an enum has all labels of the earlier one.
+            (PgType::Enum(old), PgType::Enum(new)) if old.oid == new.oid && old.labels.len() < new.labels.len() => {
+                chosen = next;
+            }
+            (PgType::State(_), _) if chosen != next && chosen.same_as(next) => chosen = &PgType::Bytea,
+            _ if chosen.same_as(next) || yields(next, chosen) => {}
+            _ if yields(chosen, next) => chosen = next,
+            _ if category(chosen) != category(next) => {
+                return Err((chosen.without_modifiers(), next.without_modifiers()));
+            }
+            _ if !is_preferred(chosen) && is_implicit(chosen, next) && !is_implicit(next, chosen) => chosen = next,
+            _ => {}
+        }
+    }
+    match known().find(|ty| !is_implicit(ty, chosen) && !yields(ty, chosen)) {
+        Some(other) => Err((chosen.without_modifiers(), other.without_modifiers())),
+        None => Ok(chosen.without_modifiers()),
+    }
+}
+
+fn fields_of(ty: &PgType) -> Option<&[(String, PgType)]> {
+    if let PgType::Composite(fields) = ty { Some(fields) } else { None }
+}
+
+pub(super) fn category(ty: &PgType) -> Category {
+    use PgType::*;
+    match ty {
+        Limited(ty, _) => category(ty),
+        Array(_) | Int2Vector | OidVector => Category::Array,
+        Bool => Category::Boolean,
+        Date | Time | Timetz | Timestamp | Timestamptz => Category::DateTime,
+        Enum(_) => Category::Enum,
+        Char => Category::Internal,
+        Inet | Cidr => Category::Network,
+        Int2 | Int4 | Int8 | Float4 | Float8 | Numeric(_) | Money => Category::Number,
+        Oid | Regclass | Regtype | Regproc | Regnamespace | Regrole => Category::Number,
+        Record | Composite(_) | Void | Unknown => Category::Pseudo,
+        Text | Varchar(_) | Bpchar(_) | Name => Category::String,
+        Interval => Category::Timespan,
+        Bytea | State(_) | Uuid | Macaddr | Json | Jsonb | Xid => Category::User,
+    }
+}
+
+/// `pg_type.typispreferred`.
+pub(super) fn is_preferred(ty: &PgType) -> bool {
+    use PgType::{Bool, Float8, Inet, Interval, Oid, Text, Timestamptz};
+    matches!(ty.unlimited(), Bool | Float8 | Inet | Interval | Oid | Text | Timestamptz)
+}

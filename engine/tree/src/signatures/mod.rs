@@ -1,0 +1,215 @@
+//! The one table of built-in functions, operators and casts, and PostgreSQL's rules for choosing among them.
+//!
+//! The table is the text files in this folder, one signature on each line; `#` followed by a blank begins a comment line.
+//!
+//! ```text
+//! substr(text, int4, int4) -> text
+//! operator +(int4, int4) -> int4 as int_add
+//! operator -(interval) -> interval as interval_neg
+//! now() -> timestamptz stable
+//! make_interval(years int4 = 0, months int4 = 0) -> interval
+//! concat(variadic any) -> text stable called_on_null
+//! aggregate sum(int4) -> int8
+//! ordered_set percentile_cont(float8 | float8) -> float8
+//! window lag(anycompatible, int4, anycompatible) -> anycompatible
+//! rows json_each(json) -> (key text, value json)
+//! rows unnest(anyarray) -> anyelement
+//! ```
+//!
+//! A type is its name in `pg_type`, with `[]` for an array, or one of PostgreSQL's polymorphic types. A default is the text
+//! of a value, or `NULL`. `as` names the implementation where the engine has it under another name. A function is immutable
+//! unless it says `stable` or `volatile`, and returns NULL for a NULL argument unless it says `called_on_null`. A
+//! `fallback` is a form that PostgreSQL lacks: it is tried only if the other signatures give no match, or several.
+//!
+//! The number of an array's dimensions is part of its type. An array parameter takes any number of them, and the argument
+//! keeps its own. `anyelement` is the innermost type of an `anyarray`. An `anyarray` result has the dimensions of the deepest
+//! array argument, and `anyarray[]` has one more.
+//!
+//! `state` takes the state of any two-step aggregate, or a `bytea`. `state(a/b)` takes that of `a` or `b`, and a `bytea` less
+//! readily. A state binds `anyelement` to the type of its values. As a result, `state(a)` carries the type in which it keeps
+//! the bound `anyelement`, and `state` is the type of the first state argument.
+//!
+//! `table` reads the files, `resolve` chooses a signature, `pattern` matches its parameters, and `casts` knows which types
+//! convert to which.
+
+mod casts;
+mod pattern;
+mod resolve;
+mod table;
+
+pub use casts::{cast_context, common_type};
+pub use resolve::{resolve_function, resolve_operator};
+pub use table::{all, functions};
+
+use pattern::Pattern;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::fmt;
+use std::ops::Deref;
+use types::PgType;
+
+/// A line of the table. It is stored as its kind, name and parameter types, so lines may be added and moved.
+#[derive(Clone, Copy)]
+pub struct Builtin(&'static Signature);
+
+#[derive(Debug)]
+pub struct Signature {
+    /// The function's name or the operator's symbol.
+    pub name: &'static str,
+    pub kind: Kind,
+    /// The engine's name for it.
+    pub implementation: &'static str,
+    pub volatility: Volatility,
+    /// Whether a NULL argument makes the result NULL.
+    pub strict: bool,
+    is_fallback: bool,
+    parameters: Vec<Parameter>,
+    /// If the last parameter is variadic: what it takes after the keyword `VARIADIC`.
+    variadic: Option<Pattern>,
+    /// How many of the last parameters belong to `WITHIN GROUP`.
+    ordered_count: usize,
+    returns: Returns,
+}
+
+#[derive(Debug)]
+struct Parameter {
+    name: Option<&'static str>,
+    /// The type as the table writes it.
+    written: &'static str,
+    pattern: Pattern,
+    /// `Some(None)` is a default of NULL.
+    default: Option<Option<&'static str>>,
+}
+
+#[derive(Debug)]
+enum Returns {
+    Value(Pattern),
+    Columns(Vec<(&'static str, Pattern)>),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Scalar,
+    Operator,
+    Aggregate,
+    OrderedSet,
+    Window,
+    /// A set-returning function.
+    Rows,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Volatility {
+    Immutable,
+    Stable,
+    Volatile,
+}
+
+/// The context of a cast. Each allows the casts of those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Coercion {
+    Implicit,
+    Assignment,
+    Explicit,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Argument<'a> {
+    pub name: Option<&'a str>,
+    /// [`PgType::Unknown`] for an untyped literal, NULL or parameter.
+    pub ty: &'a PgType,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub struct CallForm {
+    /// The call has an `OVER` clause.
+    pub over: bool,
+    /// How many of the last arguments are those of `WITHIN GROUP`.
+    pub ordered_count: usize,
+    /// `VARIADIC` stands before the last argument.
+    pub variadic: bool,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Resolved {
+    pub function: Builtin,
+    /// In the order of the signature, each with the type to convert it to. A lenient match may need a cast that is not implicit.
+    pub arguments: Vec<(Passed, PgType)>,
+    /// With `columns`, their [`PgType::Composite`], or the type of the only one.
+    pub result: PgType,
+    /// The columns of `-> (a t, b t)`. Other signatures have none.
+    pub columns: Vec<(String, PgType)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Passed {
+    /// The argument at this position of the call.
+    Given(usize),
+    /// The text of the parameter's default, or NULL.
+    Default(Option<&'static str>),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unresolved {
+    NoMatch,
+    Ambiguous,
+    /// No argument determines a polymorphic type.
+    Polymorphic,
+}
+
+impl Deref for Builtin {
+    type Target = Signature;
+
+    fn deref(&self) -> &Signature {
+        self.0
+    }
+}
+
+impl PartialEq for Builtin {
+    fn eq(&self, other: &Builtin) -> bool {
+        std::ptr::eq(self.0, other.0)
+    }
+}
+
+impl Eq for Builtin {}
+
+/// `substr(text, int4, int4)` or `aggregate sum(int4)`.
+impl fmt::Display for Builtin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some((word, _)) = table::KINDS.iter().find(|(_, kind)| *kind == self.kind) {
+            write!(f, "{word} ")?;
+        }
+        write!(f, "{}(", self.name)?;
+        for (position, parameter) in self.parameters.iter().enumerate() {
+            let separator = if position == 0 { "" } else { ", " };
+            let is_variadic = self.variadic.is_some() && position + 1 == self.parameters.len();
+            write!(f, "{separator}{}{}", if is_variadic { "variadic " } else { "" }, parameter.written)?;
+        }
+        f.write_str(")")
+    }
+}
+
+impl fmt::Debug for Builtin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl Serialize for Builtin {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Builtin {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Builtin, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        let name = text.split_once('(').and_then(|(head, _)| head.rsplit(' ').next()).unwrap_or_default();
+        let mut named = functions(name).iter().chain(table::operators(name)).map(Builtin);
+        named
+            .find(|builtin| builtin.to_string() == text)
+            .ok_or_else(|| serde::de::Error::custom(format!("function {text} does not exist")))
+    }
+}
+
+#[cfg(test)]
+mod tests;

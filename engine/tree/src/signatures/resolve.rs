@@ -1,0 +1,272 @@
+//! Chooses a signature for a call, by the rules of chapter 10 of PostgreSQL's manual, "Type Conversion".
+//!
+//! Where those rules find none or several, a lenient pass follows, for programs that rely on the further conversions of
+//! `casts.txt`. It never changes the meaning of a call that PostgreSQL accepts.
+
+use super::casts::{self, Category, Leniency};
+use super::pattern::{Bindings, Fit, Pattern};
+use super::{Argument, Builtin, CallForm, Kind, Passed, Resolved, Returns, Signature, Unresolved, table};
+use types::PgType;
+
+/// A signature whose parameters the call's arguments can fill, whatever their types.
+struct Candidate {
+    signature: &'static Signature,
+    /// In the order of the signature. A variadic parameter has an entry for each of its arguments.
+    slots: Vec<(Passed, &'static Pattern)>,
+}
+
+/// # Errors
+/// No signature matches, or several match equally well.
+pub fn resolve_function(name: &str, arguments: &[Argument], form: CallForm) -> Result<Resolved, Unresolved> {
+    let types: Vec<_> = arguments.iter().map(|argument| argument.ty).collect();
+    // The binder reports a function of the wrong kind, so that kind comes last.
+    let rank = |kind| match (kind, form.over) {
+        (Kind::Window, true) => 0,
+        (Kind::Window, false) | (Kind::Aggregate | Kind::OrderedSet, true) => 1,
+        (_, true) => 2,
+        (_, false) => 0,
+    };
+    let is_plain = !form.variadic && arguments.iter().all(|argument| argument.name.is_none());
+    for wanted in 0..3 {
+        let signatures = table::functions(name)
+            .iter()
+            .filter(|signature| signature.ordered_count == form.ordered_count && rank(signature.kind) == wanted);
+        if is_plain && let Some(signature) = signatures.clone().find(|signature| is_exact(signature, &types)) {
+            return Candidate::positional(signature).resolved(&types, Leniency::None);
+        }
+        let candidates: Vec<_> = signatures.filter_map(|signature| Candidate::of(signature, arguments, form)).collect();
+        let resolved = resolve(&candidates, &types);
+        if !matches!(resolved, Err(Unresolved::NoMatch)) {
+            return resolved;
+        }
+    }
+    Err(Unresolved::NoMatch)
+}
+
+/// One operand means a prefix operator.
+///
+/// # Errors
+/// No operator matches, or several match equally well.
+pub fn resolve_operator(symbol: &str, operands: &[&PgType]) -> Result<Resolved, Unresolved> {
+    let signatures =
+        || table::operators(symbol).iter().filter(|signature| signature.parameters.len() == operands.len());
+    // For an exact match, an unknown operand has the type of the other one.
+    let assumed = match *operands {
+        [PgType::Unknown, known] | [known, PgType::Unknown] => &[known, known],
+        _ => operands,
+    };
+    match signatures().find(|signature| is_exact(signature, assumed)) {
+        Some(signature) => Candidate::positional(signature).resolved(operands, Leniency::None),
+        None => resolve(&signatures().map(Candidate::positional).collect::<Vec<_>>(), operands),
+    }
+}
+
+fn is_exact(signature: &Signature, types: &[&PgType]) -> bool {
+    signature.variadic.is_none()
+        && !signature.is_fallback
+        && signature.parameters.len() == types.len()
+        && signature.parameters.iter().zip(types).all(|(parameter, ty)| parameter.pattern.is_exact(ty))
+}
+
+fn resolve(candidates: &[Candidate], types: &[&PgType]) -> Result<Resolved, Unresolved> {
+    let mut error = Unresolved::NoMatch;
+    for is_fallback in [false, true] {
+        let group = candidates.iter().filter(|candidate| candidate.signature.is_fallback == is_fallback);
+        match best(group, types, Leniency::None).as_slice() {
+            [] => {}
+            [only] => return only.resolved(types, Leniency::None),
+            // A `bytea` does not tell which aggregate made it, so the order of the table decides.
+            [first, ..] if first.given().any(|(_, pattern)| matches!(pattern, Pattern::State(_))) => {
+                return first.resolved(types, Leniency::None);
+            }
+            _ if is_fallback => {}
+            // Nothing in such a call speaks for a fallback, unless the lenient pass finds one that takes texts.
+            _ if types.iter().all(|ty| **ty == PgType::Unknown) => {
+                error = Unresolved::Ambiguous;
+                break;
+            }
+            _ => error = Unresolved::Ambiguous,
+        }
+    }
+    let lenient = match error {
+        Unresolved::NoMatch => leniently(candidates, types),
+        _ if types.contains(&&PgType::Unknown) => {
+            let texts: Vec<_> =
+                types.iter().map(|&ty| if *ty == PgType::Unknown { &PgType::Text } else { ty }).collect();
+            leniently(candidates, &texts)
+        }
+        _ => None,
+    };
+    lenient.unwrap_or(Err(error))
+}
+
+/// The best match that needs the least leniency. Of several equally good ones, it is the first in the table.
+fn leniently(candidates: &[Candidate], types: &[&PgType]) -> Option<Result<Resolved, Unresolved>> {
+    [Leniency::Beside, Leniency::Anywhere, Leniency::Argument].into_iter().find_map(|level| {
+        best(candidates.iter(), types, level).first().map(|candidate| candidate.resolved(types, level))
+    })
+}
+
+/// The candidates that take the arguments, less those that PostgreSQL's heuristics rank lower.
+fn best<'a>(candidates: impl Iterator<Item = &'a Candidate>, types: &[&PgType], level: Leniency) -> Vec<&'a Candidate> {
+    let mut best: Vec<_> = candidates.filter(|candidate| candidate.takes(types, level)).collect();
+    for least in [Fit::Exact, Fit::Preferred] {
+        keep_highest(&mut best, |candidate| {
+            candidate.given().filter(|(position, pattern)| pattern.fit(types[*position]) >= least).count()
+        });
+    }
+    if best.len() > 1 && types.contains(&&PgType::Unknown) {
+        keep_by_category(&mut best, types);
+        keep_by_known_type(&mut best, types, level);
+    }
+    // Of signatures that declare the same types for these arguments, the one without variadic or omitted ones wins.
+    if best.windows(2).all(|pair| pair[0].given().eq(pair[1].given())) {
+        keep_highest(&mut best, |candidate| {
+            (candidate.signature.variadic.is_none(), candidate.slots.len() == types.len())
+        });
+    }
+    best
+}
+
+fn keep_highest<Score: Ord>(candidates: &mut Vec<&Candidate>, score: impl Fn(&Candidate) -> Score) {
+    if candidates.len() > 1 {
+        let highest = candidates.iter().map(|candidate| score(candidate)).max();
+        candidates.retain(|candidate| Some(score(candidate)) == highest);
+    }
+}
+
+/// An unknown argument is a string if any candidate takes one there, or else of the category that all of them take. Within
+/// the category, the preferred type wins.
+fn keep_by_category(candidates: &mut Vec<&Candidate>, types: &[&PgType]) {
+    let mut wanted = Vec::new();
+    for position in (0..types.len()).filter(|position| *types[*position] == PgType::Unknown) {
+        let patterns: Vec<_> = candidates.iter().filter_map(|candidate| candidate.pattern(position)).collect();
+        let category = match patterns.first().map(|pattern| pattern.category()) {
+            _ if patterns.iter().any(|pattern| pattern.category() == Category::String) => Category::String,
+            Some(first) if patterns.iter().all(|pattern| pattern.category() == first) => first,
+            _ => return,
+        };
+        let preferred = patterns.iter().any(|pattern| pattern.category() == category && pattern.is_preferred());
+        wanted.push((position, category, preferred));
+    }
+    keep_highest(candidates, |candidate| {
+        wanted.iter().all(|&(position, category, preferred)| {
+            let pattern = candidate.pattern(position);
+            pattern.is_some_and(|pattern| pattern.category() == category && pattern.is_preferred() == preferred)
+        })
+    });
+}
+
+/// If all known arguments have one type, and exactly one candidate takes that type for the unknown ones too, it wins.
+fn keep_by_known_type(candidates: &mut Vec<&Candidate>, types: &[&PgType], level: Leniency) {
+    let mut known = types.iter().copied().filter(|ty| **ty != PgType::Unknown);
+    if let Some(first) = known.next()
+        && known.all(|ty| ty.same_as(first))
+    {
+        let assumed = vec![first; types.len()];
+        let takers: Vec<_> = candidates.iter().copied().filter(|candidate| candidate.takes(&assumed, level)).collect();
+        if takers.len() == 1 {
+            *candidates = takers;
+        }
+    }
+}
+
+impl Candidate {
+    /// For a call with one positional argument for each parameter.
+    fn positional(signature: &'static Signature) -> Candidate {
+        let parameters = signature.parameters.iter().enumerate();
+        let slots = parameters.map(|(position, parameter)| (Passed::Given(position), &parameter.pattern)).collect();
+        Candidate { signature, slots }
+    }
+
+    fn of(signature: &'static Signature, arguments: &[Argument], form: CallForm) -> Option<Candidate> {
+        let positional_count = arguments.iter().take_while(|argument| argument.name.is_none()).count();
+        let mut slots = Vec::with_capacity(signature.parameters.len());
+        for (position, parameter) in signature.parameters.iter().enumerate() {
+            let by_name = || {
+                let name = parameter.name?;
+                arguments.iter().position(|argument| argument.name == Some(name))
+            };
+            let passed = match if position < positional_count { Some(position) } else { by_name() } {
+                Some(position) => Passed::Given(position),
+                None => Passed::Default(parameter.default?),
+            };
+            slots.push((passed, &parameter.pattern));
+        }
+        match (&signature.variadic, slots.last_mut()) {
+            (Some(array), Some(last)) if form.variadic => last.1 = array,
+            _ if form.variadic => return None,
+            (Some(_), Some(&mut (_, each))) => {
+                slots.extend(
+                    (signature.parameters.len()..positional_count).map(|position| (Passed::Given(position), each)),
+                );
+            }
+            _ => {}
+        }
+        let candidate = Candidate { signature, slots };
+        (candidate.given().count() == arguments.len()).then_some(candidate)
+    }
+
+    /// The position in the call of each given argument, and the pattern that it must match.
+    fn given(&self) -> impl Iterator<Item = (usize, &'static Pattern)> {
+        self.slots.iter().filter_map(|&(passed, pattern)| match passed {
+            Passed::Given(position) => Some((position, pattern)),
+            Passed::Default(_) => None,
+        })
+    }
+
+    fn pattern(&self, position: usize) -> Option<&'static Pattern> {
+        self.given().find(|(own, _)| *own == position).map(|(_, pattern)| pattern)
+    }
+
+    /// Each slot's pattern and the type of what is passed there. A default is an untyped literal.
+    fn passed<'a>(&self, types: &[&'a PgType]) -> Vec<(&'static Pattern, &'a PgType)> {
+        let ty = |passed| if let Passed::Given(position) = passed { types[position] } else { &PgType::Unknown };
+        self.slots.iter().map(|&(passed, pattern)| (pattern, ty(passed))).collect()
+    }
+
+    fn takes(&self, types: &[&PgType], level: Leniency) -> bool {
+        let kind = self.signature.kind;
+        let level = if matches!(kind, Kind::Scalar | Kind::Rows) { level } else { level.min(Leniency::Anywhere) };
+        let mut converted: Option<&PgType> = None;
+        for (position, pattern) in self.given().filter(|(position, pattern)| !pattern.takes(types[*position])) {
+            let (Pattern::Type(wanted), true) = (pattern, level != Leniency::None) else { return false };
+            let argument = types[position];
+            let listed = |own| own <= level && casts::is_lenient(argument, wanted, own);
+            let allowed = (listed(Leniency::Beside) && types.iter().any(|ty| ty.same_as(wanted)))
+                || listed(Leniency::Anywhere)
+                || listed(Leniency::Argument);
+            // Operands of two unrelated types must not meet as texts.
+            let unrelated = kind == Kind::Operator && converted.is_some_and(|other| !other.same_as(argument));
+            if !allowed || unrelated {
+                return false;
+            }
+            converted = Some(argument);
+        }
+        Bindings::of(&self.passed(types), level).is_some()
+    }
+
+    fn resolved(&self, types: &[&PgType], level: Leniency) -> Result<Resolved, Unresolved> {
+        let passed = self.passed(types);
+        let bindings = Bindings::of(&passed, level).ok_or(Unresolved::NoMatch)?;
+        let result = |pattern| bindings.result(pattern).ok_or(Unresolved::Polymorphic);
+        let mut arguments = Vec::with_capacity(passed.len());
+        for ((source, _), (pattern, ty)) in self.slots.iter().zip(passed) {
+            arguments.push((*source, bindings.argument(pattern, ty).ok_or(Unresolved::Polymorphic)?));
+        }
+        let mut columns = Vec::new();
+        let result = match &self.signature.returns {
+            Returns::Value(pattern) => result(pattern)?,
+            Returns::Columns(declared) => {
+                for (name, pattern) in declared {
+                    columns.push(((*name).to_owned(), result(pattern)?));
+                }
+                match columns.as_slice() {
+                    [(_, only)] => only.clone(),
+                    _ => PgType::Composite(columns.clone()),
+                }
+            }
+        };
+        Ok(Resolved { function: Builtin(self.signature), arguments, result, columns })
+    }
+}

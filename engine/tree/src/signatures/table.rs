@@ -1,0 +1,163 @@
+//! Reads the text files of signatures, once, and indexes them by name. A test checks that every line can be read.
+
+use super::pattern::Pattern;
+use super::{Builtin, Kind, Parameter, Returns, Signature, Volatility};
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+type Index = HashMap<&'static str, Vec<Signature>>;
+
+pub(super) const OPERATOR_FILE: &str = include_str!("operators.txt");
+
+pub(super) const FUNCTION_FILES: [&str; 11] = [
+    include_str!("math.txt"),
+    include_str!("text.txt"),
+    include_str!("times.txt"),
+    include_str!("json.txt"),
+    include_str!("arrays.txt"),
+    include_str!("other.txt"),
+    include_str!("aggregates.txt"),
+    include_str!("windows.txt"),
+    include_str!("rows.txt"),
+    include_str!("timescale.txt"),
+    include_str!("hyperfunctions.txt"),
+];
+
+/// The word before the name. A scalar function has none.
+pub(super) const KINDS: [(&str, Kind); 5] = [
+    ("operator", Kind::Operator),
+    ("aggregate", Kind::Aggregate),
+    ("ordered_set", Kind::OrderedSet),
+    ("window", Kind::Window),
+    ("rows", Kind::Rows),
+];
+
+static OPERATORS: LazyLock<Index> = LazyLock::new(|| index(&[OPERATOR_FILE]));
+static FUNCTIONS: LazyLock<Index> = LazyLock::new(|| index(&FUNCTION_FILES));
+
+/// The signatures of a function, in the order of the table. An unknown name has none.
+pub fn functions(name: &str) -> &'static [Signature] {
+    FUNCTIONS.get(name).map_or(&[], Vec::as_slice)
+}
+
+pub(super) fn operators(symbol: &str) -> &'static [Signature] {
+    OPERATORS.get(symbol).map_or(&[], Vec::as_slice)
+}
+
+/// Every function and operator, in no particular order.
+pub fn all() -> impl Iterator<Item = Builtin> {
+    FUNCTIONS.values().chain(OPERATORS.values()).flatten().map(Builtin)
+}
+
+fn index(files: &[&'static str]) -> Index {
+    let mut index = Index::new();
+    for signature in files.iter().copied().flat_map(lines).filter_map(signature) {
+        index.entry(signature.name).or_default().push(signature);
+    }
+    index
+}
+
+/// The lines of a file that are neither empty nor comments.
+pub(super) fn lines(file: &'static str) -> impl Iterator<Item = &'static str> {
+    file.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+pub(super) fn signature(line: &'static str) -> Option<Signature> {
+    let (head, rest) = line.split_once('(')?;
+    let (kind, name) = match head.split_once(' ') {
+        None => (Kind::Scalar, head),
+        Some((word, name)) => (KINDS.iter().find(|(own, _)| *own == word)?.1, name),
+    };
+    let (list, rest) = split_at(rest, ')')?;
+    let (direct, ordered) = split_at(list, '|').unwrap_or((list, ""));
+    let (returns, options) = returns(rest.trim_start().strip_prefix("->")?.trim_start())?;
+    let mut signature = Signature {
+        name,
+        kind,
+        implementation: name,
+        volatility: Volatility::Immutable,
+        strict: true,
+        is_fallback: false,
+        parameters: Vec::new(),
+        variadic: None,
+        ordered_count: items(ordered).len(),
+        returns,
+    };
+    for item in items(direct).into_iter().chain(items(ordered)) {
+        if signature.variadic.is_some() {
+            return None;
+        }
+        let variadic = item.strip_prefix("variadic ");
+        let mut parameter = parameter(variadic.unwrap_or(item))?;
+        if variadic.is_some() {
+            let (each, array) = parameter.pattern.variadic()?;
+            (parameter.pattern, signature.variadic) = (each, Some(array));
+        }
+        signature.parameters.push(parameter);
+    }
+    let mut options = options.split_whitespace();
+    while let Some(option) = options.next() {
+        match option {
+            "as" => signature.implementation = options.next()?,
+            "stable" => signature.volatility = Volatility::Stable,
+            "volatile" => signature.volatility = Volatility::Volatile,
+            "fallback" => signature.is_fallback = true,
+            "called_on_null" => signature.strict = false,
+            _ => return None,
+        }
+    }
+    Some(signature)
+}
+
+/// `[name] type [= default]`. A default may stand in single quotes.
+fn parameter(item: &'static str) -> Option<Parameter> {
+    let (declared, default) = match item.split_once('=') {
+        Some((declared, default)) => (declared.trim(), Some(default.trim())),
+        None => (item, None),
+    };
+    let unquoted =
+        |text: &'static str| text.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')).unwrap_or(text);
+    let default = default.map(|text| (text != "NULL").then(|| unquoted(text)));
+    let (name, written) = declared.split_once(' ').map_or((None, declared), |(name, ty)| (Some(name), ty));
+    Some(Parameter { name, written, pattern: Pattern::parse(written)?, default })
+}
+
+/// The result at the start of `text`, and what follows it.
+fn returns(text: &'static str) -> Option<(Returns, &'static str)> {
+    let Some(columns) = text.strip_prefix('(') else {
+        let (ty, rest) = text.split_once(' ').unwrap_or((text, ""));
+        return Some((Returns::Value(Pattern::parse(ty)?), rest));
+    };
+    let (columns, rest) = split_at(columns, ')')?;
+    let column = |item: &'static str| {
+        let (name, ty) = item.split_once(' ')?;
+        Some((name, Pattern::parse(ty)?))
+    };
+    Some((Returns::Columns(items(columns).into_iter().map(column).collect::<Option<_>>()?), rest))
+}
+
+fn items(mut list: &str) -> Vec<&str> {
+    let mut items = Vec::new();
+    while !list.trim().is_empty() {
+        let (item, rest) = split_at(list, ',').unwrap_or((list, ""));
+        items.push(item.trim());
+        list = rest;
+    }
+    items
+}
+
+/// Splits at the first `separator` outside quotes, parentheses and braces.
+fn split_at(text: &str, separator: char) -> Option<(&str, &str)> {
+    let (mut depth, mut quoted) = (0, false);
+    for (offset, character) in text.char_indices() {
+        match character {
+            '\'' => quoted = !quoted,
+            _ if quoted => {}
+            _ if character == separator && depth == 0 => return Some((&text[..offset], &text[offset + 1..])),
+            '(' | '{' => depth += 1,
+            ')' | '}' => depth -= 1,
+            _ => {}
+        }
+    }
+    None
+}
