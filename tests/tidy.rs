@@ -186,6 +186,26 @@ const HOMES: &[Home] = &[
     },
     Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/src/wire/"] },
     Home { words: &["PostgreSqlDialect", "Tokenizer::new", "Parser::parse_sql"], homes: &["engine/syntax/src/"] },
+    // The binder alone gives SQL its meaning, and what it has bound is never text again.
+    Home {
+        words: &["SqlToRel", "statement_to_plan", "create_logical_plan", "create_logical_expr"],
+        homes: &["nowhere"],
+    },
+    Home {
+        words: &["VisitorMut", "visit_mut", "visit_expressions_mut"],
+        homes: &["engine/syntax/src/", "coordinator/src/sql/session/parse/"],
+    },
+    Home {
+        words: &["syntax::parser", "syntax::parser_of", "syntax::statements"],
+        homes: &[
+            "engine/binder/src/",
+            "engine/src/semantics/answers.rs",
+            "coordinator/src/sql/session/parse/",
+            "coordinator/src/sql/session/ddl/",
+            "coordinator/src/sql/timescale/compression.rs",
+            "coordinator/cluster/src/ingest/copy/",
+        ],
+    },
     Home { words: &["pgwire::"], homes: &["coordinator/frontend/src/pg/"] },
     // Who has one can ask a node for everything, which nodes must not.
     Home { words: &["GrpcNode"], homes: &["proto/src/wire/", "coordinator/bin/"] },

@@ -327,6 +327,7 @@ impl LeaderLoop {
         };
         front.set_superuser_password(password.as_deref()).await.context("cannot set the password of role postgres")?;
         front.sweep().await;
+        front.upgrade().await;
         Ok(front)
     }
 }

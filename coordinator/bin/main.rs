@@ -64,9 +64,11 @@ fn main() -> ExitCode {
 
 /// Colours are for people: a file or another program gets none.
 fn start_log(args: &Args) -> anyhow::Result<()> {
-    // The parser tells of every statement as it was typed, with its passwords.
-    let silent = "sqlparser=info".parse().context("a filter of our own")?;
-    let mut filter = EnvFilter::try_new(log_filter::with_parts(&args.log)).unwrap_or_default().add_directive(silent);
+    let mut filter = EnvFilter::try_new(log_filter::with_parts(&args.log)).unwrap_or_default();
+    // The parser and the planner tell of every statement with its constants, which may be passwords.
+    for silent in ["sqlparser=info", "datafusion=warn"] {
+        filter = filter.add_directive(silent.parse().context("a filter of our own")?);
+    }
     if matches!(args.command, Command::Import(_)) {
         // The notices of statements that the user never saw.
         filter = filter.add_directive("tokio_postgres=warn".parse().context("a filter of our own")?);

@@ -2,39 +2,35 @@
 //! stored with the row in a column that no statement names; the nodes check them like any other key. A row outside the
 //! condition has NULL there, which equals nothing.
 
-use crate::plan::target::INCOMING;
-use crate::plan::{Engine, Nodes, Prepared, QueryContext, Relation, Relations};
 use crate::semantics::Reading;
-use crate::{ColumnDef, ColumnSource, IndexItem, PgType, Settings, TableDef};
+use crate::{ColumnDef, ColumnSource, Evaluator, IndexItem, PgType, Settings, Surroundings, TableDef};
 use arrow::array::{ArrayRef, RecordBatch};
-use arrow::compute::concat_batches;
 use arrow::datatypes::Field;
-use futures::TryStreamExt;
 use proto::data_node::KEY_LABEL;
-use proto::{ColumnId, CommitSeq, DataNode, Error, NodeName, QueryId, Result};
+use proto::{ColumnId, Result};
 use serde::{Deserialize, Serialize};
-use sqlparser::ast::Ident;
-use std::sync::Arc;
+use tree::{Case, Coercion, Column, ColumnRef, Expr, ExprKind, Stored};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ComputedKey {
     pub items: Vec<IndexItem>,
-    /// As SQL text.
-    pub condition: Option<String>,
-    /// How times among its constants are read.
-    pub reading: Reading,
-    /// The table's columns that the expressions and the condition name.
+    pub condition: Option<Stored>,
+    /// If they call users' functions: the expressions and then the condition, with the bodies that the functions had when the
+    /// key was made in the place of the calls. So replacing a function does not invalidate the stored values.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inlined: Vec<Stored>,
+    /// Only a key from before format 17 has it: the zone and the styles in which its stored values were computed.
+    #[serde(rename = "reading", default, skip_serializing_if = "Option::is_none")]
+    pub former_reading: Option<Reading>,
+    /// The table's columns that the expressions and the condition read.
     pub reads: Vec<ColumnId>,
     /// One for each expression, then one for the condition.
     pub stored: Vec<(ColumnId, PgType)>,
 }
 
 impl ComputedKey {
-    pub fn expressions(&self) -> impl Iterator<Item = &str> {
-        self.items.iter().filter_map(|item| match item {
-            IndexItem::Expression(text) => Some(text.as_str()),
-            IndexItem::Column { .. } => None,
-        })
+    pub fn expressions(&self) -> impl Iterator<Item = &Stored> {
+        self.items.iter().filter_map(IndexItem::expression)
     }
 
     /// For queries of our own that read them.
@@ -51,85 +47,68 @@ impl ComputedKey {
         })
     }
 
-    /// As they are sent to the nodes.
-    pub fn fields(&self) -> impl Iterator<Item = Field> {
-        self.columns().zip(self.expressions().chain([""])).map(|(column, label)| {
-            let field = column.field().with_name(format!("_seriatim_key_{}", column.id));
-            let mut metadata = field.metadata().clone();
-            metadata.insert(KEY_LABEL.to_owned(), label.to_owned());
-            field.with_metadata(metadata)
-        })
+    /// The value of each of its stored columns, given the values of the table's columns.
+    ///
+    /// # Errors
+    /// For a key that is not bound.
+    pub fn values(&self, column: &dyn Fn(tree::StoredColumn) -> Expr) -> Result<Vec<Expr>> {
+        let written = self.expressions().chain(&self.condition).filter(|_| self.inlined.is_empty());
+        let mut values = written.chain(&self.inlined).map(|stored| stored.over(column)).collect::<Result<Vec<_>>>()?;
+        let condition = values.pop_if(|_| self.condition.is_some());
+        values.extend(condition.as_ref().map(|_| Expr::boolean(true)));
+        let finished = values.into_iter().zip(&self.stored).map(|(mut value, (_, ty))| {
+            // An earlier release may have given the expression another type.
+            if value.ty != *ty {
+                value = Expr::new(ty.clone(), ExprKind::Cast(Box::new(value), Coercion::Assignment));
+            }
+            // An expression must not fail for a row that the condition leaves out.
+            let Some(condition) = &condition else { return value };
+            let case = Case { operand: None, branches: vec![(condition.clone(), value)], otherwise: None };
+            Expr::new(ty.clone(), ExprKind::Case(Box::new(case)))
+        });
+        Ok(finished.collect())
     }
 }
 
 /// Computes the stored columns of one key.
 pub struct KeyPlan {
-    prepared: Prepared,
-    settings: Settings,
+    evaluator: Evaluator,
+    surroundings: Surroundings,
+    fields: Vec<Field>,
 }
 
 impl KeyPlan {
     /// # Errors
-    /// Of names and types.
-    pub fn prepare(engine: &Engine, table: &TableDef, key: &ComputedKey) -> Result<KeyPlan> {
-        // An expression must not fail for a row that the condition leaves out.
-        let guarded = |(at, value): (usize, &str)| match &key.condition {
-            Some(condition) => format!("CASE WHEN ({condition}) THEN ({value}) END AS c{at}"),
-            None => format!("({value}) AS c{at}"),
+    /// For a key that is not bound, or that the engine cannot compute.
+    pub fn new(table: &TableDef, key: &ComputedKey) -> Result<KeyPlan> {
+        let input = |own: &ColumnDef| Column { id: ColumnRef(own.id.0), name: own.name.clone(), ty: own.ty.clone() };
+        let inputs = table.columns.iter().map(input).collect::<Vec<_>>();
+        let read = |column: tree::StoredColumn| {
+            input(table.column_by_id(column.id).expect("a key is dropped with its columns")).read()
         };
-        let values = key.expressions().chain(key.condition.as_ref().map(|_| "TRUE"));
-        let items = values.enumerate().map(guarded).collect::<Vec<_>>().join(", ");
-        let sql =
-            format!("SELECT {items} FROM \"{INCOMING}\" AS {}", syntax::print(&Ident::with_quote('"', &table.name)));
-        let statement = syntax::parser(&sql).and_then(|mut sql| sql.parse_statement());
-        let statement = statement.map_err(|error| Error::internal(format!("a key does not read back: {error}")))?;
-        // In one partition rows keep their order.
-        let settings = Settings { partitions: 1, ..key.reading.settings() };
-        let prepared = engine.prepare(&statement, &[], &context(&settings, RecordBatch::new_empty(table.schema())))?;
-        let prepared = prepared.shared().ok_or_else(|| Error::internal("a key reads nothing but its rows"))?;
-        Ok(KeyPlan { prepared, settings })
+        let settings = key.former_reading.as_ref().map_or_else(Settings::default, Reading::settings);
+        let evaluator = Evaluator::new(&key.values(&read)?, &inputs, &settings)?;
+        let name = |id| table.column_by_id(id).map(|column| column.name.clone());
+        let labels = key.expressions().map(|stored| tree::print::over_columns(stored, &name)).chain([String::new()]);
+        let fields = key.columns().zip(labels).map(|(column, label)| {
+            let field = column.field().with_name(format!("_seriatim_key_{}", column.id));
+            let mut metadata = field.metadata().clone();
+            metadata.insert(KEY_LABEL.to_owned(), label);
+            field.with_metadata(metadata)
+        });
+        Ok(KeyPlan { evaluator, surroundings: Surroundings::alone(&settings), fields: fields.collect() })
     }
 
-    pub fn types(&self) -> impl Iterator<Item = &PgType> {
-        self.prepared.columns().iter().map(|column| &column.ty)
+    /// The stored columns, as they are sent to the nodes.
+    pub fn fields(&self) -> &[Field] {
+        &self.fields
     }
 
-    /// `rows` have the table's schema; there is at least one.
+    /// `rows` have the table's schema.
     ///
     /// # Errors
     /// Of evaluating the expressions.
-    pub async fn values(&self, engine: &Engine, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
-        let result = engine.run(&self.prepared, &[], &context(&self.settings, rows.clone())).await?;
-        let batches = result.stream.try_collect::<Vec<_>>().await?;
-        let first = batches.first().ok_or_else(|| Error::internal("rows came back without their keys"))?;
-        let all = concat_batches(&first.schema(), &batches).map_err(|error| Error::internal(error.to_string()))?;
-        Ok(all.columns().to_vec())
-    }
-}
-
-/// Rows, and no cluster.
-struct Incoming(RecordBatch);
-
-impl Relations for Incoming {
-    fn relation(&self, schema: Option<&str>, name: &str) -> Option<Relation> {
-        (schema.is_none() && name == INCOMING).then(|| Relation::Rows(self.0.clone()))
-    }
-}
-
-impl Nodes for Incoming {
-    fn node(&self, _: &NodeName) -> Result<Arc<dyn DataNode>> {
-        Err(Error::internal("a key is computed without data nodes"))
-    }
-}
-
-fn context(settings: &Settings, rows: RecordBatch) -> QueryContext {
-    let incoming = Arc::new(Incoming(rows));
-    QueryContext {
-        settings: settings.clone(),
-        relations: incoming.clone(),
-        nodes: incoming,
-        snapshot: CommitSeq::MAX,
-        txn: None,
-        query: QueryId(0),
+    pub fn values(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
+        self.evaluator.evaluate(rows, &self.surroundings)
     }
 }

@@ -7,7 +7,8 @@
 //!
 //! Folders: `lower` (from the binder's tree to a logical plan) · `functions` (what DataFusion lacks) · `semantics` (the rules
 //! that make DataFusion answer as PostgreSQL does) · `gapfill` (rows for empty buckets) · `subquery` (sub-queries with
-//! PostgreSQL's meaning) · `client` (results as Arrow clients get them). `continuous` has what continuous aggregates store, and
+//! PostgreSQL's meaning) · `host` (calls that the coordinator or the session answers) ·
+//! `client` (results as Arrow clients get them). `continuous` has what continuous aggregates store, and
 //! `hyperfunctions` the two-step aggregates and their accessors. `computed_key` has the unique indexes that are partial or over
 //! expressions.
 //!
@@ -25,26 +26,32 @@ pub mod client;
 pub mod computed_key;
 pub mod continuous;
 mod error;
+mod evaluator;
 pub mod exec;
 mod fragment;
 pub mod functions;
 mod gapfill;
+pub mod host;
 mod hyperfunctions;
 mod lower;
 pub mod placement;
 pub mod plan;
 pub mod resources;
+pub mod routine;
 pub mod security;
 pub mod semantics;
 pub mod settings;
 mod subquery;
 pub mod table;
+pub mod view;
 
 pub use chunk::{ChunkDef, Replica, ReplicaState};
+pub use evaluator::{Evaluator, Surroundings};
 pub use hyperfunctions::is_hyperfunction;
 pub use settings::{AggregateUse, Settings, Shuffling};
 pub use table::{
     CheckDef, ColumnDef, ColumnSource, Compression, Dimension, ForeignKeyDef, Hypertable, IndexDef, IndexItem, KeyDef,
-    KeyKind, Ordering, Partitioning, ReferenceAction, SpaceDimension, StoredQuery, TableDef, TriggerDef,
+    KeyKind, Ordering, Partitioning, ReferenceAction, SpaceDimension, TableDef, TriggerDef,
 };
+pub use tree::RelationName;
 pub use types::PgType;

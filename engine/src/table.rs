@@ -8,8 +8,9 @@ use datafusion::common::ScalarValue;
 use proto::data_node::{FIELD_ID, UniqueKey};
 use proto::{ChunkLayout, ColumnId, NodeName, TableId, TimeSlicing};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
+use tree::Stored;
 use types::{PgType, TimeContext};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -18,8 +19,8 @@ pub struct ColumnDef {
     pub name: String,
     pub ty: PgType,
     pub nullable: bool,
-    /// `DEFAULT` as SQL text.
-    pub default: Option<String>,
+    /// It has the column's type.
+    pub default: Option<Stored>,
     /// What rows written before `ADD COLUMN … DEFAULT constant` hold, in the type's text form.
     pub missing: Option<String>,
     pub comment: Option<String>,
@@ -35,11 +36,16 @@ pub enum ColumnSource {
     Given,
     /// `GENERATED … AS IDENTITY`: the default is the next number of a sequence; `always`, whatever is asked.
     Identity { always: bool },
-    /// `GENERATED ALWAYS AS (…) STORED`: an expression over the row's other columns, as SQL text.
-    Computed(String),
+    /// `GENERATED ALWAYS AS (…) STORED`: an expression over the row's other columns, in the column's type.
+    Computed(Stored),
 }
 
 impl ColumnDef {
+    /// What a row gets that says nothing of the column: its default, or the expression that generates it.
+    pub fn expression(&self) -> Option<&Stored> {
+        if let ColumnSource::Computed(expression) = &self.source { Some(expression) } else { self.default.as_ref() }
+    }
+
     /// `missing` as a value.
     ///
     /// # Errors
@@ -242,19 +248,24 @@ pub struct IndexDef {
     /// `btree`, `gin`, ….
     pub method: String,
     pub items: Vec<IndexItem>,
-    /// Of a partial index, as SQL text.
-    pub condition: Option<String>,
+    /// Of a partial index.
+    pub condition: Option<Stored>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum IndexItem {
-    Column {
-        column: ColumnId,
-        descending: bool,
-        nulls_first: bool,
-    },
-    /// As SQL text.
-    Expression(String),
+    Column { column: ColumnId, descending: bool, nulls_first: bool },
+    Expression(Stored),
+}
+
+impl IndexItem {
+    pub fn expression(&self) -> Option<&Stored> {
+        if let IndexItem::Expression(expression) = self { Some(expression) } else { None }
+    }
+
+    pub fn expression_mut(&mut self) -> Option<&mut Stored> {
+        if let IndexItem::Expression(expression) = self { Some(expression) } else { None }
+    }
 }
 
 /// `CHECK`: no row may be stored for which this is false.
@@ -262,8 +273,7 @@ pub enum IndexItem {
 pub struct CheckDef {
     pub oid: u32,
     pub name: String,
-    /// SQL text over the table's columns.
-    pub condition: String,
+    pub condition: Stored,
 }
 
 /// A function that is told of rows that are written: before they are stored, when it may change them, or behind the statement.
@@ -290,23 +300,7 @@ pub struct TriggerDef {
     pub arguments: Vec<String>,
     /// WHEN, over OLD and NEW.
     #[serde(default)]
-    pub condition: Option<String>,
-}
-
-/// What a materialized view is made of. Its rows are those of its table.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct StoredQuery {
-    /// As it was written.
-    pub sql: String,
-    /// With relations named by their oids.
-    pub bound: String,
-    /// The relations it reads, with the columns they had: they cannot be dropped before it.
-    pub reads: BTreeMap<TableId, Vec<(ColumnId, String)>>,
-    /// `WITH NO DATA` leaves it without rows that could be read.
-    pub is_populated: bool,
-    /// How its constants are read; `None`: as the session that refreshes it reads them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reading: Option<crate::semantics::Reading>,
+    pub condition: Option<Stored>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -337,7 +331,7 @@ pub struct TableDef {
     pub referenced_by: BTreeSet<TableId>,
     /// `None` unless it is a materialized view.
     #[serde(default)]
-    pub query: Option<StoredQuery>,
+    pub query: Option<crate::view::Materialized>,
     #[serde(default)]
     pub security: crate::security::RowSecurity,
     pub comment: Option<String>,

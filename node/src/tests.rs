@@ -48,8 +48,8 @@ impl Nodes for World {
 }
 
 impl Relations for World {
-    fn relation(&self, _: Option<&str>, name: &str) -> Option<Relation> {
-        (name == "conditions").then(|| self.table.clone())
+    fn relation(&self, _: &engine::RelationName) -> Option<Relation> {
+        Some(self.table.clone())
     }
 }
 

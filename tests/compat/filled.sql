@@ -168,3 +168,14 @@ REFRESH MATERIALIZED VIEW stored_tokyo;
 CREATE TABLE tides (at timestamptz NOT NULL, level integer) WITH (tsdb.hypertable, tsdb.columnstore = false);
 INSERT INTO tides VALUES ('2025-10-26 00:30+00', 1), ('2025-10-26 01:30+00', 2);
 CREATE MATERIALIZED VIEW hourly_tides WITH (timescaledb.continuous) AS SELECT time_bucket('1 hour', at, 'Europe/Vienna') AS hour, count(*) AS n FROM tides GROUP BY 1;
+-- Definitions are trees that name objects by id, and functions may be overloaded.
+-- > SELECT * FROM doubled_gauges ORDER BY 1
+-- > INSERT INTO gauges (id) VALUES (9) RETURNING reading, twice
+-- > SELECT doubled(2), doubled('ab'::text)
+-- > SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'gauges'::regclass
+CREATE FUNCTION doubled(n integer) RETURNS integer LANGUAGE sql IMMUTABLE AS 'SELECT n * 2';
+CREATE FUNCTION doubled(s text) RETURNS text LANGUAGE sql IMMUTABLE AS 'SELECT s || s';
+CREATE TABLE gauges (id integer, level integer DEFAULT doubled(4) CHECK (doubled(level) < 100), twice integer GENERATED ALWAYS AS (doubled(level)) STORED);
+INSERT INTO gauges (id, level) VALUES (1, 3);
+CREATE VIEW doubled_gauges AS SELECT id, doubled(level) AS n, rank() OVER (ORDER BY level) FROM gauges WHERE id IN (SELECT 1);
+ALTER TABLE gauges RENAME level TO reading;

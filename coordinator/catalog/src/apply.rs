@@ -26,6 +26,7 @@ impl CatalogState {
     /// # Errors
     /// PostgreSQL's error for what the change runs into; the state is then as it was.
     pub fn apply(&mut self, change: &CatalogChange) -> Result<()> {
+        self.check_expressions(change)?;
         self.apply_alone(change)?;
         self.follow_in_partials(change)
     }

@@ -2,10 +2,12 @@
 
 use super::apply_constraints::check_partitioned;
 use super::change::{CatalogChange, ColumnAlteration, CommentTarget};
+use super::dependents::Object;
 use super::errors;
+use super::expressions::expressions;
 use super::grants::{Grant, Securable};
-use super::objects::ViewDef;
 use super::state::{CatalogState, Relation};
+use super::view::ViewDef;
 use engine::{ChunkDef, ColumnDef, Compression, Hypertable, IndexItem, TableDef};
 use proto::{ChunkId, ColumnId, Error, Result, SqlState, TableId};
 use std::collections::BTreeSet;
@@ -43,11 +45,19 @@ impl CatalogState {
                     return Err(errors::column_exists(name, &of_table.name));
                 }
                 self.edit_column(*table, *column)?.name.clone_from(name);
-                Ok(())
+                self.follow_columns(*table)
             }
             C::AlterColumn { table, column, alteration } => self.alter_column(*table, *column, alteration),
             C::SetColumnSource { table, column, source } => {
                 self.edit_column(*table, *column)?.source.clone_from(source);
+                Ok(())
+            }
+            C::ReplaceExpression { table, part, former, expression } => {
+                self.replace_expression(*table, *part, former, expression)
+            }
+            C::SetQuery { table, query } => {
+                let known = self.edit_table(*table)?.query.as_mut();
+                known.ok_or_else(|| errors::changed_meanwhile("the materialized view"))?.query = query.clone();
                 Ok(())
             }
             C::MakeHypertable { table, hypertable } => self.make_hypertable(*table, hypertable),
@@ -177,7 +187,7 @@ impl CatalogState {
         check_columns(&table.columns)?;
         assert!(self.relation_by_id(table.id).is_none(), "oid {} was given twice", table.id);
         self.role(&table.owner)?;
-        self.check_there(table.query.iter().flat_map(|query| query.reads.keys()))?;
+        self.check_there(table.query.iter().flat_map(|query| query.query.reads()))?;
         let mut names = BTreeSet::from([&table.name]);
         for key in &table.keys {
             self.check_key(table, key)?;
@@ -196,27 +206,14 @@ impl CatalogState {
     }
 
     fn check_no_dependents(&self, id: TableId, what: &str) -> Result<()> {
-        let dependents = self.views.values().filter(|view| view.reads.contains_key(&id));
-        let mut detail = dependents.map(|view| format!("view {} depends on {what}", view.name)).collect::<Vec<_>>();
-        detail.extend(self.stored_readers(id).map(|(table, _)| {
-            let name = &table.name;
-            format!("materialized view {name} depends on {what}")
-        }));
+        let mut constraints = Vec::new();
         let others =
             self.tables.get(&id).into_iter().flat_map(|table| &table.referenced_by).filter(|other| **other != id);
         for other in others.filter_map(|other| self.tables.get(other)) {
             let keys = other.foreign_keys.iter().filter(|key| key.references == id);
-            detail.extend(keys.map(|key| format!("constraint {} on table {} depends on {what}", key.name, other.name)));
+            constraints.extend(keys.map(|key| format!("constraint {} on table {}", key.name, other.name)));
         }
-        let policies = self.policies().filter(|(table, policy)| table.id != id && policy.reads.contains(&id));
-        detail.extend(
-            policies.map(|(table, policy)| format!("policy {} on table {} depends on {what}", policy.name, table.name)),
-        );
-        if detail.is_empty() {
-            return Ok(());
-        }
-        let error = errors::still_needed(what, detail.join("\n"));
-        Err(error.hint("Use DROP ... CASCADE to drop the dependent objects too."))
+        self.check_unused(Object::Relation(id), what, constraints)
     }
 
     pub(super) fn forget_table(&mut self, id: TableId) {
@@ -257,7 +254,7 @@ impl CatalogState {
         let table = self.edit_table(id)?;
         table.next_column = ColumnId(column.id.0 + 1);
         table.columns.push(column.clone());
-        Ok(())
+        self.follow_columns(id)
     }
 
     fn drop_column(&mut self, id: TableId, column: ColumnId) -> Result<()> {
@@ -273,6 +270,9 @@ impl CatalogState {
                 return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
             }
         }
+        if expressions(table).iter().any(|(_, stored)| stored.names(column)) {
+            return Err(errors::changed_meanwhile(&format!("table \"{}\"", table.name)));
+        }
         self.forget_foreign_keys(id, |key| key.columns.contains(&column));
         self.edit_grants(Securable::Relation(id))?.0.retain(|grant| grant.column != Some(column));
         self.owned_sequences(id, Some(column)).iter().for_each(|sequence| self.forget_sequence(sequence.id));
@@ -281,7 +281,7 @@ impl CatalogState {
         table.keys.retain(|key| !key.reads(column));
         let is_of = |item: &IndexItem| matches!(item, IndexItem::Column { column: other, .. } if *other == column);
         table.indexes.retain(|index| !index.items.iter().any(is_of));
-        Ok(())
+        self.follow_columns(id)
     }
 
     fn alter_column(&mut self, table: TableId, column: ColumnId, alteration: &ColumnAlteration) -> Result<()> {
@@ -296,7 +296,7 @@ impl CatalogState {
             // All rows were written again.
             column.missing = column.missing.take().filter(|_| has_rows);
         }
-        Ok(())
+        self.follow_columns(table)
     }
 
     fn make_hypertable(&mut self, id: TableId, hypertable: &Hypertable) -> Result<()> {
@@ -329,7 +329,7 @@ impl CatalogState {
     fn create_view(&mut self, view: &ViewDef) -> Result<()> {
         assert!(self.relation_by_id(view.id).is_none(), "oid {} was given twice", view.id);
         self.role(&view.owner)?;
-        self.check_there(view.reads.keys())?;
+        self.check_there(view.query.reads())?;
         self.add_relation(&view.database, &view.schema, &view.name, view.id)?;
         Arc::make_mut(&mut self.views).insert(view.id, Arc::new(view.clone()));
         self.oid_taken(view.id.0);
@@ -342,14 +342,14 @@ impl CatalogState {
         if key(earlier) != key(view) {
             return Err(errors::changed_meanwhile(&format!("view \"{}\"", view.name)));
         }
-        self.check_there(view.reads.keys())?;
+        self.check_there(view.query.reads())?;
         *self.edit_view(view.id)? = view.clone();
         Ok(())
     }
 
-    fn check_there<'a>(&self, mut relations: impl Iterator<Item = &'a TableId>) -> Result<()> {
-        let gone = relations.find(|id| self.relation_by_id(**id).is_none());
-        gone.map_or(Ok(()), |id| Err(errors::no_relation(*id)))
+    fn check_there(&self, relations: impl IntoIterator<Item = TableId>) -> Result<()> {
+        let gone = relations.into_iter().find(|id| self.relation_by_id(*id).is_none());
+        gone.map_or(Ok(()), |id| Err(errors::no_relation(id)))
     }
 
     /// In the relation alone: its schema lists it already.

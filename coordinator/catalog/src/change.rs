@@ -3,17 +3,20 @@
 use super::chunks::ChunkKey;
 use super::domains::DomainDef;
 use super::enums::EnumDef;
+use super::expressions::Part;
 use super::functions::FunctionDef;
 use super::grants::{Grant, Securable};
 use super::jobs::{Job, JobRuns};
-use super::objects::{Database, Extension, Grantee, NodeDef, Privilege, Role, Schema, ViewDef};
+use super::objects::{Database, Extension, Grantee, NodeDef, Privilege, Role, Schema};
 use super::replicas::ReplicaChange;
 use super::restore::{BackupId, Restorer};
 use super::rights::{DefaultGrant, Right};
 use super::sequences::{SequenceDef, SequencePosition};
 use super::state::CatalogState;
+use super::view::ViewDef;
 use engine::continuous::{ContinuousDef, Coverage};
 use engine::security::PolicyDef;
+use engine::view::ViewQuery;
 use engine::{
     CheckDef, ChunkDef, ColumnDef, ColumnSource, Compression, ForeignKeyDef, Hypertable, IndexDef, KeyDef, TableDef,
     TriggerDef,
@@ -21,6 +24,7 @@ use engine::{
 use proto::{ChunkId, ColumnId, NodeName, ReplicaId, TableId, TimeSlicing};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tree::Stored;
 use types::PgType;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -379,6 +383,18 @@ pub enum CatalogChange {
         is_enabled: Option<bool>,
         is_forced: Option<bool>,
     },
+    /// Refused unless the part has the `former` expression.
+    ReplaceExpression {
+        table: TableId,
+        part: Part,
+        former: Stored,
+        expression: Stored,
+    },
+    /// Of a materialized view.
+    SetQuery {
+        table: TableId,
+        query: ViewQuery,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -425,7 +441,7 @@ pub struct NodeAlteration {
 pub struct ColumnAlteration {
     pub nullable: Option<bool>,
     #[serde(default, with = "present")]
-    pub default: Option<Option<String>>,
+    pub default: Option<Option<Stored>>,
     pub ty: Option<PgType>,
 }
 

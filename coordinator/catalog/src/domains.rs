@@ -7,6 +7,7 @@ use engine::CheckDef;
 use proto::{Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tree::Stored;
 use types::PgType;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -18,12 +19,20 @@ pub struct DomainDef {
     pub owner: String,
     pub ty: PgType,
     pub nullable: bool,
-    pub default: Option<String>,
-    /// Over `value`.
+    pub default: Option<Stored>,
+    /// Over [`tree::StoredColumn::VALUE`].
     pub checks: Vec<CheckDef>,
 }
 
 impl DomainDef {
+    pub fn expressions(&self) -> impl Iterator<Item = &Stored> {
+        self.default.iter().chain(self.checks.iter().map(|check| &check.condition))
+    }
+
+    pub fn expressions_mut(&mut self) -> impl Iterator<Item = &mut Stored> {
+        self.default.iter_mut().chain(self.checks.iter_mut().map(|check| &mut check.condition))
+    }
+
     pub fn is_constrained(&self) -> bool {
         !self.nullable || !self.checks.is_empty()
     }

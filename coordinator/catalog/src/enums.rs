@@ -1,10 +1,13 @@
-//! Types that are lists of labels. Columns have a copy of their type, which changes with it.
+//! Types that are lists of labels. Columns and stored expressions have a copy of their type, which changes with it.
 
+use super::dependents::Object;
 use super::errors;
+use super::expressions::{expressions, expressions_mut};
 use super::state::CatalogState;
 use proto::{Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tree::{Stored, replace_enum};
 use types::{Enumeration, PgType};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -18,6 +21,10 @@ pub struct EnumDef {
 impl CatalogState {
     pub fn enums<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<EnumDef>> {
         self.enums.values().filter(move |own| own.database == database)
+    }
+
+    pub fn enumeration(&self, oid: u32) -> Option<&Arc<EnumDef>> {
+        self.enums.get(&oid)
     }
 
     pub fn find_enum(&self, database: &str, schema: &str, name: &str) -> Option<&Arc<EnumDef>> {
@@ -53,28 +60,32 @@ impl CatalogState {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.ty.name));
         }
         Arc::make_mut(&mut self.enums).insert(def.ty.oid, Arc::new(def.clone()));
-        let has_it =
-            |table: &engine::TableDef| table.columns.iter().any(|column| enum_of(&column.ty) == Some(def.ty.oid));
-        let tables = self.tables.values().filter(|table| has_it(table)).map(|table| table.id).collect::<Vec<_>>();
-        for table in tables {
-            let columns = self.edit_table(table)?.columns.iter_mut();
-            for column in columns.filter(|column| enum_of(&column.ty) == Some(def.ty.oid)) {
-                let own = PgType::Enum(Box::new(def.ty.clone()));
-                column.ty = if matches!(column.ty, PgType::Array(_)) { PgType::Array(Box::new(own)) } else { own };
-            }
+        let oid = def.ty.oid;
+        let uses_it = |stored: &Stored| stored.dependencies().types.contains(&oid);
+        let has_it = |table: &engine::TableDef| {
+            table.columns.iter().any(|column| enum_of(&column.ty) == Some(oid))
+                || expressions(table).iter().any(|(_, stored)| uses_it(stored))
+        };
+        let follow = |stored: &mut Stored| match uses_it(stored) {
+            true => stored.with_enum(&def.ty).map(|new| *stored = new),
+            false => Ok(()),
+        };
+        for table in Arc::make_mut(&mut self.tables).values_mut().filter(|table| has_it(table)).map(Arc::make_mut) {
+            table.columns.iter_mut().for_each(|column| replace_enum(&mut column.ty, &def.ty));
+            expressions_mut(table).into_iter().try_for_each(|(_, stored)| follow(stored))?;
+        }
+        for domain in Arc::make_mut(&mut self.domains).values_mut().map(Arc::make_mut) {
+            replace_enum(&mut domain.ty, &def.ty);
+            domain.expressions_mut().try_for_each(follow)?;
         }
         Ok(())
     }
 
     pub(super) fn drop_enum(&mut self, oid: u32) -> Result<()> {
         let Some(def) = self.enums.get(&oid) else { return Err(errors::changed_meanwhile("the type")) };
-        let users = self.tables_with_enum(oid);
-        if !users.is_empty() {
-            let what = format!("type {}", def.ty.name);
-            let lines =
-                users.iter().map(|(table, column)| format!("column {column} of table {table} depends on {what}"));
-            return Err(errors::still_needed(&what, lines.collect::<Vec<_>>().join("\n")));
-        }
+        let columns = self.tables_with_enum(oid).into_iter();
+        let columns = columns.map(|(table, column)| format!("column {column} of table {table}"));
+        self.check_unused(Object::Type(oid), &format!("type {}", def.ty.name), columns.collect())?;
         Arc::make_mut(&mut self.enums).remove(&oid);
         Ok(())
     }

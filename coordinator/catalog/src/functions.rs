@@ -2,10 +2,11 @@
 
 use super::errors;
 use super::grants::Grants;
-use super::state::CatalogState;
-use proto::{Result, SqlState};
+use super::state::{CatalogState, Relation};
+use proto::{Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tree::{Dependencies, replace_enum};
 use types::PgType;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -16,8 +17,8 @@ pub struct FunctionDef {
     pub name: String,
     pub owner: String,
     pub arguments: Vec<ArgumentDef>,
-    /// What it returns: nothing, one value, or with `returns_set` rows of these columns. A column that is a row is there as its
-    /// fields, `column.field`.
+    /// What it returns: nothing, one value, or with `returns_set` rows of these columns. An `INOUT` argument is among both,
+    /// under the same name.
     pub columns: Vec<(String, PgType)>,
     pub returns_set: bool,
     /// `RETURNS TABLE`.
@@ -34,9 +35,12 @@ pub struct FunctionDef {
     /// It is called by triggers only.
     #[serde(default)]
     pub is_trigger: bool,
-    /// In `sql`, it is more than one query that only reads.
+    /// The last argument is `VARIADIC`.
     #[serde(default)]
-    pub has_statements: bool,
+    pub is_variadic: bool,
+    /// It returns rows of this table or view. [`CatalogState::current_function`] has the columns that these have now.
+    #[serde(default)]
+    pub row_of: Option<TableId>,
     /// `SECURITY DEFINER`.
     #[serde(default)]
     pub is_definer: bool,
@@ -55,12 +59,34 @@ pub struct ArgumentDef {
     pub name: String,
     pub ty: PgType,
     pub default: Option<String>,
+    /// It is a row of this table or view.
+    #[serde(default)]
+    pub row_of: Option<TableId>,
 }
 
 impl FunctionDef {
-    /// Whether its query can take the place of a call.
-    pub fn is_query(&self) -> bool {
-        self.language == "sql" && !self.is_procedure && !self.has_statements && !self.has_environment()
+    /// Whether a value that it returns is a row of its columns.
+    pub fn returns_row(&self) -> bool {
+        self.row_of.is_some() || self.columns.len() > 1
+    }
+
+    /// The type of a value that it returns.
+    pub fn result(&self) -> PgType {
+        match &self.columns[..] {
+            columns if self.returns_row() => PgType::Composite(columns.to_vec()),
+            [(_, only)] => only.clone(),
+            _ => PgType::Void,
+        }
+    }
+
+    /// The tables and views whose rows it takes or returns.
+    pub fn row_types(&self) -> impl Iterator<Item = TableId> {
+        self.arguments.iter().filter_map(|argument| argument.row_of).chain(self.row_of)
+    }
+
+    /// Whether its arguments have these types. They tell it from other functions of its name.
+    pub fn has_types<'a>(&self, types: impl ExactSizeIterator<Item = &'a PgType>) -> bool {
+        types.len() == self.arguments.len() && types.zip(&self.arguments).all(|(ty, own)| own.ty.same_as(ty))
     }
 
     /// Whether it runs as another role than its caller, or with other settings.
@@ -85,6 +111,16 @@ impl FunctionDef {
     }
 }
 
+/// The fields of a row of a table or a view.
+pub fn row_fields(relation: Relation) -> Option<Vec<(String, PgType)>> {
+    let columns = match relation {
+        Relation::Table(table) => &table.columns,
+        Relation::View(view) => &view.columns,
+        Relation::Sequence(_) => return None,
+    };
+    Some(columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect())
+}
+
 impl CatalogState {
     pub fn functions<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<FunctionDef>> {
         self.functions.values().filter(move |own| own.database == database)
@@ -92,6 +128,33 @@ impl CatalogState {
 
     pub fn function(&self, oid: u32) -> Option<&Arc<FunctionDef>> {
         self.functions.get(&oid)
+    }
+
+    /// The function with the labels that its enums have now, and with the present columns of the table whose rows it returns.
+    pub fn current_function(&self, def: &Arc<FunctionDef>) -> Arc<FunctionDef> {
+        let mut named = Dependencies::default();
+        def.arguments
+            .iter()
+            .map(|own| &own.ty)
+            .chain(def.columns.iter().map(|(_, ty)| ty))
+            .for_each(|ty| named.note_type(ty));
+        if named.types.is_empty() && def.row_types().next().is_none() {
+            return Arc::clone(def);
+        }
+        let mut current = FunctionDef::clone(def);
+        if let Some(fields) = def.row_of.and_then(|id| self.relation_by_id(id)).and_then(row_fields) {
+            current.columns = fields;
+        }
+        for argument in &mut current.arguments {
+            if let Some(fields) = argument.row_of.and_then(|id| self.relation_by_id(id)).and_then(row_fields) {
+                argument.ty = PgType::Composite(fields);
+            }
+        }
+        for own in named.types.into_iter().filter_map(|oid| self.enumeration(oid)) {
+            current.arguments.iter_mut().for_each(|argument| replace_enum(&mut argument.ty, &own.ty));
+            current.columns.iter_mut().for_each(|(_, ty)| replace_enum(ty, &own.ty));
+        }
+        Arc::new(current)
     }
 
     pub fn functions_named<'a>(
@@ -108,8 +171,8 @@ impl CatalogState {
         if !self.database(&def.database)?.schemas.contains_key(&def.schema) {
             return Err(errors::no_schema(&def.schema));
         }
-        let types = |def: &FunctionDef| def.arguments.iter().map(|argument| argument.ty.clone()).collect::<Vec<_>>();
-        let is_same = |other: &Arc<FunctionDef>| other.oid != def.oid && types(other) == types(def);
+        let types = || def.arguments.iter().map(|argument| &argument.ty);
+        let is_same = |other: &Arc<FunctionDef>| other.oid != def.oid && other.has_types(types());
         if self.functions_named(&def.database, &def.schema, &def.name).any(is_same) {
             let text = format!("function \"{}\" already exists with same argument types", def.name);
             return Err(proto::Error::new(SqlState::new("42723"), text));
@@ -125,15 +188,8 @@ impl CatalogState {
     }
 
     pub(super) fn drop_function(&mut self, oid: u32) -> Result<()> {
-        let triggers =
-            self.tables.values().flat_map(|table| table.triggers.iter().map(move |trigger| (table, trigger)));
-        let using = triggers.filter(|(_, trigger)| trigger.function == oid);
-        let using = using.map(|(table, trigger)| format!("trigger {} on table {}", trigger.name, table.name));
-        let using = using.collect::<Vec<_>>();
-        if let (Some(def), false) = (self.functions.get(&oid), using.is_empty()) {
-            let what = format!("function {}", def.signature());
-            let lines = using.iter().map(|trigger| format!("{trigger} depends on {what}")).collect::<Vec<_>>();
-            return Err(errors::still_needed(&what, lines.join("\n")));
+        if let Some(def) = self.functions.get(&oid) {
+            self.check_unused(super::Object::Routine(oid), &format!("function {}", def.signature()), Vec::new())?;
         }
         let gone = Arc::make_mut(&mut self.functions).remove(&oid);
         gone.map(drop).ok_or_else(|| errors::changed_meanwhile("the function"))

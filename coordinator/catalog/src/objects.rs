@@ -1,7 +1,6 @@
 //! The things a catalog holds besides tables and chunks, which are the engine's words.
 
 use super::rights::{DATABASE_OWNER, DefaultGrant, Right, Rights, everybody};
-use engine::ColumnDef;
 use proto::{ColumnId, NodeName, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -178,29 +177,6 @@ impl NodeDef {
 
 /// The columns of a relation at one time.
 pub type ColumnNames = Vec<(ColumnId, String)>;
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ViewDef {
-    pub id: TableId,
-    pub database: String,
-    pub schema: String,
-    pub name: String,
-    pub owner: String,
-    /// The query after `AS`, as it was written.
-    pub sql: String,
-    /// The same with relations named by their oids, in a schema of one NUL character.
-    pub bound: String,
-    pub columns: Vec<ColumnDef>,
-    /// Tables and views it reads, with the columns they had: they cannot be dropped before it.
-    pub reads: BTreeMap<TableId, ColumnNames>,
-    /// `security_barrier`: a reader's conditions see only the rows that it shows.
-    #[serde(default)]
-    pub is_barrier: bool,
-    /// How times among its constants are read; `None`: it has none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reading: Option<engine::semantics::Reading>,
-    pub comment: Option<String>,
-}
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Grantee {

@@ -1,6 +1,5 @@
 //! Row-level policies in the catalog, and whom they apply to.
 
-use super::errors;
 use super::objects::Grantee;
 use super::state::CatalogState;
 use engine::TableDef;
@@ -22,9 +21,6 @@ impl CatalogState {
 
     pub(super) fn put_policy(&mut self, table: TableId, policy: &PolicyDef) -> Result<()> {
         policy.roles.iter().try_for_each(|role| self.check_grantee(&Grantee::Role(role.clone())))?;
-        if let Some(gone) = policy.reads.iter().find(|read| self.relation_by_id(**read).is_none()) {
-            return Err(errors::no_relation(*gone));
-        }
         let table = self.edit_table(table)?;
         let policies = &mut table.security.policies;
         if policies.iter().any(|other| other.name == policy.name && other.oid != policy.oid) {

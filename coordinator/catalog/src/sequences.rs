@@ -1,10 +1,13 @@
 //! Sequences: their definitions, and which number comes next.
 
+use super::dependents::Object;
 use super::errors;
 use super::state::CatalogState;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tree::signatures::{Argument, CallForm, resolve_function};
+use tree::{Call, Coercion, Expr, ExprKind, Stored};
 use types::PgType;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -63,19 +66,32 @@ impl SequenceDef {
         Error::new(SqlState::new("2200H"), text)
     }
 
-    /// What the default of a column says that takes its values from here.
-    pub fn default(&self) -> String {
-        default_of(self.id)
+    /// The default of a column of type `ty` that takes its values from here.
+    ///
+    /// # Errors
+    /// None that a build with `nextval` has.
+    pub fn default(&self, ty: &PgType) -> Result<Stored> {
+        let argument = Argument { name: None, ty: &PgType::Regclass };
+        let resolved = resolve_function("nextval", &[argument], CallForm::default());
+        let function = resolved.map_err(|_| Error::internal("there is no nextval(regclass)"))?.function.into();
+        let args = vec![Expr::constant(PgType::Regclass, self.id.0.to_string())];
+        let mut value = Expr::new(PgType::Int8, ExprKind::Call(Call { function, args, variadic: false }));
+        if *ty != PgType::Int8 {
+            value = Expr::new(ty.clone(), ExprKind::Cast(Box::new(value), Coercion::Assignment));
+        }
+        Stored::new(value, &[])
     }
 }
 
-fn default_of(sequence: TableId) -> String {
-    format!("nextval('{}')", sequence.0)
-}
-
-/// The sequence that a column's default takes its values from.
-pub fn sequence_of(default: &str) -> Option<TableId> {
-    default.strip_prefix("nextval('")?.strip_suffix("')")?.parse().ok().map(TableId)
+/// The sequence of a default that is `nextval` of a constant and nothing else, but for the cast to its column's type.
+pub fn sequence_of(default: &Stored) -> Option<TableId> {
+    let mut value = default.expr().ok()?;
+    if let ExprKind::Cast(inner, Coercion::Assignment) = &value.kind {
+        value = inner;
+    }
+    let ExprKind::Call(call) = &value.kind else { return None };
+    let is_next = call.function.name == "nextval" && matches!(&call.args[..], [only] if only.as_constant().is_some());
+    default.dependencies().named.first().copied().filter(|_| is_next)
 }
 
 impl CatalogState {
@@ -125,20 +141,7 @@ impl CatalogState {
 
     pub(super) fn drop_sequence(&mut self, id: TableId) -> Result<()> {
         let sequence = Arc::clone(self.sequence(id).ok_or_else(|| errors::no_relation(id))?);
-        let default = sequence.default();
-        let mut users = Vec::new();
-        for table in self.tables() {
-            let taking = table.columns.iter().filter(|column| column.default.as_deref() == Some(&*default));
-            users.extend(taking.map(|column| (table.name.clone(), column.name.clone())));
-        }
-        if !users.is_empty() {
-            let what = format!("sequence {}", sequence.name);
-            let told = |(table, column): &(String, String)| {
-                format!("default value for column {column} of table {table} depends on {what}")
-            };
-            let error = errors::still_needed(&what, users.iter().map(told).collect::<Vec<_>>().join("\n"));
-            return Err(error.hint("Use DROP ... CASCADE to drop the dependent objects too."));
-        }
+        self.check_unused(Object::Relation(id), &format!("sequence {}", sequence.name), Vec::new())?;
         self.forget_sequence(id);
         Ok(())
     }
@@ -202,7 +205,7 @@ mod tests {
         assert_eq!(first(&sequence(3, 1, 8, true), 5), [1, 4, 7, 1, 4]);
         assert_eq!(first(&sequence(-4, -10, -1, true), 5), [-1, -5, -9, -1, -5]);
         assert_eq!(first(&sequence(i64::MAX, 1, i64::MAX, false), 9), [1]);
-        assert_eq!(sequence_of(&sequence(1, 1, 2, false).default()), Some(TableId(16384)));
-        assert_eq!(sequence_of("nextval('s')"), None);
+        assert_eq!(sequence_of(&sequence(1, 1, 2, false).default(&PgType::Int4).unwrap()), Some(TableId(16384)));
+        assert_eq!(sequence_of(&Stored::new(Expr::integer(PgType::Int4, 1), &[]).unwrap()), None);
     }
 }

@@ -7,11 +7,13 @@ use super::errors;
 use super::functions::FunctionDef;
 use super::grants::Grants;
 use super::jobs::{FIRST_USER_JOB, Job, JobRuns};
-use super::objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Role, Settings, ViewDef};
+use super::objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Role, Settings};
 use super::restore::{BackupId, Restorer};
 use super::rights::predefined_role;
 use super::sequences::SequenceDef;
-use engine::{StoredQuery, TableDef};
+use super::view::ViewDef;
+use engine::TableDef;
+use engine::view::Materialized;
 use proto::{ClusterId, CommitSeq, NodeName, ReplicaId, Result, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -126,7 +128,7 @@ impl<'a> Relation<'a> {
     }
 
     /// Database, schema and name.
-    pub fn place(&self) -> (&str, &str, &str) {
+    pub fn place(&self) -> (&'a str, &'a str, &'a str) {
         match self {
             Relation::Table(table) => (&table.database, &table.schema, &table.name),
             Relation::View(view) => (&view.database, &view.schema, &view.name),
@@ -337,9 +339,9 @@ impl CatalogState {
     }
 
     /// The materialized views that read a relation, with their queries.
-    pub fn stored_readers(&self, relation: TableId) -> impl Iterator<Item = (&Arc<TableDef>, &StoredQuery)> {
+    pub fn stored_readers(&self, relation: TableId) -> impl Iterator<Item = (&Arc<TableDef>, &Materialized)> {
         let queries = self.tables.values().filter_map(|table| Some((table, table.query.as_ref()?)));
-        queries.filter(move |(_, query)| query.reads.contains_key(&relation))
+        queries.filter(move |(_, query)| query.query.reads().contains(&relation))
     }
 
     /// Empty for a table without chunks, and for a table that is not there.

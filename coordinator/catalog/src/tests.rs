@@ -34,21 +34,13 @@ fn chunk(id: u32, start: i64, partition: usize) -> Arc<ChunkDef> {
     })
 }
 
+/// In the form of an earlier release, which needs no binder.
 fn view(oid: u32, name: &str, depends_on: &[u32]) -> ViewDef {
-    ViewDef {
-        is_barrier: false,
-        reading: None,
-        id: TableId(oid),
-        database: "postgres".to_owned(),
-        schema: "public".to_owned(),
-        name: name.to_owned(),
-        owner: "postgres".to_owned(),
-        sql: "SELECT 1".to_owned(),
-        bound: "SELECT 1".to_owned(),
-        columns: Vec::new(),
-        reads: depends_on.iter().map(|oid| (TableId(*oid), Vec::new())).collect(),
-        comment: None,
-    }
+    let reads = depends_on.iter().map(|oid| format!(r#""{oid}": []"#)).collect::<Vec<_>>().join(", ");
+    let place =
+        format!(r#""id": {oid}, "database": "postgres", "schema": "public", "name": "{name}", "owner": "postgres""#);
+    let query = format!(r#""sql": "SELECT 1", "bound": "SELECT 1", "reads": {{{reads}}}"#);
+    serde_json::from_str(&format!(r#"{{{place}, {query}, "columns": []}}"#)).unwrap()
 }
 
 fn empty() -> CatalogState {

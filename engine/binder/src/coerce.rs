@@ -1,7 +1,7 @@
 //! Conversions between types. An untyped literal is read here, once its type is known, and a parameter gets its type here.
 
+use crate::Binder;
 use crate::errors::{self, type_name};
-use crate::{Binder, builtin_type};
 use proto::{Error, Result, SqlState};
 use tree::signatures::{cast_context, common_type};
 use tree::{Coercion, Constant, Expr, ExprKind};
@@ -32,11 +32,7 @@ impl Binder<'_> {
 
     /// `CAST(value AS ty)`.
     pub(crate) fn cast(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
-        let value = match (&value.ty, ty) {
-            // The fields of an interval decide what a lone number counts.
-            (PgType::Unknown, PgType::Limited(..)) if value.as_constant().is_some() => self.give_type(value, ty)?,
-            _ => self.typed_as(value, ty)?,
-        };
+        let value = self.typed_for(value, ty)?;
         let ty = &with_dimensions(ty, value.ty.innermost().1);
         // A computed numeric may have a scale that the plan knows, which this cast takes away.
         if value.ty == *ty && *ty != PgType::Numeric(None) {
@@ -49,6 +45,43 @@ impl Binder<'_> {
         Ok(self.cast_node(value, ty.clone(), Coercion::Explicit))
     }
 
+    /// `value` as it is stored in a place of type `ty`, with its modifiers. `refused` words the error for a value of a type
+    /// that does not fit.
+    pub(crate) fn assign(&mut self, value: Expr, ty: &PgType, refused: impl FnOnce(&PgType) -> Error) -> Result<Expr> {
+        let value = self.typed_for(value, ty)?;
+        if value.ty == *ty {
+            return Ok(value);
+        }
+        match value.ty.same_as(ty) || cast_context(&value.ty, ty).is_some_and(|context| context <= Coercion::Assignment)
+        {
+            true => Ok(self.cast_node(value, ty.clone(), Coercion::Assignment)),
+            false => Err(refused(&value.ty)),
+        }
+    }
+
+    /// As PL/pgSQL assigns: where there is no cast, the value's text is read as the type.
+    pub(crate) fn assign_through_text(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
+        let value = self.typed_for(value, ty)?;
+        let fits =
+            value.ty.same_as(ty) || cast_context(&value.ty, ty).is_some_and(|context| context <= Coercion::Assignment);
+        if let ((_, given @ 1..), (_, declared @ 1..)) = (value.ty.innermost(), ty.innermost())
+            && given > declared
+        {
+            return Err(types::other_dimensions(given, declared));
+        }
+        let value = if fits { value } else { tree::program::output_text(value) };
+        Ok(if value.ty == *ty { value } else { self.cast_node(value, ty.clone(), Coercion::Assignment) })
+    }
+
+    /// An untyped value as a `ty`, still without its length or scale.
+    fn typed_for(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
+        match (&value.ty, ty) {
+            // The fields of an interval decide what a lone number counts.
+            (PgType::Unknown, PgType::Limited(..)) if value.as_constant().is_some() => self.give_type(value, ty),
+            _ => self.typed_as(value, ty),
+        }
+    }
+
     /// `value` as the `ty` that a clause such as WHERE or LIMIT takes.
     pub(crate) fn argument_of(&mut self, clause: &str, value: Expr, ty: &PgType) -> Result<Expr> {
         let value = self.typed_as(value, ty)?;
@@ -57,6 +90,14 @@ impl Binder<'_> {
             return Err(errors::mismatch(format!("argument of {clause} must be type {ty}, not type {given}")));
         }
         self.convert(value, ty)
+    }
+
+    /// An `int2vector` or `oidvector` as an array. Other values stay as they are.
+    pub(crate) fn vector_as_array(&mut self, value: Expr) -> Result<Expr> {
+        match value.ty.vector_element() {
+            Some(element) => self.convert(value, &PgType::Array(Box::new(element.clone()))),
+            None => Ok(value),
+        }
     }
 
     /// An untyped value is text where nothing says otherwise.
@@ -93,7 +134,7 @@ impl Binder<'_> {
     fn give_type(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
         match value.kind {
             ExprKind::Parameter(at) => {
-                let own = self.parameters[at].get_or_insert_with(|| ty.external()).clone();
+                let own = self.parameters[at].get_or_insert_with(|| parameter_type(ty)).clone();
                 if !own.same_as(ty) && cast_context(&own, ty).is_none() {
                     let message = format!("inconsistent types deduced for parameter ${}", at + 1);
                     let error = Error::new(SqlState::new("42P08"), message);
@@ -113,7 +154,7 @@ impl Binder<'_> {
         let has_elements = text.contains(|c: char| !matches!(c, '{' | '}' | ' '));
         let ty = match ty {
             PgType::Text | PgType::Varchar(None) => return Ok(Expr::constant(ty.clone(), text)),
-            PgType::Regtype => return Ok(Expr::constant(PgType::Regtype, self.type_spelled(text)?)),
+            ty if ty.innermost().0.is_object() => return self.object_constant(text, ty),
             PgType::Composite(_) | PgType::Record => {
                 return Err(errors::not_allowed("input of anonymous composite types is not implemented"));
             }
@@ -128,12 +169,6 @@ impl Binder<'_> {
         Ok(constant(ty, String::from_utf8_lossy(&written).into_owned()))
     }
 
-    fn type_spelled(&self, text: &str) -> Result<String> {
-        let written = syntax::parser(text).and_then(|mut parser| parser.parse_data_type());
-        let written = written.map_err(|_| errors::syntax(format!("invalid type name \"{text}\"")))?;
-        Ok(type_name(&builtin_type(&written)?))
-    }
-
     fn note_constant(&mut self, text: &str, ty: &PgType) {
         use PgType::{Date, Interval, Time, Timestamp, Timestamptz, Timetz};
         if matches!(ty.innermost().0.unlimited(), Date | Time | Timetz | Timestamp | Timestamptz | Interval) {
@@ -141,6 +176,15 @@ impl Binder<'_> {
             self.reads_zone = true;
             self.reads_clock |= CLOCK_WORDS.iter().any(|word| text.contains(word));
         }
+    }
+}
+
+/// The type of a parameter that is used as a `ty`. Clients send an object by its name, which only the statement can look up.
+fn parameter_type(ty: &PgType) -> PgType {
+    match ty {
+        PgType::Array(element) => PgType::Array(Box::new(parameter_type(element))),
+        ty if ty.is_object() => PgType::Text,
+        ty => ty.external(),
     }
 }
 

@@ -7,74 +7,61 @@
 //! 3. Aggregates, window functions and set-returning functions become columns of the level that they belong to.
 //! 4. `query::grouping` replaces grouped expressions by their keys, and refuses the columns that are left.
 //!
+//! Before a query is lowered, `routines` puts the bodies of users' functions in the places of their calls.
+//!
 //! It knows no session, no transaction and no DataFusion. It looks relations and types up in a [`Catalog`].
 //!
 //! Invariants
 //! - The syntax tree is only read.
 //! - A mistake gets PostgreSQL's code and message. What PostgreSQL accepts and we do not is `0A000`.
 
+mod catalog;
 mod coerce;
+mod definition;
 mod errors;
 mod expr;
 mod names;
+mod objects;
+mod policies;
 mod query;
+mod routines;
 mod scope;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod type_names;
+mod validation;
+mod variables;
+mod write;
 
 use proto::{Error, Result};
 use scope::{ColumnFacts, Level};
 use sqlparser::ast;
 use std::collections::HashSet;
-use tree::{ColumnRef, Query, RelationName};
+use tree::{ColumnRef, Expr, Query, RelationName};
 use types::{PgType, TimeContext};
 
-pub use expr::{ARGUMENT, returns_rows};
+pub use catalog::{Catalog, Relation, RelationColumn};
+pub use definition::{DefinedTable, Definition, bind_definition};
+pub use policies::bind_policies;
+pub use routines::{
+    Routine, RoutineBody, RoutineKind, RoutineParameter, bind_body, bind_call_with, bind_default, bind_procedure_call,
+    inline, inline_expression,
+};
+pub use stored::{bind_stored, store_query};
 pub use type_names::{builtin_type, interval_type};
-
-/// What the binder asks about stored objects.
-pub trait Catalog {
-    /// # Errors
-    /// When the relation exists and cannot be read.
-    fn relation(&self, name: &RelationName) -> Result<Option<Relation>>;
-
-    /// A user-defined type. It is asked for before the built-in ones.
-    fn user_type(&self, schema: Option<&str>, name: &str) -> Option<PgType>;
-
-    /// # Errors
-    /// When the statement is no longer wanted.
-    fn check_interrupt(&self) -> Result<()> {
-        Ok(())
-    }
-}
-
-/// A table or a view.
-#[derive(Debug, Clone)]
-pub struct Relation {
-    /// Where it was found, if that is known.
-    pub schema: Option<String>,
-    pub columns: Vec<RelationColumn>,
-    /// Positions in `columns`.
-    pub primary_key: Vec<usize>,
-}
-
-#[derive(Debug, Clone)]
-pub struct RelationColumn {
-    pub name: String,
-    pub ty: PgType,
-    /// It can be named, but is not part of `*` or of the whole row.
-    pub hidden: bool,
-    /// The name that qualifies it, if that is not its relation's; empty for none.
-    pub relation: Option<String>,
-}
+pub use validation::{Violation, are_comparable, bind_value, bind_violation};
+pub use variables::{Conflict, Variable, Variables};
+pub use write::*;
 
 /// What a statement's meaning depends on, besides its text.
+#[derive(Clone, Copy)]
 pub struct Environment<'a> {
     pub catalog: &'a dyn Catalog,
     /// How constants about time are read.
     pub time: TimeContext,
     pub database: &'a str,
+    pub variables: &'a Variables,
 }
 
 #[derive(Debug, Clone)]
@@ -89,6 +76,8 @@ pub struct BoundQuery {
     pub reads_clock: bool,
     /// A constant was about time, so it might be read differently in another zone or style.
     pub reads_zone: bool,
+    /// The table of which its statement writes several rows.
+    pub written: Option<proto::TableId>,
 }
 
 /// Where a column that is passed through unchanged comes from.
@@ -107,10 +96,33 @@ pub struct Origin {
 pub fn bind_query(query: &ast::Query, parameters: &[Option<PgType>], environment: &Environment) -> Result<BoundQuery> {
     let mut binder = Binder::new(environment, parameters);
     let query = binder.query(query)?;
-    let origins = query.columns.iter().map(|column| binder.facts(column.id).origin.clone()).collect();
-    let parameters = binder.parameter_types(parameters.len())?;
-    let Binder { warnings, reads_clock, reads_zone, .. } = binder;
-    Ok(BoundQuery { query, parameters, origins, warnings, reads_clock, reads_zone })
+    binder.finish(query, parameters.len())
+}
+
+/// An expression outside any query, such as one of PL/pgSQL, as the query that selects it. With a `target`, it is converted as
+/// PL/pgSQL assigns a value.
+///
+/// # Errors
+/// As [`bind_query`].
+pub fn bind_expression(expr: &ast::Expr, target: Option<&PgType>, environment: &Environment) -> Result<BoundQuery> {
+    let mut binder = Binder::new(environment, &[]);
+    let query = binder.selected(expr, |binder, value| match target {
+        Some(ty) => binder.assign_through_text(value, ty),
+        None => binder.typed(value),
+    })?;
+    binder.finish(query, 0)
+}
+
+impl BoundQuery {
+    /// Its one expression, if it has no other clause and needs no query to compute that.
+    pub fn as_expression(&self) -> Option<&Expr> {
+        let tree::Body::Select(select) = &self.query.body else { return None };
+        let [output] = &select.outputs[..] else { return None };
+        let mut is_plain = self.query.expressions().len() == 1 && select.from.is_none() && select.grouping.is_none();
+        is_plain &= select.windows.is_empty() && select.sets.is_empty();
+        output.value.visit(&mut |part| is_plain &= !matches!(part.kind, tree::ExprKind::Subquery(_)));
+        is_plain.then_some(&output.value)
+    }
 }
 
 /// The state of binding one statement.
@@ -138,6 +150,7 @@ struct Binder<'a> {
 impl<'a> Binder<'a> {
     fn new(environment: &'a Environment<'a>, parameters: &[Option<PgType>]) -> Binder<'a> {
         let declared = |ty: &Option<PgType>| ty.clone().filter(|ty| *ty != PgType::Unknown);
+        let variables = environment.variables.all.iter().map(|variable| Some(variable.ty.clone()));
         Binder {
             environment,
             levels: Vec::new(),
@@ -145,13 +158,31 @@ impl<'a> Binder<'a> {
             ctes_count: 0,
             columns: Vec::new(),
             presences: HashSet::new(),
-            parameters: parameters.iter().map(declared).collect(),
+            parameters: variables
+                .chain(parameters.iter().skip(environment.variables.all.len()).map(declared))
+                .collect(),
             unrepeatable_count: 0,
             unreadable_literal: None,
             warnings: Vec::new(),
             reads_clock: false,
             reads_zone: false,
         }
+    }
+
+    /// `announced_count` is how many parameters the client has announced.
+    fn finish(&self, query: Query, announced_count: usize) -> Result<BoundQuery> {
+        let origins = query.columns.iter().map(|column| self.facts(column.id).origin.clone()).collect();
+        let parameters = self.parameter_types(announced_count)?;
+        let Binder { reads_clock, reads_zone, .. } = *self;
+        Ok(BoundQuery {
+            query,
+            parameters,
+            origins,
+            warnings: self.warnings.clone(),
+            reads_clock,
+            reads_zone,
+            written: None,
+        })
     }
 
     /// A parameter that was announced without a type and is never used is text.

@@ -38,6 +38,14 @@ pub(crate) enum Clause {
     Values,
     Limit,
     Offset,
+    Returning,
+    /// A SET list.
+    Update,
+    MergeWhen,
+    CopyWhere,
+    IndexExpression,
+    /// An expression of a definition, with the name that messages give such expressions.
+    Definition(&'static str),
 }
 
 impl Clause {
@@ -54,6 +62,12 @@ impl Clause {
             Clause::Values => "VALUES",
             Clause::Limit => "LIMIT",
             Clause::Offset => "OFFSET",
+            Clause::Returning => "RETURNING",
+            Clause::MergeWhen => "MERGE WHEN conditions",
+            Clause::Update => "UPDATE",
+            Clause::CopyWhere => "COPY FROM WHERE conditions",
+            Clause::IndexExpression => "index expressions",
+            Clause::Definition(name) => name,
         }
     }
 }
@@ -223,8 +237,23 @@ impl Binder<'_> {
         facts.filter(|facts| facts.level == level).map(|facts| facts.role).collect()
     }
 
-    /// The value of a name of one or more parts.
-    pub(crate) fn name(&mut self, mut parts: Vec<String>) -> Result<Expr> {
+    /// Whether some FROM has a column or a relation of this name.
+    pub(crate) fn has_column(&self, parts: &[String]) -> Result<bool> {
+        Ok(match parts {
+            [name] => self.column_named(name)?.is_some() || self.has_relation(parts),
+            [relation @ .., name] if self.has_relation(relation) => {
+                find_column(&self.relation_named(relation.to_vec())?.columns, name)?.is_some()
+            }
+            _ => false,
+        })
+    }
+
+    pub(crate) fn has_relation(&self, parts: &[String]) -> bool {
+        self.relation_named(parts.to_vec()).is_ok()
+    }
+
+    /// The column or the whole row that a name of one or more parts means.
+    pub(crate) fn column(&mut self, mut parts: Vec<String>) -> Result<Expr> {
         let name = parts.pop().unwrap_or_default();
         if parts.is_empty() {
             return self.unqualified(&name);

@@ -19,23 +19,24 @@ impl Catalog for Tables {
     fn relation(&self, name: &RelationName) -> Result<Option<Relation>> {
         let column = |column: &str| {
             let (name, ty) = column.split_once(' ').unwrap();
-            RelationColumn { name: name.to_owned(), ty: PgType::parse(ty).unwrap(), hidden: false, relation: None }
+            RelationColumn { name: name.to_owned(), ty: PgType::parse(ty).unwrap(), hidden: false }
         };
-        Ok(TABLES.iter().find(|(own, _)| *own == name.name).map(|(own, columns)| Relation {
+        let RelationName::Written { name, .. } = name else { return Ok(None) };
+        Ok(TABLES.iter().find(|(own, _)| own == name).map(|(own, columns)| Relation {
             schema: Some("public".to_owned()),
             columns: columns.split("; ").map(column).collect(),
             primary_key: if *own == "t" { vec![0] } else { Vec::new() },
         }))
     }
 
-    fn user_type(&self, _: Option<&str>, _: &str) -> Option<PgType> {
-        None
+    fn user_type(&self, _: Option<&str>, _: &str) -> Result<Option<PgType>> {
+        Ok(None)
     }
 }
 
 fn bind_at(sql: &str, time: TimeContext) -> Result<BoundQuery> {
     let query = syntax::parser(sql).unwrap().parse_query().unwrap();
-    bind_query(&query, &[], &Environment { catalog: &Tables, time, database: "db" })
+    bind_query(&query, &[], &Environment { catalog: &Tables, time, database: "db", variables: crate::Variables::NONE })
 }
 
 fn bind(sql: &str) -> Result<BoundQuery> {

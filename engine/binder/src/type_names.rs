@@ -18,17 +18,33 @@ impl Binder<'_> {
             }
             SqlType::Custom(name, _) => {
                 let (schema, name) = self.qualified(parts(name))?;
-                self.environment.catalog.user_type(schema.as_deref(), &name).map_or_else(|| builtin_type(written), Ok)
+                let found = self.environment.catalog.user_type(schema.as_deref(), &name)?;
+                found.or_else(|| catalog_type(schema.as_deref(), &name)).map_or_else(|| builtin_type(written), Ok)
             }
             _ => builtin_type(written),
         }
     }
 }
 
+/// The type that stands in for one of which only the catalogs have values. No table can have a column of it.
+fn catalog_type(schema: Option<&str>, name: &str) -> Option<PgType> {
+    Some(match (schema.unwrap_or("pg_catalog"), name) {
+        ("pg_catalog", "aclitem" | "cstring" | "pg_node_tree" | "pg_lsn" | "tid" | "xid8") => PgType::Text,
+        ("pg_catalog", "cid") => PgType::Xid,
+        ("pg_catalog", "regcollation" | "regconfig" | "regdictionary" | "regoper" | "regoperator") => PgType::Oid,
+        ("information_schema", "sql_identifier") => PgType::Name,
+        ("information_schema", "cardinal_number") => PgType::Int4,
+        ("information_schema", "character_data") => PgType::Varchar(None),
+        ("information_schema", "yes_or_no") => PgType::Varchar(Some(3)),
+        ("information_schema", "time_stamp") => PgType::Timestamptz,
+        _ => return None,
+    })
+}
+
 /// The built-in type that SQL spells this way.
 ///
 /// # Errors
-/// 42704 for unknown names, 0A000 for types that have no values here (`regclass` and its kin).
+/// 42704 for unknown names.
 pub fn builtin_type(sql_type: &SqlType) -> Result<PgType> {
     Ok(match sql_type {
         SqlType::Array(
@@ -104,13 +120,8 @@ fn named(text: &str) -> Result<PgType> {
     };
     let plain = plain.replace("character varying", "varchar").replace("char varying", "varchar");
     let unquoted = if plain == "\"char\"" { plain.clone() } else { plain.replace('"', "") };
-    match PgType::parse(&unquoted) {
-        Some(PgType::Regclass | PgType::Regtype | PgType::Regproc | PgType::Regnamespace | PgType::Regrole) => {
-            Err(Error::unsupported(format!("a value of type {unquoted} in this place")))
-        }
-        Some(ty) => Ok(ty),
-        None => Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{bare}\" does not exist"))),
-    }
+    PgType::parse(&unquoted)
+        .ok_or_else(|| Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{bare}\" does not exist")))
 }
 
 /// The type of `INTERVAL '…'` with its fields and precision; `None` for none, and for units that SQL has not got there.

@@ -45,17 +45,12 @@ fn client_type(ty: &PgType, forms: Forms) -> DataType {
         PgType::Timestamptz if forms == Forms::Charts => DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into())),
         // Each value has a scale of its own; an Arrow decimal column has one for all.
         PgType::Numeric(_) if ty.arrow() == PgType::Numeric(None).arrow() => DataType::Utf8,
-        ty if is_name(ty) => DataType::Utf8,
+        ty if ty.is_object() => DataType::Utf8,
         PgType::Array(element) => DataType::List(Arc::new(Field::new("item", client_type(element, forms), true))),
         PgType::Int2Vector => client_type(&PgType::Array(Box::new(PgType::Int2)), forms),
         PgType::OidVector => client_type(&PgType::Array(Box::new(PgType::Oid)), forms),
         ty => ty.arrow(),
     }
-}
-
-/// Kept as an oid, shown as a name.
-fn is_name(ty: &PgType) -> bool {
-    matches!(ty, PgType::Regclass | PgType::Regtype | PgType::Regproc | PgType::Regnamespace | PgType::Regrole)
 }
 
 /// Kept without the blanks that it is shown with.

@@ -48,8 +48,9 @@ pub struct ContinuousDef {
     /// built on it.
     pub bucket_column: Option<usize>,
     pub materialized_only: bool,
-    /// How the times in its definition are read, whoever asks.
-    pub reading: Reading,
+    /// How the times in its view are read, where an earlier release stored that as text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reading: Option<Reading>,
     pub coverage: Coverage,
     #[serde(skip)]
     pub layout: KnownLayout,

@@ -8,11 +8,21 @@ use crate::functions::FUNCTIONS;
 use crate::functions::in_set::{self, InSet};
 use crate::functions::ranged::{Ranged, RangedOptions};
 use crate::functions::windowed::{WindowedAggregate, WindowedFunction};
+use crate::routine::{self, RoutineFunction};
 use datafusion::common::Result;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowFunctionDefinition, WindowUDF};
 use proto::Error;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tree::json;
+
+#[derive(Serialize, Deserialize)]
+enum ScalarDefinition<P> {
+    /// A `PartialsScalar`, or a reference to one.
+    Partials(P),
+    /// A `tree::Program`.
+    Routine(serde_json::Value),
+}
 
 #[derive(Serialize, Deserialize)]
 enum AggregateDefinition {
@@ -29,19 +39,29 @@ enum WindowDefinition {
 /// # Errors
 /// 0A000 for a function that a data node would not find.
 pub(super) fn encode_scalar(function: &ScalarUDF, buffer: &mut Vec<u8>) -> Result<()> {
-    match PartialsScalar::of(function) {
-        Some(definition) => serde_json::to_writer(buffer, definition).map_err(damaged),
-        None if let Some(set) = InSet::of(function) => set.encode().map(|values| buffer.extend_from_slice(&values)),
-        None if FUNCTIONS.scalar(function.name()).is_some() => Ok(()),
-        None => Err(cannot_travel(function.name())),
-    }
+    let definition = match PartialsScalar::of(function) {
+        Some(partials) => ScalarDefinition::Partials(partials),
+        None if let Some(program) = RoutineFunction::program_of(function) => {
+            ScalarDefinition::Routine(json::encode(program).map_err(hide)?)
+        }
+        None if let Some(set) = InSet::of(function) => {
+            return set.encode().map(|values| buffer.extend_from_slice(&values));
+        }
+        None if FUNCTIONS.scalar(function.name()).is_some() => return Ok(()),
+        None => return Err(cannot_travel(function.name())),
+    };
+    serde_json::to_writer(buffer, &definition).map_err(damaged)
 }
 
 pub(super) fn decode_scalar(name: &str, buffer: &[u8]) -> Result<Arc<ScalarUDF>> {
-    if name.starts_with(in_set::NAME) {
-        return Ok(Arc::new(InSet::decode(buffer)?.into()));
-    }
-    Ok(Arc::new(serde_json::from_slice::<PartialsScalar>(buffer).map_err(damaged)?.into()))
+    Ok(Arc::new(match serde_json::from_slice::<ScalarDefinition<PartialsScalar>>(buffer) {
+        Ok(ScalarDefinition::Partials(partials)) => partials.into(),
+        Ok(ScalarDefinition::Routine(program)) => {
+            routine::function(&Arc::new(json::decode(&program).map_err(damaged)?))
+        }
+        Err(_) if name.starts_with(in_set::NAME) => InSet::decode(buffer)?.into(),
+        Err(error) => return Err(damaged(error)),
+    }))
 }
 
 /// # Errors

@@ -25,14 +25,12 @@ use datafusion::physical_plan::{
 use proto::{ColumnId, ColumnPredicate, Error, LastPoint};
 use std::fmt;
 use std::sync::Arc;
+pub(crate) use tree::RelationName;
 
 /// Rows of a chunk and of a plain table as the planner guesses them: it need only know that a plain table beside a
 /// hypertable is the one to build a join's hash table of.
 const ROWS_PER_CHUNK: usize = 10_000_000;
 const ROWS_PER_TABLE: usize = 1_000;
-
-/// A relation as the statement spelled it: schema, name.
-pub(crate) type RelationName = (Option<String>, String);
 
 /// A column of the scan's output. Its field is the schema's at the same place.
 #[derive(Debug, Clone, PartialEq)]

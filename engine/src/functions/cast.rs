@@ -115,9 +115,7 @@ pub fn convert(value: &ArrayRef, to: &DataType, zone: Zone, now_us: i64) -> Resu
             let numbers = Numbers::new(value).map_err(raise)?;
             numerics(value.len(), (0..value.len()).map(|row| numbers.get(row)))
         }
-        (Class::Numeric, Class::Numeric) if !matches!(value.data_type(), DataType::Decimal128(..)) => {
-            to_decimals(value, to).map_err(raise)
-        }
+        (Class::Integer | Class::Numeric, Class::Numeric) => to_decimals(value, to).map_err(raise),
         (Class::Timestamptz, Class::Timestamp) => Ok(local_times(value, zone)?),
         (Class::Timestamptz, Class::Date | Class::Time) => Ok(date_or_clock(&local_times(value, zone)?, to)),
         (Class::Timestamp, Class::Date | Class::Time) => Ok(date_or_clock(value, to)),

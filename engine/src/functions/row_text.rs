@@ -6,7 +6,7 @@ use super::cast::convert;
 use super::scalar::{Call, Function, Overload, raise};
 use crate::semantics::Zone;
 use crate::semantics::text_form::structs_as_texts;
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, ListArray, StructArray, new_null_array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, ListArray, StructArray, new_null_array};
 use arrow::buffer::NullBuffer;
 use arrow::compute::{cast, nullif};
 use arrow::datatypes::{DataType, FieldRef, Fields};
@@ -30,6 +30,8 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     let as_given = |types: &[DataType]| (types.len() >= 2).then(|| Overload::new(types, DataType::Null));
     vec![
         Function::new(MAKE_ROW, as_given, make_row).field(described_field).udf(),
+        Function::new("null_fields_count", |types| Some(Overload::new(types, DataType::Int32)), null_fields_count)
+            .udf(),
         Function::new(ROW_FIELD, as_given, row_field).field(field_of_row).udf(),
         Function::new(CAST_ROWS, as_given, |call| reshaped(&call.array(0)?, call.result)).field(described_field).udf(),
         Function::new(OF_STRUCT, of_struct_types, |call| structs_as_texts(&call.array(0)?, call.zone()?))
@@ -83,7 +85,7 @@ fn rows(fields: &Fields, columns: &[ArrayRef], nulls: Option<NullBuffer>, rows_c
 }
 
 /// The same values in another Arrow type that holds their PostgreSQL type.
-fn reshaped(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
+pub(crate) fn reshaped(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
     match (values.data_type(), to) {
         (from, to) if from == to => Ok(Arc::clone(values)),
         (DataType::Null, to) => Ok(new_null_array(to, values.len())),
@@ -96,6 +98,17 @@ fn reshaped(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
         }
         _ => Ok(cast(&convert(values, to, Zone::UTC, 0)?, to)?),
     }
+}
+
+/// All fields of a row that is NULL count.
+fn null_fields_count(call: &Call) -> Result<ArrayRef> {
+    let values = call.array(0)?;
+    let rows = values.as_struct_opt().ok_or_else(no_row)?;
+    let nulls = rows.columns().iter().map(|field| field.logical_nulls()).collect::<Vec<_>>();
+    let count = |row: usize| {
+        nulls.iter().filter(|field| rows.is_null(row) || field.as_ref().is_some_and(|nulls| nulls.is_null(row))).count()
+    };
+    Ok(Arc::new(Int32Array::from_iter_values((0..rows.len()).map(|row| count(row) as i32))))
 }
 
 fn position(argument: Option<&ScalarValue>) -> Option<usize> {

@@ -1,18 +1,18 @@
 //! Text: functions that take any type, quoting, and those whose types DataFusion sees otherwise.
 
 use super::output::Output;
-use super::scalar::{Call, Function, Overload, raise, type_name};
+use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class};
 use crate::PgType;
 use crate::semantics::text_form::{cast_to_text, to_text, to_text_as};
 use arrow::array::{Array, ArrayRef, AsArray, Int32Array, StringArray};
-use arrow::datatypes::{DataType, Field, FieldRef, Int32Type};
+use arrow::datatypes::{DataType, Int32Type};
 use datafusion::common::Result;
-use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
+use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::borrow::Cow;
 use std::sync::Arc;
-use types::PG_TYPE;
+pub use tree::print::quote_ident;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
@@ -25,7 +25,6 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new("quote_literal", one_any, quote_literal).udf(),
         Function::new("quote_nullable", one_any, quote_nullable).udf(),
         Function::new("reverse", text_alone, |call| map_text(call, |text| Ok(text.chars().rev().collect()))).udf(),
-        Function::new("pg_typeof", one_unchanged, pg_typeof).field(regtype).udf(),
     ]
 }
 
@@ -84,11 +83,6 @@ fn character(call: &Call) -> Result<ArrayRef> {
 fn one_any(types: &[DataType]) -> Option<Overload> {
     let [ty] = types else { return None };
     Some(Overload::new([printable(ty)], DataType::Utf8))
-}
-
-fn one_unchanged(types: &[DataType]) -> Option<Overload> {
-    let [ty] = types else { return None };
-    Some(Overload::new([ty.clone()], DataType::Utf8))
 }
 
 fn text_to_int(types: &[DataType]) -> Option<Overload> {
@@ -245,33 +239,6 @@ fn take_position(text: &mut &str) -> Option<usize> {
     Some(position)
 }
 
-/// Words that PostgreSQL quotes although they look like plain names.
-#[rustfmt::skip]
-const RESERVED: &[&str] = &[
-    "all", "analyse", "analyze", "and", "any", "array", "as", "asc", "asymmetric", "authorization", "between", "bigint",
-    "binary", "bit", "boolean", "both", "case", "cast", "char", "character", "check", "coalesce", "collate",
-    "collation", "column", "concurrently", "constraint", "create", "cross", "current_catalog", "current_date",
-    "current_role", "current_schema", "current_time", "current_timestamp", "current_user", "dec", "decimal", "default",
-    "deferrable", "desc", "distinct", "do", "else", "end", "except", "exists", "extract", "false", "fetch", "float",
-    "for", "foreign", "freeze", "from", "full", "grant", "greatest", "group", "grouping", "having", "ilike", "in",
-    "initially", "inner", "inout", "int", "integer", "intersect", "interval", "into", "is", "isnull", "join", "lateral",
-    "leading", "least", "left", "like", "limit", "localtime", "localtimestamp", "national", "natural", "nchar", "none",
-    "normalize", "not", "notnull", "null", "nullif", "numeric", "offset", "on", "only", "or", "order", "out", "outer",
-    "overlaps", "overlay", "placing", "position", "precision", "primary", "real", "references", "returning", "right",
-    "row", "select", "session_user", "setof", "similar", "smallint", "some", "substring", "symmetric", "table",
-    "tablesample", "then", "time", "timestamp", "to", "trailing", "treat", "trim", "true", "union", "unique", "user",
-    "using", "values", "varchar", "variadic", "verbose", "when", "where", "window", "with", "xmlattributes",
-    "xmlconcat", "xmlelement", "xmlexists", "xmlforest", "xmlnamespaces", "xmlparse", "xmlpi", "xmlroot",
-    "xmlserialize", "xmltable",
-];
-
-pub fn quote_ident(name: &str) -> String {
-    let first = |c: char| c.is_ascii_lowercase() || c == '_';
-    let other = |c: char| first(c) || c.is_ascii_digit();
-    let plain = name.chars().next().is_some_and(first) && name.chars().all(other) && !RESERVED.contains(&name);
-    if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
-}
-
 fn quoted(text: &str) -> String {
     let body = text.replace('\'', "''");
     match body.contains('\\') {
@@ -291,28 +258,6 @@ fn quote_nullable(call: &Call) -> Result<ArrayRef> {
     let quote = |text: Option<&str>| Some(text.map_or_else(|| "NULL".to_owned(), quoted));
     let quoted: StringArray = texts.as_string::<i32>().iter().map(quote).collect();
     Ok(Arc::new(quoted))
-}
-
-fn regtype(_args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
-    let field = Field::new("pg_typeof", DataType::Utf8, true);
-    Ok(Some(Arc::new(field.with_metadata([(PG_TYPE, PgType::Regtype.to_string())]))))
-}
-
-/// The type's name without modifiers. An untyped literal became `unknown` before, while it could be told apart.
-fn pg_typeof(call: &Call) -> Result<ArrayRef> {
-    let name = match PgType::from_field(&call.fields[0]) {
-        Some(PgType::Varchar(_)) => PgType::Varchar(None).to_string(),
-        Some(PgType::Bpchar(_)) => PgType::Bpchar(None).to_string(),
-        Some(ty) if ty == PgType::Name || ty.has_own_text() => ty.to_string(),
-        Some(PgType::Array(element)) => match *element {
-            PgType::Varchar(_) => PgType::Array(Box::new(PgType::Varchar(None))).to_string(),
-            PgType::Bpchar(_) => PgType::Array(Box::new(PgType::Bpchar(None))).to_string(),
-            _ if element.has_own_text() => PgType::Array(element).to_string(),
-            _ => type_name(call.fields[0].data_type()),
-        },
-        _ => type_name(call.fields[0].data_type()),
-    };
-    Ok(Arc::new(StringArray::from_iter_values(std::iter::repeat_n(name, call.rows))))
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 //! Calls of aggregates. Each becomes one call of a registered aggregate, and an expression over its column that gives the
 //! SQL value.
 
-use super::Context;
 use super::calls::registered;
 use super::casts::convert;
 use super::scalar::expression;
 use super::value::{Value, holds};
+use super::{Context, objects};
 use crate::functions::{BETWEEN, FUNCTIONS, raise};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
@@ -69,7 +69,8 @@ pub(super) fn aggregate(call: &tree::Aggregate, ty: &PgType, context: &Context) 
 pub(super) fn accumulation(call: &tree::Aggregate, ty: &PgType, context: &Context) -> Result<Accumulation> {
     // An ordered-set aggregate takes the ordered value first.
     let ordered = call.order_by.iter().filter(|_| call.function.kind == Kind::OrderedSet).map(|key| &key.expr);
-    let args = ordered.chain(&call.args).map(|arg| expression(arg, context));
+    let given = objects::printed_arguments(&call.function, &call.args);
+    let args = ordered.chain(given.iter()).map(|arg| expression(arg, context));
     let mut args = args.collect::<Result<Vec<_>>>()?;
     let (name, finish) = match call.function.implementation {
         "json_agg" | "jsonb_agg" | "json_object_agg" | "jsonb_object_agg" => {

@@ -1,10 +1,10 @@
 //! Lowers what SQL does with arrays without naming a function: `ARRAY[…]`, subscripts, slices, ANY and ALL.
 
-use super::Context;
 use super::casts::reshape;
 use super::comparisons::{self, compared, has_equality_key, is_ordering, operands};
 use super::scalar::{alike, called, expression, joined};
 use super::value::Value;
+use super::{Context, vectors};
 use crate::functions::arrays::{FLATTEN, innermost};
 use crate::functions::in_set::LIST_ITEMS_MAX;
 use crate::functions::nested_keys::{ELEMENT_KEYS, NESTED_KEY};
@@ -45,7 +45,7 @@ pub(super) fn array(elements: Vec<Value>, ty: &PgType) -> Result<Value> {
 pub(super) fn element(array: &tree::Expr, subscripts: &[tree::Expr], context: &Context) -> Result<Value> {
     let mut args = vec![expression(array, context)?];
     for position in subscripts {
-        args.push(subscript(position, context)?);
+        args.push(subscript(array, position, context)?);
     }
     Value::call("array_subscript", args)
 }
@@ -56,7 +56,7 @@ pub(super) fn slice(
     context: &Context,
 ) -> Result<Value> {
     let bound = |bound: &Option<tree::Expr>, default: i64| match bound {
-        Some(bound) => subscript(bound, context),
+        Some(bound) => subscript(array, bound, context),
         None => Ok(Value::literal(default)),
     };
     let mut args = vec![expression(array, context)?];
@@ -66,8 +66,8 @@ pub(super) fn slice(
     Value::call(if bounds.len() == 1 { "array_range" } else { "array_block" }, args)
 }
 
-fn subscript(position: &tree::Expr, context: &Context) -> Result<Value> {
-    reshape(expression(position, context)?, &DataType::Int64)
+fn subscript(array: &tree::Expr, position: &tree::Expr, context: &Context) -> Result<Value> {
+    Ok(vectors::position(array, reshape(expression(position, context)?, &DataType::Int64)?))
 }
 
 /// `value op ANY (array)` or `value op ALL (array)`.
@@ -134,8 +134,11 @@ fn with_each(
         ArrayTest::Operator(function) => {
             let left = expression(value, context)?;
             let test = |element: &tree::Expr| {
-                let call =
-                    tree::Call { function: *function, args: vec![value.clone(), element.clone()], variadic: false };
+                let call = tree::Call {
+                    function: (*function).into(),
+                    args: vec![value.clone(), element.clone()],
+                    variadic: false,
+                };
                 called(&call, vec![left.clone(), expression(element, context)?], &PgType::Bool, context)
             };
             elements.iter().map(test).collect::<Result<_>>()?

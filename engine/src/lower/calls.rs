@@ -3,10 +3,10 @@
 
 use super::casts::convert;
 use super::value::{Value, holds};
-use super::{Context, array_calls, conditionals, timescale};
+use super::{Context, array_calls, conditionals, host, routines, timescale};
 use crate::functions::escapes::{LIKE_ESCAPE, SIMILAR, like_text};
 use crate::functions::scalar::{no_function, raise};
-use crate::functions::types::{TIME, TIMESTAMP};
+use crate::functions::types::{NUMERIC, TIME, TIMESTAMP};
 use crate::functions::{FUNCTIONS, variadic};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
@@ -14,30 +14,33 @@ use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
 use datafusion::logical_expr::{ScalarUDF, TypeSignature};
 use proto::Error;
 use std::sync::Arc;
+
 use types::PgType;
 
 /// `args` are the lowered arguments of `call`, and `ty` is its type.
 pub(super) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
+    if let Some(target) = routines::target(call) {
+        return host::value(target, args, ty);
+    }
     if let Some(value) = timescale::function(call, &args, ty, context)? {
         return Ok(value);
     }
-    let (name, settings) = (call.function.implementation, context.settings);
+    let name = call.function.implementation;
     if call.variadic {
         return with_variadic_array(name, args, ty, context);
     }
     let types: Vec<&PgType> = call.args.iter().map(|arg| &arg.ty).collect();
     match (name, types.as_slice()) {
-        ("current_user", _) => return Ok(Value::literal(settings.user.as_str())),
-        ("current_database", _) => return Ok(Value::literal(settings.database.as_str())),
-        ("current_schema", _) => {
-            return Ok(Value::literal(settings.search_path.first().map_or("public", String::as_str)));
-        }
         ("coalesce", _) => return conditionals::coalesce(args, ty, context),
         ("greatest" | "least", _) => return conditionals::extreme(name, args, ty, context),
         ("nullif", _) => return conditionals::nullif(args, ty, context),
         ("extract" | "date_part", [_, PgType::Timetz]) => return timetz_field(name, &args[0], &args[1], ty, context),
         // Unlike `extract`, it knows the hour of a date.
         ("date_part", [_, PgType::Date]) => args[1] = convert(args[1].clone(), &TIMESTAMP, context)?,
+        // The scale of a rounded decimal is part of its type, so it must not change when the digits become known.
+        ("round" | "trunc", [_, _]) if args[1].as_literal().is_none() => {
+            args[0] = convert(args[0].clone(), &NUMERIC, context)?;
+        }
         // The blanks of a `character(n)` are not stored.
         ("octet_length", [PgType::Bpchar(Some(length))]) => {
             args.push(Value::literal(i64::from(*length)));

@@ -4,7 +4,7 @@
 //! becomes a literal, except from a text to a time: the text may be `'now'`, and plans are cached.
 
 use super::value::{Value, is_plain_text};
-use super::{Context, rows};
+use super::{Context, objects, rows};
 use crate::functions::arrays::innermost;
 use crate::functions::cast::{cast_call, convert_scalar};
 use crate::functions::row_text::as_records;
@@ -30,6 +30,24 @@ pub(super) fn cast(value: Value, from: &PgType, to: &PgType, coercion: Coercion,
     if value.is_null_literal() {
         return Value::null(to);
     }
+    if let Some(element) = from.vector_element() {
+        return match to {
+            PgType::Array(_) => {
+                let array = PgType::Array(Box::new(element.clone()));
+                cast(value.typed(&array), &array, to, coercion, context)
+            }
+            _ => {
+                let text = computed("array_to_string", vec![value, Value::literal(" ")], context)?;
+                cast(text, &PgType::Text, to, coercion, context)
+            }
+        };
+    }
+    if let Some(named) = objects::named_type(from).filter(|_| is_text_form(to)) {
+        return cast(objects::names(value, from, &named, context)?, &named, to, coercion, context);
+    }
+    if to.innermost().0.is_object() && is_text_form(from) {
+        return objects::oids(value, from, to, context);
+    }
     // First the type, then its limits.
     if let Some(plain) = to.without_limits() {
         let value = convert(cast(value, from, &plain, coercion, context)?, &plain.arrow(), context)?;
@@ -46,6 +64,12 @@ pub(super) fn cast(value: Value, from: &PgType, to: &PgType, coercion: Coercion,
         _ => to_scalar(value, from.unlimited(), to, coercion, context)?,
     };
     Ok(value.typed(to))
+}
+
+/// Whether a cast to the type, or from it, goes by the text of a value.
+fn is_text_form(ty: &PgType) -> bool {
+    let ty = ty.innermost().0;
+    is_plain_text(ty) || matches!(ty, PgType::Bpchar(_) | PgType::Record)
 }
 
 fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {
@@ -73,11 +97,6 @@ fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, conte
         (PgType::Inet, PgType::Cidr) => computed("network", vec![value], context),
         (PgType::Inet | PgType::Cidr, _) if *to != PgType::Inet && coercion != Coercion::Implicit => {
             through_text(computed("inet_text", vec![value], context)?)
-        }
-        (PgType::Regtype, PgType::Oid | PgType::Int4 | PgType::Int8) if value.data_type().is_string() => {
-            let named = value.as_literal().and_then(|name| PgType::parse(name.try_as_str()??));
-            let named = named.ok_or_else(|| raise(Error::unsupported("the oid of this regtype")))?;
-            convert(Value::literal(named.oid()), &wanted, context)
         }
         // Where an operator or a function asks for it, an exact number stays a decimal, because its scale is known.
         (_, PgType::Numeric(None)) if coercion == Coercion::Implicit => {

@@ -66,22 +66,10 @@ pub(super) fn operands<'a>(
     ordered: bool,
     context: &Context,
 ) -> Result<(Expr, Vec<Expr>)> {
-    let mut exprs: Vec<&tree::Expr> = std::iter::once(value).chain(others).collect();
-    let mut ty = &value.ty;
-    // Values of `regtype` are held as names, which are equal where the oids are.
-    if !ordered && let Some(names) = exprs.iter().map(|expr| regtype_under(expr)).collect::<Option<Vec<_>>>() {
-        (ty, exprs) = (&names[0].ty, names);
-    }
-    let values = exprs.into_iter().map(|expr| expression(before_widening(expr), context)).collect::<Result<_>>()?;
+    let (exprs, ty) = (std::iter::once(value).chain(others), &value.ty);
+    let values = exprs.map(|expr| expression(before_widening(expr), context)).collect::<Result<_>>()?;
     let mut exprs: Vec<Expr> = comparable(values, ty, ordered)?.into_iter().map(Value::untagged).collect();
     Ok((exprs.remove(0), exprs))
-}
-
-fn regtype_under(expr: &tree::Expr) -> Option<&tree::Expr> {
-    match &expr.kind {
-        ExprKind::Cast(inner, _) if expr.ty == PgType::Oid && inner.ty == PgType::Regtype => Some(inner),
-        _ => None,
-    }
 }
 
 /// The expression below casts that change no number.

@@ -31,8 +31,7 @@ pub(super) fn constant(constant: &Constant, ty: &PgType) -> Result<Value> {
 }
 
 fn parsed(text: &str, ty: &PgType) -> Result<ScalarValue> {
-    // A `regtype` is held as the type's name, because nothing below the binder can look a name up.
-    if is_plain_text(ty) || matches!(ty, PgType::Regtype | PgType::Record) {
+    if is_plain_text(ty) || *ty == PgType::Record {
         return Ok(ScalarValue::from(text));
     }
     let value = parse_scalar(ty, text, &TimeContext::UTC).map_err(raise)?;
@@ -54,7 +53,7 @@ fn with_own_digits(value: &ScalarValue) -> Result<ScalarValue> {
 /// `$1` has the index 0.
 pub(super) fn parameter(index: usize, ty: &PgType) -> Value {
     let id = format!("${}", index + 1);
-    let ty = if *ty == PgType::Unknown { PgType::Text } else { ty.external().without_modifiers() };
+    let ty = if *ty == PgType::Unknown { PgType::Text } else { ty.without_modifiers() };
     let field = Arc::new(ty.field(&id, true));
     Value { expr: Expr::Placeholder(Placeholder::new_with_field(id, Some(Arc::clone(&field)))), field }
 }

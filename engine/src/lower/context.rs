@@ -2,15 +2,15 @@
 
 use super::value::Value;
 use super::{Relations, scalar, subquery};
-use crate::Settings;
+
 use crate::functions::raise;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{DFSchema, ExprSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan, SortExpr};
 use proto::Error;
-use std::cell::{Cell, RefCell};
-use std::collections::HashMap;
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tree::{ColumnRef, CteRef};
 
@@ -37,13 +37,30 @@ pub(super) struct Statement<'a> {
     pub relations: &'a dyn Relations,
     /// The name of each query of a WITH, and the plan that reads it.
     pub ctes: RefCell<HashMap<CteRef, (String, LogicalPlan)>>,
-    settings: &'a Settings,
     config: &'a Arc<ConfigOptions>,
+    query: Option<&'a tree::Query>,
+    /// The columns that the expressions of `query` read.
+    read: OnceCell<HashSet<ColumnRef>>,
 }
 
 impl<'a> Statement<'a> {
-    pub fn new(relations: &'a dyn Relations, settings: &'a Settings, config: &'a Arc<ConfigOptions>) -> Statement<'a> {
-        Statement { relations, ctes: RefCell::default(), settings, config }
+    pub fn new(relations: &'a dyn Relations, config: &'a Arc<ConfigOptions>) -> Statement<'a> {
+        Statement { relations, ctes: RefCell::default(), config, query: None, read: OnceCell::new() }
+    }
+
+    pub fn of_query(self, query: &'a tree::Query) -> Statement<'a> {
+        Statement { query: Some(query), ..self }
+    }
+
+    /// Whether an expression may read this column of a relation.
+    pub fn reads(&self, column: ColumnRef) -> bool {
+        let Some(query) = self.query else { return true };
+        let read = self.read.get_or_init(|| {
+            let mut read = HashSet::new();
+            query.visit(&mut |expr| read.extend(expr.as_column()));
+            read
+        });
+        read.contains(&column)
     }
 
     pub fn outermost(&self) -> Around<'_> {
@@ -65,8 +82,8 @@ impl<'a> Around<'a> {
     }
 
     pub fn over_columns(self, schema: &'a DFSchema, columns: &'a Columns) -> Context<'a> {
-        let (settings, config) = (self.statement.settings, self.statement.config);
-        Context { settings, config, around: self, schema, columns, is_read_inside: Cell::new(false) }
+        let config = self.statement.config;
+        Context { config, around: self, schema, columns, is_read_inside: Cell::new(false) }
     }
 
     /// The schemas that outer references may name, the nearest first.
@@ -81,7 +98,6 @@ impl<'a> Around<'a> {
 
 /// Where an expression is computed.
 pub(super) struct Context<'a> {
-    pub settings: &'a Settings,
     pub config: &'a Arc<ConfigOptions>,
     around: Around<'a>,
     schema: &'a DFSchema,

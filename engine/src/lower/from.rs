@@ -5,10 +5,12 @@ use super::names::{self, Names};
 use super::{function_rows, nodes, query};
 use crate::as_of;
 use crate::functions::raise;
+use crate::plan::{is_catalog_plan, narrowed_catalog_plan};
 use crate::resources::stack::roomy;
 use datafusion::common::{JoinConstraint, JoinType, NullEquality, Result, TableReference};
 use datafusion::logical_expr::{Expr, Join, LogicalPlan, lit};
 use proto::Error;
+use std::borrow::Cow;
 use std::sync::Arc;
 use tree::{FromItem, JoinKind, Rows};
 
@@ -21,8 +23,9 @@ pub(super) fn item(item: &FromItem, around: Around) -> Result<Input> {
 
 fn source(source: &tree::Source, around: Around) -> Result<Input> {
     let as_it_is = |plan: LogicalPlan| (nodes::columns_of(&plan), plan);
-    let (mut exprs, plan) = match &source.rows {
+    let (mut exprs, mut plan) = match &source.rows {
         Rows::Relation(name) => as_it_is(around.statement.relations.plan(name)?),
+        Rows::Stored { .. } => return Err(raise(Error::internal("a stored definition was not instantiated"))),
         Rows::Query(rows) => as_it_is(query::query(rows, around)?),
         Rows::Cte(id) => {
             let plan = around.statement.ctes.borrow().get(id).map(|(_, plan)| plan.clone());
@@ -33,15 +36,25 @@ fn source(source: &tree::Source, around: Around) -> Result<Input> {
     if exprs.len() != source.columns.len() {
         return Err(raise(Error::internal(format!("\"{}\" has other columns than it was bound with", source.name))));
     }
+    let mut columns = Cow::Borrowed(source.columns.as_slice());
+    if matches!(source.rows, Rows::Relation(_)) && is_catalog_plan(&plan) {
+        let is_read = |at: &usize| around.statement.reads(source.columns[*at].id);
+        let mut positions = (0..source.columns.len()).filter(is_read).collect::<Vec<_>>();
+        if positions.is_empty() {
+            positions.push(0);
+        }
+        columns = Cow::Owned(positions.iter().map(|at| source.columns[*at].clone()).collect());
+        (exprs, plan) = as_it_is(narrowed_catalog_plan(plan, positions)?);
+    }
     let mut names = Names::new(around);
-    let mut wanted = names.of_columns(&source.columns);
+    let mut wanted = names.of_columns(&columns[..]);
     if source.presence.is_some() {
         exprs.push(lit(true));
         wanted.push(names.unique("row"));
     }
     let (plan, qualifier) = (nodes::renamed(plan, exprs, &wanted)?, names::qualifier(&source.name, around));
     let plan = if has_qualifier(&plan, &qualifier) { plan } else { nodes::qualified(plan, qualifier)? };
-    let ids = source.columns.iter().map(|column| column.id).chain(source.presence);
+    let ids = columns.iter().map(|column| column.id).chain(source.presence);
     Ok(Input { columns: ids.zip(nodes::columns_of(&plan)).collect(), plan })
 }
 

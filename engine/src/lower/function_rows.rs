@@ -5,13 +5,13 @@ use super::context::{Around, Columns, Context, Input};
 use super::names::Names;
 use super::set_returning::{self, List};
 use super::value::Value;
-use super::{nodes, scalar};
+use super::{host, nodes, routines, scalar};
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, NullHandling, Result, UnnestOptions};
 use datafusion::logical_expr::{Expr, LogicalPlan, Unnest, cast};
 use std::collections::HashSet;
 use std::sync::Arc;
-use tree::signatures::Kind;
+use tree::signatures::{Kind, Place};
 use tree::{ColumnRef, ExprKind, SetCall};
 
 /// The columns of functions in FROM, as expressions over a plan.
@@ -46,17 +46,26 @@ pub(super) fn unnested(input: Input, calls: &[SetCall], kept: &HashSet<ColumnRef
     let passed = input.plan.schema().columns().into_iter().filter(|column| read.contains(column));
     let mut exprs = passed.map(Expr::Column).collect::<Vec<_>>();
     let (context, mut names) = (around.over(&input), Names::beside(input.plan.schema(), around));
-    let mut results = Vec::new();
+    let (mut results, mut unnested) = (Vec::new(), Vec::new());
     for call in calls {
+        let mut last: Option<(Expr, String)> = None;
         for (column, List { list, finish }) in call.columns.iter().zip(lists(call, &context)?) {
-            let name = names.unique(call.call.function.name);
-            exprs.push(list.expr.alias(&name));
-            results.push((column.id, Column::new_unqualified(name), finish));
+            // Columns that are parts of one list share it, so that a function with effects is called once.
+            let (_, name) = match last.take().filter(|(same, _)| *same == list.expr) {
+                Some(shared) => last.insert(shared),
+                None => {
+                    let name = names.unique(call.call.function.label());
+                    exprs.push(list.expr.clone().alias(&name));
+                    unnested.push(Column::new_unqualified(&name));
+                    last.insert((list.expr, name))
+                }
+            };
+            results.push((column.id, Column::new_unqualified(name.as_str()), finish));
         }
     }
-    let lists = results.iter().map(|(_, list, _)| list.clone()).collect();
+
     let options = UnnestOptions::new().with_null_handling(NullHandling::Drop);
-    let unnest = Unnest::try_new(Arc::new(nodes::projected(input.plan, exprs)?), lists, options)?;
+    let unnest = Unnest::try_new(Arc::new(nodes::projected(input.plan, exprs)?), unnested, options)?;
     let mut output = Input { plan: LogicalPlan::Unnest(unnest), columns };
     for (id, column, finish) in results {
         let value = finish(Value::new(Expr::Column(column), output.plan.schema())?, &around.over(&output))?;
@@ -66,6 +75,9 @@ pub(super) fn unnested(input: Input, calls: &[SetCall], kept: &HashSet<ColumnRef
 }
 
 fn lists(call: &SetCall, context: &Context) -> Result<Vec<List>> {
+    if let Some(target) = routines::target(&call.call) {
+        return host::lists(target, scalar::expressions(&call.call.args, context)?, &call.columns);
+    }
     if !is_scalar(call) {
         return set_returning::lists(call, context);
     }
@@ -76,7 +88,7 @@ fn lists(call: &SetCall, context: &Context) -> Result<Vec<List>> {
 
 /// Whether it yields one row with one value.
 fn is_scalar(call: &SetCall) -> bool {
-    call.call.function.kind != Kind::Rows
+    call.call.function.place == Place::Anywhere && call.call.function.kind != Kind::Rows
 }
 
 fn value_of(call: &SetCall) -> tree::Expr {

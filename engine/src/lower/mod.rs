@@ -15,6 +15,7 @@
 //! - The plan names a relation's column only if the query reads it, unless the relation's columns are renamed.
 
 mod aggregates;
+pub(crate) mod alone;
 mod arithmetic;
 mod array_calls;
 mod arrays;
@@ -27,11 +28,14 @@ mod context;
 mod from;
 mod function_rows;
 mod grouping;
+mod host;
 mod limit;
 mod names;
 mod nodes;
+mod objects;
 mod operators;
 mod query;
+mod routines;
 mod rows;
 mod scalar;
 mod select;
@@ -41,12 +45,12 @@ mod subquery;
 mod timescale;
 mod value;
 mod values;
+mod vectors;
 mod windows;
 mod with;
 
 pub(crate) use names::{numbered_name, without_numbers};
 
-use crate::Settings;
 use context::{Context, Statement};
 use datafusion::common::Result;
 use datafusion::config::ConfigOptions;
@@ -67,22 +71,41 @@ pub(crate) trait Relations {
 pub(crate) fn lower(
     query: &tree::Query,
     relations: &dyn Relations,
-    settings: &Settings,
+
     config: &Arc<ConfigOptions>,
 ) -> Result<LogicalPlan> {
-    query::query(query, Statement::new(relations, settings, config).outermost())
+    query::query(query, Statement::new(relations, config).of_query(query).outermost())
 }
 
-/// The outermost query's plan, whose rows that are values leave as the texts of records.
+/// The plan of the outermost `query` as a client gets its rows: objects as their names, and rows that are values as the texts of
+/// records.
 ///
 /// # Errors
-/// When the plan lacks these columns.
-pub(crate) fn for_client(plan: LogicalPlan, columns: &[tree::Column]) -> Result<LogicalPlan> {
-    let has_rows = |column: &tree::Column| matches!(column.ty.innermost().0, PgType::Composite(_));
-    if !columns.iter().any(has_rows) {
+/// `0A000` for values that cannot be shown.
+pub(crate) fn for_client(
+    plan: LogicalPlan,
+    query: &tree::Query,
+    relations: &dyn Relations,
+
+    config: &Arc<ConfigOptions>,
+) -> Result<LogicalPlan> {
+    let named = |(position, column): (usize, &tree::Column)| {
+        objects::named_type(&column.ty).filter(|_| !objects::is_built_in_type(query, position))
+    };
+    let named = query.columns.iter().enumerate().map(named).collect::<Vec<Option<PgType>>>();
+    if named.iter().all(Option::is_none) && !query.columns.iter().any(|column| column.ty.has_fields()) {
         return Ok(plan);
     }
-    let shown = nodes::values_of(&plan).into_iter().zip(columns);
-    let shown = shown.map(|(value, column)| if has_rows(column) { rows::as_record(value).expr } else { value.expr });
-    nodes::replaced(plan, shown.collect())
+    let (statement, input) = (Statement::new(relations, config), context::Input::new(plan, &query.columns));
+    let context = statement.outermost().over(&input);
+    let shown =
+        nodes::values_of(&input.plan).into_iter().zip(&query.columns).zip(named).map(|((value, column), named)| {
+            let value = match named {
+                Some(named) => objects::names(value, &column.ty, &named, &context)?,
+                None => value,
+            };
+            Ok(rows::as_record(value).expr)
+        });
+    let shown = shown.collect::<Result<_>>()?;
+    nodes::replaced(input.plan, shown)
 }

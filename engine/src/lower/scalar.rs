@@ -1,7 +1,7 @@
 //! Lowers scalar expressions: the dispatch by kind, boolean logic and CASE.
 
 use super::value::{Value, holds};
-use super::{Context, arrays, calls, casts, comparisons, constants, operators, rows};
+use super::{Context, arrays, calls, casts, comparisons, constants, objects, operators, rows, vectors};
 use crate::functions::call;
 use crate::functions::canonical::CANONICAL;
 use crate::functions::row_text::as_records;
@@ -11,6 +11,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::expr::Case;
 use datafusion::logical_expr::{Expr, Operator, binary_expr, lit};
+use std::borrow::Cow;
 use tree::signatures::Kind;
 use tree::{ExprKind, Test};
 use types::PgType;
@@ -39,7 +40,16 @@ fn lowered(expr: &tree::Expr, context: &Context) -> Result<Value> {
         ExprKind::Subquery(subquery) => Ok(context.subquery(subquery)?.typed(ty)),
         ExprKind::Parameter(index) => Ok(constants::parameter(*index, ty)),
         ExprKind::Constant(constant) => constants::constant(constant, ty),
-        ExprKind::Call(call) => called(call, expressions(&call.args, context)?, ty, context),
+        ExprKind::Call(call) => {
+            if let Some(routine) = call.function.routine() {
+                return super::routines::value(call, routine, ty, context);
+            }
+            let call = match objects::printed_arguments(&call.function, &call.args) {
+                Cow::Borrowed(_) => Cow::Borrowed(call),
+                Cow::Owned(args) => Cow::Owned(tree::Call { args, ..call.clone() }),
+            };
+            Ok(vectors::result(&call, called(&call, expressions(&call.args, context)?, ty, context)?))
+        }
         ExprKind::Cast(value, coercion) => casts::cast(expression(value, context)?, &value.ty, ty, *coercion, context),
         ExprKind::And(conditions) => Ok(joined(expressions(conditions, context)?, Operator::And)),
         ExprKind::Or(conditions) => Ok(joined(expressions(conditions, context)?, Operator::Or)),

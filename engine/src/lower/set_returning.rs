@@ -2,16 +2,18 @@
 //! `generate_series` of constants in FROM is a stream instead, so that it needs the memory of one batch only. Such a stream
 //! runs where the plan was made: it cannot be sent to a node.
 
-use super::Context;
 use super::aggregates::{Finish, result_of};
 use super::calls::registered;
 use super::casts::{cast, convert};
 use super::scalar::expression;
 use super::value::Value;
+use super::{Context, vectors};
 use crate::functions::arrays::FLATTEN;
+use crate::functions::catalog_forms::OPTION_COLUMNS;
 use crate::functions::json_rows::{ELEMENT_TEXTS, ELEMENTS, FIELD, NAMES, VALUE_TEXTS, VALUES};
 use crate::functions::scalar::{raise, session_zone};
 use crate::functions::series::{Series, series_types};
+use crate::functions::subscripts::SUBSCRIPTS;
 use crate::hyperfunctions;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Schema, SchemaRef};
@@ -53,6 +55,12 @@ pub(super) fn lists(set: &SetCall, context: &Context) -> Result<Vec<List>> {
         Some(("json" | "jsonb", "each_text")) => of_document(set, &[NAMES, VALUE_TEXTS], args, context),
         Some(("json" | "jsonb", "object_keys")) => of_document(set, &[NAMES], args, context),
         _ if name == "unnest" => columns(set, &[FLATTEN], &args, context),
+        _ if name == "_pg_expandarray" => columns(set, &[FLATTEN, SUBSCRIPTS], &args, context),
+        _ if name == "pg_options_to_table" => columns(set, &OPTION_COLUMNS, &args, context),
+        _ if name == "generate_subscripts" => {
+            let first = Value::literal(i32::from(!vectors::is_vector(&set.call.args[0])));
+            columns(set, &[SUBSCRIPTS], &[args, vec![first]].concat(), context)
+        }
         _ if name == SERIES => columns(set, &["generate_series_list"], &args, context),
         _ => columns(set, &[name], &args, context),
     }
@@ -70,6 +78,9 @@ pub(super) fn stream(set: &SetCall, context: &Context) -> Result<Option<LogicalP
         return Ok(None);
     }
     let args = set.call.args.iter().map(|arg| expression(arg, context)).collect::<Result<Vec<_>>>()?;
+    if args.iter().any(|arg| crate::host::is_called(&arg.expr)) {
+        return Ok(None);
+    }
     let types = series_types(&args.iter().map(|arg| arg.data_type().clone()).collect::<Vec<_>>());
     let types = types.ok_or_else(|| raise(Error::internal("the arguments of generate_series make no series")))?;
     // This also folds `now()`, which is safe because the plan cache keeps no plan with a stream.

@@ -122,7 +122,7 @@ pub(super) fn holds(arrow: &DataType, ty: &PgType) -> bool {
             inner @ DataType::List(_) => holds(inner, ty),
             element => holds(element, ty.innermost().0),
         },
-        (DataType::Struct(_), PgType::Composite(_)) | (DataType::Utf8, PgType::Regtype) => true,
+        (DataType::Struct(_), PgType::Composite(_)) => true,
         (DataType::List(_), PgType::Int2Vector | PgType::OidVector) => true,
         (DataType::Utf8View | DataType::LargeUtf8, _) => ty.arrow() == DataType::Utf8,
         (_, PgType::Numeric(_)) => class(arrow) == Class::Numeric,

@@ -1,8 +1,8 @@
 //! What a statement needs from the outside: relations by name, nodes by name, a snapshot. The coordinator's session
 //! implements the traits; nothing here keeps a catalog.
 
-use crate::fragment::scan::RelationName;
 use crate::functions::sequences::Sequences;
+use crate::plan::dependencies::Answer;
 use crate::plan::target::Narrowing;
 use crate::{ChunkDef, Settings, TableDef};
 use arrow::array::RecordBatch;
@@ -12,6 +12,7 @@ use proto::{CommitSeq, DataNode, NodeAddress, NodeName, QueryId, Result, TxnId};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use tree::RelationName;
 
 /// The coordinator's registry of data nodes.
 pub trait Nodes: Send + Sync {
@@ -28,10 +29,20 @@ pub trait Nodes: Send + Sync {
 
 /// Finds a relation as a statement names it; without a schema, along the session's search path.
 pub trait Relations: Send + Sync {
-    fn relation(&self, schema: Option<&str>, name: &str) -> Option<Relation>;
+    fn relation(&self, name: &RelationName) -> Option<Relation>;
+
+    /// The session's types, routines and other objects. Its `relation` is not asked.
+    fn catalog(&self) -> Option<&dyn binder::Catalog> {
+        None
+    }
 
     /// Those of the session that asks; `None` where there are none.
     fn sequences(&self) -> Option<Arc<dyn Sequences>> {
+        None
+    }
+
+    /// Who answers the calls that the engine cannot compute. The implementation keeps it alive.
+    fn host(&self) -> Option<Arc<dyn crate::host::Host>> {
         None
     }
 
@@ -43,16 +54,19 @@ pub trait Relations: Send + Sync {
 #[derive(Clone)]
 pub enum Relation {
     /// `chunks` must hold every chunk with rows visible at the statement's snapshot.
-    Table { def: Arc<TableDef>, chunks: Arc<Vec<Arc<ChunkDef>>> },
+    Table {
+        def: Arc<TableDef>,
+        chunks: Arc<Vec<Arc<ChunkDef>>>,
+    },
     View {
-        sql: String,
-        /// How its constants are read; `None`: as the session reads them.
-        reading: Option<crate::semantics::Reading>,
+        id: proto::TableId,
+        query: crate::view::ViewQuery,
     },
     /// A table or view of which the reader may see a part.
     Restricted(Arc<crate::security::Restricted>),
-    /// A catalog view, materialised by the caller.
+    /// Rows that the caller has.
     Rows(RecordBatch),
+    Catalog(Arc<dyn super::CatalogTable>),
     /// A table whose rows are to be changed: like `Table`, with the addresses of its rows (`target::ADDRESS`).
     Target {
         def: Arc<TableDef>,
@@ -60,8 +74,12 @@ pub enum Relation {
         /// Only these rows are wanted.
         only: Arc<Vec<Narrowing>>,
     },
-    /// Rows of `def` that were changed, for RETURNING (`target::CHANGED`). Columns with a column id are the table's.
-    Changed { def: Arc<TableDef>, schema: SchemaRef, batches: Arc<Vec<RecordBatch>> },
+    /// Rows of `def` that were changed, for RETURNING (`RelationName::CHANGED`). They begin with the table's columns.
+    Changed {
+        def: Arc<TableDef>,
+        schema: SchemaRef,
+        batches: Arc<Vec<RecordBatch>>,
+    },
 }
 
 impl Relation {
@@ -70,7 +88,7 @@ impl Relation {
         match self {
             Relation::Table { def, .. } | Relation::Target { def, .. } | Relation::Changed { def, .. } => Some(def),
             Relation::Restricted(part) => part.table.as_ref(),
-            Relation::View { .. } | Relation::Rows(_) => None,
+            Relation::View { .. } | Relation::Rows(_) | Relation::Catalog(_) => None,
         }
     }
 }
@@ -91,6 +109,8 @@ pub struct QueryContext {
 pub(crate) struct Scope {
     pub context: QueryContext,
     relations: Mutex<HashMap<RelationName, Option<Relation>>>,
+    /// What the binder has asked the session's catalog, by a key for each question.
+    answers: Mutex<HashMap<String, Answer>>,
     next_scan: AtomicU32,
     /// What EXPLAIN says of continuous aggregates.
     notes: Mutex<Vec<String>>,
@@ -101,6 +121,7 @@ impl Scope {
         Scope {
             context: context.clone(),
             relations: Mutex::default(),
+            answers: Mutex::default(),
             next_scan: AtomicU32::new(0),
             notes: Mutex::default(),
         }
@@ -115,7 +136,7 @@ impl Scope {
     pub fn relation(&self, name: &RelationName) -> Option<Relation> {
         let mut relations = self.relations.lock();
         let found = relations.entry(name.clone());
-        found.or_insert_with(|| self.context.relations.relation(name.0.as_deref(), &name.1)).clone()
+        found.or_insert_with(|| self.context.relations.relation(name)).clone()
     }
 
     /// A relation that the planner itself has named.
@@ -143,6 +164,14 @@ impl Scope {
     pub fn used(&self) -> Vec<(RelationName, Relation)> {
         let relations = self.relations.lock();
         relations.iter().filter_map(|(name, found)| Some((name.clone(), found.clone()?))).collect()
+    }
+
+    pub fn note_answer(&self, key: String, answer: impl FnOnce() -> Answer) {
+        self.answers.lock().entry(key).or_insert_with(answer);
+    }
+
+    pub fn answers(&self) -> Vec<Answer> {
+        self.answers.lock().values().cloned().collect()
     }
 
     /// Numbers the scans of a plan, and what else its fragments read.

@@ -15,6 +15,7 @@ use crate::fragment::shards::{Shards, home};
 use crate::fragment::shuffled_rows::ShuffledRows;
 use crate::functions::sequences::is_of_sequences;
 use crate::gapfill::GapFillExec;
+use crate::host::{HostFunction, row_by_row};
 use crate::plan::broadcast::SentRows;
 use crate::plan::check::scans_declare_no_hash;
 use crate::plan::context::Scope;
@@ -73,7 +74,7 @@ fn cut(plan: Plan, bare: Option<String>, scope: &Scope, options: &ConfigOptions)
     scans_declare_no_hash(plan.as_ref())?;
     check_plan_tree_sanity(&plan, &options.optimizer)?;
     // Sorts that are seen were gathered as one stream.
-    settled(plan)
+    row_by_row(settled(plan)?, scope.context.txn.is_some())
 }
 
 /// Cuts a fragment's plan anew after it was learnt which of its inputs stay on the coordinator; in one stream.
@@ -107,7 +108,7 @@ fn whole(plan: &Plan) -> Option<Shards> {
             Some(scan) => scans.extend(scan.source.as_ref().and_then(|source| Shards::of(scan, source))),
             None => {
                 travels &= can_travel(node.name()) || node.name() == "ScalarSubqueryExec";
-                travels &= !asks_sequences(node);
+                travels &= calls_coordinator(node).is_none();
             }
         }
         Ok(if travels { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
@@ -395,18 +396,27 @@ pub(crate) fn cannot_travel(plan: &Plan) -> Option<String> {
     if !can_travel(plan.name()) {
         return Some(format!("{} runs on the access node only", crate::plan::explain::operator(plan.as_ref())));
     }
-    asks_sequences(plan).then(|| "the access node gives the numbers of sequences".to_owned())
+    calls_coordinator(plan)
 }
 
-fn asks_sequences(plan: &Plan) -> bool {
-    let mut asks = false;
+/// Why the operator's expressions cannot be computed on a node.
+fn calls_coordinator(plan: &Plan) -> Option<String> {
+    let mut why = None;
     let looked = plan.apply_expressions(&mut |expr| {
         expr.apply(|part| {
-            asks |= part.downcast_ref::<ScalarFunctionExpr>().is_some_and(|call| is_of_sequences(call.name()));
-            Ok(if asks { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+            why = match part.downcast_ref::<ScalarFunctionExpr>() {
+                Some(call) if HostFunction::of(call.fun()).is_some() => {
+                    Some(format!("{} runs on the access node only", call.name()))
+                }
+                Some(call) if is_of_sequences(call.name()) => {
+                    Some("the access node gives the numbers of sequences".to_owned())
+                }
+                _ => return Ok(TreeNodeRecursion::Continue),
+            };
+            Ok(TreeNodeRecursion::Stop)
         })
     });
-    asks || looked.is_err()
+    why.or_else(|| looked.err().map(|_| "its expressions are not known".to_owned()))
 }
 
 /// Whether `plan` can run on the nodes over the pieces as they lie.

@@ -1,14 +1,58 @@
-//! What a prepared statement depends on, and whether that has changed: its relations, and settings of its session.
+//! What a prepared statement depends on, and whether that has changed: its relations, other objects, and settings of its session.
 
-use crate::Settings;
-use crate::TableDef;
-use crate::fragment::scan::RelationName;
-use crate::plan::context::{Relation, Scope};
+use crate::plan::context::{QueryContext, Relation, Scope};
+use crate::plan::lookups::session_catalog;
 use crate::semantics::Reading;
+use crate::view::ViewQuery;
+use crate::{Settings, TableDef};
 use arrow::datatypes::SchemaRef;
+use proto::TableId;
 use std::sync::Arc;
+use tree::RelationName;
 
-/// The settings that a plan may hold as constants: `current_user` and its like, and times that were read or converted.
+/// Whether a catalog still gives the answer that the binder got to one question.
+pub(crate) type Answer = Arc<dyn Fn(&dyn binder::Catalog) -> bool + Send + Sync>;
+
+/// What was looked up while something was bound or planned.
+#[derive(Clone)]
+pub struct Dependencies {
+    relations: Vec<(RelationName, Used)>,
+    answers: Vec<Answer>,
+}
+
+impl Dependencies {
+    pub(super) fn of(scope: &Scope) -> Dependencies {
+        Dependencies { relations: scope.used().into_iter().map(used).collect(), answers: scope.answers() }
+    }
+
+    /// Whether all names mean to this statement what they meant then. Relations that a write brings along are not looked for.
+    pub fn hold(&self, context: &QueryContext) -> bool {
+        let scope = Scope::new(context);
+        let is_stored = |name: &RelationName| matches!(name, RelationName::Written { .. } | RelationName::Id { .. });
+        let mut stored = self.relations.iter().filter(|(name, _)| is_stored(name));
+        stored.all(|used| is_unchanged(used, &scope)) && self.has_same_answers(context)
+    }
+
+    pub(super) fn hold_in(&self, scope: &Scope) -> bool {
+        self.relations.iter().all(|used| is_unchanged(used, scope)) && self.has_same_answers(&scope.context)
+    }
+
+    fn has_same_answers(&self, context: &QueryContext) -> bool {
+        let catalog = session_catalog(&*context.relations);
+        self.answers.iter().all(|is_same| is_same(catalog))
+    }
+
+    /// Whether the table is read, also by a view, a policy or an inlined function.
+    pub fn has_table(&self, table: TableId) -> bool {
+        self.relations.iter().any(|(_, used)| matches!(used, Used::Table(def) if def.id == table))
+    }
+
+    pub(super) fn has_changed_rows(&self) -> bool {
+        self.relations.iter().any(|(_, used)| matches!(used, Used::Changed(_)))
+    }
+}
+
+/// The settings that a plan may hold as constants: names of objects, and times that were read or converted.
 #[derive(Clone)]
 pub(super) struct FoldedSettings {
     reading: Reading,
@@ -41,36 +85,39 @@ impl FoldedSettings {
 
 /// What of a relation a plan depends on.
 #[derive(Clone)]
-pub(super) enum Used {
+enum Used {
     Table(Arc<TableDef>),
     Target(Arc<TableDef>),
     Changed(SchemaRef),
-    View(String, Option<Reading>),
+    View(TableId, ViewQuery),
     Restricted(Arc<crate::security::Restricted>),
     Rows(SchemaRef),
+    Catalog(SchemaRef),
 }
 
-pub(super) fn used((name, relation): (RelationName, Relation)) -> (RelationName, Used) {
+fn used((name, relation): (RelationName, Relation)) -> (RelationName, Used) {
     let used = match relation {
         Relation::Table { def, .. } => Used::Table(def),
         Relation::Target { def, .. } => Used::Target(def),
         Relation::Changed { schema, .. } => Used::Changed(schema),
-        Relation::View { sql, reading } => Used::View(sql, reading),
+        Relation::View { id, query } => Used::View(id, query),
         Relation::Restricted(part) => Used::Restricted(part),
+        Relation::Catalog(table) => Used::Catalog(table.schema()),
         Relation::Rows(rows) => Used::Rows(rows.schema()),
     };
     (name, used)
 }
 
-pub(super) fn is_unchanged((name, before): &(RelationName, Used), scope: &Scope) -> bool {
+fn is_unchanged((name, before): &(RelationName, Used), scope: &Scope) -> bool {
     let same_table =
         |a: &Arc<TableDef>, b: &Arc<TableDef>| Arc::ptr_eq(a, b) || (a.id == b.id && a.columns == b.columns);
     match (before, scope.relation(name)) {
         (Used::Table(a), Some(Relation::Table { def: b, .. })) => same_table(a, &b),
         (Used::Target(a), Some(Relation::Target { def: b, .. })) => same_table(a, &b),
         (Used::Changed(a), Some(Relation::Changed { schema: b, .. })) => *a == b,
-        (Used::View(a, read), Some(Relation::View { sql: b, reading })) => *a == b && *read == reading,
+        (Used::View(view, a), Some(Relation::View { id, query: b })) => *view == id && *a == b,
         (Used::Restricted(a), Some(Relation::Restricted(b))) => *a == b,
+        (Used::Catalog(a), Some(Relation::Catalog(b))) => Arc::ptr_eq(a, &b.schema()),
         (Used::Rows(a), Some(Relation::Rows(b))) => *a == b.schema(),
         _ => false,
     }

@@ -1,7 +1,7 @@
 //! From a statement to running fragments: the coordinator's side of a query.
 //!
 //! The life of a SELECT:
-//! 1. `Engine::prepare`: `prepare::Planner` has the syntax tree bound and lowered to a logical plan. Relations are looked up
+//! 1. `Engine::prepare`: `prepare::Planner` has a [`Bindable`] bound and lowered to a logical plan. Relations are looked up
 //!    by name in the session's [`Relations`], and views are planned in place. `statement_memory` first reserves what a long
 //!    statement needs, by the size that `expansion` estimates.
 //! 2. `Engine::run`: values replace parameters; DataFusion optimises and makes a physical plan. On the way
@@ -26,9 +26,11 @@
 //!
 //! It is not a catalog, not a store, and takes no snapshot: all of these come in through [`QueryContext`].
 
+mod bindable;
 mod bounds;
 mod broadcast;
 mod build_side;
+mod catalog_table;
 mod check;
 mod context;
 mod continuous;
@@ -44,11 +46,13 @@ mod join;
 mod join_cut;
 mod join_fallback;
 mod last_point;
+mod lookups;
 mod output;
 mod plan_cache;
 mod prepare;
 mod provider;
 mod ranked_rows;
+mod references;
 mod runtime_filter;
 mod runtime_inputs;
 mod shuffle;
@@ -61,8 +65,12 @@ mod time_limit;
 #[cfg(test)]
 mod tests;
 
+pub use bindable::{Bindable, ForClient};
+pub use catalog_table::{CatalogTable, Key};
+pub(crate) use catalog_table::{is_catalog_plan, narrowed_catalog_plan};
 pub use context::{Nodes, QueryContext, Relation, Relations};
 pub use continuous::{Aggregates, KnownLayout, Layout, Maintenance};
+pub use dependencies::Dependencies;
 pub use direct::Direct;
 pub use engine::{Engine, Prepared, QueryResult};
 pub use explain::{ExplainOptions, Explained, PlanNode, Title, Value};

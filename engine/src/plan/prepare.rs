@@ -1,51 +1,52 @@
-//! From a statement to a logical plan. The [`Planner`] is the binder's catalog, and gives lowering the plan of each relation.
+//! From a statement to a logical plan. The [`Planner`] is the binder's catalog (`lookups`), and gives lowering the plan of each relation.
 //! A view is bound and lowered by itself, once for each statement that reads it.
 
 use crate::error::{hide, reveal};
-use crate::fragment::scan::RelationName;
 use crate::lower::{self, for_client, lower};
+use crate::plan::bindable::Bindable;
+use crate::plan::catalog_table::catalog_plan;
 use crate::plan::context::{Relation, Scope};
-use crate::plan::output::{OutputColumn, output_columns, value_type};
+use crate::plan::output::{OutputColumn, output_columns};
 use crate::plan::provider::{HypertableProvider, RowsProvider, holds_rows};
+use crate::plan::references::reference;
 use crate::resources::interrupt;
 use crate::resources::stack::roomy;
 use crate::security::{HiddenColumns, check_columns};
 use crate::semantics::Reading;
-use binder::{BoundQuery, Catalog, Environment, RelationColumn, bind_query};
+use crate::view::ViewQuery;
+use binder::{BoundQuery, Environment, Variables, bind_stored};
 use datafusion::catalog::TableProvider;
-use datafusion::common::TableReference;
 use datafusion::datasource::provider_as_source;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, SubqueryAlias};
-use proto::{Error, Result, SqlState};
-use sqlparser::ast::Statement;
+use proto::{Error, Result, SqlState, TableId};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use tree::{ExprKind, Volatility};
-use types::{Enumeration, PgType, TimeContext};
+use tree::{ExprKind, Reader, RelationName, Rows, Volatility};
+use types::{PgType, TimeContext};
 
 /// Views may name views this deep.
 const VIEW_DEPTH_MAX: usize = 32;
 
 pub(crate) struct Planner<'a> {
     state: &'a SessionState,
-    scope: &'a Scope,
-    /// How the query that is being bound reads its constants. A view that has no reading of its own inherits it.
-    time: Cell<TimeContext>,
+    pub(super) scope: &'a Scope,
+    /// How constants are read.
+    time: TimeContext,
     /// How many views are being bound.
     depth: Cell<usize>,
     sources: RefCell<HashMap<RelationName, Rc<Source>>>,
     /// The columns that the reader may not see, of each relation that is restricted.
-    hidden: RefCell<HashMap<tree::RelationName, HiddenColumns>>,
+    hidden: RefCell<HashMap<RelationName, HiddenColumns>>,
     /// As [`Planned::reads_clock`], of the queries so far.
     reads_clock: Cell<bool>,
 }
 
 /// A relation that the statement reads.
-struct Source {
-    columns: Vec<(String, PgType)>,
+pub(super) struct Source {
+    pub columns: Vec<(String, PgType)>,
     plan: LogicalPlan,
 }
 
@@ -61,27 +62,45 @@ pub(crate) struct Planned {
 }
 
 impl<'a> Planner<'a> {
-    /// Constants are read as `reading` says.
-    ///
     /// # Errors
     /// For a time zone that is not known.
-    pub fn new(state: &'a SessionState, scope: &'a Scope, reading: &Reading) -> Result<Planner<'a>> {
-        let time = Cell::new(reading.context(scope.context.settings.now_us)?);
+    pub fn new(state: &'a SessionState, scope: &'a Scope) -> Result<Planner<'a>> {
+        Planner::reading_as(state, scope, &Reading::of(&scope.context.settings))
+    }
+
+    /// Constants are read as `reading` says, and not as the session reads them.
+    ///
+    /// # Errors
+    /// As `new`.
+    pub fn reading_as(state: &'a SessionState, scope: &'a Scope, reading: &Reading) -> Result<Planner<'a>> {
+        let time = reading.context(scope.context.settings.now_us)?;
         let (depth, sources, hidden, reads_clock) = Default::default();
         Ok(Planner { state, scope, time, depth, sources, hidden, reads_clock })
     }
 
-    /// Plans a query whose rows go to a client.
-    ///
+    pub fn environment(&self) -> Environment<'_> {
+        let database = &self.scope.context.settings.database;
+        Environment { catalog: self, time: self.time, database, variables: Variables::NONE }
+    }
+
     /// # Errors
     /// Those of binding and lowering, and the analyzer's for gap filling and sub-queries that cannot be planned.
-    pub fn plan(&self, statement: &Statement, declared: &[Option<PgType>]) -> Result<Planned> {
-        let (bound, plan) = self.query(statement, declared)?;
-        let plan = for_client(plan, &bound.query.columns).map_err(reveal)?;
+    pub fn plan(&self, query: &dyn Bindable) -> Result<Planned> {
+        let config = self.state.config_options();
+        let bound = query.bind(&self.environment())?;
+        let (mut plan, mut params) = (self.lowered(&bound)?, bound.parameters.clone());
+        if query.is_for_client() {
+            plan = for_client(plan, &bound.query, self, config).map_err(reveal)?;
+            params = params.iter().map(PgType::external).collect();
+        }
         // A definition is only prepared, never run, so the analyzer's refusals must come now.
-        let analyzed = self.state.analyzer().execute_and_check(plan.clone(), self.state.config_options(), |_, _| {});
-        let columns = output_columns(&bound, analyzed.map_err(reveal)?.schema().as_arrow(), self.scope);
-        let params = bound.parameters.iter().map(PgType::external).collect();
+        let analyzed = self.state.analyzer().execute_and_check(plan.clone(), config, |_, _| {});
+        let mut columns = output_columns(&bound, analyzed.map_err(reveal)?.schema().as_arrow(), self.scope);
+        for (column, own) in columns.iter_mut().zip(&bound.query.columns) {
+            if !query.is_for_client() && own.ty.has_fields() {
+                column.ty = own.ty.clone();
+            }
+        }
         Ok(Planned { plan, params, columns, warnings: bound.warnings, reads_clock: self.reads_clock.get() })
     }
 
@@ -89,61 +108,83 @@ impl<'a> Planner<'a> {
     ///
     /// # Errors
     /// Those of binding and lowering.
-    pub fn view(&self, name: &RelationName, sql: &str) -> Result<LogicalPlan> {
-        Ok(self.nested(name, &view_query(name, sql)?, None)?.plan)
+    pub fn view(&self, id: TableId, query: &ViewQuery) -> Result<LogicalPlan> {
+        Ok(self.view_source(id, query)?.plan)
     }
 
-    fn query(&self, statement: &Statement, declared: &[Option<PgType>]) -> Result<(BoundQuery, LogicalPlan)> {
-        let Statement::Query(query) = statement else { return Err(Error::internal("only queries are planned here")) };
-        let settings = &self.scope.context.settings;
-        let environment = Environment { catalog: self, time: self.time.get(), database: &settings.database };
-        let bound = bind_query(query, declared, &environment)?;
+    fn view_source(&self, id: TableId, query: &ViewQuery) -> Result<Source> {
+        self.nested(|environment| bind_stored(query.bound()?, Reader::OwnerOf(id), environment))
+    }
+
+    fn lowered(&self, bound: &BoundQuery) -> Result<LogicalPlan> {
+        let bound = binder::inline(bound, &self.environment())?;
+        self.check_sources(&bound.query)?;
         check_columns(&bound.query, &self.hidden.borrow())?;
         interrupt::check()?;
-        let plan = lower(&bound.query, self, settings, self.state.config_options()).map_err(reveal)?;
+        let plan = lower(&bound.query, self, self.state.config_options()).map_err(reveal)?;
         // The bounds of a series are computed as it is lowered, also from `now()`.
         if bound.reads_clock || (holds_rows(&plan) && calls_stable(&bound.query)) {
             self.reads_clock.set(true);
         }
-        Ok((bound, plan))
+        Ok(plan)
+    }
+
+    /// Looks up the relations of a query that may have been bound earlier.
+    fn check_sources(&self, query: &tree::Query) -> Result<()> {
+        let mut checked = Ok(());
+        query.visit_queries(&mut |query| {
+            for source in query.sources() {
+                if let (Rows::Relation(name), true) = (&source.rows, checked.is_ok()) {
+                    checked = self.check_source(name, source);
+                }
+            }
+        });
+        checked
+    }
+
+    fn check_source(&self, name: &RelationName, source: &tree::Source) -> Result<()> {
+        let found = self.source(name)?;
+        let is_same = |((_, ty), column): (&(String, PgType), &tree::Column)| ty.same_as(&column.ty);
+        let has_types = matches!(name, RelationName::Rows(_)) || found.columns.iter().zip(&source.columns).all(is_same);
+        match has_types && found.columns.len() == source.columns.len() {
+            true => Ok(()),
+            false => Err(redefined()),
+        }
     }
 
     /// The query that stands for a relation. It is not the statement's text, so its errors point nowhere.
-    fn nested(&self, name: &RelationName, statement: &Statement, reading: Option<&Reading>) -> Result<Source> {
-        let (depth, time) = (self.depth.get(), self.time.get());
+    fn nested(&self, bind: impl FnOnce(&Environment) -> Result<BoundQuery>) -> Result<Source> {
+        let depth = self.depth.get();
         if depth >= VIEW_DEPTH_MAX {
-            let message = format!("view \"{}\" is nested more than {VIEW_DEPTH_MAX} deep", name.1);
+            let message = format!("views are nested more than {VIEW_DEPTH_MAX} deep");
             return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
         }
-        self.time.set(reading.map_or(Ok(time), |reading| reading.context(time.now_us))?);
         self.depth.set(depth + 1);
-        let planned = roomy(|| self.query(statement, &[]));
+        let planned = roomy(|| bind(&self.environment()).and_then(|bound| Ok((self.lowered(&bound)?, bound))));
         self.depth.set(depth);
-        self.time.set(time);
-        let (bound, plan) = planned.map_err(Error::without_location)?;
+        let (plan, bound) = planned.map_err(Error::without_location)?;
         Ok(Source { columns: bound.query.columns.into_iter().map(|column| (column.name, column.ty)).collect(), plan })
     }
 
-    fn source(&self, name: &RelationName, relation: &Relation) -> Result<Rc<Source>> {
+    pub(super) fn source(&self, name: &RelationName) -> Result<Rc<Source>> {
         if let Some(known) = self.sources.borrow().get(name) {
             return Ok(Rc::clone(known));
         }
-        let source = Rc::new(match relation {
-            Relation::Table { def, .. } => scan(name, HypertableProvider::new(name.clone(), Arc::clone(def)))?,
-            Relation::Target { def, .. } => {
-                scan(name, HypertableProvider::with_addresses(name.clone(), Arc::clone(def)))?
+        let source = Rc::new(match self.scope.relation(name).ok_or_else(redefined)? {
+            Relation::Table { def, .. } => scan(name, HypertableProvider::new(name.clone(), def))?,
+            Relation::Target { def, .. } => scan(name, HypertableProvider::with_addresses(name.clone(), def))?,
+            Relation::Changed { schema, .. } => scan(name, RowsProvider::new(name.clone(), schema))?,
+            Relation::Catalog(table) => {
+                let plan = catalog_plan(name, reference(name), &*table).map_err(reveal)?;
+                Source { columns: typed_columns(&table.schema())?, plan }
             }
-            Relation::Changed { schema, .. } => scan(name, RowsProvider::new(name.clone(), Arc::clone(schema)))?,
             Relation::Rows(rows) => scan(name, RowsProvider::new(name.clone(), rows.schema()))?,
-            Relation::View { sql, reading } => {
-                named(name, self.nested(name, &view_query(name, sql)?, reading.as_ref())?)?
-            }
+            Relation::View { id, query } => named(name, self.view_source(id, &query)?)?,
             Relation::Restricted(part) => {
-                let Source { columns, plan } = self.nested(name, &part.query, None)?;
+                let Source { columns, plan } = self.nested(|environment| part.bind(environment))?;
                 let hidden = part.hidden(columns.iter().map(|(name, _)| name));
                 let plan = part.over(plan, &hidden).map_err(reveal)?;
-                let (schema, bare) = name.clone();
-                self.hidden.borrow_mut().insert(tree::RelationName { schema, name: bare }, hidden);
+                self.hidden.borrow_mut().insert(name.clone(), hidden);
                 named(name, Source { columns, plan })?
             }
         });
@@ -152,44 +193,14 @@ impl<'a> Planner<'a> {
     }
 }
 
-impl Catalog for Planner<'_> {
-    fn relation(&self, name: &tree::RelationName) -> Result<Option<binder::Relation>> {
-        let name = scope_name(name);
-        let Some(relation) = self.scope.relation(&name) else { return Ok(None) };
-        let is_changed = matches!(relation, Relation::Changed { .. });
-        let column = |(name, ty): &(String, PgType)| {
-            // The columns of changed rows are named as `target::changed_column` says.
-            let (relation, name) = match name.split_once('\0') {
-                Some((relation, name)) if is_changed => (Some(relation.to_owned()), name),
-                _ => (None, name.as_str()),
-            };
-            RelationColumn { name: name.to_owned(), ty: ty.clone(), hidden: name.starts_with('\0'), relation }
-        };
-        let columns = self.source(&name, &relation)?.columns.iter().map(column).collect();
-        let table = relation.table().filter(|_| !is_changed);
-        let primary_key = table.and_then(|table| {
-            let position = |id: &proto::ColumnId| table.columns.iter().position(|column| column.id == *id);
-            table.primary_key()?.columns.iter().map(position).collect::<Option<Vec<_>>>()
-        });
-        let schema = table.map(|table| table.schema.clone());
-        Ok(Some(binder::Relation { schema, columns, primary_key: primary_key.unwrap_or_default() }))
-    }
-
-    /// The session has replaced the name of an enum by its whole definition.
-    fn user_type(&self, _: Option<&str>, name: &str) -> Option<PgType> {
-        Enumeration::parse(name).map(|enumeration| PgType::Enum(Box::new(enumeration)))
-    }
-
-    fn check_interrupt(&self) -> Result<()> {
-        interrupt::check()
+impl lower::Relations for Planner<'_> {
+    fn plan(&self, name: &RelationName) -> datafusion::common::Result<LogicalPlan> {
+        self.source(name).map(|source| source.plan.clone()).map_err(hide)
     }
 }
 
-impl lower::Relations for Planner<'_> {
-    fn plan(&self, name: &tree::RelationName) -> datafusion::common::Result<LogicalPlan> {
-        let plan = self.sources.borrow().get(&scope_name(name)).map(|source| source.plan.clone());
-        plan.ok_or_else(|| hide(Error::internal(format!("relation \"{}\" was not bound", name.name))))
-    }
+fn redefined() -> Error {
+    Error::new(SqlState::SERIALIZATION_FAILURE, "a relation was changed or dropped while the statement was planned")
 }
 
 /// `$1` → 0.
@@ -197,30 +208,16 @@ pub(crate) fn position(id: &str) -> Option<usize> {
     id.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)
 }
 
-pub(super) fn scope_name(name: &tree::RelationName) -> RelationName {
-    (name.schema.clone(), name.name.clone())
-}
-
-fn view_query(name: &RelationName, sql: &str) -> Result<Statement> {
-    let statement = syntax::statements(sql).ok().and_then(|statements| <[Statement; 1]>::try_from(statements).ok());
-    let [statement] = statement.ok_or_else(|| Error::internal(format!("view \"{}\" is not one query", name.1)))?;
-    Ok(statement)
-}
-
-fn reference((schema, name): &RelationName) -> TableReference {
-    match schema {
-        Some(schema) => TableReference::partial(schema.as_str(), name.as_str()),
-        None => TableReference::bare(name.as_str()),
-    }
-}
-
-fn scan(name: &RelationName, provider: impl TableProvider + 'static) -> Result<Source> {
-    let schema = provider.schema();
-    let columns = schema.fields().iter().map(|field| match value_type(field) {
+fn typed_columns(schema: &arrow::datatypes::Schema) -> Result<Vec<(String, PgType)>> {
+    let columns = schema.fields().iter().map(|field| match PgType::from_field(field) {
         Some(ty) => Ok((field.name().clone(), ty)),
         None => Err(Error::unsupported(format!("a column of type {}", field.data_type()))),
     });
-    let columns = columns.collect::<Result<_>>()?;
+    columns.collect()
+}
+
+fn scan(name: &RelationName, provider: impl TableProvider + 'static) -> Result<Source> {
+    let columns = typed_columns(&provider.schema())?;
     let scan = LogicalPlanBuilder::scan(reference(name), provider_as_source(Arc::new(provider)), None);
     Ok(Source { columns, plan: scan.and_then(LogicalPlanBuilder::build).map_err(reveal)? })
 }

@@ -1,10 +1,11 @@
-//! Relations as DataFusion sees them. A table's chunks and a catalog view's rows are looked up when the plan is made
+//! Relations as DataFusion sees them. A table's chunks and a relation's rows are looked up when the plan is made
 //! for execution, not when the statement is prepared, so a prepared statement sees chunks made since.
 //!
 //! Where a trait of DataFusion wants an asynchronous method that is given expressions or plans, it is written out here and in
 //! other planners, so that its future holds none of them: the compiler would need ten seconds for each to prove that all
 //! kinds of plans may change threads.
 
+use super::catalog_table::CatalogProvider;
 use crate::TableDef;
 use crate::error::hide;
 use crate::fragment::scan::RelationName;
@@ -26,11 +27,11 @@ use proto::{ColumnId, Error, SqlState};
 use std::sync::Arc;
 
 /// The error PostgreSQL gives when a prepared statement's relation changed shape under it.
-fn changed() -> datafusion::error::DataFusionError {
+pub(super) fn changed() -> datafusion::error::DataFusionError {
     hide(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"))
 }
 
-fn scope(state: &dyn Session) -> Arc<Scope> {
+pub(super) fn scope(state: &dyn Session) -> Arc<Scope> {
     state.config().get_extension::<Scope>().expect("the engine plans with its scope in the config")
 }
 
@@ -52,7 +53,8 @@ pub(super) fn holds_rows(plan: &LogicalPlan) -> bool {
     let visit = plan.apply_with_subqueries(|node| {
         let LogicalPlan::TableScan(scan) = node else { return Ok(TreeNodeRecursion::Continue) };
         let provider = source_as_provider(&scan.source)?;
-        let is_looked_up = provider.is::<HypertableProvider>() || provider.is::<RowsProvider>();
+        let is_looked_up =
+            provider.is::<HypertableProvider>() || provider.is::<RowsProvider>() || provider.is::<CatalogProvider>();
         Ok(if is_looked_up { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
     });
     !matches!(visit, Ok(TreeNodeRecursion::Continue))
@@ -151,7 +153,7 @@ pub(crate) fn unique_keys(scan: &TableScan) -> Vec<Vec<String>> {
     keys.flatten().collect()
 }
 
-/// Rows the caller has: a catalog view, or what a statement brings along.
+/// Rows that the caller has: a sequence's, or what a statement brings along.
 #[derive(Debug)]
 pub(crate) struct RowsProvider {
     name: RelationName,

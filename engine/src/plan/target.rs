@@ -1,16 +1,8 @@
-//! Rows that a statement is to change, as the queries behind UPDATE, DELETE and ON CONFLICT name them. The session writes
-//! those queries; these are the names it needs beyond what SQL text can say. Every one begins with NUL, which no client
-//! can send inside a query string, so that nobody meets them by accident.
-//!
-//! - Relation `TARGET.t`: the table `t` with its rows' addresses as further columns ([`ADDRESS`]).
-//! - Relation `CHANGED`: rows that were changed, for RETURNING. Its columns are named `<relation>\0<column>` (see
-//!   [`changed_column`]) and show under that relation's name: `t.a`, `other.b`.
-//! - Relation `INCOMING`: the rows of an INSERT on their way to a table that may have them already.
-//!
-//! What is done with the addresses is the session's business.
+//! The scan of a table whose rows are to be changed (`RelationName::Target`). It has the addresses of the rows as further
+//! columns, and may be narrowed to some values of a key. What is done with the addresses is the session's business.
 
-use crate::fragment::scan::RelationName;
 use crate::plan::context::{Relation, Scope};
+use crate::plan::references::name_of;
 use crate::semantics::equality::{key_function, orders_only};
 use arrow::array::{Array, ArrayRef};
 use arrow::datatypes::{DataType, Field};
@@ -20,18 +12,12 @@ use datafusion::functions_aggregate::min_max::{MaxAccumulator, MinAccumulator};
 use datafusion::logical_expr::{Accumulator, Expr, LogicalPlan, LogicalPlanBuilder};
 use proto::ColumnId;
 use proto::data_node::FIELD_ID;
+use tree::RelationName;
 use types::PgType;
 
-pub const TARGET: &str = "\0target";
-pub const CHANGED: &str = "\0changed";
-pub const INCOMING: &str = "\0incoming";
-/// The columns of an address, in this order: `bigint`, never NULL.
+/// The columns of an address, in this order: `bigint`, never NULL. No column of a table can have such a name.
 pub const ADDRESS: [(&str, ColumnId); 3] =
     [("\0chunk", ColumnId::CHUNK), ("\0part", ColumnId::PART), ("\0row", ColumnId::ROW)];
-
-pub(crate) fn is_brought_along((schema, name): &RelationName) -> bool {
-    schema.as_deref() == Some(TARGET) || [CHANGED, INCOMING].contains(&name.as_str())
-}
 
 /// Values of one column that a target's scan is limited to.
 #[derive(Debug, Clone)]
@@ -95,11 +81,6 @@ pub(crate) fn address_fields() -> impl Iterator<Item = Field> {
     })
 }
 
-/// The name of a column of [`CHANGED`]; without a relation, of an expression's.
-pub fn changed_column(relation: &str, column: &str) -> String {
-    format!("{relation}\0{column}")
-}
-
 /// Whether equal values of the column are equal to Arrow too. `1.5` and `1.50` are not, nor are `1 day` and `24:00:00`.
 fn has_one_form(field: &Field) -> bool {
     match PgType::from_field(field).as_ref().map(PgType::unlimited) {
@@ -113,8 +94,8 @@ fn has_one_form(field: &Field) -> bool {
 pub(crate) fn narrowed(plan: LogicalPlan, scope: &Scope) -> Result<LogicalPlan> {
     let narrowed = plan.transform_up_with_subqueries(|node| {
         let LogicalPlan::TableScan(scan) = &node else { return Ok(Transformed::no(node)) };
-        let name = (scan.table_name.schema().map(str::to_owned), scan.table_name.table().to_owned());
-        if name.0.as_deref() != Some(TARGET) {
+        let name = name_of(&scan.table_name);
+        if !matches!(name, RelationName::Target(_)) {
             return Ok(Transformed::no(node));
         }
         let Some(Relation::Target { only, .. }) = scope.relation(&name) else { return Ok(Transformed::no(node)) };

@@ -2,6 +2,7 @@
 //! for their reader), the files they spill to (`spill`), who computes next (`admission`), joins that can be stopped in
 //! their middle (`cooperative`), planning that can (`interrupt`), and threads of their own (`workers`, `stack`).
 
+pub(crate) mod abandon;
 pub(crate) mod admission;
 pub(crate) mod cooperative;
 pub mod interrupt;

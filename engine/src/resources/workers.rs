@@ -1,6 +1,7 @@
 //! Threads that compute queries, apart from those that keep the cluster alive: a process says hello to others, commits
 //! and elects while all of these are busy.
 
+use crate::resources::abandon::Wanted;
 use crate::resources::unread::{Unread, bytes_of};
 use arrow::array::RecordBatch;
 use datafusion::execution::memory_pool::MemoryPool;
@@ -40,10 +41,15 @@ impl Workers {
     /// # Errors
     /// When the system gives no threads.
     pub fn new(threads: usize, readers: usize) -> io::Result<Workers> {
+        Workers::named("query", threads, readers)
+    }
+
+    /// As [`Workers::new`], with this name for each thread.
+    pub(crate) fn named(name: &str, threads: usize, readers: usize) -> io::Result<Workers> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(threads.max(1))
             .max_blocking_threads(readers.max(1))
-            .thread_name("query")
+            .thread_name(name)
             .thread_stack_size(STACK_BYTES)
             .enable_all()
             .build()?;
@@ -53,7 +59,8 @@ impl Workers {
 
     /// Runs until the returned task is dropped.
     pub fn start(&self, work: impl Future<Output = ()> + Send + 'static) -> Task {
-        Task(self.handle.spawn(work))
+        let wanted = Wanted::new();
+        Task { running: self.handle.spawn(wanted.scope(work)), _wanted: wanted }
     }
 
     /// Cuts everything off. Does not wait for threads that read from the disk.
@@ -88,12 +95,14 @@ impl Workers {
         memory: &Arc<dyn MemoryPool>,
         clock: Arc<dyn Clock>,
     ) -> Rows {
-        Brief { rows, workers: Some((Arc::clone(self), Arc::clone(memory))), spent: Duration::ZERO, clock }.boxed()
+        let workers = Some((Arc::clone(self), Arc::clone(memory)));
+        Brief { rows, workers, spent: Duration::ZERO, clock, wanted: Wanted::new() }.boxed()
     }
 }
 
 /// Rows that have not taken long so far.
 struct Brief {
+    wanted: Wanted,
     rows: Rows,
     /// `None`: these have them by now.
     workers: Option<(Arc<Workers>, Arc<dyn MemoryPool>)>,
@@ -113,7 +122,8 @@ impl Stream for Brief {
             return self.rows.poll_next_unpin(context);
         }
         let started = self.clock.elapsed();
-        let polled = self.rows.poll_next_unpin(context);
+        let Brief { wanted, rows, .. } = &mut *self;
+        let polled = wanted.sync_scope(|| rows.poll_next_unpin(context));
         let took = self.clock.elapsed().saturating_sub(started);
         self.spent += took;
         polled
@@ -127,12 +137,15 @@ impl Drop for Workers {
 }
 
 /// Work under way; dropping it ends the work where it next waits.
-pub struct Task(JoinHandle<()>);
+pub struct Task {
+    running: JoinHandle<()>,
+    _wanted: Wanted,
+}
 
 impl Task {
     /// Why it is gone without having said how it ended; `None` when it came to its end.
     pub async fn cut_off(&mut self) -> Option<Error> {
-        match (&mut self.0).await {
+        match (&mut self.running).await {
             Ok(()) => None,
             Err(error) if error.is_panic() => Some(Error::internal("a query stopped on an internal error")),
             Err(_) => Some(Error::new(SqlState::ADMIN_SHUTDOWN, "the process that ran the query is shutting down")),
@@ -142,7 +155,7 @@ impl Task {
 
 impl Drop for Task {
     fn drop(&mut self) {
-        self.0.abort();
+        self.running.abort();
     }
 }
 

@@ -31,8 +31,12 @@ const NAME: &str = "SecurityBarrier";
 #[derive(Debug, PartialEq, Eq, PartialOrd, Hash)]
 struct Barrier(LogicalPlan);
 
-pub(super) fn over(input: LogicalPlan) -> LogicalPlan {
+pub(crate) fn with_barrier(input: LogicalPlan) -> LogicalPlan {
     LogicalPlan::Extension(Extension { node: Arc::new(Barrier(input)) })
+}
+
+pub(crate) fn is_barrier(node: &dyn UserDefinedLogicalNode) -> bool {
+    node.as_any().is::<Barrier>()
 }
 
 /// By default no condition passes.
@@ -91,7 +95,7 @@ impl OptimizerRule for PastBarrier {
         let (passing, staying) = parts.partition::<Vec<_>, _>(is_leakproof);
         let Some(passing) = conjunction(passing) else { return Ok(Transformed::no(plan)) };
         let filtered = |condition, input| Filter::try_new(condition, Arc::new(input)).map(LogicalPlan::Filter);
-        let barrier = over(filtered(passing, hidden.clone())?);
+        let barrier = with_barrier(filtered(passing, hidden.clone())?);
         Ok(Transformed::yes(match conjunction(staying) {
             Some(staying) => filtered(staying, barrier)?,
             None => barrier,
@@ -135,7 +139,7 @@ impl ExtensionPlanner for BarrierPlanner {
         'g: 'future,
         'h: 'future,
     {
-        let planned = node.as_any().is::<Barrier>().then(|| Arc::new(BarrierExec(Arc::clone(&inputs[0]))) as Plan);
+        let planned = is_barrier(node).then(|| Arc::new(BarrierExec(Arc::clone(&inputs[0]))) as Plan);
         Box::pin(ready(Ok(planned)))
     }
 }

@@ -6,7 +6,7 @@ use datafusion::common::metadata::FieldMetadata;
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
-use tree::{Body, ColumnRef, ExprKind, FromItem, Query, RelationName, Rows, Source};
+use tree::{ColumnRef, Query, RelationName, Rows};
 
 /// The columns of one relation that a role may not read.
 pub(crate) struct HiddenColumns {
@@ -35,17 +35,13 @@ pub(crate) fn check_columns(query: &Query, hidden: &HashMap<RelationName, Hidden
         return Ok(());
     }
     let mut refused = HashMap::<ColumnRef, &str>::new();
-    let mut note = |source: &Source| {
-        if let Rows::Relation(name) = &source.rows
-            && let Some(HiddenColumns { positions, shown_as }) = hidden.get(name)
-        {
-            refused.extend(positions.iter().map(|position| (source.columns[*position].id, shown_as.as_str())));
-        }
-    };
-    visit_sources(query, &mut note);
-    query.visit(&mut |expr| {
-        if let ExprKind::Subquery(subquery) = &expr.kind {
-            visit_sources(&subquery.query, &mut note);
+    query.visit_queries(&mut |query| {
+        for source in query.sources() {
+            if let Rows::Relation(name) = &source.rows
+                && let Some(HiddenColumns { positions, shown_as }) = hidden.get(name)
+            {
+                refused.extend(positions.iter().map(|position| (source.columns[*position].id, shown_as.as_str())));
+            }
         }
     });
     let mut relation = None;
@@ -53,32 +49,4 @@ pub(crate) fn check_columns(query: &Query, hidden: &HashMap<RelationName, Hidden
     relation.map_or(Ok(()), |relation| {
         Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied for {relation}")))
     })
-}
-
-/// Visits all sources but those in the sub-queries of expressions.
-fn visit_sources(query: &Query, visit: &mut dyn FnMut(&Source)) {
-    query.with.iter().for_each(|cte| visit_sources(&cte.query, visit));
-    match &query.body {
-        Body::Select(select) => select.from.iter().for_each(|item| visit_item(item, visit)),
-        Body::SetOperation(operation) => {
-            visit_sources(&operation.left, visit);
-            visit_sources(&operation.right, visit);
-        }
-        Body::Values(_) => {}
-    }
-}
-
-fn visit_item(item: &FromItem, visit: &mut dyn FnMut(&Source)) {
-    match item {
-        FromItem::Source(source) => {
-            visit(source);
-            if let Rows::Query(query) = &source.rows {
-                visit_sources(query, visit);
-            }
-        }
-        FromItem::Join(join) => {
-            visit_item(&join.left, visit);
-            visit_item(&join.right, visit);
-        }
-    }
 }

@@ -3,6 +3,7 @@
 use proto::TableId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use tree::Stored;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RowSecurity {
@@ -32,20 +33,19 @@ pub struct PolicyDef {
     pub is_permissive: bool,
     /// Empty for everybody.
     pub roles: Vec<String>,
-    /// For rows that are there, as SQL in which relations are named by their oids.
-    pub using: Option<String>,
+    /// For rows that are there.
+    pub using: Option<Stored>,
     /// For new rows; without it `using` counts.
-    pub check: Option<String>,
-    /// What its sub-queries read.
-    pub reads: BTreeSet<TableId>,
+    pub check: Option<Stored>,
 }
 
 impl PolicyDef {
-    pub fn conditions(&self) -> impl Iterator<Item = &String> {
+    pub fn conditions(&self) -> impl Iterator<Item = &Stored> {
         self.using.iter().chain(&self.check)
     }
 
-    pub fn conditions_mut(&mut self) -> impl Iterator<Item = &mut String> {
-        self.using.iter_mut().chain(&mut self.check)
+    /// The relations that its sub-queries read.
+    pub fn reads(&self) -> BTreeSet<TableId> {
+        self.conditions().flat_map(|condition| condition.dependencies().relations.keys().copied()).collect()
     }
 }

@@ -39,7 +39,7 @@ pub(crate) fn run(sql: &str, settings: &Settings) -> Result<Answer, Error> {
 struct NoCluster;
 
 impl Relations for NoCluster {
-    fn relation(&self, _: Option<&str>, _: &str) -> Option<Relation> {
+    fn relation(&self, _: &tree::RelationName) -> Option<Relation> {
         None
     }
 }

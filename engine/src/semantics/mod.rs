@@ -35,6 +35,6 @@ mod zone;
 
 pub use casts::{assigned, with_schema_anew};
 pub use error::to_error;
-pub use state::{QueryMemory, SqlOptions, coerced, config, session_state, with_sequences};
+pub use state::{QueryMemory, SqlOptions, coerced, config, session_state, with_session};
 pub use time_constants::Reading;
 pub use zone::{Zone, is_finite, offset_text};

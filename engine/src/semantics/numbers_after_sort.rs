@@ -1,12 +1,13 @@
 //! `SELECT nextval('s'), x … ORDER BY x LIMIT 10`: PostgreSQL sorts first, so that numbers are drawn in the order of the rows,
-//! and only for those that are shown.
+//! and only for those that are shown. The same holds for other functions with effects.
 
 use super::order::in_order;
 use super::sets_after_sort::through;
 use crate::functions::sequences::is_of_sequences;
+use crate::host::HostFunction;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
-use datafusion::logical_expr::{Expr, LogicalPlan, Projection, Sort};
+use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ScalarUDF, Sort};
 use std::sync::Arc;
 
 /// The plan with such sorts below what draws numbers.
@@ -15,12 +16,16 @@ pub(super) fn moved(plan: LogicalPlan) -> Result<LogicalPlan> {
         .data()
 }
 
+fn has_effects(function: &ScalarUDF) -> bool {
+    HostFunction::of(function).map_or_else(|| is_of_sequences(function.name()), HostFunction::has_effects)
+}
+
 /// `None` when a key looks at the numbers, or there are none.
 fn below(node: &LogicalPlan) -> Result<Option<LogicalPlan>> {
     let LogicalPlan::Sort(sort @ Sort { fetch: None, .. }) = node else { return Ok(None) };
     let LogicalPlan::Projection(projection) = sort.input.as_ref() else { return Ok(None) };
     let draws = |expr: &Expr| {
-        let found = expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(call) if is_of_sequences(call.name()))));
+        let found = expr.exists(|part| Ok(matches!(part, Expr::ScalarFunction(call) if has_effects(&call.func))));
         found.unwrap_or(false)
     };
     if !projection.expr.iter().any(draws) {

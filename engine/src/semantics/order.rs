@@ -144,7 +144,7 @@ pub(crate) fn collects(expr: &Expr) -> bool {
     }
 }
 
-pub(super) fn in_order(sort: LogicalPlan) -> LogicalPlan {
+pub(crate) fn in_order(sort: LogicalPlan) -> LogicalPlan {
     LogicalPlan::Extension(Extension { node: Arc::new(InOrder { input: sort }) })
 }
 

@@ -12,6 +12,7 @@ use crate::Settings;
 use crate::functions::FUNCTIONS;
 use crate::functions::sequences::{SequenceAccess, Sequences};
 use crate::gapfill::{FillGaps, Planner};
+use crate::host::{Host, KeepEffects, PlaceCalls, attach};
 use crate::subquery::{Lift, Seal};
 use chrono::DateTime;
 use datafusion::common::{Result, extensions_options};
@@ -103,9 +104,11 @@ pub fn session_state(settings: &Settings, memory: QueryMemory) -> SessionState {
     state
 }
 
-/// Lets functions of the statement have numbers.
-pub fn with_sequences(state: &mut SessionState, sequences: Arc<dyn Sequences>) {
-    state.config_mut().options_mut().extensions.insert(SequenceAccess(sequences));
+/// Lets functions of the statement draw numbers and call its host.
+pub fn with_session(state: &mut SessionState, sequences: Option<Arc<dyn Sequences>>, host: Option<Arc<dyn Host>>) {
+    let options = state.config_mut().options_mut();
+    sequences.into_iter().for_each(|sequences| options.extensions.insert(SequenceAccess(sequences)));
+    host.into_iter().for_each(|host| attach(options, host));
     let options = Arc::clone(state.config().options());
     let props = state.execution_props_mut();
     let started = props.query_execution_start_time;
@@ -158,6 +161,7 @@ pub fn coerced(plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan>
 
 fn base() -> SessionState {
     let analyzer: Vec<Arc<dyn AnalyzerRule + Send + Sync>> = vec![
+        Arc::new(PlaceCalls),
         Arc::new(Lift),
         Arc::new(WindowCalls),
         Arc::new(EqualValues),
@@ -165,6 +169,7 @@ fn base() -> SessionState {
         Arc::new(BucketRanges),
         Arc::new(FillGaps),
         Arc::new(VisibleOrder),
+        Arc::new(KeepEffects),
         Arc::new(Seal),
     ];
     SessionStateBuilder::new()

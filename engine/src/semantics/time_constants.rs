@@ -28,7 +28,7 @@ impl Reading {
 
     /// # Errors
     /// For a time zone that is not known.
-    pub(crate) fn context(&self, now_us: i64) -> proto::Result<TimeContext> {
+    pub fn context(&self, now_us: i64) -> proto::Result<TimeContext> {
         Ok(TimeContext { zone: TimeZone::of_session(&self.time_zone)?, styles: Styles::from_code(self.styles), now_us })
     }
 }

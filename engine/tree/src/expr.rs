@@ -3,7 +3,7 @@
 //!
 //! [`Select`]: crate::Select
 
-use crate::{Builtin, Coercion, Query};
+use crate::{Builtin, Coercion, Function, Query};
 use serde::{Deserialize, Serialize};
 use types::PgType;
 
@@ -92,7 +92,7 @@ pub enum Constant {
 /// The arguments are in the order of the signature, with its defaults filled in.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Call {
-    pub function: Builtin,
+    pub function: Function,
     pub args: Vec<Expr>,
     /// The last argument is an array of the variadic ones: `f(VARIADIC array)`.
     pub variadic: bool,

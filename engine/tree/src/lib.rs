@@ -1,7 +1,8 @@
 //! The typed tree: what a statement means, once the binder has resolved its names and given each expression a type.
 //!
 //! `expr` has the expressions, `query` the queries, and `walk` visits both. `signatures` is the one table of functions,
-//! operators and casts, with PostgreSQL's rules for choosing among them.
+//! operators and casts, with PostgreSQL's rules for choosing among them. `stored` is an expression of a definition,
+//! with its `dependencies`, and `json` is its form in the catalog.
 //!
 //! It knows no SQL text and no DataFusion: the `binder` crate makes trees, and the engine lowers them to plans.
 //!
@@ -11,11 +12,30 @@
 //! - No expression of a finished tree has the type `unknown`.
 //! - A constant means the same in every session.
 
+mod change;
+mod conditions;
+mod dependencies;
 mod expr;
+pub mod json;
+mod nested;
+pub mod print;
+pub mod program;
 mod query;
+mod relation;
 pub mod signatures;
+mod stored;
+mod stored_query;
 mod walk;
+mod write;
 
+pub use change::*;
+pub use conditions::condition_code;
+pub use dependencies::Dependencies;
 pub use expr::*;
+pub use program::Program;
 pub use query::*;
-pub use signatures::{Builtin, Coercion, Volatility};
+pub use relation::*;
+pub use signatures::{Builtin, Coercion, Function, Routine, Volatility};
+pub use stored::{Stored, StoredColumn, replace_enum};
+pub use stored_query::StoredQuery;
+pub use write::*;

@@ -1,6 +1,6 @@
 //! Queries. The fields of a [`Select`] are in the order of evaluation, and each step may read the columns of earlier ones.
 
-use crate::{Builtin, Call, ColumnRef, Expr};
+use crate::{Builtin, Call, ColumnRef, Expr, RelationName, StoredRelation};
 use serde::{Deserialize, Serialize};
 use types::PgType;
 
@@ -88,6 +88,9 @@ pub struct Select {
     /// `None` is one row without columns.
     pub from: Option<FromItem>,
     pub filter: Option<Expr>,
+    /// No expression of a query around it may be computed for the rows that `filter` leaves out. Stored trees have none.
+    #[serde(skip)]
+    pub is_barrier: bool,
     /// Later steps read only the columns of the grouping, and no longer those of `from`.
     pub grouping: Option<Grouping>,
     pub having: Option<Expr>,
@@ -226,6 +229,11 @@ pub struct Source {
 pub enum Rows {
     /// A table or a view.
     Relation(RelationName),
+    /// The same in a stored definition. The source has only the columns that are read, and `relation` identifies these.
+    Stored {
+        relation: StoredRelation,
+        has_alias: bool,
+    },
     Query(Query),
     Cte(CteRef),
     /// The columns of all calls, side by side, and then the number of each row if there is `ordinality`.
@@ -233,13 +241,6 @@ pub enum Rows {
         calls: Vec<SetCall>,
         ordinality: bool,
     },
-}
-
-/// A relation as the catalog is asked for it.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct RelationName {
-    pub schema: Option<String>,
-    pub name: String,
 }
 
 impl Column {

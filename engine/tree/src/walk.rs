@@ -111,7 +111,7 @@ macro_rules! walks {
             fn $collect<'a>(&'a $($mut)? self, all: &mut Vec<&'a $($mut)? Expr>) {
                 match self {
                     FromItem::Source(source) => match &$($mut)? source.rows {
-                        Rows::Relation(_) | Rows::Cte(_) => {}
+                        Rows::Relation(_) | Rows::Stored { .. } | Rows::Cte(_) => {}
                         Rows::Query(query) => query.$collect(all),
                         Rows::Functions { calls, .. } => all.extend(calls.$iter().flat_map(|set| set.call.args.$iter())),
                     },

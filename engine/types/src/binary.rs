@@ -126,13 +126,7 @@ fn write_text(ty: &PgType, text: &str, out: &mut Vec<u8>) -> Result<()> {
         PgType::Record => return Err(Error::unsupported("a result of type record in binary")),
         // A `"char"` is one byte, also when it is empty.
         PgType::Char => out.push(text.bytes().next().unwrap_or(0)),
-        PgType::Oid
-        | PgType::Xid
-        | PgType::Regclass
-        | PgType::Regtype
-        | PgType::Regproc
-        | PgType::Regnamespace
-        | PgType::Regrole => {
+        ty if ty.is_object() => {
             // The text stands for a number that is not at hand.
             let oid: u32 = text.parse().map_err(|_| Error::unsupported(format_args!("{ty} by name in binary")))?;
             out.extend_from_slice(&oid.to_be_bytes());

@@ -99,6 +99,7 @@ impl ColumnBuilder {
             | PgType::Regclass
             | PgType::Regtype
             | PgType::Regproc
+            | PgType::Regprocedure
             | PgType::Regnamespace
             | PgType::Regrole => Values::Oid(UInt32Builder::with_capacity(capacity)),
             PgType::Array(_) | PgType::Int2Vector | PgType::OidVector => {
@@ -211,6 +212,7 @@ impl ColumnBuilder {
             Values::Oid(builder) => builder.append_value(match self.ty {
                 // `regproc` of nothing.
                 _ if text == "-" && self.ty != PgType::Oid => 0,
+                PgType::Regtype if let Some(built_in) = PgType::parse(text) => built_in.oid(),
                 _ => parse_oid(text, "oid")?,
             }),
             Values::Float4(builder) => builder.append_value(parse_float4(text)?),

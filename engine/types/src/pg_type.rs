@@ -67,6 +67,7 @@ pub enum PgType {
     Composite(Vec<(String, PgType)>),
     /// The state of a two-step aggregate. Clients and tables see a `bytea`.
     State(Box<AggregateState>),
+    Regprocedure,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -109,6 +110,7 @@ const TYPES: &[(PgType, u32, u32, &str, &str, i16)] = &[
     (PgType::Interval, 1186, 1187, "interval", "interval", 16),
     (PgType::Timetz, 1266, 1270, "time with time zone", "timetz", 12),
     (PgType::Numeric(None), 1700, 1231, "numeric", "numeric", -1),
+    (PgType::Regprocedure, 2202, 2207, "regprocedure", "regprocedure", 4),
     (PgType::Regclass, 2205, 2210, "regclass", "regclass", 4),
     (PgType::Regtype, 2206, 2211, "regtype", "regtype", 4),
     (PgType::Record, 2249, 2287, "record", "record", -1),
@@ -161,6 +163,21 @@ impl PgType {
             PgType::Array(element) => element.array_oid(),
             PgType::Enum(ty) => ty.array_oid,
             scalar => scalar.row().2,
+        }
+    }
+
+    /// Whether it is an object identifier type such as `regclass`: an oid that is read and shown as a name.
+    pub fn is_object(&self) -> bool {
+        use PgType::{Regclass, Regnamespace, Regproc, Regprocedure, Regrole, Regtype};
+        matches!(self, Regclass | Regtype | Regproc | Regprocedure | Regnamespace | Regrole)
+    }
+
+    /// The type of the elements of `int2vector` or `oidvector`.
+    pub fn vector_element(&self) -> Option<&'static PgType> {
+        match self {
+            PgType::Int2Vector => Some(&PgType::Int2),
+            PgType::OidVector => Some(&PgType::Oid),
+            _ => None,
         }
     }
 
@@ -331,6 +348,7 @@ impl PgType {
             | PgType::Regclass
             | PgType::Regtype
             | PgType::Regproc
+            | PgType::Regprocedure
             | PgType::Regnamespace
             | PgType::Regrole => DataType::UInt32,
             PgType::Int2Vector => PgType::Array(Box::new(PgType::Int2)).arrow(),

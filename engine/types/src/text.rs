@@ -63,7 +63,12 @@ fn write(column: &Column, row: usize, formatter: &Formatter, out: &mut Vec<u8>) 
         Values::Int2(values) => push_integer(i64::from(values.value(row)), out),
         Values::Int4(values) => push_integer(i64::from(values.value(row)), out),
         Values::Int8(values) => push_integer(values.value(row), out),
-        Values::Oid(values) => push_integer(i64::from(values.value(row)), out),
+        Values::Oid(values) => match column.ty {
+            PgType::Regtype if let Some(built_in) = PgType::from_oid(values.value(row)) => {
+                out.extend_from_slice(built_in.to_string().as_bytes());
+            }
+            _ => push_integer(i64::from(values.value(row)), out),
+        },
         Values::Float4(values) => match formatter.styles.float_digits {
             None => write_float4(values.value(row), out),
             Some(more) => write_rounded(f64::from(values.value(row)), FLOAT4_DIGITS + more, out),

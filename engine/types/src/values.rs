@@ -99,9 +99,7 @@ fn numerics(array: &ArrayRef) -> Result<Vec<Numeric>> {
 pub(super) fn element_type(ty: &PgType) -> Option<PgType> {
     match ty {
         PgType::Array(element) => Some((**element).clone()),
-        PgType::Int2Vector => Some(PgType::Int2),
-        PgType::OidVector => Some(PgType::Oid),
-        _ => None,
+        other => other.vector_element().cloned(),
     }
 }
 
@@ -116,17 +114,8 @@ fn layout(arrow: &DataType, ty: &PgType) -> Result<DataType> {
             arrow.clone()
         }
         (PgType::Numeric(_), DataType::Decimal32(p, s) | DataType::Decimal64(p, s)) => DataType::Decimal128(*p, *s),
-        // Names that a catalog query already resolved.
-        (
-            PgType::Oid
-            | PgType::Xid
-            | PgType::Regclass
-            | PgType::Regtype
-            | PgType::Regproc
-            | PgType::Regnamespace
-            | PgType::Regrole,
-            DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View,
-        ) => DataType::Utf8,
+        // The plan has looked the names up.
+        (ty, DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View) if ty.is_object() => DataType::Utf8,
         (PgType::Timestamp | PgType::Timestamptz, DataType::Timestamp(_, zone)) => {
             DataType::Timestamp(TimeUnit::Microsecond, zone.clone())
         }

@@ -4,7 +4,8 @@ use super::flags;
 use super::page::Page;
 use super::parts::{Part, Parts, check, code};
 use crate::cluster::{Cluster, Session, Shape, free_addrs};
-use coordinator::sql::timescale::{Function, functions};
+use coordinator::sql::pgcatalog::ListedFunction;
+use coordinator::sql::timescale::functions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -28,7 +29,7 @@ async fn the_functions_are_those_of_the_server() {
         signatures.entry(row[0].clone()).or_default().extend(signature(&row[0], &row[1], &row[2]));
     }
     // The catalog leaves out some of ours. PostgreSQL's own functions are described in its manual.
-    for function in functions().filter(|function| !function.name.starts_with("pg_") && function.name != "set_config") {
+    for function in functions() {
         signatures.entry(function.name.to_owned()).or_insert_with(|| unlisted_signature(function));
     }
     let parts = signatures.into_iter().map(|(name, lines)| (name, Part::Code(lines)));
@@ -154,15 +155,10 @@ fn signature(name: &str, arguments: &str, result: &str) -> Vec<String> {
     lines.iter().map(|line| line.trim_end().to_owned()).collect()
 }
 
-fn unlisted_signature(function: &Function) -> Vec<String> {
-    let arguments = function.params.iter().map(|param| match param.required {
-        true => format!("{} {}", param.name, param.ty),
-        false => format!("{} {} DEFAULT {}", param.name, param.ty, param.default),
+fn unlisted_signature(function: &ListedFunction) -> Vec<String> {
+    let arguments = function.arguments.iter().map(|argument| match argument.default {
+        "" => format!("{} {}", argument.name, argument.ty),
+        default => format!("{} {} DEFAULT {default}", argument.name, argument.ty),
     });
-    let columns = function.columns.iter().map(|(name, ty)| format!("{name} {ty}")).collect::<Vec<_>>();
-    let result = match function.columns {
-        [(_, ty)] => ty.to_string(),
-        _ => format!("TABLE({})", columns.join(", ")),
-    };
-    signature(function.name, &arguments.collect::<Vec<_>>().join(", "), &result)
+    signature(function.name, &arguments.collect::<Vec<_>>().join(", "), &function.result)
 }

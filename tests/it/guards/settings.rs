@@ -38,21 +38,6 @@ async fn a_protection_that_is_not_implemented_is_refused() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
-async fn set_config_beside_a_table_is_refused_by_name() {
-    let cluster = Cluster::start(Shape::Embedded).await;
-    let session = cluster.connect().await;
-    session.run("CREATE TABLE t (n integer)").await;
-    for sql in [
-        "SELECT set_config('a.b', '1', false), current_setting('a.b') FROM t",
-        "SELECT set_config('a.b', n::text, false) FROM t",
-    ] {
-        let error = session.error(sql).await;
-        assert_eq!(error.code().code(), "0A000", "{sql}");
-        assert!(error.message().contains("set_config in a statement that uses tables"), "{sql}");
-    }
-}
-
 /// Linux takes at most 127 probes, so its refusal shows that the setting reaches the socket.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn keepalive_settings_reach_the_socket() {

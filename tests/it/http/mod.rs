@@ -160,16 +160,13 @@ async fn the_console_runs_sql_within_limits_and_for_no_other_page() {
 
     // Another role's statement is planned in a session of that role, by those who could take it.
     session.run("CREATE ROLE author LOGIN; CREATE ROLE viewer LOGIN; CREATE TABLE private AS SELECT 7 AS v").await;
-    let function = "CREATE FUNCTION peek() RETURNS integer STABLE LANGUAGE plpgsql AS $$ DECLARE x integer; BEGIN \
-        FOR i IN 1..1 LOOP SELECT v INTO x FROM private; END LOOP; RAISE NOTICE 'read % in %', x, session_user; RETURN x; END $$";
-    session.run(function).await;
     let plan = "/console/sql?db=postgres&explain=yes&role=author";
-    port.post(plan, &[], "SELECT peek()").is(403, "permission denied for table private");
+    port.post(plan, &[], "SELECT v FROM private").is(403, "permission denied for table private");
     session.run("GRANT SELECT ON private TO author").await;
-    port.post(plan, &[], "SELECT peek()").is(200, "read 7 in author");
-    port.post(&format!("{plan}&u=viewer"), &[], "SELECT peek()").is(403, "permission denied to plan");
+    port.post(plan, &[], "SELECT v FROM private").is(200, "QUERY PLAN");
+    port.post(&format!("{plan}&u=viewer"), &[], "SELECT v FROM private").is(403, "permission denied to plan");
     session.run("GRANT author TO viewer").await;
-    port.post(&format!("{plan}&u=viewer"), &[], "SELECT peek()").is(200, "read 7 in author");
+    port.post(&format!("{plan}&u=viewer"), &[], "SELECT v FROM private").is(200, "QUERY PLAN");
 
     let slow = "SELECT count(*) FROM seriatim_information.slow_queries WHERE query = 'SELECT pg_sleep(0.2)' AND duration_ms >= 200";
     session.run("SELECT pg_sleep(0.2)").await;

@@ -1,6 +1,6 @@
 //! Privileges as the catalogs list them: `reader=r/owner`, a letter for each.
 
-use super::functions::quote_ident;
+use super::quote_ident;
 
 /// Letters and privileges, in PostgreSQL's order.
 const LETTERS: [(char, &str); 12] = [
@@ -33,7 +33,9 @@ pub(crate) fn all_letters(kind: char) -> &'static str {
 
 /// `grantee` is empty for everybody.
 pub(crate) fn item(grantee: &str, letters: &str, grantor: &str) -> String {
-    let name = |name: &str| if name.is_empty() { String::new() } else { quote_ident(name) };
+    let name = |name: &str| {
+        if name.is_empty() { String::new() } else { quote_ident(name) }
+    };
     format!("{}={letters}/{}", name(grantee), name(grantor))
 }
 
@@ -66,7 +68,9 @@ fn parts(item: &str) -> Option<[&str; 3]> {
 
 pub(crate) fn exploded(item: &str) -> Vec<Exploded> {
     let unquoted = |name: &str| name.trim_matches('"').replace("\"\"", "\"");
-    let Some([grantee, letters, grantor]) = parts(item) else { return Vec::new() };
+    let Some([grantee, letters, grantor]) = parts(item) else {
+        return Vec::new();
+    };
     let held = LETTERS.iter().filter(|(letter, _)| letters.contains(*letter)).map(|(letter, privilege)| {
         let is_grantable = letters.contains(&format!("{letter}*"));
         Exploded { grantor: unquoted(grantor), grantee: unquoted(grantee), privilege, is_grantable }

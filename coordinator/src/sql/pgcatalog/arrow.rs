@@ -1,161 +1,150 @@
-//! A finished result as an Arrow batch, for the encoder of query results.
-//!
-//! reg* columns have become names: they are `Utf8` with `pg.type` saying `regclass` and so on, not the `UInt32` that a
-//! stored column of the type would be. `void` is an empty text, as PostgreSQL sends it.
+//! Values to Arrow arrays and back.
 
-use super::cast::{element, numeric_text};
-use super::schema::is_reg;
-use super::value::{RowSet, Value};
-use ::types::numeric::{Numeric, NumericBuilder};
-use ::types::{Enumeration, PG_TYPE};
-use arrow::array::*;
+use super::value::{Interval, Value};
+use arrow::array::{
+    Array, ArrayRef, AsArray, BinaryArray, BooleanArray, Date32Array, Float32Array, Float64Array, Int64Array,
+    IntervalMonthDayNanoArray, ListArray, StringArray, StructArray, Time64MicrosecondArray, TimestampMicrosecondArray,
+};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
-use arrow::datatypes::{DataType, Field, IntervalMonthDayNano, Schema};
-use engine::PgType;
-use proto::{Error, Result};
+use arrow::compute::{CastOptions, cast, cast_with_options};
+use arrow::datatypes::{
+    DataType, Date32Type, Decimal128Type, Float64Type, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType,
+    Time64MicrosecondType, TimestampMicrosecondType,
+};
+use arrow::error::ArrowError;
+use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use types::PgType;
+use types::numeric::{self, Numeric, NumericBuilder};
 
-impl RowSet {
-    /// The batch's schema, known before there are rows.
-    pub fn schema(columns: &[(String, PgType)]) -> Arc<Schema> {
-        Arc::new(Schema::new(columns.iter().map(|(name, ty)| field(name, ty)).collect::<Vec<_>>()))
-    }
-
-    /// # Errors
-    /// `XX000` when a value is not of its column's type; never for results of this module.
-    pub fn to_batch(&self) -> Result<RecordBatch> {
-        let mut fields = self.columns.iter().map(|(name, ty)| field(name, ty)).collect::<Vec<_>>();
-        self.records.iter().for_each(|(at, types)| ::types::set_record_fields(&mut fields[*at], types));
-        let schema = Arc::new(Schema::new(fields));
-        let mut arrays = Vec::with_capacity(self.columns.len());
-        for (index, field) in schema.fields().iter().enumerate() {
-            let values: Vec<&Value> = self.rows.iter().map(|row| &row[index]).collect();
-            arrays.push(array(&values, &self.columns[index].1, field)?);
-        }
-        let options = RecordBatchOptions::new().with_row_count(Some(self.rows.len()));
-        RecordBatch::try_new_with_options(schema, arrays, &options)
-            .map_err(|error| Error::internal(format!("catalog rows do not fit their columns: {error}")))
-    }
+/// The values as a column of this type.
+///
+/// # Errors
+/// `22003` for a number that the type cannot hold.
+pub(crate) fn column<'a>(values: impl IntoIterator<Item = &'a Value>, ty: &PgType) -> Result<ArrayRef> {
+    array(&values.into_iter().collect::<Vec<_>>(), &ty.arrow())
 }
 
-fn field(name: &str, ty: &PgType) -> Field {
-    let text = |ty: &PgType| Field::new(name, DataType::Utf8, true).with_metadata([(PG_TYPE, ty.to_string())]);
-    match ty {
-        ty if is_reg(ty) || *ty == PgType::Void => text(ty),
-        PgType::Array(inner) if is_reg(inner) => {
-            let list = DataType::List(Arc::new(Field::new("item", DataType::Utf8, true)));
-            Field::new(name, list, true).with_metadata([(PG_TYPE, ty.to_string())])
+fn array(values: &[&Value], ty: &DataType) -> Result<ArrayRef> {
+    let each = || values.iter().copied();
+    let nulls = || Some(each().map(|value| !value.is_null()).collect::<NullBuffer>());
+    Ok(match ty {
+        DataType::Boolean => {
+            Arc::new(each().map(|value| (!value.is_null()).then(|| value.is_true())).collect::<BooleanArray>())
         }
-        ty => ty.field(name, true),
-    }
-}
-
-fn array(values: &[&Value], ty: &PgType, field: &Field) -> Result<ArrayRef> {
-    let ints = || values.iter().map(|value| value.as_int());
-    Ok(match field.data_type() {
-        DataType::Boolean => Arc::new(BooleanArray::from_iter(values.iter().map(|value| match value {
-            Value::Bool(b) => Some(*b),
-            _ => None,
-        }))),
-        DataType::Int16 => Arc::new(Int16Array::from_iter(ints().map(|n| n.map(|n| n as i16)))),
-        DataType::Int32 => Arc::new(Int32Array::from_iter(ints().map(|n| n.map(|n| n as i32)))),
-        DataType::Int64 => Arc::new(Int64Array::from_iter(ints())),
-        DataType::UInt32 => Arc::new(UInt32Array::from_iter(ints().map(|n| n.map(|n| n as u32)))),
+        DataType::Int16 | DataType::Int32 | DataType::Int64 | DataType::UInt32 => {
+            let numbers = each().map(Value::as_int).collect::<Int64Array>();
+            cast_with_options(&numbers, ty, &CastOptions { safe: false, ..CastOptions::default() })
+                .map_err(|_| Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "integer out of range"))?
+        }
         DataType::Float32 => {
-            Arc::new(Float32Array::from_iter(values.iter().map(|value| value.as_float().map(|f| f as f32))))
+            Arc::new(each().map(|value| value.as_float().map(|number| number as f32)).collect::<Float32Array>())
         }
-        DataType::Float64 => Arc::new(Float64Array::from_iter(values.iter().map(|value| value.as_float()))),
-        DataType::Decimal128(precision, scale) => {
-            let rescaled = values.iter().map(|value| decimal(value, *scale));
-            let array = Decimal128Array::from_iter(rescaled.collect::<Result<Vec<_>>>()?);
-            Arc::new(
-                array
-                    .with_precision_and_scale(*precision, *scale)
-                    .map_err(|error| Error::internal(format!("catalog rows do not fit their columns: {error}")))?,
-            )
+        DataType::Float64 => Arc::new(each().map(Value::as_float).collect::<Float64Array>()),
+        DataType::Decimal128(..) => numeric::to_decimals(&numerics(values), ty)?,
+        DataType::BinaryView => numerics(values),
+        DataType::Date32 => {
+            let days = |value: &Value| {
+                if let Value::Date(days) = value { Some(*days) } else { None }
+            };
+            Arc::new(each().map(days).collect::<Date32Array>())
         }
-        DataType::BinaryView => {
-            let mut numerics = NumericBuilder::with_capacity(values.len());
-            for value in values {
-                numerics.append_option(
-                    match value {
-                        Value::Numeric(digits, scale) => Some(Numeric::new(*digits, *scale as i8)),
-                        Value::Int(number) => Some(Numeric::from_integer(*number)),
-                        other => other.as_float().map(Numeric::from_f64),
-                    }
-                    .as_ref(),
-                );
-            }
-            numerics.finish()
-        }
-        DataType::Date32 => Arc::new(Date32Array::from_iter(values.iter().map(|value| match value {
-            Value::Date(days) => Some(*days),
-            _ => None,
-        }))),
-        DataType::Time64(_) => Arc::new(Time64MicrosecondArray::from_iter(values.iter().map(|value| match value {
-            Value::Time(us) => Some(*us),
-            _ => None,
-        }))),
+        DataType::Time64(_) => Arc::new(each().map(microseconds).collect::<Time64MicrosecondArray>()),
         DataType::Timestamp(_, zone) => {
-            let times = TimestampMicrosecondArray::from_iter(values.iter().map(|value| match value {
-                Value::Timestamp(us) => Some(*us),
-                _ => None,
-            }));
-            Arc::new(times.with_timezone_opt(zone.clone()))
+            Arc::new(each().map(microseconds).collect::<TimestampMicrosecondArray>().with_timezone_opt(zone.clone()))
         }
         DataType::Interval(_) => {
-            Arc::new(IntervalMonthDayNanoArray::from_iter(values.iter().map(|value| match value {
-                Value::Interval(span) => {
-                    Some(IntervalMonthDayNano::new(span.months, span.days, span.micros.saturating_mul(1000)))
-                }
-                _ => None,
-            })))
+            let interval = |value: &Value| {
+                let Value::Interval(span) = value else {
+                    return None;
+                };
+                Some(IntervalMonthDayNano::new(span.months, span.days, span.micros.saturating_mul(1000)))
+            };
+            Arc::new(each().map(interval).collect::<IntervalMonthDayNanoArray>())
         }
         DataType::List(item) => {
-            let inner = element(ty).unwrap_or(PgType::Text);
-            let flat: Vec<&Value> = values.iter().flat_map(|value| value.elements()).collect();
-            let offsets = OffsetBuffer::from_lengths(values.iter().map(|value| value.elements().len()));
-            let nulls = NullBuffer::from_iter(values.iter().map(|value| !value.is_null()));
-            Arc::new(ListArray::new(item.clone(), offsets, array(&flat, &inner, item)?, Some(nulls)))
+            let elements = array(&each().flat_map(Value::elements).collect::<Vec<_>>(), item.data_type())?;
+            let offsets = OffsetBuffer::from_lengths(each().map(|value| value.elements().len()));
+            Arc::new(ListArray::try_new(Arc::clone(item), offsets, elements, nulls()).map_err(misfit)?)
         }
-        DataType::Binary => Arc::new(BinaryArray::from_iter(values.iter().map(|value| match value {
-            Value::Text(text) => Some(text.as_bytes()),
-            _ => None,
-        }))),
-        _ => Arc::new(StringArray::from_iter(values.iter().map(|value| text(value)))),
+        DataType::Struct(fields) => {
+            let columns = fields.iter().enumerate().map(|(position, field)| {
+                let values = each().map(|row| row.elements().get(position).unwrap_or(&Value::Null));
+                array(&values.collect::<Vec<_>>(), field.data_type())
+            });
+            let columns = columns.collect::<Result<_>>()?;
+            Arc::new(StructArray::try_new_with_length(fields.clone(), columns, nulls(), values.len()).map_err(misfit)?)
+        }
+        DataType::Binary => Arc::new(each().map(text).collect::<BinaryArray>()),
+        _ => Arc::new(each().map(text).collect::<StringArray>()),
     })
 }
 
-fn decimal(value: &Value, scale: i8) -> Result<Option<i128>> {
-    let overflow = || {
-        let code = proto::SqlState::NUMERIC_VALUE_OUT_OF_RANGE;
-        Error::new(code, "numeric field overflow")
-    };
-    let (number, from) = match value {
-        Value::Null => return Ok(None),
-        Value::Int(n) => (*n as i128, 0),
-        Value::Numeric(n, scale) => (*n, *scale as i8),
-        other => match other.as_float() {
-            Some(f) => ((f * 1e6).round() as i128, 6),
-            None => return Ok(None),
-        },
-    };
-    let steps = scale - from;
-    let unit = 10i128.checked_pow(steps.unsigned_abs() as u32).ok_or_else(overflow)?;
-    Ok(Some(if steps >= 0 { number.checked_mul(unit).ok_or_else(overflow)? } else { number / unit }))
+fn numerics(values: &[&Value]) -> ArrayRef {
+    let mut numerics = NumericBuilder::with_capacity(values.len());
+    for value in values {
+        let number = match value {
+            Value::Numeric(digits, scale) => Some(Numeric::new(*digits, *scale as i8)),
+            Value::Int(number) => Some(Numeric::from_integer(*number)),
+            other => other.as_float().map(Numeric::from_f64),
+        };
+        numerics.append_option(number.as_ref());
+    }
+    numerics.finish()
 }
 
-/// Records and whatever has lost its type: the text of each value.
-fn text(value: &Value) -> Option<String> {
-    Some(match value {
-        Value::Null => return None,
-        // SQL that we keep may have types of the user's own in a spelling that nobody may see.
-        Value::Text(text) if text.contains('\0') => Enumeration::shown(text).into_owned(),
-        Value::Text(text) => text.to_string(),
-        Value::Int(n) => n.to_string(),
-        Value::Bool(b) => if *b { "t" } else { "f" }.to_owned(),
-        Value::Float(f) => f.to_string(),
-        Value::Numeric(n, scale) => numeric_text(*n, *scale),
-        other => format!("{other:?}"),
+fn microseconds(value: &Value) -> Option<i64> {
+    if let Value::Time(us) | Value::Timestamp(us) = value { Some(*us) } else { None }
+}
+
+fn text(value: &Value) -> Option<&str> {
+    (!value.is_null()).then(|| value.as_str())
+}
+
+/// The value of each row.
+///
+/// # Errors
+/// `0A000` for a type that no value holds.
+pub(crate) fn values(array: &dyn Array) -> Result<Vec<Value>> {
+    fn each<T>(values: impl IntoIterator<Item = Option<T>>, value: impl Fn(T) -> Value) -> Vec<Value> {
+        values.into_iter().map(|own| own.map_or(Value::Null, &value)).collect()
+    }
+    let converted = |ty: &DataType| cast(array, ty).map_err(misfit);
+    Ok(match array.data_type() {
+        DataType::Null => vec![Value::Null; array.len()],
+        DataType::Boolean => each(array.as_boolean(), Value::Bool),
+        ty if ty.is_integer() => each(converted(&DataType::Int64)?.as_primitive::<Int64Type>(), Value::Int),
+        ty if ty.is_floating() => each(converted(&DataType::Float64)?.as_primitive::<Float64Type>(), Value::Float),
+        ty if ty.is_string() => each(converted(&DataType::Utf8)?.as_string::<i32>(), Value::text),
+        DataType::Decimal128(_, scale @ 0..) => {
+            each(array.as_primitive::<Decimal128Type>(), |digits| Value::Numeric(digits, scale.unsigned_abs()))
+        }
+        DataType::BinaryView => each(array.as_binary_view(), |key| match proto::numeric::read(key) {
+            Some((digits, scale)) if scale <= u8::MAX.into() => Value::Numeric(digits, scale as u8),
+            _ => Value::text(proto::numeric::text(key)),
+        }),
+        DataType::Date32 => each(array.as_primitive::<Date32Type>(), Value::Date),
+        DataType::Time64(_) => each(array.as_primitive::<Time64MicrosecondType>(), Value::Time),
+        DataType::Timestamp(..) => each(array.as_primitive::<TimestampMicrosecondType>(), Value::Timestamp),
+        DataType::Interval(_) => each(array.as_primitive::<IntervalMonthDayNanoType>(), |span| {
+            Value::Interval(Arc::new(Interval {
+                months: span.months,
+                days: span.days,
+                micros: span.nanoseconds / 1000,
+            }))
+        }),
+        DataType::List(_) => {
+            let lists = array.as_list::<i32>().iter().map(|list| list.map(|list| values(&list)).transpose());
+            each(lists.collect::<Result<Vec<_>>>()?, Value::array)
+        }
+        DataType::Dictionary(_, ty) => values(&converted(ty)?)?,
+        other => {
+            let ty = engine::functions::scalar::type_name(other);
+            return Err(Error::unsupported(format_args!("an argument of type {ty} for this function")));
+        }
     })
+}
+
+fn misfit(error: ArrowError) -> Error {
+    Error::internal(format!("values do not fit their type: {error}"))
 }

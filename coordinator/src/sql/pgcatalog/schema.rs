@@ -1,10 +1,11 @@
 //! The relations there are: PostgreSQL 15's catalogs and views with their recorded OIDs and columns, and TimescaleDB's
 //! views. Relations nobody fills answer with no rows and the right columns.
 
-use super::value::{Row, Value};
+use super::value::{KeyValue, Row, Value};
+use arrow::datatypes::{Schema, SchemaRef};
 use engine::PgType;
 use std::collections::HashMap;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 /// `oid, schema, name, relkind, column:type[!],…` one relation a line; `!` is NOT NULL. Recorded from PostgreSQL 15.
 const POSTGRES: &str = include_str!("data/relations.tsv");
@@ -18,6 +19,13 @@ pub(crate) const KEYWORDS: &str = include_str!("data/keywords.txt");
 
 pub(crate) const PG_CATALOG: &str = "pg_catalog";
 
+/// What each table has besides its columns. Views have none of them.
+pub(super) static SYSTEM_COLUMNS: [(&str, PgType); 4] =
+    [("tableoid", PgType::Oid), ("xmin", PgType::Xid), ("xmax", PgType::Xid), ("ctid", PgType::Text)];
+
+/// The only values that are wanted in some columns.
+pub(super) type Keys = Vec<(&'static str, Vec<KeyValue>)>;
+
 #[derive(Debug, PartialEq)]
 pub(crate) struct RelationDef {
     pub oid: u32,
@@ -25,6 +33,7 @@ pub(crate) struct RelationDef {
     pub name: String,
     pub kind: char,
     pub columns: Vec<CatalogColumn>,
+    arrow_schema: OnceLock<SchemaRef>,
 }
 
 #[derive(Debug, PartialEq)]
@@ -38,23 +47,42 @@ impl RelationDef {
     pub(crate) fn index_of(&self, column: &str) -> Option<usize> {
         self.columns.iter().position(|candidate| candidate.name == column)
     }
+
+    pub(super) fn system_columns(&self) -> &'static [(&'static str, PgType)] {
+        if self.kind == 'r' { &SYSTEM_COLUMNS } else { &[] }
+    }
+
+    /// Its columns, and then its system columns.
+    pub(super) fn arrow_schema(&self) -> SchemaRef {
+        Arc::clone(self.arrow_schema.get_or_init(|| {
+            let own = self.columns.iter().map(|column| column.ty.field(&column.name, true));
+            let system = self.system_columns().iter().map(|(name, ty)| ty.field(name, true));
+            Arc::new(Schema::new(own.chain(system).collect::<Vec<_>>()))
+        }))
+    }
 }
 
-static RELATIONS: LazyLock<Vec<Arc<RelationDef>>> = LazyLock::new(|| {
+static RELATIONS: LazyLock<Vec<RelationDef>> = LazyLock::new(|| {
     let lines = POSTGRES.lines().chain(TIMESCALE.lines()).filter(|line| !line.is_empty());
-    lines.map(|line| Arc::new(parse_relation(line).expect("embedded relations are well formed"))).collect()
+    lines.map(|line| parse_relation(line).expect("embedded relations are well formed")).collect()
 });
 
-static BY_NAME: LazyLock<HashMap<(&'static str, &'static str), Arc<RelationDef>>> =
-    LazyLock::new(|| RELATIONS.iter().map(|def| ((def.schema.as_str(), def.name.as_str()), def.clone())).collect());
+static BY_NAME: LazyLock<HashMap<(&'static str, &'static str), &'static RelationDef>> =
+    LazyLock::new(|| RELATIONS.iter().map(|def| ((def.schema.as_str(), def.name.as_str()), def)).collect());
 
-pub(crate) fn relations() -> &'static [Arc<RelationDef>] {
+pub(crate) fn relations() -> &'static [RelationDef] {
     &RELATIONS
 }
 
 /// A bare name is looked for in `pg_catalog` only, which stands before every search path.
-pub(crate) fn find(schema: Option<&str>, name: &str) -> Option<Arc<RelationDef>> {
-    BY_NAME.get(&(schema.unwrap_or(PG_CATALOG), name)).cloned()
+pub(crate) fn find(schema: Option<&str>, name: &str) -> Option<&'static RelationDef> {
+    let by_name: &HashMap<(&str, &str), _> = &BY_NAME;
+    by_name.get(&(schema.unwrap_or(PG_CATALOG), name)).copied()
+}
+
+/// The position of a `pg_catalog` relation's column.
+pub(super) fn column_of(relation: &str, column: &str) -> usize {
+    find(None, relation).and_then(|def| def.index_of(column)).expect("looked-up columns are recorded")
 }
 
 /// Schemas that are shown once the extension is there. What is in them answers before, too.
@@ -88,6 +116,7 @@ fn parse_relation(line: &str) -> Option<RelationDef> {
         name: name.to_owned(),
         kind: kind.chars().next()?,
         columns: columns.collect::<Option<_>>()?,
+        arrow_schema: OnceLock::new(),
     })
 }
 
@@ -121,17 +150,31 @@ pub(crate) fn static_rows(relation: &str) -> impl Iterator<Item = Vec<&'static s
 
 /// Builds rows of one relation by column name: what is not said is the type's empty value, or NULL where it may be.
 pub(crate) struct Filler {
-    def: Arc<RelationDef>,
+    pub def: &'static RelationDef,
+    keys: Keys,
     empty: Row,
-    index: HashMap<String, usize>,
+    index: HashMap<&'static str, usize>,
 }
 
 impl Filler {
-    pub(crate) fn new(def: Arc<RelationDef>) -> Filler {
+    pub(super) fn new(def: &'static RelationDef, keys: Keys) -> Filler {
         let empty = def.columns.iter().map(|column| if column.not_null { zero(&column.ty) } else { Value::Null });
         let empty = empty.collect();
-        let index = def.columns.iter().enumerate().map(|(i, column)| (column.name.clone(), i)).collect();
-        Filler { def, empty, index }
+        let index = def.columns.iter().enumerate().map(|(i, column)| (column.name.as_str(), i)).collect();
+        Filler { def, keys, empty, index }
+    }
+
+    /// Whether rows with this oid in `column` are wanted. The column is one of the relation's `key_columns`.
+    pub(crate) fn wants_oid(&self, column: &str, oid: u32) -> bool {
+        self.wants(column, |value| *value == KeyValue::Int(oid.into()))
+    }
+
+    pub(crate) fn wants_name(&self, column: &str, name: &str) -> bool {
+        self.wants(column, |value| matches!(value, KeyValue::Text(text) if **text == *name))
+    }
+
+    fn wants(&self, column: &str, is_it: impl Fn(&KeyValue) -> bool) -> bool {
+        self.keys.iter().all(|(own, values)| *own != column || values.iter().any(&is_it))
     }
 
     pub(crate) fn row<'a>(&self, values: impl IntoIterator<Item = (&'a str, Value)>) -> Row {
@@ -160,12 +203,7 @@ fn zero(ty: &PgType) -> Value {
 
 /// Types whose values are `Value::Int`.
 pub(crate) fn is_integer(ty: &PgType) -> bool {
-    matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8 | PgType::Oid | PgType::Xid) || is_reg(ty)
-}
-
-/// Types that are an OID inside and a name in text.
-pub(crate) fn is_reg(ty: &PgType) -> bool {
-    matches!(ty, PgType::Regclass | PgType::Regtype | PgType::Regproc | PgType::Regnamespace | PgType::Regrole)
+    matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8 | PgType::Oid | PgType::Xid) || ty.is_object()
 }
 
 #[cfg(test)]

@@ -1,16 +1,16 @@
-//! What the executor asks of its surroundings: the objects that exist, and the functions that have effects. Both are
-//! synchronous; the session gathers what needs a node before it runs a statement.
+//! What the catalogs are made from: the objects that exist, and the session that asks. It is synchronous, and blocks where it
+//! has to ask the data nodes.
 
-use super::value::{Row, Value};
 use crate::jobs::History;
 use catalog::{DomainDef, EnumDef, FunctionDef, Job, SequenceDef, SequencePosition};
 use cluster::txn::locks::Wanted;
 use cluster::txn::{ListedReplica, ListedTransaction};
 use engine::{ChunkDef, PgType, Replica, TableDef};
 use proto::tls::Protection;
-use proto::{ChunkStats, Result, TableId};
+use proto::{ChunkStats, TableId};
 use service::access::Line;
 use std::sync::Arc;
+use tree::Stored;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Schema {
@@ -24,12 +24,12 @@ pub struct Schema {
 pub struct View {
     pub oid: u32,
     pub is_barrier: bool,
+    /// `local` or `cascaded`.
+    pub check_option: Option<&'static str>,
     pub schema: String,
     pub name: String,
     pub owner: String,
     pub columns: Vec<(String, PgType)>,
-    /// The query after `CREATE VIEW … AS`.
-    pub sql: String,
     /// The relations it needs.
     pub reads: Vec<TableId>,
     /// Of a continuous aggregate, with the table of its partials.
@@ -163,9 +163,14 @@ pub struct Bytes {
 }
 
 /// What exists in the session's database and cluster, and who asks.
-pub trait SystemCatalog {
+pub trait SystemCatalog: Send + Sync {
     fn tables(&self) -> Vec<Arc<TableDef>>;
     fn views(&self) -> Vec<View>;
+    /// As `pg_get_expr` prints it. The expressions of a domain have no `table`.
+    fn expression_text(&self, expr: &Stored, table: Option<&TableDef>, pretty: bool) -> String;
+    fn trigger_condition_text(&self, expr: &Stored, table: &TableDef, pretty: bool) -> String;
+    /// The query of a view, a materialized view or a continuous aggregate, without a `;`.
+    fn query_text(&self, relation: TableId, pretty: bool) -> Option<String>;
     /// The columns of a view that statements may change.
     fn updatable_columns(&self, view: TableId) -> Vec<String>;
     /// All but `pg_catalog`, `information_schema`, `pg_toast` and TimescaleDB's own.
@@ -299,7 +304,7 @@ impl ListedFunction {
         let spelled = self.arguments.iter().map(|argument| {
             let name = match argument.name {
                 "" => String::new(),
-                name => format!("{} ", super::functions::quote_ident(name)),
+                name => format!("{} ", super::quote_ident(name)),
             };
             let default = match argument.default {
                 default if with_defaults && !default.is_empty() => format!(" DEFAULT {default}"),
@@ -327,48 +332,6 @@ fn type_oid(ty: &str) -> u32 {
         "" => PgType::Void.oid(),
         table if table.starts_with("TABLE(") => PgType::Record.oid(),
         other => PgType::parse(other).map_or(0, |ty| ty.oid()),
-    }
-}
-
-/// What a function of the session returns.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Signature {
-    /// One column is a scalar; several are a record in a select list and columns in FROM.
-    pub columns: Vec<(String, PgType)>,
-    /// Any number of rows; else exactly one.
-    pub set: bool,
-    /// More than an answer: it must not be called for rows that nobody gets.
-    pub changes: bool,
-}
-
-#[derive(Debug, Clone)]
-pub struct Argument {
-    /// Given as `name => value`.
-    pub name: Option<String>,
-    pub value: Value,
-    /// `Unknown` for a bare string literal.
-    pub ty: PgType,
-}
-
-/// Functions with effects or cluster state: `add_data_node`, `create_hypertable`, `set_config`, `pg_terminate_backend`.
-pub trait Functions {
-    /// `None`: there is no such function. Must not have effects: statements are described with it.
-    fn signature(&self, schema: Option<&str>, name: &str) -> Option<Signature>;
-
-    /// Called once for each row that evaluates it, only for functions with a signature. reg* arguments come as text.
-    fn call(&mut self, schema: Option<&str>, name: &str, args: &[Argument]) -> Result<Vec<Row>>;
-}
-
-/// No functions at all.
-pub struct NoFunctions;
-
-impl Functions for NoFunctions {
-    fn signature(&self, _: Option<&str>, _: &str) -> Option<Signature> {
-        None
-    }
-
-    fn call(&mut self, _: Option<&str>, name: &str, _: &[Argument]) -> Result<Vec<Row>> {
-        Err(proto::Error::internal(format!("function {name} was called without a signature")))
     }
 }
 

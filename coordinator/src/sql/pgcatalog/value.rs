@@ -1,12 +1,9 @@
-//! Values of the catalog executor and rows of them. A value does not know its type: the bound tree does. All integer
-//! kinds, `oid` and the `reg*` types are `Int`; their names appear only when they are turned into text.
+//! The values of catalog rows, and of the arguments and results of the coordinator's functions. A value does not know its type.
+//! All integers, `oid` and the object identifier types are `Int`.
 
-use engine::PgType;
-use std::cmp::Ordering;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     Null,
     Bool(bool),
@@ -36,12 +33,6 @@ pub struct Interval {
 }
 
 impl Interval {
-    /// Length with 30-day months, PostgreSQL's order of intervals.
-    fn span_us(&self) -> i128 {
-        const DAY_US: i128 = 86_400_000_000;
-        (self.months as i128 * 30 + self.days as i128) * DAY_US + self.micros as i128
-    }
-
     /// Length as `extract(epoch FROM …)` has it: a year is 365.25 days, a month beyond that 30.
     pub fn epoch_us(&self) -> i128 {
         const DAY_US: i128 = 86_400_000_000;
@@ -111,118 +102,25 @@ impl Value {
         }
     }
 
-    /// `WHERE` keeps a row only for a true value.
+    /// NULL is not true.
     pub fn is_true(&self) -> bool {
         matches!(self, Value::Bool(true))
     }
-
-    /// Order of two values of one type family, NULL last; numbers of any kind compare with each other.
-    pub fn order(&self, other: &Value) -> Ordering {
-        use Value::*;
-        match (self, other) {
-            (Null, Null) => Ordering::Equal,
-            (Null, _) => Ordering::Greater,
-            (_, Null) => Ordering::Less,
-            (Bool(a), Bool(b)) => a.cmp(b),
-            (Int(a), Int(b)) => a.cmp(b),
-            (Text(a), Text(b)) => a.as_bytes().cmp(b.as_bytes()),
-            (Timestamp(a), Timestamp(b)) | (Time(a), Time(b)) => a.cmp(b),
-            (Date(a), Date(b)) => a.cmp(b),
-            (Date(a), Timestamp(b)) => (*a as i64 * 86_400_000_000).cmp(b),
-            (Timestamp(a), Date(b)) => a.cmp(&(*b as i64 * 86_400_000_000)),
-            (Interval(a), Interval(b)) => a.span_us().cmp(&b.span_us()),
-            (Array(a), Array(b)) | (Record(a), Record(b)) => {
-                let first = a.iter().zip(b.iter()).map(|(a, b)| a.order(b)).find(|order| order.is_ne());
-                first.unwrap_or_else(|| a.len().cmp(&b.len()))
-            }
-            _ => match (self.as_float(), other.as_float()) {
-                (Some(a), Some(b)) => a.total_cmp(&b),
-                // The binder lets no comparison of different families through; keep a total order all the same.
-                _ => self.family().cmp(&other.family()),
-            },
-        }
-    }
-
-    fn family(&self) -> u8 {
-        match self {
-            Value::Null => 0,
-            Value::Bool(_) => 1,
-            Value::Int(_) | Value::Float(_) | Value::Numeric(..) => 2,
-            Value::Text(_) => 3,
-            Value::Timestamp(_) | Value::Date(_) => 4,
-            Value::Time(_) => 5,
-            Value::Interval(_) => 6,
-            Value::Array(_) => 7,
-            Value::Record(_) => 8,
-        }
-    }
 }
 
-/// Equality as `GROUP BY`, `DISTINCT` and hash joins see it: NULL equals NULL.
-impl PartialEq for Value {
-    fn eq(&self, other: &Value) -> bool {
-        self.order(other).is_eq()
-    }
+/// A value by which rows are looked up.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) enum KeyValue {
+    Int(i64),
+    Text(Arc<str>),
 }
 
-impl Eq for Value {}
-
-impl Hash for Value {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u8(self.family());
-        match self {
-            Value::Null => {}
-            Value::Bool(b) => b.hash(state),
-            // Numbers of all kinds are equal when their value is, so they hash as the double they compare as.
-            Value::Int(_) | Value::Float(_) | Value::Numeric(..) => {
-                let number = self.as_float().unwrap_or_default();
-                state.write_u64(if number == 0.0 { 0 } else { number.to_bits() });
-            }
-            Value::Text(text) => text.hash(state),
-            Value::Timestamp(us) => us.hash(state),
-            Value::Date(days) => (*days as i64 * 86_400_000_000).hash(state),
-            Value::Time(us) => us.hash(state),
-            Value::Interval(interval) => interval.span_us().hash(state),
-            Value::Array(values) | Value::Record(values) => values.iter().for_each(|value| value.hash(state)),
+impl KeyValue {
+    pub fn of(value: &Value) -> Option<KeyValue> {
+        match value {
+            Value::Int(number) => Some(KeyValue::Int(*number)),
+            Value::Text(text) => Some(KeyValue::Text(Arc::clone(text))),
+            _ => None,
         }
-    }
-}
-
-/// A finished result, or a whole catalog relation.
-#[derive(Debug, Clone)]
-pub struct RowSet {
-    pub columns: Vec<(String, PgType)>,
-    pub rows: Vec<Row>,
-    /// Of columns that hold records: their places, and the types of the records' fields.
-    pub records: Vec<(usize, Vec<PgType>)>,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::hash::DefaultHasher;
-
-    fn hash(value: &Value) -> u64 {
-        let mut state = DefaultHasher::new();
-        value.hash(&mut state);
-        state.finish()
-    }
-
-    #[test]
-    fn equal_numbers_of_different_kinds_hash_alike() {
-        let same = [Value::Int(5), Value::Float(5.0), Value::Numeric(500, 2)];
-        for a in &same {
-            for b in &same {
-                assert_eq!(a, b);
-                assert_eq!(hash(a), hash(b));
-            }
-        }
-    }
-
-    #[test]
-    fn half_a_numeric_rounds_away_from_zero_and_half_a_float_to_even() {
-        assert_eq!(Value::Numeric(25, 1).as_int(), Some(3));
-        assert_eq!(Value::Numeric(-25, 1).as_int(), Some(-3));
-        assert_eq!(Value::Float(2.5).as_int(), Some(2));
     }
 }

@@ -4,10 +4,11 @@
 use super::block::Isolation;
 use super::dispatch::done;
 use super::parse::BackupCommand;
-use super::{Session, SharedTransaction, control, temporary};
+use super::server::Shared;
+use super::{Session, SharedTransaction, control, ddl, temporary};
 use bytes::{Bytes, BytesMut};
 use catalog::{CatalogChange, Restorer, errors};
-use cluster::txn::{CatalogBackup, Cluster};
+use cluster::txn::CatalogBackup;
 use datafusion::scalar::ScalarValue;
 use engine::functions::scalar_value::parse_scalar;
 use engine::{PgType, TableDef};
@@ -46,7 +47,7 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
             cluster.change(vec![CatalogChange::NoteBackup(*id)]).await?;
             done("BACKUP")
         }
-        BackupCommand::BeginRestore => sink(Target::Catalog(cluster, restorer)),
+        BackupCommand::BeginRestore => sink(Target::Catalog(Arc::clone(&session.server), restorer)),
         BackupCommand::Rows(table) => {
             session.change(CatalogChange::ContinueRestore(restorer)).await?;
             let catalog = session.catalog().await;
@@ -57,6 +58,7 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
             cluster.catalog().check_restorer(restorer)?;
             temporary::sweep(&cluster).await?;
             cluster.change(vec![CatalogChange::ContinueRestore(restorer), CatalogChange::EndRestore]).await?;
+            ddl::bind_former_definitions(&session.server).await?;
             done("RESTORE")
         }
     }
@@ -108,7 +110,7 @@ struct Sink {
 
 enum Target {
     /// The bytes are a `CatalogBackup`.
-    Catalog(Arc<Cluster>, Restorer),
+    Catalog(Arc<Shared>, Restorer),
     /// They are an Arrow IPC body with all columns of the table, as they are stored. No trigger fires.
     Rows(SharedTransaction, Arc<TableDef>),
 }
@@ -136,8 +138,9 @@ impl CopySink for Sink {
     fn finish(self: Box<Self>) -> BoxFuture<'static, Result<u64>> {
         Box::pin(async move {
             match self.target {
-                Target::Catalog(cluster, restorer) => {
-                    cluster.begin_restore(CatalogBackup::decode(&self.bytes)?, restorer).await.map(|()| 0)
+                Target::Catalog(server, restorer) => {
+                    server.cluster.begin_restore(CatalogBackup::decode(&self.bytes)?, restorer).await?;
+                    ddl::bind_former_definitions(&server).await.map(|()| 0)
                 }
                 Target::Rows(transaction, table) => {
                     transaction.lock().await.write(&table, proto::ipc::decode_body(self.bytes.freeze())?).await

@@ -3,31 +3,30 @@
 use super::Session;
 use super::copy_file::CopyFile;
 use super::dispatch::rows_of_any;
-use super::filter::RowFilter;
 use super::parse::fold;
 use super::privileges::HiddenKeys;
-use super::write::{
-    self, Event, RowCoercion, RowExpressions, RowRules, Writing, applied, fitted, is_constant, parsed_expr, quoted,
-    target_columns,
-};
+use super::query;
+use super::relations::LocalRelations;
+use super::write::{self, Event, RowCoercion, RowExpressions, RowRules, fitted, for_binder, target_columns};
 use crate::sql::session::SharedTransaction;
-use arrow::array::{ArrayRef, RecordBatch, new_null_array};
-use arrow::datatypes::Schema;
+use arrow::array::{ArrayRef, AsArray, RecordBatch, new_null_array};
+use arrow::compute::filter_record_batch;
+use binder::{BoundQuery, Environment, bind_copy_condition};
 use bytes::Bytes;
 use catalog::Relation;
 use cluster::ingest::copy::{
     BinaryParser, BinaryWriter, CopyDirection, CopyForm, CopySetting, CopyWriter, ParallelParser,
 };
 use cluster::txn::locks::Mode;
-use datafusion::scalar::ScalarValue;
-use engine::{ColumnDef, ColumnSource, TableDef};
+use engine::plan::{Bindable, ForClient};
+use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use proto::{Error, Result, SqlState};
 use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, RowStream};
 use sqlparser::ast::{CopySource, Expr, Statement};
 use std::sync::Arc;
-use syntax::print;
+use tree::{Builder, Coercion, Column, ExprKind, FromItem, RelationName};
 use types::TimeContext;
 
 pub(super) async fn run(
@@ -60,22 +59,19 @@ pub(super) async fn run(
 }
 
 async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) -> Result<Outcome> {
-    let query = match source {
-        CopySource::Query(query) => Statement::Query(query.clone()),
+    let (columns, stream) = match source {
+        CopySource::Query(query) => rows_of_any(session, &Statement::Query(query.clone())).await?,
         CopySource::Table { table_name, columns } => {
-            let mut columns = columns.iter().map(print).collect::<Vec<_>>();
+            let name = super::ddl::object_name(table_name);
+            let mut columns = columns.iter().map(fold).collect::<Vec<_>>();
             if columns.is_empty() {
-                columns = given_columns(session, &super::ddl::object_name(table_name)).await;
+                columns = given_columns(session, &name).await;
             }
-            let columns = columns.join(", ");
-            let columns = if columns.is_empty() { "*".to_owned() } else { columns };
-            let sql = format!("SELECT {columns} FROM {}", print(table_name));
-            let parsed = syntax::statements(&sql).ok().and_then(|mut parsed| parsed.pop());
-            parsed.ok_or_else(|| Error::internal("a SELECT of columns reads back"))?
+            let query = Arc::new(ForClient(WholeRelation { name, columns }));
+            let plan = query::prepare_bindable(session, query, &LocalRelations::default()).await?;
+            query::rows(session, &plan, &[]).await?
         }
     };
-    let without_calls = session.without_calls(&query).await?;
-    let (columns, stream) = rows_of_any(session, without_calls.as_ref().unwrap_or(&query)).await?;
     let context = session.times()?;
     let columns_count = columns.len();
     let (format, stream) = match form {
@@ -98,13 +94,43 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
     Ok(Outcome::CopyOut { columns_count, format, stream })
 }
 
-/// All columns of a table but those that are computed; none where `*` says the same.
+/// All columns of a table but the generated ones; none for another relation.
 async fn given_columns(session: &mut Session, name: &(Option<String>, String)) -> Vec<String> {
     let catalog = session.catalog().await;
     let Some(Relation::Table(table)) = session.find(&catalog, name) else { return Vec::new() };
     let is_given = |column: &&ColumnDef| !matches!(column.source, ColumnSource::Computed(_));
-    let given = table.columns.iter().filter(is_given).map(|column| quoted(&column.name)).collect::<Vec<_>>();
-    if given.len() == table.columns.len() { Vec::new() } else { given }
+    table.columns.iter().filter(is_given).map(|column| column.name.clone()).collect()
+}
+
+/// These columns of all rows; all columns if none is named.
+struct WholeRelation {
+    name: (Option<String>, String),
+    columns: Vec<String>,
+}
+
+impl Bindable for WholeRelation {
+    fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
+        let name = RelationName::written(self.name.0.as_deref(), &self.name.1);
+        let relation = environment.catalog.relation(&name)?.ok_or_else(|| super::ddl::no_relation(&self.name))?;
+        let mut builder = Builder::default();
+        let columns = relation.columns.iter().map(|own| builder.column(&own.name, own.ty.clone())).collect::<Vec<_>>();
+        let shown = relation.columns.iter().take_while(|own| !own.hidden).map(|own| own.name.as_str());
+        let positions = binder::column_positions(&self.name.1, &shown.collect::<Vec<_>>(), &self.columns)?;
+        let values = positions.iter().map(|at| copied(&columns[*at])).collect();
+        let mut query = builder.select(values, Some(FromItem::relation(&self.name.1, name, columns.clone())), None);
+        query.columns.iter_mut().zip(positions).for_each(|(shown, at)| shown.name.clone_from(&columns[at].name));
+        Ok(BoundQuery::of(query))
+    }
+}
+
+/// A `regclass` and its like are written as numbers, because COPY FROM cannot look names up.
+fn copied(column: &Column) -> tree::Expr {
+    let (element, dimensions) = column.ty.innermost();
+    let ty = (0..dimensions).fold(PgType::Oid, |ty, _| PgType::Array(Box::new(ty)));
+    match element.is_object() {
+        true => tree::Expr::new(ty, ExprKind::Cast(Box::new(column.read()), Coercion::Explicit)),
+        false => column.read(),
+    }
 }
 
 /// One message per row. `header` is the beginning of the first message, `trailer` a message of its own unless there was no
@@ -173,35 +199,26 @@ async fn copy_in(
     Ok(Outcome::CopyIn(Box::new(Sink { target, parser })))
 }
 
-/// What columns that the COPY does not name are filled with.
-struct Defaults {
-    /// By position in the table.
-    same: Vec<Option<ScalarValue>>,
-    /// What each row gets a value of its own of, with its positions.
-    each: Option<(Vec<usize>, RowExpressions)>,
+/// The defaults of the columns that the COPY does not name, with their places in the table.
+async fn defaults(
+    session: &mut Session,
+    table: &TableDef,
+    given: &[ColumnDef],
+) -> Result<Option<(Vec<usize>, RowExpressions)>> {
+    let others = table.columns.iter().enumerate().filter(|(_, column)| given.iter().all(|own| own.id != column.id));
+    let (places, defaults): (Vec<_>, Vec<_>) =
+        others.filter_map(|(at, column)| Some((at, column.default.as_ref()?))).unzip();
+    match places.is_empty() {
+        true => Ok(None),
+        false => Ok(Some((places, RowExpressions::of_table(session, table, &defaults).await?))),
+    }
 }
 
-async fn defaults(session: &mut Session, table: &TableDef, targets: &[ColumnDef]) -> Result<Defaults> {
-    let (mut same, mut places, mut items) = (Vec::with_capacity(table.columns.len()), Vec::new(), Vec::new());
-    for (place, column) in table.columns.iter().enumerate() {
-        let is_target = targets.iter().any(|target| target.id == column.id);
-        let default = column.default.as_ref().filter(|_| !is_target);
-        let is_same = |default: &String| Ok::<_, Error>(is_constant(&parsed_expr(default)?, &column.ty, &[]));
-        same.push(match default {
-            None => None,
-            Some(default) if is_same(default)? => Some(super::prepared::constant(session, default, &column.ty).await?),
-            Some(default) => {
-                places.push(place);
-                items.push(parsed_expr(&format!("CAST(({default}) AS {})", column.ty.in_sql()))?);
-                None
-            }
-        });
-    }
-    let each = match items.is_empty() {
-        true => None,
-        false => Some((places, RowExpressions::prepare(session, table, items).await?)),
-    };
-    Ok(Defaults { same, each })
+async fn filter(session: &mut Session, table: &TableDef, condition: &Expr) -> Result<RowExpressions> {
+    let table = for_binder(table);
+    let ((condition, inputs), _) =
+        write::bound(session, |environment| bind_copy_condition(condition, &table, environment)).await?;
+    RowExpressions::new(session, &[condition], &inputs).await
 }
 
 /// What turns the client's bytes into columns.
@@ -215,9 +232,9 @@ struct Target {
     table: Arc<TableDef>,
     /// Those that are given, in the order in which they come.
     columns: Vec<ColumnDef>,
-    defaults: Defaults,
+    defaults: Option<(Vec<usize>, RowExpressions)>,
     /// WHERE.
-    filter: Option<RowFilter>,
+    filter: Option<RowExpressions>,
     rules: Option<Arc<RowRules>>,
     context: TimeContext,
     transaction: SharedTransaction,
@@ -232,11 +249,10 @@ impl Target {
         names: Vec<String>,
         condition: Option<&Expr>,
     ) -> Result<Target> {
-        let table = write::Target::named(session, name, None, Writing::Insert).await?.table;
+        let table = write::Target::of_copy(session, name).await?.table;
         session.lock_for_rows(&table, Mode::RowExclusive).await?;
         // As it is after the wait.
-        let mut target = write::Target::named(session, name, None, Writing::Insert).await?;
-        let table = Arc::clone(&target.table);
+        let table = write::Target::of_copy(session, name).await?.table;
         session.lock_table(&table, Mode::RowExclusive, true).await?;
         let mut columns = target_columns(&table, names.clone())?;
         let is_computed = |column: &ColumnDef| matches!(column.source, ColumnSource::Computed(_));
@@ -246,12 +262,12 @@ impl Target {
             return Err(Error::new(SqlState::new("42P10"), text).detail(detail));
         }
         columns.retain(|column| !is_computed(column));
-        target.note_written(Writing::Insert, &columns);
+        let target = write::Target::inserting(Arc::clone(&table), &columns);
         target.check_rights(session).await?;
         target.refuse_policies(session, "COPY FROM").await?;
         let defaults = defaults(session, &table, &columns).await?;
         let filter = match condition {
-            Some(condition) => Some(RowFilter::prepare(session, &table, condition).await?),
+            Some(condition) => Some(filter(session, &table, condition).await?),
             None => None,
         };
         let (rules, context) = (RowRules::of(session, &table, Some(&Event::INSERT)).await?, session.times()?);
@@ -264,19 +280,20 @@ impl Target {
 
     async fn store(&mut self, batch: &RecordBatch) -> Result<()> {
         let mut batch = self.completed(batch)?;
-        if let Some((places, expressions)) = &self.defaults.each {
-            let coercion = RowCoercion::new(&self.table, self.context);
-            let mut columns = batch.columns().to_vec();
-            for (place, values) in places.iter().zip(expressions.values(&batch).await?) {
-                columns[*place] = coercion.column(*place, &values)?;
-            }
-            let whole = RecordBatch::try_new(batch.schema(), columns);
-            batch = whole.map_err(|error| Error::internal(error.to_string()))?;
+        if let Some((places, defaults)) = &self.defaults {
+            batch = RowCoercion::new(&self.table, self.context).replaced(
+                &batch,
+                places,
+                &defaults.values_alone(&batch)?,
+            )?;
         }
         if let Some(filter) = &self.filter {
-            batch = filter.kept(&batch).await?;
+            let kept = filter_record_batch(&batch, filter.values_alone(&batch)?[0].as_boolean());
+            batch = kept.map_err(|error| Error::internal(error.to_string()))?;
         }
-        batch = applied(self.rules.as_ref(), batch).await?;
+        if let Some(rules) = self.rules.as_ref().filter(|_| batch.num_rows() > 0) {
+            batch = rules.applied(batch)?;
+        }
         // The session goes on without this.
         self.rules.as_ref().map_or(Ok(()), |rules| rules.written(None, Some(&batch), true))?;
         let written = self.transaction.lock().await.write(&self.table, batch).await;
@@ -284,19 +301,16 @@ impl Target {
         Ok(())
     }
 
-    /// Every column of the table, in its order.
+    /// Every column of the table, in its order. Those that are not given are NULL.
     fn completed(&self, batch: &RecordBatch) -> Result<RecordBatch> {
-        let rows = batch.num_rows();
-        let column = |(column, default): (&ColumnDef, &Option<ScalarValue>)| -> Result<ArrayRef> {
-            match (self.columns.iter().position(|target| target.id == column.id), default) {
-                (Some(position), _) => Ok(batch.column(position).clone()),
-                (None, None) => Ok(new_null_array(&column.ty.arrow(), rows)),
-                (None, Some(value)) => value.to_array_of_size(rows).map_err(|e| Error::internal(e.to_string())),
+        let column = |column: &ColumnDef| -> ArrayRef {
+            match self.columns.iter().position(|target| target.id == column.id) {
+                Some(position) => batch.column(position).clone(),
+                None => new_null_array(&column.ty.arrow(), batch.num_rows()),
             }
         };
-        let columns = self.table.columns.iter().zip(&self.defaults.same).map(column).collect::<Result<Vec<_>>>()?;
-        let fields = self.table.columns.iter().map(|column| column.field().with_nullable(true)).collect::<Vec<_>>();
-        let whole = RecordBatch::try_new(Arc::new(Schema::new(fields)), columns);
+        let schema = RowCoercion::new(&self.table, self.context).schema();
+        let whole = RecordBatch::try_new(schema, self.table.columns.iter().map(column).collect());
         whole.map_err(|error| Error::internal(error.to_string()))
     }
 

@@ -95,30 +95,34 @@ fn changes_session(command: &Command) -> Option<&'static str> {
 }
 
 pub(super) async fn prepare(session: &mut Session, parsed: &Parsed, declared: &[Option<PgType>]) -> Result<Typed> {
-    let through = write::through_view(session, parsed).await?;
-    let parsed = through.as_deref().unwrap_or(parsed);
     let statement = match &parsed.command {
         Command::Sql(statement) => statement,
         Command::Fetch { cursor, moves: false, .. } => return Ok(Typed::utility(session.cursors.columns(cursor))),
         _ => return Ok(Typed::utility(None)),
     };
     refuse_only(session, &parsed.only).await?;
-    if write::writes_in_with(statement) {
-        let plan = Box::pin(write::prepare_with(session, statement, declared)).await?;
+    if binder::writes_in_with(statement) {
+        let plan = Box::pin(write::prepare_with(session, statement, declared, &parsed.variables)).await?;
         return Ok(Typed { params: plan.params(), columns: plan.columns(), plan: Plan::With(Arc::new(plan)) });
     }
-    if let Some(writing) = write::Write::of(statement)? {
-        let plan = write::prepare(session, &writing, declared).await?;
+    if write::writes(statement) {
+        let plan = write::prepare_in(session, statement, declared, &parsed.variables).await?;
         return Ok(Typed { params: plan.params(), columns: plan.columns(), plan: Plan::Write(Arc::new(plan)) });
     }
     Ok(match statement {
         Statement::Query(query) => {
-            if let Some(plan) = locking::prepare(session, query, declared).await? {
+            if let Some(plan) = locking::prepare(session, query, declared, &parsed.variables).await? {
                 let (params, columns) = (plan.params(), Some(plan.columns()));
                 return Ok(Typed { params, columns, plan: Plan::Locking(Arc::new(plan)) });
             }
-            let plan = query::prepare(session, statement, declared).await;
-            let plan = plan.map_err(|error| write::with_nested_write_hint(statement, error))?;
+            let plan = match parsed.variables.all.is_empty() {
+                true => query::prepare(session, statement, declared).await?,
+                false => {
+                    let variables = Arc::clone(&parsed.variables);
+                    let query = Arc::new(procedure::InRoutine { query: (**query).clone(), variables });
+                    Box::pin(query::prepare_bindable(session, query, &Default::default())).await?
+                }
+            };
             Typed { params: plan.params(), columns: Some(plan.columns()), plan: Plan::Query(Arc::new(plan)) }
         }
         Statement::Explain { .. } => {
@@ -128,6 +132,10 @@ pub(super) async fn prepare(session: &mut Session, parsed: &Parsed, declared: &[
         Statement::Declare { stmts } => {
             let plan = cursor::prepare(session, stmts, declared).await?;
             Typed { params: plan.params(), columns: None, plan: Plan::Cursor(Arc::new(plan)) }
+        }
+        Statement::Call(call) => {
+            let params = Box::pin(routines::parameters_of(session, call, &parsed.variables, declared)).await?;
+            Typed { params, ..Typed::utility(None) }
         }
         Statement::ShowVariable { variable } => Typed::utility(Some(setting_statements::show_columns(variable))),
         Statement::Execute { .. } => Typed::utility(prepared::execute_columns(session, statement)),
@@ -147,11 +155,6 @@ pub(super) async fn execute(
     if let Some(action) = changes_session(&parsed.command) {
         session.check_unrestricted(action)?;
     }
-    let through = match plan {
-        None | Some(Plan::Write(_) | Plan::Utility) => write::through_view(session, parsed).await?,
-        _ => None,
-    };
-    let parsed = through.as_deref().unwrap_or(parsed);
     match (&parsed.command, plan) {
         (_, Some(Plan::Query(plan))) => query::run(session, plan, &params, prepared.columns.clone()).await,
         (_, Some(Plan::Shared(shape, values))) => match (&shape.plan, &shape.parsed.command) {
@@ -159,7 +162,9 @@ pub(super) async fn execute(
             (SharedPlan::Write(plan), Command::Sql(statement)) => write::run(session, statement, plan, values).await,
             (SharedPlan::Write(_), _) => Err(Error::internal("a plan to write of a statement that does not")),
         },
-        (_, Some(Plan::With(plan))) => Box::pin(write::run_with(session, plan, &params)).await,
+        (Command::Sql(statement), Some(Plan::With(plan))) => {
+            Box::pin(write::run_with(session, statement, plan, &params)).await
+        }
         (Command::Sql(Statement::Query(query)), Some(Plan::Locking(plan))) => {
             Box::pin(locking::run(session, query, plan, &params)).await
         }
@@ -169,6 +174,9 @@ pub(super) async fn execute(
         }
         (Command::Sql(Statement::Declare { stmts }), Some(Plan::Cursor(plan))) => {
             Box::pin(cursor::declare(session, stmts, plan, &params, &prepared.statement.text)).await
+        }
+        (Command::Sql(Statement::Call(call)), _) => {
+            Box::pin(routines::call(session, call, &parsed.variables, &prepared.params, &params)).await
         }
         (Command::Sql(Statement::Prepare { .. }), _) => {
             Box::pin(prepared::prepare(session, parsed, &prepared.statement.text)).await
@@ -255,7 +263,7 @@ pub(super) async fn execute(
 /// # Errors
 /// Of the query; `0A000` when it returns nothing.
 pub(super) async fn rows_of_any(session: &mut Session, query: &Statement) -> Result<(Arc<[OutputColumn]>, RowStream)> {
-    if !write::writes_in_with(query) && write::Write::of(query)?.is_none() {
+    if !binder::writes_in_with(query) && !write::writes(query) {
         return query::rows_of(session, query).await;
     }
     session.forget_alone();
@@ -293,10 +301,6 @@ async fn execute_sql(session: &mut Session, statement: &Statement) -> Result<Out
             let plan = explain::prepare(session, statement, &[]).await?;
             explain::run(session, statement, &plan, &[]).await
         }
-        Statement::Call(call) => match Box::pin(routines::call(session, call)).await? {
-            Some(outcome) => Ok(outcome),
-            None => query::call(session, statement).await,
-        },
         Statement::Lock(lock) => ddl::lock(session, lock).await,
         other => match ddl::run(session, other).await? {
             Some(outcome) => Ok(outcome),

@@ -61,10 +61,10 @@ pub(super) async fn prepare(
     }
     let (options, format) = read_options(*analyze, *verbose, options.as_deref().unwrap_or_default())?;
     let query = match &**statement {
-        inner @ Statement::Query(_) if super::write::Write::of(inner)?.is_none() => {
+        inner @ Statement::Query(_) if !super::write::writes(inner) => {
             Some(Arc::new(query::prepare(session, inner, declared).await?))
         }
-        inner if super::write::Write::of(inner)?.is_some() => None,
+        inner if super::write::writes(inner) => None,
         _ => return Err(Error::unsupported("EXPLAIN of a statement that is not a query")),
     };
     Ok(ExplainPlan { options, format, query })

@@ -1,14 +1,14 @@
 //! What jobs do in a session: one of their own, or that of whoever calls `run_job`. In both they run as their owner.
 
-use super::parse::{Parsed, parse};
+use super::routines::call_by_name;
 use super::server::{Shared, SqlServer};
-use super::write::quoted;
-use super::{Commits, Refresh, Session, procedure};
+
+use super::{Commits, Refresh, Session};
 use crate::jobs::{JobRunner, Success, due_chunks};
-use arrow::array::RecordBatch;
 use catalog::{Action, Age, CatalogChange, Job};
 use cluster::txn::locks::{Mode, Object, Wanted};
-use engine::ChunkDef;
+use datafusion::common::ScalarValue;
+use engine::{ChunkDef, PgType};
 use futures::future::BoxFuture;
 use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use service::{SqlSession, Startup};
@@ -62,10 +62,10 @@ pub(crate) enum Upkeep {
 }
 
 impl Session {
-    /// In this session's transaction.
-    pub(crate) fn keep_up(&mut self, work: Upkeep) -> BoxFuture<'_, Result<()>> {
+    /// In this session's transaction, unless it `may_commit` and that has nothing else in it.
+    pub(crate) fn keep_up(&mut self, work: Upkeep, may_commit: bool) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let commits = self.commits().await;
+            let commits = if may_commit { self.commits().await } else { Commits::Never };
             match work {
                 Upkeep::Job(job) => self.run_job(&job, commits).await,
                 Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
@@ -96,8 +96,9 @@ impl Session {
         let catalog = self.catalog().await;
         match &job.action {
             Action::Call(call) => {
-                let arguments = [job.id.to_string(), jsonb_literal(call.config.as_deref())];
-                self.call_routine(&(call.schema.clone(), call.name.clone()), &arguments).await.map(drop)
+                let arguments =
+                    vec![(PgType::Int4, ScalarValue::Int32(Some(job.id as i32))), jsonb(call.config.as_deref())];
+                Box::pin(call_by_name(self, &(call.schema.clone(), call.name.clone()), arguments)).await.map(drop)
             }
             Action::Refresh { start, end } => {
                 let Some(aggregate) = job.table.and_then(|partials| catalog.aggregate_in(partials)) else {
@@ -138,13 +139,10 @@ impl Session {
         let catalog = self.catalog().await;
         let function =
             job.table.and_then(|table| catalog.table_by_id(table)?.hypertable.as_ref()?.integer_now.as_ref());
-        let rows = self
-            .call_routine(
-                function.ok_or_else(|| Error::new(SqlState::UNDEFINED_FUNCTION, "integer_now function not set"))?,
-                &[],
-            )
-            .await?;
-        let now = rows.iter().find_map(|batch| engine::continuous::times_of(batch.column(0)).ok()?.iter().next()?);
+        let function =
+            function.ok_or_else(|| Error::new(SqlState::UNDEFINED_FUNCTION, "integer_now function not set"))?;
+        let columns = Box::pin(call_by_name(self, function, Vec::new())).await?;
+        let now = columns.first().and_then(|values| engine::continuous::times_of(values).ok()?.iter().next()?);
         now.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "the integer_now function returned no time"))
     }
 
@@ -159,28 +157,12 @@ impl Session {
         config: Option<&str>,
     ) -> Result<()> {
         let invoker = self.enter_owner(owner).await?;
-        let checked = self.call_routine(check, &[jsonb_literal(config)]).await;
+        let checked = Box::pin(call_by_name(self, check, vec![jsonb(config)])).await;
         self.leave_owner(invoker);
         checked.map(drop)
     }
-
-    /// A user's function or procedure, with arguments in SQL.
-    async fn call_routine(
-        &mut self,
-        (schema, name): &(String, String),
-        arguments: &[String],
-    ) -> Result<Vec<RecordBatch>> {
-        let catalog = self.catalog().await;
-        let found = catalog.functions_named(&self.database, schema, name).find(|def| def.takes(arguments.len()));
-        let missing =
-            || Error::new(SqlState::UNDEFINED_FUNCTION, format!("function or procedure {schema}.{name} not found"));
-        let verb = if found.ok_or_else(missing)?.is_procedure { "CALL" } else { "SELECT" };
-        let sql = format!("{verb} {}.{}({})", quoted(schema), quoted(name), arguments.join(", "));
-        let [parsed] = <[Parsed; 1]>::try_from(parse(&sql)?).map_err(|_| Error::internal("a call is one statement"))?;
-        Ok(Box::pin(procedure::execute(self, parsed, Vec::new())).await?.batches)
-    }
 }
 
-fn jsonb_literal(config: Option<&str>) -> String {
-    config.map_or_else(|| "NULL::jsonb".to_owned(), |config| format!("'{}'::jsonb", config.replace('\'', "''")))
+fn jsonb(config: Option<&str>) -> (PgType, ScalarValue) {
+    (PgType::Jsonb, ScalarValue::Utf8(config.map(str::to_owned)))
 }

@@ -1,12 +1,9 @@
 //! SECURITY LABEL, by which a dump says what is a hypertable or a continuous aggregate.
 
 use super::dispatch::done;
-use super::parse::{Command, parse};
-use super::query::rows_of;
-use super::write::quoted;
 use super::{Session, ddl};
-use crate::sql::timescale::HypertableLabel;
-use futures::StreamExt;
+use crate::sql::timescale::{HypertableLabel, with_host};
+use catalog::Relation;
 use proto::{Error, Result, SqlState};
 use service::Outcome;
 
@@ -26,20 +23,11 @@ pub(super) async fn set(
         Box::pin(ddl::adopt_aggregate(session, table, materialized_only, reading)).await?;
         return done("SECURITY LABEL");
     }
-    let table = table.0.iter().chain([&table.1]).map(|part| quoted(part)).collect::<Vec<_>>().join(".");
-    for parsed in parse(&HypertableLabel::parse(label)?.statements(&table).join("; "))? {
-        match &parsed.command {
-            Command::Sql(statement) => {
-                let (_, mut stream) = Box::pin(rows_of(session, statement)).await?;
-                while let Some(rows) = stream.next().await {
-                    rows?;
-                }
-            }
-            Command::TableOptions { table, if_exists, options } => {
-                Box::pin(ddl::set_table_options(session, table, *if_exists, options)).await?;
-            }
-            _ => return Err(Error::internal("a label stands for queries and options")),
-        }
-    }
+    let (label, catalog) = (HypertableLabel::parse(label)?, session.catalog().await);
+    let table = match session.find(&catalog, table).ok_or_else(|| ddl::no_relation(table))? {
+        Relation::Table(table) => table,
+        _ => return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", table.1))),
+    };
+    Box::pin(with_host(session, |_, host| label.apply(host, table))).await?;
     done("SECURITY LABEL")
 }

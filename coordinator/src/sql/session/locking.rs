@@ -4,75 +4,35 @@
 //! What FROM names is locked, not what views and sub-queries read.
 
 use super::Session;
-use super::ddl::object_name;
 use super::query::{self, QueryPlan};
 use super::relations::LocalRelations;
-use super::write::{Start, Target, Writing, is_unchanged, parsed_expr};
+use super::write::{self, Basis, Start, Target, is_unchanged};
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, is_not_null, take_record_batch};
-use catalog::Relation;
+use binder::{BoundLocking, Environment, LockStrength, RowsCount, Variables, Waiting, bind_locking};
 use cluster::ingest::{Addresses, Met};
-use cluster::txn::locks::{RowName, RowTurn};
+use cluster::txn::locks::{Mode, RowName, RowTurn};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
-use engine::plan::Memory;
 use engine::plan::target::ADDRESS;
+use engine::plan::{Bindable, ForClient, Memory};
 use futures::StreamExt;
 use proto::{Error, Result, SqlState, WriteKind};
 use service::{Outcome, OutputColumn, Tag};
-use sqlparser::ast::{
-    Expr, Ident, JoinConstraint, JoinOperator, LimitClause, LockClause, LockType, NonBlock, Query, Select, SelectItem,
-    SetExpr, Statement, TableFactor, TableWithJoins,
-};
+use sqlparser::ast::Query;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
-use syntax::print;
-
-/// So many locked rows are passed over in the search for free ones.
-const SKIPPED_ROWS_MAX: i64 = 1000;
-/// No client's name begins like this.
-const HIDDEN: char = '\0';
 
 pub struct LockingPlan {
+    /// Its last columns are the addresses of each target's rows.
     query: QueryPlan,
+    /// How many columns come before them.
+    shown_count: usize,
     targets: Vec<(Target, WriteKind)>,
-    nonblock: Option<NonBlock>,
-    /// How many rows SKIP LOCKED is to find, and to leave out before them.
-    wanted: Option<(Count, Count)>,
-}
-
-/// A number in the statement, or its parameter at this place.
-#[derive(Clone, Copy)]
-enum Count {
-    Known(u64),
-    Param(usize),
-}
-
-impl Count {
-    /// `None` for an expression.
-    fn of(expr: &Expr) -> Option<Count> {
-        let text = expr.to_string();
-        match text.strip_prefix('$') {
-            Some(number) => Some(Count::Param(number.parse::<usize>().ok()?.checked_sub(1)?)),
-            None => Some(Count::Known(text.parse().ok()?)),
-        }
-    }
-
-    fn value(self, params: &[ScalarValue]) -> Result<u64> {
-        match self {
-            Count::Known(value) => Ok(value),
-            Count::Param(at) => {
-                let value = params.get(at).and_then(|value| value.cast_to(&arrow::datatypes::DataType::Int64).ok());
-                match value {
-                    Some(ScalarValue::Int64(value)) => {
-                        Ok(value.and_then(|value| u64::try_from(value).ok()).unwrap_or(u64::MAX))
-                    }
-                    _ => Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "LIMIT must be a number")),
-                }
-            }
-        }
-    }
+    waiting: Waiting,
+    basis: Basis,
+    variables: Arc<Variables>,
 }
 
 impl LockingPlan {
@@ -82,11 +42,11 @@ impl LockingPlan {
 
     /// Whether it skips rows at which another statement has the turn, without asking their nodes.
     fn skips_by_turns(&self) -> bool {
-        self.nonblock == Some(NonBlock::SkipLocked) && matches!(self.targets[..], [(_, WriteKind::Lock)])
+        matches!((self.waiting, &self.targets[..]), (Waiting::Skip { .. }, [(_, WriteKind::Lock)]))
     }
 
     pub fn columns(&self) -> Vec<OutputColumn> {
-        self.query.columns().into_iter().filter(|column| !column.name.starts_with(HIDDEN)).collect()
+        self.query.columns().into_iter().take(self.shown_count).collect()
     }
 }
 
@@ -98,124 +58,42 @@ pub(super) async fn prepare(
     session: &mut Session,
     query: &Query,
     declared: &[Option<PgType>],
+    variables: &Arc<Variables>,
 ) -> Result<Option<LockingPlan>> {
-    let [first, ..] = &query.locks[..] else { return Ok(None) };
-    let (asked, mut query) = (query, query.clone());
-    let locks = std::mem::take(&mut query.locks);
-    let SetExpr::Select(select) = &mut *query.body else {
-        return Err(refused(first, "UNION/INTERSECT/EXCEPT"));
-    };
-    check(select, first)?;
-    let named = query.with.iter().flat_map(|with| &with.cte_tables).map(|cte| cte.alias.name.value.clone());
-    let named = named.collect::<Vec<_>>();
-    let mut targets = targets(session, select, &locks, &named).await?;
-    for (target, _) in &mut targets {
-        target.note_read(Vec::new());
-        target.note_read_by(asked);
-        target.note_shown(&select.projection);
+    if query.locks.is_empty() {
+        return Ok(None);
     }
+    let bind = |environment: &Environment| bind_locking(query, declared, &Environment { variables, ..*environment });
+    let (BoundLocking { query: bound, targets, waiting }, basis) = Box::pin(write::bound(session, bind)).await?;
     if targets.is_empty() {
         return Ok(None);
     }
-    for (number, (target, _)) in targets.iter().enumerate() {
-        for (part, (name, _)) in ADDRESS.iter().enumerate() {
-            let expr = parsed_expr(&target.column(name))?;
-            let alias = Ident::with_quote('"', hidden(number, part));
-            select.projection.push(SelectItem::ExprWithAlias { expr, alias });
-        }
-    }
-    let nonblock = first.nonblock;
-    let wanted = match nonblock {
-        Some(NonBlock::SkipLocked) => some_more(&mut query)?,
-        _ => None,
-    };
-    let own = relations(session, &targets).await?;
-    let statement = Statement::Query(Box::new(query));
-    let query = query::prepare_with(session, &statement, declared, &own).await.map_err(|error| match error.code {
-        SqlState::GROUPING_ERROR => refused(first, "aggregate functions"),
-        _ => error,
-    })?;
-    Ok(Some(LockingPlan { query, targets, nonblock, wanted }))
-}
-
-fn hidden(target: usize, part: usize) -> String {
-    format!("{HIDDEN}lock{target}.{part}")
-}
-
-fn refused(lock: &LockClause, with: &str) -> Error {
-    let text = format!("FOR {} is not allowed with {with}", lock.lock_type);
-    Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
-}
-
-fn check(select: &Select, lock: &LockClause) -> Result<()> {
-    let grouped = !matches!(&select.group_by, sqlparser::ast::GroupByExpr::Expressions(by, _) if by.is_empty());
-    match () {
-        () if select.distinct.is_some() => Err(refused(lock, "DISTINCT clause")),
-        () if grouped => Err(refused(lock, "GROUP BY clause")),
-        () if select.having.is_some() => Err(refused(lock, "HAVING clause")),
-        () => Ok(()),
-    }
-}
-
-/// The tables whose rows are locked; in FROM they are named as targets then.
-async fn targets(
-    session: &mut Session,
-    select: &mut Select,
-    locks: &[LockClause],
-    named: &[String],
-) -> Result<Vec<(Target, WriteKind)>> {
-    let natural = |operator: &JoinOperator| match operator {
-        JoinOperator::Join(by) | JoinOperator::Inner(by) | JoinOperator::Left(by) | JoinOperator::LeftOuter(by) => {
-            *by == JoinConstraint::Natural
-        }
-        _ => false,
-    };
-    if select.from.iter().flat_map(|from| &from.joins).any(|join| natural(&join.join_operator)) {
-        return Err(refused(&locks[0], "NATURAL JOIN"));
-    }
-    let mut found = Vec::new();
-    let factors = select.from.iter_mut().flat_map(|from| {
-        std::iter::once(&mut from.relation).chain(from.joins.iter_mut().map(|join| &mut join.relation))
+    let basis = basis.with_time(session, bound.reads_zone, bound.reads_clock);
+    let catalog = session.catalog().await;
+    let targets = targets.iter().map(|(target, strength)| {
+        let kind = if *strength == LockStrength::Share { WriteKind::Share } else { WriteKind::Lock };
+        Ok((Target::of(&catalog, target)?, kind))
     });
-    let factors = factors.collect::<Vec<_>>();
-    for factor in factors {
-        let TableFactor::Table { name, args: None, .. } = &*factor else { continue };
-        let name = object_name(name);
-        let catalog = session.catalog().await;
-        let is_table = matches!(session.find(&catalog, &name), Some(Relation::Table(_)));
-        if !is_table || (name.0.is_none() && named.contains(&name.1)) {
-            continue;
-        }
-        let item = TableWithJoins { relation: factor.clone(), joins: Vec::new() };
-        let target = Target::of(session, &item, Writing::Update).await?;
-        let Some(lock) = clause_of(locks, &target) else { continue };
-        *factor = target.in_from_clause()?.swap_remove(0).relation;
-        found.push((target, if lock.lock_type == LockType::Share { WriteKind::Share } else { WriteKind::Lock }));
-    }
-    Ok(found)
+    let targets = targets.collect::<Result<Vec<_>>>()?;
+    let shown_count = bound.query.columns.len() - ADDRESS.len() * targets.len();
+    let bound: Arc<dyn Bindable> = if variables.all.is_empty() { Arc::new(ForClient(bound)) } else { Arc::new(bound) };
+    let own = relations(session, &targets).await?;
+    let query = query::prepare_bindable(session, bound, &own).await?;
+    Ok(Some(LockingPlan { query, shown_count, targets, waiting, basis, variables: Arc::clone(variables) }))
 }
 
-fn clause_of<'a>(locks: &'a [LockClause], target: &Target) -> Option<&'a LockClause> {
-    locks.iter().find(|lock| lock.of.as_ref().is_none_or(|of| object_name(of).1 == target.alias))
-}
-
-/// LIMIT and OFFSET count rows that are not locked: the query gives more.
-fn some_more(query: &mut Query) -> Result<Option<(Count, Count)>> {
-    let Some(LimitClause::LimitOffset { limit, offset, .. }) = &mut query.limit_clause else { return Ok(None) };
-    let offset = offset.take().map(|offset| offset.value);
-    let counts = match (&*limit, &offset) {
-        (None, None) => return Ok(None),
-        (limit, offset) => {
-            let count = |expr: &Option<Expr>, none| expr.as_ref().map_or(Some(Count::Known(none)), Count::of);
-            count(limit, u64::MAX).zip(count(offset, 0))
-        }
+/// `None` where there is no count, or it is NULL. `clause` is LIMIT or OFFSET, and `code` that of its error.
+fn count_of(count: RowsCount, params: &[ScalarValue], clause: &str, code: &'static str) -> Result<Option<u64>> {
+    let count = match count {
+        RowsCount::Absent => None,
+        RowsCount::Known(count) => Some(count),
+        RowsCount::Parameter(at) => match params.get(at).map(|value| value.cast_to(&PgType::Int8.arrow())) {
+            Some(Ok(ScalarValue::Int64(count))) => count,
+            _ => return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("{clause} must be a number"))),
+        },
     };
-    let counts = counts.ok_or_else(|| Error::unsupported("SKIP LOCKED with a computed LIMIT or OFFSET"))?;
-    if let Some(limit) = limit {
-        let offset = offset.map_or_else(String::new, |offset| format!("+ {}", print(&offset)));
-        *limit = parsed_expr(&format!("{} {offset} + {SKIPPED_ROWS_MAX}", print(limit)))?;
-    }
-    Ok(Some(counts))
+    let negative = |_| Error::new(SqlState::new(code), format!("{clause} must not be negative"));
+    count.map(|count| u64::try_from(count).map_err(negative)).transpose()
 }
 
 /// # Errors
@@ -256,15 +134,21 @@ async fn relations(session: &mut Session, targets: &[(Target, WriteKind)]) -> Re
     Ok(own)
 }
 
-/// The query planned anew, if one of its tables has changed.
+/// The query planned anew, if one of its relations has changed.
 async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Result<Option<LockingPlan>> {
     let catalog = session.catalog().await;
-    if plan.targets.iter().all(|(target, _)| is_unchanged(&catalog, &target.table)) {
+    if plan.targets.iter().all(|(target, _)| is_unchanged(&catalog, &target.table)) && plan.basis.holds(session).await?
+    {
         return Ok(None);
     }
     let declared = plan.params().into_iter().map(Some).collect::<Vec<_>>();
-    match Box::pin(prepare(session, query, &declared)).await? {
-        Some(renewed) if renewed.columns() == plan.columns() => Ok(Some(renewed)),
+    match Box::pin(prepare(session, query, &declared, &plan.variables)).await? {
+        Some(renewed) if renewed.columns() == plan.columns() => {
+            for (target, _) in &renewed.targets {
+                session.lock_for_rows(&target.table, Mode::RowShare).await?;
+            }
+            Ok(Some(renewed))
+        }
         _ => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")),
     }
 }
@@ -286,18 +170,19 @@ async fn attempt(
         batches.push(batch);
     }
     drop(stream);
-    let kept = match plan.nonblock {
-        Some(NonBlock::SkipLocked) => free(session, plan, params, batches, &held).await?,
-        _ => {
-            lock(session, plan, &batches, plan.nonblock.is_some()).await?;
+    let kept = match plan.waiting {
+        Waiting::Skip { limit, offset } => {
+            let limit = count_of(limit, params, "LIMIT", "2201W")?.unwrap_or(u64::MAX);
+            let offset = count_of(offset, params, "OFFSET", "2201X")?.unwrap_or(0);
+            free(session, plan, (limit, offset), batches, &held).await?
+        }
+        Waiting::Wait | Waiting::NoWait => {
+            lock(session, plan, &batches, plan.waiting == Waiting::NoWait).await?;
             batches
         }
     };
-    let shown = |batch: RecordBatch| {
-        let schema = batch.schema();
-        let shown = (0..batch.num_columns()).filter(|at| !schema.field(*at).name().starts_with(HIDDEN));
-        batch.project(&shown.collect::<Vec<_>>()).map_err(|error| Error::internal(error.to_string()))
-    };
+    let places = (0..plan.shown_count).collect::<Vec<_>>();
+    let shown = |batch: RecordBatch| batch.project(&places).map_err(|error| Error::internal(error.to_string()));
     Ok((memory, kept.into_iter().map(shown).collect::<Result<_>>()?))
 }
 
@@ -310,7 +195,7 @@ async fn lock(session: &mut Session, plan: &LockingPlan, batches: &[RecordBatch]
     for (number, (target, kind)) in plan.targets.iter().enumerate() {
         let (mut met, mut found) = (Met::default(), Vec::new());
         for batch in batches {
-            let addresses = addresses(batch, number)?;
+            let addresses = addresses(plan, batch, number)?;
             let first = met.first(&addresses);
             found.push(addresses.chosen(&first)?);
         }
@@ -330,11 +215,10 @@ async fn lock(session: &mut Session, plan: &LockingPlan, batches: &[RecordBatch]
 }
 
 /// The target's rows, without those that an outer join has made up.
-fn addresses(batch: &RecordBatch, target: usize) -> Result<Addresses> {
-    let schema = batch.schema();
+fn addresses(plan: &LockingPlan, batch: &RecordBatch, target: usize) -> Result<Addresses> {
     let failed = |error: arrow::error::ArrowError| Error::internal(error.to_string());
-    let places = (0..ADDRESS.len()).map(|part| schema.index_of(&hidden(target, part)).map_err(failed));
-    let addresses = batch.project(&places.collect::<Result<Vec<_>>>()?).map_err(failed)?;
+    let first = plan.shown_count + target * ADDRESS.len();
+    let addresses = batch.project(&(first..first + ADDRESS.len()).collect::<Vec<_>>()).map_err(failed)?;
     let there = is_not_null(addresses.column(0)).map_err(failed)?;
     let there: BooleanArray = there;
     match there.true_count() == there.len() {
@@ -347,14 +231,10 @@ fn addresses(batch: &RecordBatch, target: usize) -> Result<Addresses> {
 async fn free(
     session: &mut Session,
     plan: &LockingPlan,
-    params: &[ScalarValue],
+    (limit, offset): (u64, u64),
     batches: Vec<RecordBatch>,
     held: &HashSet<RowName>,
 ) -> Result<Vec<RecordBatch>> {
-    let (limit, offset) = match plan.wanted {
-        Some((limit, offset)) => (limit.value(params)?, offset.value(params)?),
-        None => (u64::MAX, 0),
-    };
     let as_count = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
     // No more than is wanted: what is locked stays so.
     let (mut missing, mut offset) =
@@ -387,7 +267,7 @@ async fn candidates(
     count: usize,
     held: &HashSet<RowName>,
 ) -> Result<Vec<Candidate>> {
-    let addresses = addresses(batch, 0)?;
+    let addresses = addresses(plan, batch, 0)?;
     if !plan.skips_by_turns() || addresses.len() != batch.num_rows() {
         return Ok(rows.take(count).map(|row| (row as u32, None)).collect());
     }

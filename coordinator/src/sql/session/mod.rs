@@ -1,10 +1,10 @@
 //! One client's session: its identity, settings, transaction block, prepared statements and cursors.
 //!
 //! `server` lets clients in · `parse` text to statements · `settings` which settings there are · `block` the transaction
-//! block, `ending` its end · `dispatch` a statement to whoever runs it: `query` (SELECT; `nodes` is how it reaches them), `explain`, `write/` (INSERT, UPDATE, DELETE),
+//! block, `ending` its end · `dispatch` a statement to whoever runs it: `query` (SELECT; `host` answers the calls of its plans, some of them by `functions`; `nodes` is how it reaches them), `explain`, `write/` (INSERT, UPDATE, DELETE),
 //! `copy` (`filter` is its WHERE, `copy_file` its files), `locking` (SELECT … FOR UPDATE), `cursor`, `control` (BEGIN, COMMIT), `savepoint`, `sequences`,
 //! `notifications` (LISTEN, NOTIFY), `setting_statements` (SET, SHOW), `prepared` (PREPARE, EXECUTE), `procedure/` (DO), `label` (what a dump says of hypertables), and the
-//! definitions in `ddl/` (tables, roles, databases, grants); `temporary` tables; `policies` row-level security; `table_locks`; `table_rewrite` all rows of a table anew;
+//! definitions in `ddl/` (tables, roles, databases, grants); `temporary` tables; `policies` row-level security, `restricted` what a role sees of a relation; `table_locks`; `table_rewrite` all rows of a table anew;
 //! `backup` the past, backups and restores; `continuous/` refreshes and retention of continuous aggregates; `job` what jobs run;
 //! `expression` facts about one that is to be copied.
 //!
@@ -25,31 +25,33 @@ mod copy;
 mod copy_file;
 mod cursor;
 mod ddl;
+mod definitions;
 mod dispatch;
 mod ending;
 mod endpoints;
 mod explain;
-mod expression;
-mod filter;
+
+mod functions;
 mod gate;
+mod host;
 mod job;
 mod label;
 mod locking;
+mod lookups;
 mod measure;
 mod nodes;
 mod notifications;
-mod parameters;
 mod parse;
 mod policies;
-mod populated;
 mod prepared;
 mod privileges;
 mod procedure;
 mod query;
 mod relations;
+mod restricted;
 mod routines;
 mod savepoint;
-mod schemas;
+
 mod scroll;
 mod sequences;
 mod server;
@@ -70,18 +72,18 @@ mod write;
 pub(crate) use continuous::{Commits, Refresh};
 pub use gate::Gate;
 pub(crate) use job::Upkeep;
-pub(crate) use parse::{TableOption, fold, qualified_name, statement_kinds};
+pub(crate) use parse::{TableOption, fold, statement_kinds};
 pub use server::{Load, SqlServer, SqlServerOptions};
 pub use settings::{SERVER_VERSION, Variables, check_setting};
 pub(crate) use system::{System, bytes_of};
 
 use block::{Block, Isolation};
 use catalog::{CatalogState, Relation};
-use cluster::txn::locks::{Owner, Term, Wanted};
+use cluster::txn::locks::{Owner, Term};
 use cluster::txn::{Cluster, Reads, Snapshot, Transaction};
 use cursor::Cursors;
 use engine::AggregateUse;
-use engine::{Settings, Shuffling, TableDef};
+use engine::{Settings, Shuffling};
 use proto::{Error, Result, SqlState, TxnId};
 use service::{Cancels, Configuration, Notice, Statements};
 use std::sync::Arc;
@@ -117,10 +119,6 @@ pub struct Session {
     source: Option<endpoints::Source>,
     notices: Vec<Notice>,
     subscription: notifications::Subscription,
-    /// How long the rows of the current statement are held back.
-    delay: Duration,
-    /// Locks that must be had before they come.
-    awaited: Vec<Wanted>,
     /// What it got of sequences.
     given: Arc<parking_lot::Mutex<sequences::Given>>,
     /// Keys that foreign keys are still to be looked after for.
@@ -129,9 +127,13 @@ pub struct Session {
     fired: Arc<parking_lot::Mutex<write::Fired>>,
     /// Of a statement with others in its WITH, while it runs.
     parts: write::WithParts,
-    functions: routines::Queries,
+    functions: routines::Running,
     /// How many statements of procedures, functions and triggers are under way, one within the other.
     procedures_depth: u32,
+    /// The compiled bodies of the PL/pgSQL functions that it has called.
+    bodies: procedure::Bodies,
+    /// Tables whose trigger runs while earlier rows of its statement are not stored yet. In PostgreSQL it would see them.
+    unstored: Vec<proto::TableId>,
     /// Of the tables it wrote to last.
     rules: Vec<Arc<write::RowRules>>,
 }
@@ -151,16 +153,6 @@ impl Session {
         if self.variables.sends(notice.severity) {
             self.notices.push(notice);
         }
-    }
-
-    /// `pg_sleep`: the current statement's rows come later by so much.
-    pub(crate) fn delay(&mut self, by: Duration) {
-        self.delay = self.delay.saturating_add(by);
-    }
-
-    /// The current statement's rows come when it has the lock.
-    pub(crate) fn await_lock(&mut self, wanted: Wanted) {
-        self.awaited.push(wanted);
     }
 
     /// How long a lock is held that ends with the open transaction, begun now if there is none. What that waits for from
@@ -244,11 +236,6 @@ impl Session {
         &self.database
     }
 
-    /// `set_config`: as SET, with its checks; `None` resets.
-    pub(crate) async fn assign(&mut self, name: &str, value: Option<String>, local: bool) -> Result<()> {
-        setting_statements::assign(self, name, value, local).await
-    }
-
     pub(crate) fn shown(&self, name: &str) -> Result<String> {
         self.variables_now().show(name)
     }
@@ -303,38 +290,6 @@ impl Session {
     fn find<'a>(&self, catalog: &'a CatalogState, name: &(Option<String>, String)) -> Option<Relation<'a>> {
         let path = self.search_path();
         relations::find(catalog, &self.database, &path, name.0.as_deref(), &name.1)
-    }
-
-    /// A table as a `regclass` argument names it: `t`, `schema.t`, quoted or not.
-    ///
-    /// # Errors
-    /// `42P01`, and `42809` for a view.
-    pub(crate) fn table_named(&self, catalog: &CatalogState, text: &str) -> Result<Arc<TableDef>> {
-        let name = parse::qualified_name(text)?;
-        match self.find(catalog, &name) {
-            Some(Relation::Table(table)) => Ok(table.clone()),
-            Some(_) => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", name.1))),
-            None => Err(ddl::no_relation(&name)),
-        }
-    }
-
-    /// The continuous aggregate that a `regclass` argument names; `None` for another relation.
-    ///
-    /// # Errors
-    /// `42P01`.
-    pub(crate) fn aggregate_named(
-        &self,
-        catalog: &CatalogState,
-        text: &str,
-    ) -> Result<Option<Arc<engine::continuous::ContinuousDef>>> {
-        let name = parse::qualified_name(text)?;
-        match self.find(catalog, &name) {
-            Some(found) => Ok(catalog.aggregates().get(&found.id()).cloned()),
-            None => relations::by_partials(catalog, &self.database, name.0.as_deref(), &name.1)
-                .cloned()
-                .map(Some)
-                .ok_or_else(|| ddl::no_relation(&name)),
-        }
     }
 
     /// How this transaction reads and writes times.

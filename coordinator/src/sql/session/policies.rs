@@ -1,23 +1,16 @@
-//! Row-level security: the conditions that a table's policies put on a role's statement, with the session's settings in them.
+//! Row-level security: which of a table's policies apply to a role's statement.
 //!
-//! Rows that are read go through a `Restricted` relation (`relations`, `write::target`), new rows through `write::row_checks`.
-//! Foreign keys and definitions see all rows.
+//! Rows that are read go through a `Restricted` relation (`restricted`), and new rows through `write::row_checks`. Foreign keys
+//! and definitions see all rows.
 
-use super::relations::read_as;
-use super::write::{parsed_expr, parsed_query, quoted};
-use crate::sql::pgcatalog::{self, SystemCatalog};
 use catalog::{CatalogState, Relation};
 use engine::TableDef;
 use engine::security::{PolicyCommand, PolicyDef};
 use proto::{Error, Result, SqlState, TableId};
-use sqlparser::ast::{Expr, SetExpr, Statement};
+use tree::Stored;
 
 /// Those of one table for one role.
-pub(super) struct Policies<'a> {
-    table: &'a TableDef,
-    role: &'a str,
-    policies: Vec<&'a PolicyDef>,
-}
+pub(super) struct Policies<'a>(Vec<&'a PolicyDef>);
 
 /// Which of a policy's conditions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,96 +19,64 @@ pub(super) enum Clause {
     Check,
 }
 
-/// What a row must pass. It has a name if it is one restrictive policy's.
-pub(super) struct Condition {
-    pub policy: Option<String>,
-    pub expr: Expr,
+/// A row must pass one of `any`. It has a name if it is one restrictive policy's.
+pub(super) struct Condition<'a> {
+    pub policy: Option<&'a str>,
+    pub any: Vec<Stored>,
 }
 
 impl<'a> Policies<'a> {
-    /// `None`: the role is above them.
+    /// `None`: the role is above them. `row_security` is the session's setting.
     ///
     /// # Errors
     /// `42501` with `row_security` off, as a dump has it: it must not miss rows.
     pub fn of(
         catalog: &CatalogState,
         table: &'a TableDef,
-        role: &'a str,
-        system: &dyn SystemCatalog,
+        role: &str,
+        row_security: bool,
     ) -> Result<Option<Policies<'a>>> {
         let policies = Policies::applying(catalog, table, role);
-        if policies.is_some() && system.setting("row_security").as_deref() == Some("off") {
+        if policies.is_some() && !row_security {
             let text = format!("query would be affected by row-level security policy for table \"{}\"", table.name);
             return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
         }
         Ok(policies)
     }
 
-    fn applying(catalog: &CatalogState, table: &'a TableDef, role: &'a str) -> Option<Policies<'a>> {
+    fn applying(catalog: &CatalogState, table: &'a TableDef, role: &str) -> Option<Policies<'a>> {
         catalog.is_under_policies(role, table).then(|| {
             let held = catalog.inherited(role);
             let applies =
                 |policy: &&PolicyDef| policy.roles.is_empty() || policy.roles.iter().any(|to| held.contains(to));
-            Policies { table, role, policies: table.security.policies.iter().filter(applies).collect() }
+            Policies(table.security.policies.iter().filter(applies).collect())
         })
     }
 
-    fn for_command(&self, command: PolicyCommand) -> impl Iterator<Item = &'a PolicyDef> {
-        self.policies.iter().copied().filter(move |policy| [command, PolicyCommand::All].contains(&policy.command))
-    }
-
     /// The permissive policies as one, then each restrictive one.
-    pub fn conditions(&self, command: PolicyCommand, clause: Clause) -> Result<Vec<Condition>> {
-        let (mut permissive, mut restrictive) = (Vec::new(), Vec::new());
-        for policy in self.for_command(command) {
-            let Some(text) = policy.check.as_ref().filter(|_| clause == Clause::Check).or(policy.using.as_ref()) else {
-                continue;
-            };
-            let text = format!("({})", read_as(text, self.role));
+    pub fn conditions(&self, command: PolicyCommand, clause: Clause) -> Vec<Condition<'a>> {
+        let mut conditions = vec![Condition { policy: None, any: Vec::new() }];
+        for policy in self.0.iter().filter(|policy| [command, PolicyCommand::All].contains(&policy.command)) {
+            let check = policy.check.as_ref().filter(|_| clause == Clause::Check);
+            let Some(stored) = check.or(policy.using.as_ref()).cloned() else { continue };
             match policy.is_permissive {
-                true => permissive.push(text),
-                false => restrictive.push(Condition { policy: Some(policy.name.clone()), expr: parsed_expr(&text)? }),
+                true => conditions[0].any.push(stored),
+                false => conditions.push(Condition { policy: Some(&policy.name), any: vec![stored] }),
             }
         }
-        let any = if permissive.is_empty() { "false".to_owned() } else { format!("({})", permissive.join(" OR ")) };
-        restrictive.insert(0, Condition { policy: None, expr: parsed_expr(&any)? });
-        Ok(restrictive)
+        conditions
     }
 
-    /// `SELECT items FROM source` of the rows that all these commands may see.
-    ///
-    /// # Errors
-    /// `42704` for a setting that the session does not have.
-    pub fn visible(
-        &self,
-        items: &str,
-        source: &str,
-        commands: &[PolicyCommand],
-        system: &dyn SystemCatalog,
-    ) -> Result<Statement> {
+    /// What a row must pass so that all these commands see it, as `Restricted::conditions`.
+    pub fn visible(&self, commands: &[PolicyCommand]) -> Vec<Vec<Stored>> {
         let mut all = Vec::new();
-        for command in commands {
-            all.extend(self.conditions(*command, Clause::Using)?.into_iter().map(|condition| condition.expr));
+        for Condition { any, .. } in commands.iter().flat_map(|command| self.conditions(*command, Clause::Using)) {
+            if !all.contains(&any) {
+                all.push(any);
+            }
         }
-        all.dedup();
-        let and = |left, right| Expr::BinaryOp {
-            left: Box::new(left),
-            op: sqlparser::ast::BinaryOperator::And,
-            right: Box::new(right),
-        };
-        let mut query = selection(items, source, &self.table.name, all.into_iter().reduce(and))?;
-        pgcatalog::fold_constant_calls(&mut query, system)?;
-        Ok(query)
+        all
     }
-}
-
-/// `SELECT items FROM source AS alias WHERE condition`.
-pub(super) fn selection(items: &str, source: &str, alias: &str, condition: Option<Expr>) -> Result<Statement> {
-    let mut query = parsed_query(&format!("SELECT {items} FROM {source} AS {}", quoted(alias)))?;
-    if let SetExpr::Select(select) = &mut *query.body {
-        select.selection = condition;
-    }
-    Ok(Statement::Query(Box::new(query)))
 }
 
 /// # Errors
@@ -133,11 +94,14 @@ pub(super) fn check_not_circular(catalog: &CatalogState, relation: TableId, role
         }
         seen.push((id, reader));
         match catalog.relation_by_id(id) {
-            Some(Relation::View(view)) => waiting.extend(view.reads.keys().map(|read| (*read, view.owner.as_str()))),
+            Some(Relation::View(view)) => {
+                waiting.extend(view.query.reads().into_iter().map(|read| (read, view.owner.as_str())))
+            }
             Some(Relation::Table(table)) => {
                 let Some(policies) = Policies::applying(catalog, table, reader) else { continue };
-                let texts = policies.for_command(PolicyCommand::Select).filter_map(|policy| policy.using.as_ref());
-                waiting.extend(texts.flat_map(|text| super::relations::bound_in_text(text)).map(|read| (read, reader)));
+                for condition in policies.visible(&[PolicyCommand::Select]).iter().flatten() {
+                    waiting.extend(condition.dependencies().relations.keys().map(|read| (*read, reader)));
+                }
             }
             Some(Relation::Sequence(_)) | None => {}
         }

@@ -1,19 +1,20 @@
-//! PREPARE, EXECUTE, DEALLOCATE; and constant expressions, whose values they and others need.
+//! PREPARE, EXECUTE, DEALLOCATE and their arguments.
 
 use super::Session;
 use super::dispatch::{self, Plan, done};
 use super::parse::{Command, Parsed, fold};
-use super::query::rows_of;
 use super::sql_session::parsed_of;
-use super::write::{fitted_value, sql_type};
+use super::write::{self, RowExpressions};
+use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::datatypes::Schema;
+use binder::{Environment, bind_expression};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
-use futures::StreamExt;
+use engine::semantics::to_error;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn, Prepared, SqlSession, Statement as WireStatement};
 use sqlparser::ast::{Expr, Ident, Statement};
 use std::sync::Arc;
-use syntax::print;
 
 /// The statement inside is shown by the text of the whole PREPARE.
 pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<str>) -> Result<Outcome> {
@@ -22,7 +23,8 @@ pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<s
     };
     let name = fold(name);
     session.statements.check_free(&name)?;
-    let types = data_types.iter().map(|ty| super::ddl::column_type(ty).map(|ty| ty.oid()));
+    let catalog = session.catalog().await;
+    let types = data_types.iter().map(|ty| super::ddl::column_type(session, &catalog, ty).map(|ty| ty.oid()));
     let types = types.collect::<Result<Vec<_>>>()?;
     let parsed = Parsed { command: Command::Sql((**statement).clone()), ..around.clone() };
     let wire = WireStatement {
@@ -55,16 +57,13 @@ pub(super) async fn execute(session: &mut Session, statement: &Statement) -> Res
         let detail = format!("Expected {} parameters but got {}.", prepared.params.len(), parameters.len());
         return Err(Error::new(SqlState::SYNTAX_ERROR, message).detail(detail));
     }
-    let mut values = constants(session, parameters, &prepared.params).await?;
+    let values = constants(session, parameters, &prepared.params).await?;
     let Some(parsed) = parsed_of(&prepared.statement) else {
         return Err(Error::internal("a prepared statement keeps its text"));
     };
     let plan = prepared.body.clone();
     let plan = plan.as_ref().and_then(|body| body.downcast_ref::<Plan>());
-    match session.with_functions_of_now(&parsed, &prepared, &mut values).await? {
-        Some((parsed, plan)) => dispatch::execute(session, &parsed, Some(&plan), &prepared, values).await,
-        None => dispatch::execute(session, &parsed, plan, &prepared, values).await,
-    }
+    dispatch::execute(session, &parsed, plan, &prepared, values).await
 }
 
 /// What constant expressions evaluate to, each as a value of its parameter's type.
@@ -72,31 +71,22 @@ async fn constants(session: &mut Session, exprs: &[Expr], types: &[PgType]) -> R
     if exprs.is_empty() {
         return Ok(Vec::new());
     }
-    let items = exprs
-        .iter()
-        .zip(types)
-        .map(|(expr, ty)| format!("CAST({} AS {})", print(expr), sql_type(ty)))
-        .collect::<Vec<_>>();
-    let mut parsed = super::parse::parse(&format!("SELECT {}", items.join(", ")))?;
-    let Some(Parsed { command: Command::Sql(statement), .. }) = parsed.pop() else {
-        return Err(Error::internal("a SELECT reads back as a statement"));
+    let argument = |(expr, ty): (&Expr, &PgType), environment: &Environment| {
+        let bound = bind_expression(expr, Some(ty), environment)?;
+        if !bound.parameters.is_empty() {
+            return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
+        }
+        let subquery = |query| Box::new(tree::Subquery { kind: tree::SubqueryKind::Scalar, query });
+        let plain = bound.as_expression().cloned();
+        Ok(plain.unwrap_or_else(|| tree::Expr::new(ty.clone(), tree::ExprKind::Subquery(subquery(bound.query)))))
     };
-    let (_, mut stream) = rows_of(session, &statement).await?;
-    let batch = stream.next().await.transpose()?.ok_or_else(|| Error::internal("constants make one row"))?;
-    let context = session.times()?;
-    let values = batch.columns().iter().zip(types).map(|(column, ty)| {
-        let value = ScalarValue::try_from_array(column, 0).map_err(|error| Error::internal(error.to_string()))?;
-        fitted_value(ty, value, context)
-    });
-    values.collect()
-}
-
-/// One constant expression, given as text.
-pub(super) async fn constant(session: &mut Session, text: &str, ty: &PgType) -> Result<ScalarValue> {
-    let expr = syntax::parser(text).and_then(|mut parser| parser.parse_expr());
-    let expr = expr.map_err(|error| Error::internal(error.to_string()))?;
-    let mut values = constants(session, &[expr], std::slice::from_ref(ty)).await?;
-    values.pop().ok_or_else(|| Error::internal("one expression has one value"))
+    let bind = |environment: &Environment| exprs.iter().zip(types).map(|it| argument(it, environment)).collect();
+    let (arguments, _): (Vec<tree::Expr>, _) = write::bound(session, bind).await?;
+    let options = RecordBatchOptions::new().with_row_count(Some(1));
+    let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &options);
+    let row = row.map_err(|error| to_error(error.into()))?;
+    let values = RowExpressions::new(session, &arguments, &[]).await?.values(session, &row).await?;
+    values.iter().map(|value| ScalarValue::try_from_array(value, 0).map_err(to_error)).collect()
 }
 
 pub(super) fn deallocate(session: &mut Session, name: &Ident) -> Result<Outcome> {

@@ -29,7 +29,6 @@ use service::{
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
 /// Exists from the start.
 const SUPERUSER: &str = "postgres";
@@ -166,7 +165,7 @@ impl SqlServer {
         cancels: Arc<Cancels>,
         options: SqlServerOptions,
     ) -> SqlServer {
-        cluster.compute_keys_with(KeyValues::new(Arc::clone(&clock)));
+        cluster.compute_keys_with(KeyValues::default());
         let mut mock_secret = [0; 32];
         rng.fill(&mut mock_secret);
         let partitions = options.partitions;
@@ -215,6 +214,13 @@ impl SqlServer {
     pub async fn sweep(&self) {
         if let Err(error) = temporary::sweep(&self.shared.cluster).await {
             tracing::warn!(%error, "temporary tables of lost sessions stay until a coordinator leads anew");
+        }
+    }
+
+    /// Binds the definitions that an earlier release has stored as text.
+    pub async fn upgrade(&self) {
+        if let Err(error) = super::ddl::bind_former_definitions(&self.shared).await {
+            tracing::warn!(%error, "definitions of an earlier release stay unusable until a coordinator leads anew");
         }
     }
 
@@ -355,13 +361,13 @@ impl SqlServer {
             autocommit: Default::default(),
             source: None,
             notices,
-            delay: Duration::ZERO,
-            awaited: Vec::new(),
             given: Arc::default(),
             pending_keys: Arc::default(),
             fired: Arc::default(),
             functions: Default::default(),
             procedures_depth: 0,
+            unstored: Vec::new(),
+            bodies: Default::default(),
             rules: Vec::new(),
             parts: write::WithParts::default(),
         })

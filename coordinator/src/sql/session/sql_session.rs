@@ -3,11 +3,10 @@
 use super::block::{Ending, State};
 use super::dispatch::{self, Plan, Typed};
 use super::measure::Measure;
-use super::parameters::without_void;
 use super::parse::Parsed;
 use super::setting_statements::check_carried;
 use super::statement_cache::{self, CacheKey, SharedPlan};
-use super::{Session, copy, parse, schemas, temporary, write};
+use super::{Session, copy, parse, temporary, write};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::plan::Memory;
@@ -61,17 +60,14 @@ impl SqlSession for Session {
             let started_here = self.block.state == State::Idle;
             self.enter();
             let declared = param_types.iter().map(|oid| PgType::from_oid(*oid)).collect::<Vec<_>>();
-            let parsed = without_void(&parsed, &declared).unwrap_or(parsed);
             // What may write has not written yet.
             let wrote = self.wrote.load(Ordering::Relaxed);
             let prepared = match self.shared(statement, &parsed, &declared).await {
                 Some(shared) => Ok(shared),
                 None => {
                     let parsed = parsed_anew(statement, &parsed)?;
-                    let parsed = self.with_user_types(&parsed).await?.unwrap_or(parsed);
-                    let parsed = self.with_routines(&parsed).await?.unwrap_or(parsed);
                     let prepared = Box::pin(dispatch::prepare(self, &parsed, &declared)).await;
-                    prepared.map_err(|error| parsed.locate_bound(self.with_schema_hint(&parsed, error)))
+                    prepared.map_err(|error| parsed.locate_bound(error))
                 }
             };
             self.wrote.store(wrote, Ordering::Relaxed);
@@ -90,11 +86,7 @@ impl SqlSession for Session {
         })
     }
 
-    fn execute<'a>(
-        &'a mut self,
-        prepared: &'a Prepared,
-        mut params: Vec<ScalarValue>,
-    ) -> BoxFuture<'a, Result<Outcome>> {
+    fn execute<'a>(&'a mut self, prepared: &'a Prepared, params: Vec<ScalarValue>) -> BoxFuture<'a, Result<Outcome>> {
         boxed_for(self.reserve_for(&prepared.statement), async move {
             let Some(parsed) = parsed_of(&prepared.statement) else {
                 return Err(Error::internal("an empty statement cannot be executed"));
@@ -132,12 +124,6 @@ impl SqlSession for Session {
             {
                 // It was planned by itself, for its shape was not valid any more: then its values are its own, too.
                 own = parsed_anew(&prepared.statement, &own)?;
-            }
-            own = self.with_user_types(&own).await?.unwrap_or(own);
-            let anew;
-            if let Some(renewed) = self.with_functions_of_now(&own, prepared, &mut params).await? {
-                (own, anew) = renewed;
-                plan = Some(&anew);
             }
             let measure = Measure::start(&self.server, self.presence.pid(), &prepared.statement.text);
             let outcome = dispatch::execute(self, &own, plan, prepared, params).await;
@@ -431,16 +417,6 @@ impl Session {
         Some(Typed { params: Vec::new(), columns, plan: Plan::Shared(shape, values) })
     }
 
-    /// An unknown function of an unknown schema is the schema's fault.
-    fn with_schema_hint(&self, parsed: &Parsed, error: Error) -> Error {
-        match &parsed.command {
-            parse::Command::Sql(statement) if error.code == SqlState::UNDEFINED_FUNCTION => {
-                schemas::missing(&self.server.cluster.catalog(), &self.database, statement).unwrap_or(error)
-            }
-            _ => error,
-        }
-    }
-
     /// Nodes name a unique key and its values. They know neither its table nor who may see the values.
     fn placed(&self, error: Error) -> Error {
         let error = self.block.hidden_keys.conceal(error);
@@ -458,6 +434,7 @@ impl Session {
         // The last statement may have been cancelled between two of its parts.
         self.parts = write::WithParts::default();
         self.functions.begin();
+        self.unstored.clear();
         self.block.enter(&self.variables, self.server.clock.now_us());
     }
 

@@ -2,8 +2,8 @@
 //! the nodes when a query wants them.
 
 use super::cursor::Declared;
+use super::definitions;
 use super::privileges;
-use super::relations::{shown_query, with_names};
 use super::server::Shared;
 use super::settings::SERVER_VERSION;
 use super::temporary::with_own;
@@ -19,13 +19,14 @@ use catalog::{
 };
 use cluster::txn::locks::Object;
 use cluster::txn::{ListedReplica, ListedTransaction};
-use engine::{ChunkDef, Replica, StoredQuery, TableDef};
+use engine::{ChunkDef, Replica, TableDef};
 use parking_lot::Mutex;
 use proto::{ChunkStats, ReplicaId, TableId};
 use service::Statements;
 use service::access::Line;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
+use tree::Stored;
 
 pub(crate) struct System {
     catalog: Arc<CatalogState>,
@@ -99,22 +100,19 @@ impl SystemCatalog for System {
             .catalog
             .tables()
             .filter(|table| table.database == self.database && self.catalog.aggregate_in(table.id).is_none());
-        let shown = |table: &Arc<TableDef>| match &table.query {
-            None if table.security.policies.is_empty() => Arc::clone(table),
-            None => {
-                let mut table = TableDef::clone(table);
-                let conditions = table.security.policies.iter_mut().flat_map(|policy| policy.conditions_mut());
-                conditions.for_each(|text| *text = with_names(&self.catalog, text));
-                Arc::new(table)
-            }
-            Some(query) => {
-                let texts = (query.sql.as_str(), query.bound.as_str());
-                let sql = shown_query(&self.catalog, &self.search_path(), texts, &query.reads);
-                let query = Some(StoredQuery { sql, ..query.clone() });
-                Arc::new(TableDef { query, ..TableDef::clone(table) })
-            }
-        };
-        own.map(shown).collect()
+        own.cloned().collect()
+    }
+
+    fn expression_text(&self, expr: &Stored, table: Option<&TableDef>, pretty: bool) -> String {
+        definitions::expression_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
+    }
+
+    fn trigger_condition_text(&self, expr: &Stored, table: &TableDef, pretty: bool) -> String {
+        definitions::trigger_condition_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
+    }
+
+    fn query_text(&self, relation: TableId, pretty: bool) -> Option<String> {
+        definitions::query_text(&self.catalog, &self.database, &self.search_path(), relation, pretty)
     }
 
     fn updatable_columns(&self, view: TableId) -> Vec<String> {
@@ -130,13 +128,15 @@ impl SystemCatalog for System {
                 .aggregates()
                 .get(&view.id)
                 .map(|aggregate| (Arc::clone(aggregate), Arc::clone(self.catalog.partials_of(aggregate)))),
-            reads: view.reads.keys().copied().collect(),
+            reads: view.query.reads().into_iter().collect(),
             is_barrier: view.is_barrier,
+            check_option: view
+                .check_option
+                .map(|option| if option == tree::CheckOption::Local { "local" } else { "cascaded" }),
             schema: view.schema.clone(),
             name: view.name.clone(),
             owner: view.owner.clone(),
             columns: view.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect(),
-            sql: shown_query(&self.catalog, &self.search_path(), (&view.sql, &view.bound), &view.reads),
         })
         .collect()
     }

@@ -2,7 +2,7 @@
 //! search path and goes with the session; what a coordinator left behind that was lost goes when one leads again.
 
 use super::Session;
-use catalog::{CatalogChange, CatalogState, Relation, Right, Schema};
+use catalog::{CatalogChange, CatalogState, Object, Relation, Right, Schema};
 use cluster::txn::{Cluster, Transaction};
 use proto::{Error, Result, SqlState, TableId};
 use sqlparser::ast::OnCommit;
@@ -51,19 +51,18 @@ pub(super) fn with_own(mut path: Vec<String>, own: Option<&str>) -> Vec<String> 
     path
 }
 
+/// Where a function is looked for: a temporary one only where it is named so.
+pub(super) fn functions_path<'a>(search_path: &'a [String], schema: Option<&'a str>) -> Vec<&'a str> {
+    match schema {
+        Some(schema) => vec![named(schema, search_path)],
+        None => search_path.iter().map(String::as_str).filter(|schema| !is_temporary(schema)).collect(),
+    }
+}
+
 impl Session {
     /// Where relations are looked for that are named without a schema.
     pub(crate) fn search_path(&self) -> Vec<String> {
         with_own(self.variables.search_path(self.current_user()), self.temporary_schema())
-    }
-
-    /// Where a function is looked for: a temporary one only where it is named so.
-    pub(super) fn functions_path(&self, schema: Option<String>) -> Vec<String> {
-        let path = self.search_path();
-        match schema {
-            Some(schema) => vec![named(&schema, &path).to_owned()],
-            None => path.into_iter().filter(|schema| !is_temporary(schema)).collect(),
-        }
     }
 
     pub(super) fn temporary_schema(&self) -> Option<&str> {
@@ -172,8 +171,11 @@ fn drop_schema(transaction: &mut Transaction, database: &str, schema: &str) -> R
     let catalog = transaction.catalog().clone();
     let Some(found) = catalog.database(database)?.schemas.get(schema) else { return Ok(()) };
     found.relations.values().try_for_each(|relation| drop_one(transaction, *relation))?;
-    let functions = catalog.functions(database).filter(|own| own.schema == schema).map(|own| own.oid);
-    functions.into_iter().try_for_each(|oid| transaction.change(CatalogChange::DropFunction(oid)))?;
+    for function in catalog.functions(database).filter(|own| own.schema == schema) {
+        let callers = catalog.dependent_views(Object::Routine(function.oid));
+        callers.iter().try_for_each(|view| drop_one(transaction, view.id()))?;
+        transaction.change(CatalogChange::DropFunction(function.oid))?;
+    }
     transaction.change(CatalogChange::DropSchema { database: database.to_owned(), name: schema.to_owned() })
 }
 
@@ -182,7 +184,7 @@ fn drop_one(transaction: &mut Transaction, relation: TableId) -> Result<()> {
     let mut waiting = vec![relation];
     while let Some(id) = waiting.last().copied() {
         let catalog = transaction.catalog().clone();
-        if let Some(reader) = reader(&catalog, id) {
+        if let Some(reader) = reader(&catalog, id).filter(|reader| !waiting.contains(reader)) {
             waiting.push(reader);
             continue;
         }
@@ -205,7 +207,7 @@ fn drop_one(transaction: &mut Transaction, relation: TableId) -> Result<()> {
 }
 
 fn reader(catalog: &CatalogState, relation: TableId) -> Option<TableId> {
-    catalog.views().find(|view| view.reads.contains_key(&relation)).map(|view| view.id)
+    catalog.dependent_views(Object::Relation(relation)).first().map(Relation::id)
 }
 
 #[cfg(test)]

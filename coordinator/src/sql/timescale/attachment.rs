@@ -1,60 +1,13 @@
 //! Which tables use which data nodes: attaching, detaching, draining and deleting them. None of it loses a row.
 
+use super::arguments::{Arguments, void};
 use super::host::Host;
-use super::signature::{Bound, Function, may, need, scalar, void};
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::{CatalogChange, NodeAlteration, ReplicaChange};
 use cluster::txn::ReplicaGoal;
-use engine::{PgType, TableDef};
+use engine::TableDef;
 use proto::{Error, NodeName, Result, SqlState};
 use service::Notice;
-
-pub const FUNCTIONS: &[Function] = &[
-    scalar(
-        "attach_data_node",
-        &[
-            need("node_name", "name"),
-            need("hypertable", "regclass"),
-            may("if_not_attached", "boolean", "false"),
-            may("repartition", "boolean", "true"),
-        ],
-        &[("hypertable_id", PgType::Int4), ("node_hypertable_id", PgType::Int4), ("node_name", PgType::Name)],
-    ),
-    scalar(
-        "detach_data_node",
-        &[
-            need("node_name", "name"),
-            may("hypertable", "regclass", "NULL::regclass"),
-            may("if_attached", "boolean", "false"),
-            may("force", "boolean", "false"),
-            may("repartition", "boolean", "true"),
-            may("drop_remote_data", "boolean", "false"),
-        ],
-        &[("detach_data_node", PgType::Int4)],
-    ),
-    scalar(
-        "alter_data_node",
-        &[
-            need("node_name", "name"),
-            may("host", "text", "NULL::text"),
-            may("database", "name", "NULL::name"),
-            may("port", "integer", "NULL::integer"),
-            may("available", "boolean", "NULL::boolean"),
-        ],
-        &[
-            ("node_name", PgType::Name),
-            ("host", PgType::Text),
-            ("port", PgType::Int4),
-            ("database", PgType::Name),
-            ("available", PgType::Bool),
-        ],
-    ),
-    scalar(
-        "drain_data_node",
-        &[need("node_name", "name"), may("drain", "boolean", "true")],
-        &[("drain_data_node", PgType::Void)],
-    ),
-];
 
 /// How a node leaves a table, in the words of messages.
 struct Leaving {
@@ -65,8 +18,8 @@ struct Leaving {
 const DETACHING: Leaving = Leaving { participle: "detached", gerund: "detaching" };
 const DELETING: Leaving = Leaving { participle: "deleted", gerund: "deleting" };
 
-pub fn attach(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (table, hypertable) = host.own_distributed(args.text("hypertable"))?;
+pub fn attach(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, hypertable) = host.own_distributed(args.oid("hypertable"))?;
     let node = host.node(args.text("node_name"))?;
     let (name, id) = (&node.name, Value::Int(hypertable.id.into()));
     if !host.catalog().may_use_node(host.session.current_user(), &node) {
@@ -109,7 +62,7 @@ fn skip(host: &mut Host<'_>, may_skip: bool, error: Error) -> Result<()> {
     Ok(())
 }
 
-pub fn detach(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn detach(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let name = host.node(args.text("node_name"))?.name.clone();
     let is_attached = |table: &TableDef| {
         table.hypertable.iter().any(|hypertable| hypertable.distributed && hypertable.data_nodes.contains(&name))
@@ -119,7 +72,7 @@ pub fn detach(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
         .tables()
         .filter(|table| table.database == host.session.database() && is_attached(table))
         .collect::<Vec<_>>();
-    if let Some(named) = args.text("hypertable") {
+    if let Some(named) = args.oid("hypertable") {
         let (table, _) = host.own_distributed(Some(named))?;
         tables.retain(|other| other.id == table.id);
         if tables.is_empty() {
@@ -138,7 +91,7 @@ pub fn detach(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     Ok(vec![vec![Value::Int(tables.len() as i64)]])
 }
 
-pub fn delete(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn delete(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     host.check_superuser("add or remove data nodes")?;
     let name = NodeName(args.text("node_name").unwrap_or_default().to_owned());
     let catalog = host.catalog();
@@ -155,7 +108,7 @@ pub fn delete(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
 }
 
 /// `force` accepts fewer replicas than the factor, never the loss of the last one.
-fn leave(host: &mut Host<'_>, args: &Bound<'_>, table: &TableDef, node: &NodeName, how: &Leaving) -> Result<()> {
+fn leave(host: &mut Host<'_>, args: &Arguments, table: &TableDef, node: &NodeName, how: &Leaving) -> Result<()> {
     let (catalog, name, force) = (host.catalog(), &table.name, args.bool("force", false));
     let Leaving { participle, gerund } = how;
     let held =
@@ -216,7 +169,7 @@ fn too_few_nodes(table: &TableDef) -> Error {
 }
 
 /// Returns when the node is empty. A drain whose statement was cancelled goes on; `drain => false` ends it.
-pub fn drain(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn drain(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     host.session.check_no_block("drain_data_node()")?;
     host.session.check_writable("drain_data_node()")?;
     host.check_superuser("drain data nodes")?;
@@ -234,7 +187,7 @@ pub fn drain(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
         if let Some(table) = after.tables().find(|table| is_short(table)) {
             return Err(too_few_nodes(table).hint("Attach another data node, or lower the replication factor."));
         }
-        host.goals.push(ReplicaGoal::Drained(name));
+        host.afterwards.goals.push(ReplicaGoal::Drained(name));
     }
     host.wait(host.session.cluster().change(vec![change]))?;
     Ok(vec![void()])

@@ -1,9 +1,9 @@
 //! `show_chunks` and `drop_chunks`.
 
+use super::arguments::Arguments;
 use super::host::Host;
-use super::signature::Bound;
 use super::value::boundary;
-use crate::sql::pgcatalog::{Row, Value};
+use crate::sql::pgcatalog::{Row, Value, chunk_oid};
 use catalog::CatalogChange;
 use engine::{ChunkDef, Hypertable, PgType, TableDef};
 use proto::{Error, Result, SqlState};
@@ -20,7 +20,7 @@ struct Window {
 }
 
 impl Window {
-    fn of(host: &Host<'_>, args: &Bound<'_>, ty: &PgType) -> Result<Window> {
+    fn of(host: &Host<'_>, args: &Arguments, ty: &PgType) -> Result<Window> {
         let context = host.session.times()?;
         let read = |name: &str, ty: &PgType| boundary(args.argument(name), ty, &context);
         let window = Window {
@@ -54,8 +54,8 @@ impl Window {
 
 type Selection = (Arc<TableDef>, Hypertable, Vec<Arc<ChunkDef>>, bool);
 
-fn selected(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Selection> {
-    let (table, hypertable) = host.hypertable(args.text("relation"))?;
+fn selected(host: &mut Host<'_>, args: &Arguments) -> Result<Selection> {
+    let (table, hypertable) = host.hypertable(args.oid("relation"))?;
     let time = table.column_by_id(hypertable.time_column).expect("a hypertable keeps its time column");
     let window = Window::of(host, args, &time.ty)?;
     let catalog = host.catalog();
@@ -63,16 +63,21 @@ fn selected(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Selection> {
     Ok((table, hypertable, chunks, window.is_open()))
 }
 
-pub(super) fn qualified(hypertable: &Hypertable, chunk: &ChunkDef) -> String {
+/// The chunk as a `regclass`.
+pub(super) fn object(chunk: &ChunkDef) -> Value {
+    Value::Int(chunk_oid(chunk.id).into())
+}
+
+fn qualified(hypertable: &Hypertable, chunk: &ChunkDef) -> String {
     format!("{}.{}", hypertable.chunk_schema, chunk.name(hypertable))
 }
 
-pub fn show(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (_, hypertable, chunks, _) = selected(host, args)?;
-    Ok(chunks.iter().map(|chunk| vec![Value::text(qualified(&hypertable, chunk))]).collect())
+pub fn show(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (_, _, chunks, _) = selected(host, args)?;
+    Ok(chunks.iter().map(|chunk| vec![object(chunk)]).collect())
 }
 
-pub fn drop(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn drop(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (table, hypertable, chunks, no_bounds) = selected(host, args)?;
     host.check_owner(&table)?;
     if no_bounds {
@@ -86,7 +91,7 @@ pub fn drop(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     }
     let is_aggregated = catalog.is_aggregated(table.id);
     if is_aggregated {
-        host.upkeep.push(crate::sql::session::Upkeep::DropChunks(table.id, chunks.clone()));
+        host.afterwards.upkeep.push(crate::sql::session::Upkeep::DropChunks(table.id, chunks.clone()));
     }
     let mut rows = Vec::with_capacity(chunks.len());
     for chunk in chunks {

@@ -5,68 +5,20 @@
 //!
 //! Sealing is no part of the transaction: after ROLLBACK the rows stay sealed, and the chunk counts as not compressed.
 
-use super::chunks::qualified;
+use super::arguments::Arguments;
+use super::chunks::object;
 use super::host::Host;
-use super::signature::{Bound, Function, may, need, rows, scalar};
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::CatalogChange;
-use engine::{ChunkDef, Compression, Hypertable, PgType, TableDef};
+use engine::{ChunkDef, Compression, Hypertable, TableDef};
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 use service::Notice;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub(super) const HYPERTABLE_STATS: &[(&str, PgType)] = &[
-    ("total_chunks", PgType::Int8),
-    ("number_compressed_chunks", PgType::Int8),
-    ("before_compression_table_bytes", PgType::Int8),
-    ("before_compression_index_bytes", PgType::Int8),
-    ("before_compression_toast_bytes", PgType::Int8),
-    ("before_compression_total_bytes", PgType::Int8),
-    ("after_compression_table_bytes", PgType::Int8),
-    ("after_compression_index_bytes", PgType::Int8),
-    ("after_compression_toast_bytes", PgType::Int8),
-    ("after_compression_total_bytes", PgType::Int8),
-    ("node_name", PgType::Name),
-];
-
-pub(super) const CHUNK_STATS: &[(&str, PgType)] = &[
-    ("chunk_schema", PgType::Name),
-    ("chunk_name", PgType::Name),
-    ("compression_status", PgType::Text),
-    ("before_compression_table_bytes", PgType::Int8),
-    ("before_compression_index_bytes", PgType::Int8),
-    ("before_compression_toast_bytes", PgType::Int8),
-    ("before_compression_total_bytes", PgType::Int8),
-    ("after_compression_table_bytes", PgType::Int8),
-    ("after_compression_index_bytes", PgType::Int8),
-    ("after_compression_toast_bytes", PgType::Int8),
-    ("after_compression_total_bytes", PgType::Int8),
-    ("node_name", PgType::Name),
-];
-
-pub(super) const FUNCTIONS: &[Function] = &[
-    scalar(
-        "compress_chunk",
-        &[
-            need("uncompressed_chunk", "regclass"),
-            may("if_not_compressed", "boolean", "true"),
-            may("recompress", "boolean", "false"),
-        ],
-        &[("compress_chunk", PgType::Regclass)],
-    ),
-    scalar(
-        "decompress_chunk",
-        &[need("uncompressed_chunk", "regclass"), may("if_compressed", "boolean", "true")],
-        &[("decompress_chunk", PgType::Regclass)],
-    ),
-    rows("hypertable_compression_stats", &[need("hypertable", "regclass")], HYPERTABLE_STATS),
-    rows("chunk_compression_stats", &[need("hypertable", "regclass")], CHUNK_STATS),
-];
-
 /// A chunk that is compressed already is sealed again: rows may have come since, or the order is another.
-pub fn compress(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (table, hypertable, chunk) = host.chunk(args.text("uncompressed_chunk"))?;
+pub fn compress(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, hypertable, chunk) = host.chunk(args.oid("uncompressed_chunk"))?;
     host.check_owner(&table)?;
     check_enabled(&table, &hypertable)?;
     let name = chunk.name(&hypertable);
@@ -78,7 +30,7 @@ pub fn compress(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
         host.notice(Notice::notice(message));
     }
     seal(host, &table, &chunk)?;
-    Ok(vec![vec![Value::text(qualified(&hypertable, &chunk))]])
+    Ok(vec![vec![object(&chunk)]])
 }
 
 /// Seals the chunk on its nodes, then marks it.
@@ -91,8 +43,8 @@ pub(super) fn seal(host: &mut Host<'_>, table: &TableDef, chunk: &ChunkDef) -> R
 }
 
 /// The rows stay where they are.
-pub fn decompress(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (table, hypertable, chunk) = host.chunk(args.text("uncompressed_chunk"))?;
+pub fn decompress(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, hypertable, chunk) = host.chunk(args.oid("uncompressed_chunk"))?;
     host.check_owner(&table)?;
     check_enabled(&table, &hypertable)?;
     if !chunk.compressed {
@@ -104,7 +56,7 @@ pub fn decompress(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
         return Ok(vec![vec![Value::Null]]);
     }
     host.change(CatalogChange::MarkChunk { table: table.id, chunk: chunk.id, compressed: false })?;
-    Ok(vec![vec![Value::text(qualified(&hypertable, &chunk))]])
+    Ok(vec![vec![object(&chunk)]])
 }
 
 fn check_enabled<'a>(table: &TableDef, hypertable: &'a Hypertable) -> Result<&'a Compression> {
@@ -151,8 +103,8 @@ fn columns(sizes: Option<Sizes>) -> Vec<Value> {
 type Chunks = Vec<Arc<ChunkDef>>;
 
 /// Nothing of a hypertable without compression, as in TimescaleDB.
-fn chunks_of(host: &mut Host<'_>, args: &Bound<'_>) -> Result<(Hypertable, Chunks)> {
-    let (table, hypertable) = host.hypertable(args.text("hypertable"))?;
+fn chunks_of(host: &mut Host<'_>, args: &Arguments) -> Result<(Hypertable, Chunks)> {
+    let (table, hypertable) = host.hypertable(args.oid("hypertable"))?;
     let chunks = match hypertable.compression {
         Some(_) => host.catalog().chunks(table.id).iter().cloned().collect(),
         None => Vec::new(),
@@ -174,7 +126,7 @@ fn node_name(node: Option<&NodeName>) -> Value {
     Value::opt_text(node.map(|node| node.as_str()))
 }
 
-pub fn hypertable_stats(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn hypertable_stats(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (hypertable, chunks) = chunks_of(host, args)?;
     // Chunks, compressed ones, the sizes of these.
     let mut nodes: BTreeMap<Option<&NodeName>, (i64, i64, Sizes)> = BTreeMap::new();
@@ -192,7 +144,7 @@ pub fn hypertable_stats(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row
     Ok(rows.collect())
 }
 
-pub fn chunk_stats(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn chunk_stats(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (hypertable, chunks) = chunks_of(host, args)?;
     let mut rows = Vec::new();
     for chunk in &chunks {

@@ -11,9 +11,9 @@ use sqlparser::tokenizer::Token;
 /// What a statement said; `None`: nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct CompressionOptions {
-    enabled: Option<bool>,
-    segment_by: Option<Vec<ColumnId>>,
-    order_by: Option<Vec<Ordering>>,
+    pub(super) enabled: Option<bool>,
+    pub(super) segment_by: Option<Vec<ColumnId>>,
+    pub(super) order_by: Option<Vec<Ordering>>,
 }
 
 impl CompressionOptions {

@@ -1,7 +1,7 @@
 //! The dimensions of a hypertable: adding one, and changing how the next chunks are cut.
 
+use super::arguments::{Arguments, void};
 use super::host::Host;
-use super::signature::{Bound, void};
 use super::value::width;
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::CatalogChange;
@@ -34,13 +34,13 @@ impl Asked<'_> {
     }
 
     /// Its own, or that of `chunk_time_interval`.
-    pub fn width(&self, args: &Bound<'_>, column: &ColumnDef) -> Result<Option<i64>> {
+    pub fn width(&self, args: &Arguments, column: &ColumnDef) -> Result<Option<i64>> {
         self.interval.map_or_else(|| width(args.argument("chunk_time_interval"), &column.ty), |own| Ok(Some(own)))
     }
 }
 
 /// `by_range('time', INTERVAL '1 day')` as the text that `create_hypertable` reads back.
-pub fn by_range(args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn by_range(args: &Arguments) -> Result<Vec<Row>> {
     refuse_given(args, "partition_func")?;
     let column = args.text("column_name").unwrap_or_default();
     let interval = width(args.argument("partition_interval"), &PgType::Timestamptz)?;
@@ -48,7 +48,7 @@ pub fn by_range(args: &Bound<'_>) -> Result<Vec<Row>> {
     Ok(vec![vec![Value::text(format!("{RANGE}{column}{SEPARATOR}{interval}"))]])
 }
 
-pub fn by_hash(args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn by_hash(args: &Arguments) -> Result<Vec<Row>> {
     refuse_given(args, "partition_func")?;
     let column = args.text("column_name").unwrap_or_default();
     let partitions = args.int("number_partitions")?.unwrap_or_default();
@@ -78,7 +78,7 @@ pub(super) fn check_time_type(host: &mut Host<'_>, time: &ColumnDef) -> Result<(
     }
 }
 
-pub(super) fn refuse_given(args: &Bound<'_>, name: &str) -> Result<()> {
+pub(super) fn refuse_given(args: &Arguments, name: &str) -> Result<()> {
     if args.value(name).is_null() { Ok(()) } else { Err(Error::unsupported(format!("argument {name}"))) }
 }
 
@@ -124,8 +124,8 @@ pub(super) fn not_null_notice(column: &ColumnDef) -> Notice {
 }
 
 /// The first hash dimension places the rows; all others are [`Hypertable::further`].
-pub fn add_dimension(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (table, hypertable) = host.hypertable(args.text("hypertable"))?;
+pub fn add_dimension(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, hypertable) = host.hypertable(args.oid("hypertable"))?;
     host.check_owner(&table)?;
     refuse_given(args, "partitioning_func")?;
     let asked = Asked::of(args.text("column_name").unwrap_or_default());
@@ -187,12 +187,12 @@ fn place_by(host: &mut Host<'_>, table: &TableDef, hypertable: Hypertable) -> Re
                 "a first space dimension for a hypertable that has rows, and compression or continuous aggregates";
             return Err(Error::unsupported(what));
         }
-        session.rewrite_table(table, "*", vec![change]).await
+        session.rewrite_table(table, &[], vec![change]).await
     })
 }
 
-pub fn set_chunk_time_interval(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (table, hypertable) = host.hypertable(args.text("hypertable"))?;
+pub fn set_chunk_time_interval(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, hypertable) = host.hypertable(args.oid("hypertable"))?;
     host.check_owner(&table)?;
     let column = chosen(&table, &hypertable, args, Kind::Time)?;
     let width = width(args.argument("chunk_time_interval"), &column.ty)?.ok_or_else(|| {
@@ -208,8 +208,8 @@ pub fn set_chunk_time_interval(host: &mut Host<'_>, args: &Bound<'_>) -> Result<
     Ok(vec![void()])
 }
 
-pub fn set_number_partitions(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (table, hypertable) = host.hypertable(args.text("hypertable"))?;
+pub fn set_number_partitions(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, hypertable) = host.hypertable(args.oid("hypertable"))?;
     host.check_owner(&table)?;
     let partitions = checked_partitions(args.int("number_partitions")?.unwrap_or_default())?;
     let column = chosen(&table, &hypertable, args, Kind::Space)?;
@@ -235,7 +235,7 @@ enum Kind {
 }
 
 /// The column of the dimension that `dimension_name` names, or of the only one of its kind.
-fn chosen<'t>(table: &'t TableDef, hypertable: &Hypertable, args: &Bound<'_>, kind: Kind) -> Result<&'t ColumnDef> {
+fn chosen<'t>(table: &'t TableDef, hypertable: &Hypertable, args: &Arguments, kind: Kind) -> Result<&'t ColumnDef> {
     let name = args.text("dimension_name");
     let of_kind =
         |dimension: &Dimension| matches!(dimension.partitioning, Partitioning::Range(_)) == (kind == Kind::Time);

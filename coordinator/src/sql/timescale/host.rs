@@ -1,25 +1,21 @@
-//! The functions as a catalog query calls them: bind the arguments, run, return rows. Calls are synchronous; what needs
-//! a node waits for it here, on a thread that may wait.
+//! What the functions have of their session. They are synchronous: what needs a node waits for it here, on a thread that may wait.
 
+use super::arguments::{Arguments, void};
 use super::policies::{self, Kind};
-use super::signature::{self, Bound};
-use super::{
-    advisory, attachment, chunks, columnstore, compress, dimensions, hypertable, jobs, nodes, replicas, server, sizes,
-};
-use crate::sql::pgcatalog::{Argument, Functions, Row, Signature, Value};
-use crate::sql::session::{Session, System, qualified_name};
-use catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef};
+use super::{attachment, chunks, compress, dimensions, hypertable, jobs, nodes, replicas, sizes, skipping};
+use crate::sql::pgcatalog::{Row, Value, chunk_oid};
+use crate::sql::session::{Session, System, Upkeep};
+use catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef, Relation};
 use cluster::txn::ReplicaGoal;
 use engine::{ChunkDef, Hypertable, PgType, TableDef};
-use proto::{ChunkId, Error, NodeName, Result, SqlState, TableId};
+use proto::{Error, NodeName, Result, SqlState, TableId};
 use service::Notice;
-use std::future::Future;
 use std::sync::Arc;
+use tree::signatures::Kind as FunctionKind;
 
 /// Functions that have nothing to say of a relation that is not there.
 const OF_SIZES: &[&str] = &[
     "hypertable_size",
-    "hypertable_index_size",
     "hypertable_detailed_size",
     "hypertable_approximate_detailed_size",
     "chunks_detailed_size",
@@ -28,81 +24,69 @@ const OF_SIZES: &[&str] = &[
     "approximate_row_count",
 ];
 
-/// Signatures without a session, for describing statements.
-pub(crate) struct Known;
-
-impl Functions for Known {
-    fn signature(&self, _: Option<&str>, name: &str) -> Option<Signature> {
-        signature::signature(name)
-    }
-
-    fn call(&mut self, _: Option<&str>, name: &str, _: &[Argument]) -> Result<Vec<Row>> {
-        Err(Error::internal(format!("function {name} was called while a statement was described")))
-    }
-}
-
 pub(crate) struct Host<'a> {
     pub(super) session: &'a mut Session,
     pub(super) system: &'a System,
-    /// What the statement waits for when its calls are done.
-    pub(super) goals: Vec<ReplicaGoal>,
-    /// And what it does then.
-    pub(super) upkeep: Vec<crate::sql::session::Upkeep>,
+    pub(super) afterwards: &'a mut Afterwards,
 }
 
-/// Runs `work` with the session's functions on a thread that may wait.
+/// What calls leave for the end of their statement, where it can take long, be cancelled, and holds no snapshot.
+#[derive(Default)]
+pub(crate) struct Afterwards {
+    pub(super) upkeep: Vec<Upkeep>,
+    pub(super) goals: Vec<ReplicaGoal>,
+}
+
+impl Afterwards {
+    /// If nothing else is left of the statement, the work `may_commit` as it goes.
+    ///
+    /// # Errors
+    /// Those of the jobs, refreshes and moves.
+    pub(crate) async fn finish(self, session: &mut Session, may_commit: bool) -> Result<()> {
+        for work in self.upkeep {
+            session.keep_up(work, may_commit).await?;
+        }
+        replicas::wait_for(session, self.goals).await
+    }
+}
+
+/// The rows of one call.
+///
+/// # Errors
+/// The function's own.
+pub(crate) fn call(
+    session: &mut Session,
+    system: &System,
+    afterwards: &mut Afterwards,
+    args: &Arguments,
+) -> Result<Vec<Row>> {
+    let (function, mut host) = (args.function, Host { session, system, afterwards });
+    tokio::task::block_in_place(|| {
+        if OF_SIZES.contains(&function.implementation) && host.is_missing(&args.given[0].value) {
+            return Ok(if function.kind == FunctionKind::Rows { Vec::new() } else { vec![vec![Value::Null]] });
+        }
+        let rows = host.dispatch(args)?;
+        // An alias may be a procedure, which returns nothing of what its function does.
+        Ok(if matches!(function.result_columns()[..], [(_, PgType::Void)]) { vec![void()] } else { rows })
+    })
+}
+
+/// Lets a definition do what functions do.
 pub(crate) async fn with_host<T>(
     session: &mut Session,
     work: impl FnOnce(&System, &mut Host<'_>) -> Result<T>,
 ) -> Result<T> {
     let catalog = session.catalog().await;
-    let system = System::new(session, catalog);
-    let mut host = Host { session, system: &system, goals: Vec::new(), upkeep: Vec::new() };
+    let (system, mut afterwards) = (System::new(session, catalog), Afterwards::default());
+    let mut host = Host { session, system: &system, afterwards: &mut afterwards };
     let done = tokio::task::block_in_place(|| work(&system, &mut host))?;
-    let Host { goals, upkeep, .. } = host;
-    for work in upkeep {
-        session.keep_up(work).await?;
-    }
-    replicas::wait_for(session, goals).await?;
+    afterwards.finish(session, false).await?;
     Ok(done)
 }
 
-impl Functions for Host<'_> {
-    fn signature(&self, _: Option<&str>, name: &str) -> Option<Signature> {
-        signature::signature(name)
-    }
-
-    fn call(&mut self, _: Option<&str>, name: &str, args: &[Argument]) -> Result<Vec<Row>> {
-        if signature::is_refused(name) {
-            return Err(Error::unsupported(format!("function {name}")));
-        }
-        let Some((called, function)) = signature::find(name).zip(signature::find(columnstore::served_by(name))) else {
-            return Err(Error::internal(format!("function {name} has no signature")));
-        };
-        let bound = signature::bind(called, args)?.given_to(function);
-        let mut nothing = |relation: &Value| match relation {
-            Value::Null => true,
-            // The OID of no table.
-            Value::Int(oid) => u32::try_from(*oid).map_or(true, |oid| {
-                self.catalog().table_by_id(TableId(oid)).is_none() && self.catalog().aggregate(TableId(oid)).is_err()
-            }),
-            _ => false,
-        };
-        if OF_SIZES.contains(&function.name)
-            && function.params.first().is_some_and(|relation| nothing(bound.value(relation.name)))
-        {
-            return Ok(if function.set { Vec::new() } else { vec![vec![Value::Null]] });
-        }
-        let rows = self.dispatch(function.name, &bound)?;
-        // An alias may be a procedure, which returns nothing of what its function does.
-        let is_procedure = called.name != function.name && matches!(called.columns, [(_, PgType::Void)]);
-        Ok(if is_procedure { vec![signature::void()] } else { rows })
-    }
-}
-
 impl Host<'_> {
-    fn dispatch(&mut self, name: &str, args: &Bound<'_>) -> Result<Vec<Row>> {
-        match name {
+    pub(super) fn dispatch(&mut self, args: &Arguments) -> Result<Vec<Row>> {
+        match args.function.implementation {
             "add_data_node" => nodes::add(self, args),
             "delete_data_node" => attachment::delete(self, args),
             "attach_data_node" => attachment::attach(self, args),
@@ -112,7 +96,7 @@ impl Host<'_> {
             "copy_chunk" => replicas::copy(self, args, replicas::Source::Stays),
             "move_chunk" => replicas::copy(self, args, replicas::Source::Leaves),
             // No operation leaves anything behind.
-            "cleanup_copy_chunk_operation" => Ok(vec![signature::void()]),
+            "cleanup_copy_chunk_operation" => Ok(vec![void()]),
             "set_default_replication_factor" => replicas::set_default_factor(self, args),
             "restore_stale_chunk" => replicas::restore_stale(self, args),
             "restore_stale_node" => replicas::restore_stale_node(self, args),
@@ -135,8 +119,8 @@ impl Host<'_> {
             "decompress_chunk" => compress::decompress(self, args),
             "hypertable_compression_stats" => compress::hypertable_stats(self, args),
             "chunk_compression_stats" => compress::chunk_stats(self, args),
-            "enable_chunk_skipping" => columnstore::enable_skipping(self, args),
-            "disable_chunk_skipping" => columnstore::disable_skipping(self, args),
+            "enable_chunk_skipping" => skipping::enable(self, args),
+            "disable_chunk_skipping" => skipping::disable(self, args),
             "add_retention_policy" => policies::add(self, args, Kind::Retention),
             "remove_retention_policy" => policies::remove_retention(self, args),
             "add_compression_policy" => policies::add(self, args, Kind::Compression),
@@ -156,18 +140,7 @@ impl Host<'_> {
             "hypertable_data_node_relation_size" => sizes::by_node(self, args),
             "chunks_detailed_size" => sizes::chunks(self, args),
             "approximate_row_count" => sizes::rows(self, args),
-            "set_config" => server::set_config(self, args),
-            "pg_sleep" => server::sleep(self, args.float("seconds")?),
-            "pg_sleep_for" => server::sleep_for(self, args),
-            "pg_cancel_backend" => server::cancel(self, args),
-            "pg_terminate_backend" => server::terminate(self, args),
-            "pg_notify" => server::notify(self, args),
-            "pg_reload_conf" => server::reload(self),
-            "pg_listening_channels" => {
-                Ok(self.session.channels().into_iter().map(|name| vec![Value::text(name)]).collect())
-            }
-            name if advisory::is_one(name) => advisory::call(self, name, args),
-            _ => Err(Error::internal(format!("function {name} is listed and not served"))),
+            _ => Err(Error::unsupported(format!("function {}", args.function.name))),
         }
     }
 
@@ -191,17 +164,33 @@ impl Host<'_> {
         self.session.notice(notice);
     }
 
-    /// A table as a `regclass` argument names it. A continuous aggregate stands for the table of its partials.
+    /// The table that a `regclass` argument names. A continuous aggregate stands for the table of its partials.
     ///
     /// # Errors
-    /// `42P01 relation "x" does not exist`, `42809` for a view.
-    pub(super) fn table(&mut self, name: Option<&str>) -> Result<Arc<TableDef>> {
+    /// `42P01` when the database has no such relation, `42809` for a view.
+    pub(super) fn table(&mut self, oid: Option<u32>) -> Result<Arc<TableDef>> {
         let catalog = self.catalog();
-        let name = name.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "relation cannot be NULL"))?;
-        match self.session.aggregate_named(&catalog, name)? {
-            Some(aggregate) => Ok(Arc::clone(catalog.partials_of(&aggregate))),
-            None => self.session.table_named(&catalog, name),
+        let oid = oid.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "relation cannot be NULL"))?;
+        let found = catalog.relation_by_id(TableId(oid)).filter(|found| found.place().0 == self.session.database());
+        match (found, catalog.aggregates().get(&TableId(oid))) {
+            (Some(Relation::Table(table)), _) => Ok(Arc::clone(table)),
+            (Some(_), Some(aggregate)) => Ok(Arc::clone(catalog.partials_of(aggregate))),
+            (Some(other), None) => {
+                Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", other.name())))
+            }
+            (None, _) => Err(Error::new(SqlState::UNDEFINED_TABLE, format!("relation with OID {oid} does not exist"))),
         }
+    }
+
+    fn is_missing(&mut self, relation: &Value) -> bool {
+        let oid = relation.as_int().and_then(|oid| u32::try_from(oid).ok());
+        self.table(oid).is_err()
+    }
+
+    pub(super) fn relation_name(&mut self, oid: u32) -> String {
+        let catalog = self.catalog();
+        let found = catalog.relation_by_id(TableId(oid)).filter(|found| found.place().0 == self.session.database());
+        found.map_or_else(|| oid.to_string(), |found| found.name().to_owned())
     }
 
     /// How messages call the table: partials by the name of their aggregate.
@@ -211,27 +200,16 @@ impl Host<'_> {
         view.map_or_else(|| table.name.clone(), |view| view.name().to_owned())
     }
 
-    /// The function or procedure that a `regproc` argument names; `None` when it does not take these types.
-    ///
-    /// # Errors
-    /// `42883` when there is none of that name.
-    pub(super) fn routine(&mut self, given: &str, types: &[PgType]) -> Result<Option<Arc<FunctionDef>>> {
-        let (catalog, (schema, name)) = (self.catalog(), qualified_name(given)?);
-        let path = schema.map_or_else(|| self.session.search_path(), |schema| vec![schema]);
-        let mut named =
-            path.iter().flat_map(|schema| catalog.functions_named(self.session.database(), schema, &name)).peekable();
-        if named.peek().is_none() {
-            return Err(Error::new(SqlState::UNDEFINED_FUNCTION, format!("function \"{given}\" does not exist")));
-        }
-        Ok(named
-            .find(|def| def.takes(types.len()) && def.arguments.iter().zip(types).all(|(own, ty)| own.ty == *ty))
-            .cloned())
+    /// The user's function or procedure that a `regproc` argument names, if it takes these types.
+    pub(super) fn routine(&mut self, oid: u32, types: &[PgType]) -> Option<Arc<FunctionDef>> {
+        let found = self.catalog().function(oid).cloned().filter(|def| def.database == self.session.database());
+        found.filter(|def| def.takes(types.len()) && def.arguments.iter().zip(types).all(|(own, ty)| own.ty == *ty))
     }
 
     /// # Errors
     /// As `table`; `TS001` for a table that is no hypertable.
-    pub(super) fn hypertable(&mut self, name: Option<&str>) -> Result<(Arc<TableDef>, Hypertable)> {
-        let table = self.table(name)?;
+    pub(super) fn hypertable(&mut self, oid: Option<u32>) -> Result<(Arc<TableDef>, Hypertable)> {
+        let table = self.table(oid)?;
         match table.hypertable.clone() {
             Some(hypertable) => Ok((table, hypertable)),
             None => {
@@ -242,8 +220,8 @@ impl Host<'_> {
 
     /// # Errors
     /// As `hypertable`; `TS111` for one that is not distributed, `42501` for anyone but its owner.
-    pub(super) fn own_distributed(&mut self, name: Option<&str>) -> Result<(Arc<TableDef>, Hypertable)> {
-        let (table, hypertable) = self.hypertable(name)?;
+    pub(super) fn own_distributed(&mut self, oid: Option<u32>) -> Result<(Arc<TableDef>, Hypertable)> {
+        let (table, hypertable) = self.hypertable(oid)?;
         self.check_owner(&table)?;
         if !hypertable.distributed {
             let message = format!("hypertable \"{}\" is not distributed", table.name);
@@ -260,32 +238,21 @@ impl Host<'_> {
         self.catalog().node(&name.into()).cloned()
     }
 
-    /// A chunk as a `regclass` argument names it.
+    /// The chunk that a `regclass` argument names.
     ///
     /// # Errors
-    /// `42P01 relation "x" does not exist`, `42704` for a relation that is no chunk.
-    pub(super) fn chunk(&mut self, name: Option<&str>) -> Result<(Arc<TableDef>, Hypertable, Arc<ChunkDef>)> {
+    /// `42704` for anything else.
+    pub(super) fn chunk(&mut self, oid: Option<u32>) -> Result<(Arc<TableDef>, Hypertable, Arc<ChunkDef>)> {
         let catalog = self.catalog();
-        let name = name.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "chunk cannot be NULL"))?;
-        let (schema, chunk) = qualified_name(name)?;
-        let schemas = schema.map_or_else(|| self.session.search_path(), |schema| vec![schema]);
-        let database = self.session.database();
-        let found = catalog.tables().filter(|table| table.database == database).find_map(|table| {
-            let hypertable = table.hypertable.as_ref()?;
-            let number = chunk.strip_prefix(&hypertable.chunk_prefix)?.strip_prefix('_')?.strip_suffix("_chunk")?;
-            let id = ChunkId(number.parse().ok()?);
-            let chunk = catalog.chunks(table.id).get(id)?;
-            let named = schemas.contains(&hypertable.chunk_schema);
-            named.then(|| (table.clone(), hypertable.clone(), chunk.clone()))
+        let oid = oid.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "chunk cannot be NULL"))?;
+        let found = catalog.tables().filter(|table| table.database == self.session.database()).find_map(|table| {
+            let chunk = catalog.chunks(table.id).iter().find(|chunk| chunk_oid(chunk.id) == oid)?;
+            Some((table.clone(), table.hypertable.clone()?, chunk.clone()))
         });
-        match found {
-            Some(found) => Ok(found),
-            None => Err(match self.session.table_named(&catalog, name) {
-                Ok(_) => Error::new(SqlState::UNDEFINED_OBJECT, "chunk not found")
-                    .detail(format!("\"{name}\" is not a chunk.")),
-                Err(error) => error,
-            }),
-        }
+        found.ok_or_else(|| {
+            let detail = format!("\"{}\" is not a chunk.", self.relation_name(oid));
+            Error::new(SqlState::UNDEFINED_OBJECT, "chunk not found").detail(detail)
+        })
     }
 
     /// # Errors

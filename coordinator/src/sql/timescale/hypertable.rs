@@ -1,9 +1,9 @@
 //! Making a table a hypertable.
 
+use super::arguments::Arguments;
 use super::dimensions::{self, Asked, check_time_type, column, refuse_given, space_dimension};
 use super::host::Host;
 use super::replicas;
-use super::signature::Bound;
 use super::value::default_width;
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::{CatalogChange, ColumnAlteration};
@@ -22,11 +22,11 @@ pub enum Function {
 
 /// `create_distributed_hypertable`, and `create_hypertable`, which distributes over all nodes as well unless told
 /// `distributed => false`, in which case the chunks live on one node.
-pub fn create(host: &mut Host<'_>, args: &Bound<'_>, function: Function) -> Result<Vec<Row>> {
+pub fn create(host: &mut Host<'_>, args: &Arguments, function: Function) -> Result<Vec<Row>> {
     let distributed = function == Function::CreateDistributedHypertable || args.bool("distributed", true);
     // By the function's name, or by an argument.
     let asks_for_nodes = function == Function::CreateDistributedHypertable || args.bool("distributed", false);
-    let table = host.table(args.text("relation"))?;
+    let table = host.table(args.oid("relation"))?;
     host.check_owner(&table)?;
     if let Some(hypertable) = &table.hypertable {
         return already(host, args, &table, hypertable);
@@ -86,7 +86,7 @@ pub fn create(host: &mut Host<'_>, args: &Bound<'_>, function: Function) -> Resu
         true => {
             let detail = "Migration might take a while depending on the amount of data.";
             host.notice(Notice::notice("migrating data to chunks").detail(detail));
-            tokio::runtime::Handle::current().block_on(host.session.rewrite_table(&table, "*", changes))?;
+            tokio::runtime::Handle::current().block_on(host.session.rewrite_table(&table, &[], changes))?;
         }
         false => changes.into_iter().try_for_each(|change| host.change(change))?,
     }
@@ -97,7 +97,7 @@ fn created(table: &TableDef, id: u32, created: bool) -> Row {
     vec![Value::Int(i64::from(id)), Value::text(&table.schema), Value::text(&table.name), Value::Bool(created)]
 }
 
-fn already(host: &mut Host<'_>, args: &Bound<'_>, table: &TableDef, hypertable: &Hypertable) -> Result<Vec<Row>> {
+fn already(host: &mut Host<'_>, args: &Arguments, table: &TableDef, hypertable: &Hypertable) -> Result<Vec<Row>> {
     let message = format!("table \"{}\" is already a hypertable", table.name);
     if !args.bool("if_not_exists", false) {
         return Err(Error::new(SqlState::HYPERTABLE_EXISTS, message));
@@ -106,7 +106,7 @@ fn already(host: &mut Host<'_>, args: &Bound<'_>, table: &TableDef, hypertable: 
     Ok(vec![created(table, hypertable.id, false)])
 }
 
-fn refuse_unserved(args: &Bound<'_>) -> Result<()> {
+fn refuse_unserved(args: &Arguments) -> Result<()> {
     for name in ["partitioning_func", "time_partitioning_func", "chunk_target_size"] {
         refuse_given(args, name)?;
     }
@@ -115,7 +115,7 @@ fn refuse_unserved(args: &Bound<'_>) -> Result<()> {
 
 fn assigned_nodes(
     host: &mut Host<'_>,
-    args: &Bound<'_>,
+    args: &Arguments,
     distributed: bool,
     asks_for_nodes: bool,
 ) -> Result<Vec<NodeName>> {

@@ -1,8 +1,8 @@
 //! `add_job`, `alter_job`, `delete_job`, `run_job`.
 
+use super::arguments::{Arguments, void};
 use super::host::Host;
 use super::policies::{check_interval, time_zone};
-use super::signature::{Bound, Function, may, need, rows, scalar, void};
 use super::value::{instant, interval, span};
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::{Action, Age, Call, CatalogChange, Job, Span};
@@ -12,57 +12,6 @@ use service::Notice;
 use std::sync::Arc;
 
 const MINUTE_US: i64 = 60_000_000;
-
-pub(super) const FUNCTIONS: &[Function] = &[
-    scalar(
-        "add_job",
-        &[
-            need("proc", "regproc"),
-            need("schedule_interval", "interval"),
-            may("config", "jsonb", "NULL::jsonb"),
-            may("initial_start", "timestamp with time zone", "NULL::timestamp with time zone"),
-            may("scheduled", "boolean", "true"),
-            may("check_config", "regproc", "NULL::regproc"),
-            may("fixed_schedule", "boolean", "true"),
-            may("timezone", "text", "NULL::text"),
-        ],
-        &[("add_job", PgType::Int4)],
-    ),
-    rows(
-        "alter_job",
-        &[
-            need("job_id", "integer"),
-            may("schedule_interval", "interval", "NULL::interval"),
-            may("max_runtime", "interval", "NULL::interval"),
-            may("max_retries", "integer", "NULL::integer"),
-            may("retry_period", "interval", "NULL::interval"),
-            may("scheduled", "boolean", "NULL::boolean"),
-            may("config", "jsonb", "NULL::jsonb"),
-            may("next_start", "timestamp with time zone", "NULL::timestamp with time zone"),
-            may("if_exists", "boolean", "false"),
-            may("check_config", "regproc", "NULL::regproc"),
-            may("fixed_schedule", "boolean", "NULL::boolean"),
-            may("initial_start", "timestamp with time zone", "NULL::timestamp with time zone"),
-            may("timezone", "text", "NULL::text"),
-        ],
-        &[
-            ("job_id", PgType::Int4),
-            ("schedule_interval", PgType::Interval),
-            ("max_runtime", PgType::Interval),
-            ("max_retries", PgType::Int4),
-            ("retry_period", PgType::Interval),
-            ("scheduled", PgType::Bool),
-            ("config", PgType::Jsonb),
-            ("next_start", PgType::Timestamptz),
-            ("check_config", PgType::Text),
-            ("fixed_schedule", PgType::Bool),
-            ("initial_start", PgType::Timestamptz),
-            ("timezone", PgType::Text),
-        ],
-    ),
-    scalar("delete_job", &[need("job_id", "integer")], &[("delete_job", PgType::Void)]),
-    scalar("run_job", &[need("job_id", "integer")], &[("run_job", PgType::Void)]),
-];
 
 /// A job of this database.
 struct Found {
@@ -100,17 +49,17 @@ fn owned(host: &mut Host<'_>, id: i64, verb: &str) -> Result<Found> {
     Ok(found)
 }
 
-pub fn add(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn add(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     host.session.check_writable("this function")?;
     let invalid = |text: &str| Error::new(SqlState::INVALID_PARAMETER_VALUE, text);
-    let name = args.text("proc").ok_or_else(|| invalid("function or procedure cannot be NULL"))?;
+    let oid = args.oid("proc").ok_or_else(|| invalid("function or procedure cannot be NULL"))?;
     let interval = span(args.argument("schedule_interval"))?;
     let interval = interval.ok_or_else(|| invalid("schedule interval cannot be NULL"))?;
     check_interval(interval)?;
 
     let config = args.text("config").map(str::to_owned);
     config.as_deref().map(object).transpose()?;
-    let (schema, name) = procedure(host, name, &[PgType::Int4, PgType::Jsonb])?;
+    let (schema, name) = procedure(host, oid, &[PgType::Int4, PgType::Jsonb])?;
     let (context, now_us) = (host.session.times()?, host.session.settings().now_us);
     let fixed_schedule = args.bool("fixed_schedule", true);
     let initial_start_us = instant(args.argument("initial_start"), &context)?.or(fixed_schedule.then_some(now_us));
@@ -138,8 +87,9 @@ pub fn add(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
 ///
 /// # Errors
 /// `42883` when there is none, or it does not take these types.
-fn procedure(host: &mut Host<'_>, given: &str, types: &[PgType]) -> Result<(String, String)> {
-    host.routine(given, types)?.map(|def| (def.schema.clone(), def.name.clone())).ok_or_else(|| {
+fn procedure(host: &mut Host<'_>, oid: u32, types: &[PgType]) -> Result<(String, String)> {
+    host.routine(oid, types).map(|def| (def.schema.clone(), def.name.clone())).ok_or_else(|| {
+        let given = host.catalog().function(oid).map_or_else(|| oid.to_string(), |def| def.name.clone());
         let types = types.iter().map(PgType::to_string).collect::<Vec<_>>().join(", ");
         let hint =
             "A job's procedure takes the job's number and its configuration; its check function, the configuration.";
@@ -149,22 +99,22 @@ fn procedure(host: &mut Host<'_>, given: &str, types: &[PgType]) -> Result<(Stri
 }
 
 /// With the check function that the arguments name, once that has accepted a new configuration.
-fn checked(host: &mut Host<'_>, args: &Bound<'_>, mut action: Action) -> Result<Action> {
-    let named = args.text("check_config");
+fn checked(host: &mut Host<'_>, args: &Arguments, mut action: Action) -> Result<Action> {
+    let named = args.oid("check_config");
     let Action::Call(call) = &mut action else {
         return named.map_or(Ok(action), |_| Err(Error::unsupported("a check function of one's own for a policy")));
     };
-    if let Some(name) = named {
-        call.check = Some(procedure(host, name, &[PgType::Jsonb])?);
+    if let Some(oid) = named {
+        call.check = Some(procedure(host, oid, &[PgType::Jsonb])?);
     }
-    if let Some(check) = call.check.as_ref().filter(|_| named.or(args.text("config")).is_some()) {
+    if let Some(check) = call.check.as_ref().filter(|_| named.is_some() || args.text("config").is_some()) {
         let checking = host.session.check_config(&call.owner, check, call.config.as_deref());
         tokio::runtime::Handle::current().block_on(checking)?;
     }
     Ok(action)
 }
 
-pub fn delete(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn delete(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     if let Some(id) = args.int("job_id")? {
         let Found { job, .. } = owned(host, id, "delete")?;
         host.change(CatalogChange::DropJob(job.id))?;
@@ -173,18 +123,18 @@ pub fn delete(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
 }
 
 /// Inside the caller's transaction, and without a trace in the job's statistics; as in TimescaleDB. It runs as its owner.
-pub fn run(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn run(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let Found { job, .. } = owned(host, job_id(args)?, "run")?;
-    host.upkeep.push(crate::sql::session::Upkeep::Job(job));
+    host.afterwards.upkeep.push(crate::sql::session::Upkeep::Job(job));
     Ok(vec![void()])
 }
 
-fn job_id(args: &Bound<'_>) -> Result<i64> {
+fn job_id(args: &Arguments) -> Result<i64> {
     let missing = || Error::new(SqlState::INVALID_PARAMETER_VALUE, "job ID cannot be NULL");
     args.int("job_id")?.ok_or_else(missing)
 }
 
-pub fn alter(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn alter(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let if_exists = args.bool("if_exists", false);
     let id = if if_exists { args.int("job_id")?.unwrap_or_default() } else { job_id(args)? };
     if if_exists && find(host, id).is_none() {
@@ -214,7 +164,7 @@ pub fn alter(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
 }
 
 /// The job with what the arguments say; what they leave out stays.
-fn altered(host: &mut Host<'_>, args: &Bound<'_>, job: &Job, table: Option<&TableDef>) -> Result<Job> {
+fn altered(host: &mut Host<'_>, args: &Arguments, job: &Job, table: Option<&TableDef>) -> Result<Job> {
     let context = host.session.times()?;
     let mut job = job.clone();
 

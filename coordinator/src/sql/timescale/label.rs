@@ -1,7 +1,11 @@
 //! What makes a table a hypertable, as a text. `pg_dump` writes it as `SECURITY LABEL FOR seriatim ON TABLE …`, right behind
 //! the table's definition and before its rows; whoever restores the dump gets a hypertable again.
 
-use engine::{Hypertable, Partitioning, TableDef};
+use super::dimensions::column;
+use super::{Arguments, CompressionOptions, Host};
+use crate::sql::pgcatalog::Value;
+use catalog::CatalogChange;
+use engine::{Hypertable, Ordering, Partitioning, TableDef};
 use proto::{Error, Result, SqlState};
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +33,9 @@ struct Columns {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct AggregateLabel {
     pub materialized_only: bool,
-    pub reading: engine::semantics::Reading,
+    /// Only the dumps of earlier releases have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reading: Option<engine::semantics::Reading>,
 }
 
 impl HypertableLabel {
@@ -73,41 +79,40 @@ impl HypertableLabel {
         serde_json::from_str(text).map_err(|_| malformed())
     }
 
-    /// The statements that make the table, whose name is quoted, what the label says.
-    pub fn statements(&self, table: &str) -> Vec<String> {
-        let text = |text: &str| format!("'{}'", text.replace('\'', "''"));
-        let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
-        let (relation, time) = (text(table), text(&self.time));
-        let mut statements = vec![format!(
-            "SELECT create_hypertable({relation}, {time}, chunk_time_interval => {}, create_default_indexes => \
-             false)",
-            self.interval
-        )];
+    /// Makes the table what the label says.
+    ///
+    /// # Errors
+    /// As `create_hypertable`, `add_dimension` and the options of compression.
+    pub fn apply(&self, host: &mut Host<'_>, table: &TableDef) -> Result<()> {
+        let relation = ("hypertable", Value::Int(table.id.0.into()));
+        let arguments = [
+            relation.clone(),
+            ("time_column_name", Value::text(&self.time)),
+            ("chunk_time_interval", Value::Int(self.interval)),
+            ("create_default_indexes", Value::Bool(false)),
+        ];
+        host.dispatch(&Arguments::named("create_hypertable", &arguments))?;
         let space = self.space.iter().map(|(column, partitions)| (column, Partitioning::Hash(*partitions)));
         for (column, partitioning) in space.chain(self.further.iter().map(|(column, by)| (column, *by))) {
             let size = match partitioning {
-                Partitioning::Range(width) => format!("chunk_time_interval => {width}"),
-                Partitioning::Hash(count) => format!("number_partitions => {count}"),
+                Partitioning::Range(width) => ("chunk_time_interval", Value::Int(width)),
+                Partitioning::Hash(count) => ("number_partitions", Value::Int(count.into())),
             };
-            statements.push(format!("SELECT add_dimension({relation}, {}, {size})", text(column)));
+            let arguments = [relation.clone(), ("column_name", Value::text(column)), size];
+            host.dispatch(&Arguments::named("add_dimension", &arguments))?;
         }
-        if let Some(Columns { segment_by, order_by }) = &self.compression {
-            let segment_by = segment_by.iter().map(|name| quoted(name)).collect::<Vec<_>>().join(", ");
-            let order = |(name, descending, nulls_first): &(String, bool, bool)| {
-                let (way, nulls) =
-                    (if *descending { "DESC" } else { "ASC" }, if *nulls_first { "FIRST" } else { "LAST" });
-                format!("{} {way} NULLS {nulls}", quoted(name))
-            };
-            let order_by = order_by.iter().map(order).collect::<Vec<_>>().join(", ");
-            let mut options = vec!["timescaledb.compress".to_owned()];
-            for (name, value) in [("segmentby", segment_by), ("orderby", order_by)] {
-                if !value.is_empty() {
-                    options.push(format!("timescaledb.compress_{name} = {}", text(&value)));
-                }
-            }
-            statements.push(format!("ALTER TABLE {table} SET ({})", options.join(", ")));
-        }
-        statements
+        let Some(Columns { segment_by, order_by }) = &self.compression else { return Ok(()) };
+        let table = host.table(Some(table.id.0))?;
+        let id = |name: &String| column(&table, name).map(|column| column.id);
+        let ordering = |(name, descending, nulls_first): &(String, bool, bool)| {
+            id(name).map(|column| Ordering { column, descending: *descending, nulls_first: *nulls_first })
+        };
+        let options = CompressionOptions {
+            enabled: Some(true),
+            segment_by: Some(segment_by.iter().map(id).collect::<Result<_>>()?),
+            order_by: Some(order_by.iter().map(ordering).collect::<Result<_>>()?),
+        };
+        host.change(CatalogChange::SetCompression { table: table.id, compression: options.resolve(&table)? })
     }
 }
 

@@ -1,21 +1,15 @@
-//! The functions as `\df` and `pg_proc` list them: those of `signature`, and those the engine computes.
+//! The functions as `\df` and `pg_proc` list them: those that manage hypertables, and those that the engine computes.
 
-use super::advisory;
-use super::signature::{Function, functions};
 use crate::sql::pgcatalog::{ListedArgument, ListedFunction};
+use engine::PgType;
+use std::sync::LazyLock;
+use tree::Builtin;
+use tree::signatures::{Kind, Parameter, Place};
 
-/// Functions of PostgreSQL itself, those of other schemas than `public`, and those whose dimension type has no form here.
+/// Functions of other schemas than `public`, and those whose dimension type has no form here.
 const UNLISTED: &[&str] = &[
     "by_range",
     "by_hash",
-    "set_config",
-    "pg_cancel_backend",
-    "pg_terminate_backend",
-    "pg_sleep",
-    "pg_sleep_for",
-    "pg_notify",
-    "pg_reload_conf",
-    "pg_listening_channels",
     "move_chunk",
     "copy_chunk",
     "cleanup_copy_chunk_operation",
@@ -161,10 +155,21 @@ const fn interpolate(result: &'static str, arguments: Arguments) -> Computed {
     ("interpolate", result, 'f', arguments)
 }
 
+/// All functions that manage hypertables, jobs and nodes, in the order of their names.
+pub fn functions() -> &'static [ListedFunction] {
+    static FUNCTIONS: LazyLock<Vec<ListedFunction>> = LazyLock::new(|| {
+        let is_of_postgres = |function: &Builtin| function.name.starts_with("pg_") || function.name == "set_config";
+        let served =
+            tree::signatures::all().filter(|own| own.place == Place::Session && own.implementation != "refused");
+        let mut all = served.filter(|function| !is_of_postgres(function)).map(of_signature).collect::<Vec<_>>();
+        all.sort_by_key(|function| function.name);
+        all
+    });
+    &FUNCTIONS
+}
+
 pub(crate) fn listed() -> Vec<ListedFunction> {
-    let own = functions()
-        .filter(|function| !UNLISTED.contains(&function.name) && !advisory::is_one(function.name))
-        .map(of_signature);
+    let own = functions().iter().filter(|function| !UNLISTED.contains(&function.name)).cloned();
     let computed = COMPUTED.iter().map(|(name, result, kind, arguments)| ListedFunction {
         name,
         kind: *kind,
@@ -175,27 +180,47 @@ pub(crate) fn listed() -> Vec<ListedFunction> {
     own.chain(computed).collect()
 }
 
-fn of_signature(function: &Function) -> ListedFunction {
+fn of_signature(function: Builtin) -> ListedFunction {
     // What only create_hypertable takes.
-    let foreign = |name: &str| name == "distributed" && function.name != "create_hypertable";
-    let arguments = function.params.iter().filter(|param| !foreign(param.name));
-    let columns = function.columns.iter().map(|(name, ty)| format!("{name} {ty}")).collect::<Vec<_>>();
-    let table = columns.len() > 1;
-    let result = match function.columns {
+    let is_shown = |argument: &ListedArgument| argument.name != "distributed" || function.name == "create_hypertable";
+    let columns = function.result_columns();
+    let result = match columns[..] {
         _ if PROCEDURES.contains(&function.name) => String::new(),
-        [(_, ty)] if function.set => format!("SETOF {ty}"),
+        [(_, ty)] if function.kind == Kind::Rows => format!("SETOF {ty}"),
         [(_, ty)] => ty.to_string(),
-        _ => format!("TABLE({})", columns.join(", ")),
+        _ => {
+            let columns = columns.iter().map(|(name, ty)| format!("{} {ty}", name.unwrap_or_default()));
+            format!("TABLE({})", columns.collect::<Vec<_>>().join(", "))
+        }
     };
     ListedFunction {
         name: function.name,
         kind: if result.is_empty() { 'p' } else { 'f' },
-        arguments: arguments
-            .map(|param| ListedArgument { name: param.name, ty: param.ty, default: param.default })
-            .collect(),
+        arguments: function.parameters().iter().map(of_parameter).filter(is_shown).collect(),
         result,
-        set: function.set || table,
+        set: function.kind == Kind::Rows || columns.len() > 1,
     }
+}
+
+/// As TimescaleDB declares it. The texts are made once, and kept for the life of the process.
+fn of_parameter(parameter: &Parameter) -> ListedArgument {
+    let name = parameter.names().next().unwrap_or_default();
+    let ty: &str = match parameter.written {
+        _ if name == "chunk_sizing_func" => "regproc",
+        "text" if name.ends_with("column_name") => "name",
+        "any" => "\"any\"",
+        "anyelement" => "anyelement",
+        written => PgType::parse(written).map_or(written, |ty| ty.to_string().leak()),
+    };
+    let default: &str = match (parameter.default, name, parameter.written) {
+        (None, ..) => "",
+        (_, "chunk_sizing_func", _) => "'_timescaledb_functions.calculate_chunk_interval'::regproc",
+        (_, "chunk_time_interval", _) => "NULL::bigint",
+        (Some(None), _, "any" | "anyelement") => "NULL::unknown",
+        (Some(None), ..) => format!("NULL::{ty}").leak(),
+        (Some(Some(text)), ..) => text,
+    };
+    ListedArgument { name, ty, default }
 }
 
 #[cfg(test)]

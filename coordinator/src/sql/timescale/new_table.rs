@@ -1,12 +1,13 @@
 //! `CREATE TABLE … WITH (tsdb.hypertable, …)`: what `create_hypertable`, the options of compression and a compression policy would
 //! do to the table one after the other, in the same transaction.
 
+use super::arguments::Arguments;
 use super::compression::CompressionOptions;
 use super::dimensions::column;
 use super::host::Host;
 use super::options::{OptionKey, TimescaleOptions};
 use super::policies;
-use crate::sql::pgcatalog::{Argument, Functions, Value, quote_ident};
+use crate::sql::pgcatalog::Value;
 use crate::sql::session::TableOption;
 use catalog::CatalogChange;
 use engine::{ColumnDef, PgType, TableDef};
@@ -61,19 +62,16 @@ impl NewHypertable {
     /// As `create_hypertable`, and as the options of compression.
     pub(crate) fn make(&self, host: &mut Host<'_>, table: &TableDef) -> Result<()> {
         let (options, time) = (&self.0, self.time_column(host, table)?);
-        let name = format!("{}.{}", quote_ident(&table.schema), quote_ident(&table.name));
         let arguments = [
-            ("relation", Value::text(&name)),
+            ("relation", Value::Int(table.id.0.into())),
             ("time_column_name", Value::text(&time.name)),
             ("chunk_time_interval", options.slicing(&time.ty)?.map_or(Value::Null, |own| Value::Int(own.width()))),
             ("create_default_indexes", Value::Bool(options.flag(OptionKey::DefaultIndexes)?.unwrap_or(true))),
             ("associated_schema_name", Value::opt_text(options.text(OptionKey::AssociatedSchema)?)),
             ("associated_table_prefix", Value::opt_text(options.text(OptionKey::AssociatedPrefix)?)),
         ];
-        let arguments =
-            arguments.map(|(name, value)| Argument { name: Some(name.to_owned()), value, ty: PgType::Unknown });
-        host.call(None, "create_hypertable", &arguments)?;
-        let (table, hypertable) = host.hypertable(Some(&name))?;
+        host.dispatch(&Arguments::named("create_hypertable", &arguments))?;
+        let (table, hypertable) = host.hypertable(Some(table.id.0))?;
         let compression = CompressionOptions::parse(&table, options)?.unwrap_or_default().resolve(&table)?;
         if compression.is_none() {
             return Ok(());

@@ -1,7 +1,7 @@
 //! Data nodes: adding, changing, asking; and `distributed_exec`, which has little to do where nodes hold no definitions.
 
+use super::arguments::{Arguments, void};
 use super::host::Host;
-use super::signature::{Bound, void};
 use crate::sql::pgcatalog::{Row, Value};
 use crate::sql::session::statement_kinds;
 use catalog::{CatalogChange, NodeAlteration};
@@ -9,7 +9,7 @@ use cluster::txn::NewNode;
 use proto::{Error, NodeName, Result, SqlState};
 use service::Notice;
 
-pub fn add(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn add(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     host.session.check_no_block("add_data_node()")?;
     host.check_superuser("add or remove data nodes")?;
     let name = args.text("node_name");
@@ -58,7 +58,7 @@ fn row(name: &NodeName, host: &str, port: u16, database: &str, created: bool) ->
 }
 
 /// Without anything to change it shows the node as it is. The next check of the nodes acts on it.
-pub fn alter(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn alter(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let name = host.node(args.text("node_name"))?.name.clone();
     let alteration = NodeAlteration {
         host: args.text("host").map(str::to_owned),
@@ -82,7 +82,7 @@ pub fn alter(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
     ]])
 }
 
-pub fn ping(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn ping(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let name = NodeName(args.text("node_name").unwrap_or_default().to_owned());
     host.catalog().node(&name)?;
     let node = host.session.cluster().nodes().get(&name);
@@ -95,7 +95,7 @@ pub fn ping(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
 
 /// Roles, databases and definitions belong to the whole cluster, so a statement that would make them alike on the nodes
 /// has nothing left to do. It is parsed all the same, and whatever would read or write rows is refused.
-pub fn distributed_exec(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn distributed_exec(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let query = args.text("query").unwrap_or_default();
     if query.trim().is_empty() {
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "empty command string"));

@@ -1,8 +1,9 @@
 //! TimescaleDB's options in `WITH (…)` and `SET (…)`. Each has several names, and the parser has already made `timescaledb.` of
 //! the prefix `tsdb.`.
 
+use super::arguments::Argument;
 use super::value::width;
-use crate::sql::pgcatalog::{Argument, Interval, Value};
+use crate::sql::pgcatalog::{Interval, Value};
 use crate::sql::session::TableOption;
 use engine::PgType;
 use proto::{Error, Result, SqlState, TimeSlicing};
@@ -119,7 +120,7 @@ impl TimescaleOptions {
             let (months, days, micros) = parse_interval(text)?;
             Value::Interval(Arc::new(Interval { months, days, micros }))
         };
-        Ok(width(Some(&Argument { name: None, value, ty: PgType::Unknown }), time)?.and_then(TimeSlicing::new))
+        Ok(width(Some(&Argument { value, ty: PgType::Text }), time)?.and_then(TimeSlicing::new))
     }
 }
 

@@ -1,8 +1,8 @@
 //! `add_retention_policy`, `add_compression_policy`, `add_continuous_aggregate_policy` and their removal: jobs on one
 //! hypertable, which may be that of an aggregate's partials.
 
+use super::arguments::{Arguments, void};
 use super::host::Host;
-use super::signature::{Bound, Function, may, need, scalar, void};
 use super::value::{instant, span};
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::{Action, Age, CatalogChange, Job, Span};
@@ -14,72 +14,6 @@ use types::TimeZone;
 
 const MINUTE_US: i64 = 60_000_000;
 const DAY_US: i64 = 24 * 60 * MINUTE_US;
-
-pub(super) const FUNCTIONS: &[Function] = &[
-    scalar(
-        "add_retention_policy",
-        &[
-            need("relation", "regclass"),
-            may("drop_after", "\"any\"", "NULL::unknown"),
-            may("if_not_exists", "boolean", "false"),
-            may("schedule_interval", "interval", "NULL::interval"),
-            may("initial_start", "timestamp with time zone", "NULL::timestamp with time zone"),
-            may("timezone", "text", "NULL::text"),
-            may("drop_created_before", "interval", "NULL::interval"),
-        ],
-        &[("add_retention_policy", PgType::Int4)],
-    ),
-    scalar(
-        "remove_retention_policy",
-        &[need("relation", "regclass"), may("if_exists", "boolean", "false")],
-        &[("remove_retention_policy", PgType::Void)],
-    ),
-    scalar(
-        "add_compression_policy",
-        &[
-            need("hypertable", "regclass"),
-            may("compress_after", "\"any\"", "NULL::unknown"),
-            may("if_not_exists", "boolean", "false"),
-            may("schedule_interval", "interval", "NULL::interval"),
-            may("initial_start", "timestamp with time zone", "NULL::timestamp with time zone"),
-            may("timezone", "text", "NULL::text"),
-            may("compress_created_before", "interval", "NULL::interval"),
-        ],
-        &[("add_compression_policy", PgType::Int4)],
-    ),
-    scalar(
-        "remove_compression_policy",
-        &[need("hypertable", "regclass"), may("if_exists", "boolean", "false")],
-        &[("remove_compression_policy", PgType::Bool)],
-    ),
-    scalar(
-        "add_continuous_aggregate_policy",
-        &[
-            need("continuous_aggregate", "regclass"),
-            need("start_offset", "\"any\""),
-            need("end_offset", "\"any\""),
-            need("schedule_interval", "interval"),
-            may("if_not_exists", "boolean", "false"),
-            may("initial_start", "timestamp with time zone", "NULL::timestamp with time zone"),
-            may("timezone", "text", "NULL::text"),
-            // These have no effect: nothing is tiered, and a refresh chooses its own steps, the newest first.
-            may("include_tiered_data", "boolean", "NULL::boolean"),
-            may("buckets_per_batch", "integer", "NULL::integer"),
-            may("max_batches_per_execution", "integer", "NULL::integer"),
-            may("refresh_newest_first", "boolean", "NULL::boolean"),
-        ],
-        &[("add_continuous_aggregate_policy", PgType::Int4)],
-    ),
-    scalar(
-        "remove_continuous_aggregate_policy",
-        &[
-            need("continuous_aggregate", "regclass"),
-            may("if_not_exists", "boolean", "false"),
-            may("if_exists", "boolean", "NULL::boolean"),
-        ],
-        &[("remove_continuous_aggregate_policy", PgType::Void)],
-    ),
-];
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Kind {
@@ -124,9 +58,9 @@ impl Kind {
     }
 }
 
-pub fn add(host: &mut Host<'_>, args: &Bound<'_>, kind: Kind) -> Result<Vec<Row>> {
+pub fn add(host: &mut Host<'_>, args: &Arguments, kind: Kind) -> Result<Vec<Row>> {
     let parameter = if kind == Kind::Retention { "relation" } else { "hypertable" };
-    let (table, hypertable) = policy_table(host, args.text(parameter))?;
+    let (table, hypertable) = policy_table(host, args.oid(parameter))?;
     host.check_owner(&table)?;
     if kind == Kind::Compression && hypertable.compression.is_none() {
         let what = if host.catalog().aggregate_in(table.id).is_some() { "continuous aggregate" } else { "hypertable" };
@@ -175,7 +109,7 @@ pub(super) fn check_age(host: &mut Host<'_>, table: &TableDef, age: Age) -> Resu
     }
 }
 
-pub fn add_refresh(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn add_refresh(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (aggregate, catalog) = (super::continuous::owned(host, args)?, host.catalog());
     let (table, invalid) =
         (catalog.partials_of(&aggregate), |text: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
@@ -216,7 +150,7 @@ fn is_refresh(job: &Job) -> bool {
 }
 
 /// An age by a time column of integers.
-fn units(args: &Bound<'_>, name: &str, table: &TableDef) -> Result<Age> {
+fn units(args: &Arguments, name: &str, table: &TableDef) -> Result<Age> {
     if table.hypertable.iter().all(|hypertable| hypertable.integer_now.is_none()) {
         return Err(Error::new(SqlState::UNDEFINED_FUNCTION, "integer_now function not set")
             .detail(format!("\"{name}\" is counted from now, which an integer time column does not tell."))
@@ -228,7 +162,7 @@ fn units(args: &Bound<'_>, name: &str, table: &TableDef) -> Result<Age> {
 
 fn schedule(
     host: &mut Host<'_>,
-    args: &Bound<'_>,
+    args: &Arguments,
     table: &TableDef,
     action: Action,
     schedule_interval: Span,
@@ -271,8 +205,8 @@ fn new_job(host: &Host<'_>, table: &TableDef, action: Action, schedule_interval:
     }
 }
 
-fn policy_table(host: &mut Host<'_>, name: Option<&str>) -> Result<(Arc<TableDef>, Hypertable)> {
-    let table = host.table(name)?;
+fn policy_table(host: &mut Host<'_>, oid: Option<u32>) -> Result<(Arc<TableDef>, Hypertable)> {
+    let table = host.table(oid)?;
     match table.hypertable.clone() {
         Some(hypertable) => Ok((table, hypertable)),
         None => {
@@ -282,10 +216,9 @@ fn policy_table(host: &mut Host<'_>, name: Option<&str>) -> Result<(Arc<TableDef
     }
 }
 
-fn age(args: &Bound<'_>, kind: Kind, table: &TableDef, hypertable: &Hypertable) -> Result<Age> {
+fn age(args: &Arguments, kind: Kind, table: &TableDef, hypertable: &Hypertable) -> Result<Age> {
     let (after, created_before) = (kind.after(), kind.created_before());
     let (of_rows, made) = (args.argument(after), args.argument(created_before));
-    let of_rows = of_rows.filter(|argument| !argument.value.is_null());
     let made = span(made)?;
     match (of_rows, made) {
         (Some(_), Some(_)) | (None, None) => {
@@ -337,7 +270,7 @@ pub(super) fn check_interval(interval: Span) -> Result<()> {
 
 /// # Errors
 /// `22023` for a zone nobody knows.
-pub(super) fn time_zone(args: &Bound<'_>) -> Result<Option<String>> {
+pub(super) fn time_zone(args: &Arguments) -> Result<Option<String>> {
     let name = args.text("timezone");
     match name.filter(|name| TimeZone::find(name).is_none()) {
         None => Ok(name.map(str::to_owned)),
@@ -352,7 +285,7 @@ fn existing(host: &mut Host<'_>, table: &TableDef, is_it: impl Fn(&Job) -> bool)
     catalog.jobs().find(|job| job.table == Some(table.id) && is_it(job)).cloned()
 }
 
-fn already(host: &mut Host<'_>, args: &Bound<'_>, text: String, same: bool) -> Result<Vec<Row>> {
+fn already(host: &mut Host<'_>, args: &Arguments, text: String, same: bool) -> Result<Vec<Row>> {
     if !args.bool("if_not_exists", false) {
         return Err(
             Error::new(SqlState::DUPLICATE_OBJECT, text).hint("Set option \"if_not_exists\" to true to avoid error.")
@@ -367,25 +300,25 @@ fn already(host: &mut Host<'_>, args: &Bound<'_>, text: String, same: bool) -> R
     Ok(vec![vec![Value::Int(-1)]])
 }
 
-pub fn remove_retention(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn remove_retention(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     remove(host, args, "relation", Kind::Retention)?;
     Ok(vec![void()])
 }
 
-pub fn remove_compression(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn remove_compression(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     Ok(vec![vec![Value::Bool(remove(host, args, "hypertable", Kind::Compression)?)]])
 }
 
 /// Whether there was one.
-fn remove(host: &mut Host<'_>, args: &Bound<'_>, parameter: &str, kind: Kind) -> Result<bool> {
-    let (table, _) = policy_table(host, args.text(parameter))?;
+fn remove(host: &mut Host<'_>, args: &Arguments, parameter: &str, kind: Kind) -> Result<bool> {
+    let (table, _) = policy_table(host, args.oid(parameter))?;
     host.check_owner(&table)?;
     let message = format!("{} policy not found for hypertable \"{}\"", kind.name(), host.name_of(&table));
     let job = existing(host, &table, |job| kind.is_of(job));
     removed(host, job, args.bool("if_exists", false), message)
 }
 
-pub fn remove_refresh(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn remove_refresh(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (aggregate, catalog) = (super::continuous::owned(host, args)?, host.catalog());
     let table = catalog.partials_of(&aggregate);
     let (job, message) = (

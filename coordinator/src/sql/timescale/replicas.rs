@@ -1,13 +1,13 @@
 //! Replication factors, copies and moves of chunks, and checks of replicas. The functions say in the catalog what is wanted;
 //! `cluster::txn` makes it so in the background.
 
+use super::arguments::{Arguments, void};
 use super::host::Host;
-use super::signature::{Bound, Function, may, need, rows, scalar, void};
 use crate::sql::pgcatalog::{Row, Value};
 use crate::sql::session::Session;
 use catalog::{CatalogChange, ChunkKey, ReplicaChange};
 use cluster::txn::ReplicaGoal;
-use engine::{ChunkDef, PgType, Replica, ReplicaState, TableDef};
+use engine::{ChunkDef, Replica, ReplicaState, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::sync::Arc;
@@ -16,53 +16,11 @@ use std::time::Duration;
 /// How often a statement looks whether what it waits for has happened.
 const WAIT_INTERVAL: Duration = Duration::from_millis(100);
 
-const COPY_PARAMS: &[super::signature::Param] = &[
-    need("chunk", "regclass"),
-    may("source_node", "name", "NULL::name"),
-    may("destination_node", "name", "NULL::name"),
-    may("operation_id", "name", "NULL::name"),
-];
-
-pub const FUNCTIONS: &[Function] = &[
-    scalar("copy_chunk", COPY_PARAMS, &[("copy_chunk", PgType::Void)]),
-    scalar("move_chunk", COPY_PARAMS, &[("move_chunk", PgType::Void)]),
-    scalar(
-        "cleanup_copy_chunk_operation",
-        &[need("operation_id", "name")],
-        &[("cleanup_copy_chunk_operation", PgType::Void)],
-    ),
-    scalar(
-        "set_default_replication_factor",
-        &[need("replication_factor", "integer")],
-        &[("set_default_replication_factor", PgType::Void)],
-    ),
-    scalar(
-        "restore_stale_chunk",
-        &[need("chunk", "regclass"), may("accept_data_loss", "boolean", "false")],
-        &[("restore_stale_chunk", PgType::Name)],
-    ),
-    scalar(
-        "restore_stale_node",
-        &[need("node_name", "name"), may("accept_data_loss", "boolean", "false")],
-        &[("restore_stale_node", PgType::Int8)],
-    ),
-    rows(
-        "verify_replicas",
-        &[need("relation", "regclass")],
-        &[
-            ("chunk_name", PgType::Name),
-            ("node_name", PgType::Name),
-            ("num_rows", PgType::Int8),
-            ("problem", PgType::Text),
-        ],
-    ),
-];
-
 fn invalid(message: impl Into<String>) -> Error {
     Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
 }
 
-fn factor(args: &Bound<'_>) -> Result<u16> {
+fn factor(args: &Arguments) -> Result<u16> {
     match args.int("replication_factor")? {
         Some(factor @ 1..=32767) => Ok(factor as u16),
         _ => Err(invalid("invalid replication factor")
@@ -83,7 +41,7 @@ fn fitting(factor: u16, table: &TableDef, nodes: usize) -> Result<u16> {
 }
 
 /// Of a hypertable that is being made on so many nodes; `None`: it is not distributed.
-pub fn factor_of_new(host: &mut Host<'_>, args: &Bound<'_>, table: &TableDef, nodes: Option<usize>) -> Result<u16> {
+pub fn factor_of_new(host: &mut Host<'_>, args: &Arguments, table: &TableDef, nodes: Option<usize>) -> Result<u16> {
     let given = (!args.value("replication_factor").is_null()).then(|| factor(args)).transpose()?;
     match (given, nodes) {
         (Some(factor), Some(nodes)) => fitting(factor, table, nodes),
@@ -95,8 +53,8 @@ pub fn factor_of_new(host: &mut Host<'_>, args: &Bound<'_>, table: &TableDef, no
 }
 
 /// For the chunks that exist, too.
-pub fn set_factor(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let (table, hypertable) = host.own_distributed(args.text("hypertable"))?;
+pub fn set_factor(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let (table, hypertable) = host.own_distributed(args.oid("hypertable"))?;
     let factor = fitting(factor(args)?, &table, hypertable.data_nodes.len())?;
     host.change(CatalogChange::SetReplicationFactor { table: Some(table.id), factor })?;
     if host.catalog().chunks(table.id).iter().any(|chunk| chunk.nodes().count() < factor.into()) {
@@ -110,7 +68,7 @@ pub fn set_factor(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
 }
 
 /// Of all tables but distributed hypertables, and of those that are made from now on.
-pub fn set_default_factor(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn set_default_factor(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     host.check_superuser("set the default replication factor")?;
     let (factor, nodes) = (factor(args)?, host.node_names().len());
     if usize::from(factor) > nodes.max(1) {
@@ -139,14 +97,14 @@ fn remove_surplus(host: &mut Host<'_>, table: &TableDef, factor: u16) -> Result<
     Ok(())
 }
 
-/// A chunk by its name, or the only one of a plain table by the table's; and what to call it.
-fn chunk(host: &mut Host<'_>, name: Option<&str>) -> Result<(Arc<TableDef>, Arc<ChunkDef>, String)> {
-    if let Some(table) = host.table(name).ok().filter(|table| table.hypertable.is_none())
+/// A chunk, or the only one of a plain table; and what to call it.
+fn chunk(host: &mut Host<'_>, oid: Option<u32>) -> Result<(Arc<TableDef>, Arc<ChunkDef>, String)> {
+    if let Some(table) = host.table(oid).ok().filter(|table| table.hypertable.is_none())
         && let Some(chunk) = host.catalog().chunks(table.id).iter().next()
     {
         return Ok((Arc::clone(&table), Arc::clone(chunk), table.name.clone()));
     }
-    let (table, hypertable, chunk) = host.chunk(name)?;
+    let (table, hypertable, chunk) = host.chunk(oid)?;
     Ok((table, Arc::clone(&chunk), chunk.name(&hypertable)))
 }
 
@@ -157,10 +115,10 @@ pub enum Source {
     Leaves,
 }
 
-pub fn copy(host: &mut Host<'_>, args: &Bound<'_>, source: Source) -> Result<Vec<Row>> {
+pub fn copy(host: &mut Host<'_>, args: &Arguments, source: Source) -> Result<Vec<Row>> {
     let function = if source == Source::Stays { "copy_chunk" } else { "move_chunk" };
     host.session.check_no_block(function)?;
-    let (table, chunk, name) = chunk(host, args.text("chunk"))?;
+    let (table, chunk, name) = chunk(host, args.oid("chunk"))?;
     host.check_owner(&table)?;
     let (Some(from), Some(to)) = (args.text("source_node"), args.text("destination_node")) else {
         return Err(invalid("invalid source or destination node"));
@@ -180,7 +138,7 @@ pub fn copy(host: &mut Host<'_>, args: &Bound<'_>, source: Source) -> Result<Vec
     let cluster = Arc::clone(host.session.cluster());
     let (id, instead_of) = (cluster.new_replica_id(), (source == Source::Leaves).then_some(old.id));
     host.wait(cluster.change(vec![ReplicaChange::Add { node: to, instead_of }.of(&chunk, id)]))?;
-    host.goals.push(ReplicaGoal::Arrived(ChunkKey::of(&chunk), id));
+    host.afterwards.goals.push(ReplicaGoal::Arrived(ChunkKey::of(&chunk), id));
     Ok(vec![void()])
 }
 
@@ -196,9 +154,9 @@ pub(super) async fn wait_for(session: &mut Session, goals: Vec<ReplicaGoal>) -> 
 }
 
 /// For when all replicas in sync are lost for good: the one that lacks the least takes their place. Gives its node.
-pub fn restore_stale(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn restore_stale(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     host.check_superuser("restore a stale chunk")?;
-    let (_, chunk, name) = chunk(host, args.text("chunk"))?;
+    let (_, chunk, name) = chunk(host, args.oid("chunk"))?;
     let cluster = Arc::clone(host.session.cluster());
     let is_sound = |replica: &&Replica| cluster.nodes().is_sound(replica);
     let refused = |message: String| Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
@@ -223,7 +181,7 @@ pub fn restore_stale(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> 
 }
 
 /// For a node that has lost commits which no other node has. Gives the number of chunks that may have lost some.
-pub fn restore_stale_node(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
+pub fn restore_stale_node(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     host.session.check_no_block("restore_stale_node()")?;
     host.session.check_writable("restore_stale_node()")?;
     host.check_superuser("restore a stale data node")?;
@@ -238,8 +196,8 @@ pub fn restore_stale_node(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<R
 }
 
 /// The scrub of one table, now: a row for each replica that is in sync.
-pub fn verify(host: &mut Host<'_>, args: &Bound<'_>) -> Result<Vec<Row>> {
-    let table = host.table(args.text("relation"))?;
+pub fn verify(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let table = host.table(args.oid("relation"))?;
     host.check_owner(&table)?;
     let mut rows = Vec::new();
     for chunk in host.catalog().chunks(table.id).iter() {

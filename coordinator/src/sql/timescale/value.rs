@@ -1,6 +1,7 @@
 //! Arguments of "any" type as what a time dimension means by them: an interval, a point in time, a number of units.
 
-use crate::sql::pgcatalog::{Argument, Interval, Value};
+use super::arguments::Argument;
+use crate::sql::pgcatalog::{Interval, Value};
 use catalog::Span;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
@@ -120,7 +121,7 @@ pub fn boundary(argument: Option<&Argument>, ty: &PgType, context: &TimeContext)
     };
     // What PostgreSQL casts without being asked.
     let fits = match given {
-        PgType::Unknown | PgType::Interval => true,
+        PgType::Text | PgType::Interval => true,
         PgType::Date => !is_integer,
         PgType::Timestamp => matches!(ty, PgType::Timestamp | PgType::Timestamptz),
         PgType::Timestamptz => *ty == PgType::Timestamptz,

@@ -26,7 +26,7 @@ pub(super) fn has_aggregate_syntax(function: &ast::Function) -> bool {
 }
 
 pub(super) fn plain(call: Call) -> Aggregate {
-    let Call { function, args, .. } = call;
+    let (function, args) = (call.function.builtin().expect("aggregates are built in"), call.args);
     Aggregate { function, args, distinct: false, order_by: Vec::new(), filter: None, ignore_nulls: false }
 }
 

@@ -81,6 +81,7 @@ impl Binder<'_> {
     }
 
     fn subscripted(&mut self, value: Expr, subscripts: &[&Subscript]) -> Result<Expr> {
+        let value = self.vector_as_array(value)?;
         let indexes = subscripts.iter().map(|subscript| match subscript {
             Subscript::Index { index } => Some(index),
             Subscript::Slice { .. } => None,
@@ -88,6 +89,7 @@ impl Binder<'_> {
         match (&value.ty, indexes.collect::<Option<Vec<_>>>()) {
             (PgType::Array(_), Some(indexes)) => self.element(value, &indexes),
             (PgType::Array(_), None) => self.slice(value, subscripts),
+            (PgType::Name, Some(indexes)) if indexes.len() == 1 => self.character(value, indexes[0]),
             (PgType::Jsonb, Some(indexes)) => self.member(value, &indexes),
             (PgType::Jsonb, None) => Err(errors::mismatch("jsonb subscript does not support slices")),
             (ty, _) => Err(errors::mismatch(format!(
@@ -98,7 +100,8 @@ impl Binder<'_> {
     }
 
     fn element(&mut self, array: Expr, indexes: &[&Written]) -> Result<Expr> {
-        let subscripts = indexes.iter().map(|index| self.subscript(index)).collect::<Result<Vec<_>>>()?;
+        let subscript = |index: &&Written| self.subscript(index).and_then(|index| self.counted_from_one(&array, index));
+        let subscripts = indexes.iter().map(subscript).collect::<Result<Vec<_>>>()?;
         if let [only] = &subscripts[..]
             && only.as_constant() == Some(&Constant::Integer(1))
             && let Some(first) = self.first_collected(&array)?
@@ -106,6 +109,14 @@ impl Binder<'_> {
             return Ok(first);
         }
         Ok(Expr::new(array.ty.innermost().0.clone(), ExprKind::Element { array: Box::new(array), subscripts }))
+    }
+
+    /// The characters of a `name` count from 0.
+    fn character(&mut self, name: Expr, index: &Written) -> Result<Expr> {
+        let (index, one) = (self.subscript(index)?, Expr::integer(PgType::Int4, 1));
+        let position = self.operator("+", vec![index, one.clone()])?;
+        let character = self.call_by_name("substr", vec![name, position, one])?;
+        self.cast(character, &PgType::Char)
     }
 
     /// `(array_agg(x ORDER BY t))[1]` is the first value, for which no array is kept.
@@ -123,7 +134,11 @@ impl Binder<'_> {
         }
         let first = self.builtin_call("first_value", call.args.clone())?;
         self.aggregate_column(
-            tree::Aggregate { function: first.call.function, args: first.call.args, ..call },
+            tree::Aggregate {
+                function: first.call.function.builtin().expect("aggregates are built in"),
+                args: first.call.args,
+                ..call
+            },
             first.ty,
         )
         .map(Some)

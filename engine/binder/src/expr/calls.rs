@@ -6,14 +6,22 @@ use crate::names::{folded, parts};
 use crate::scope::{Clause, Role};
 use proto::{Error, Result};
 use sqlparser::ast::{self, Expr as Written, FunctionArg, FunctionArgExpr, FunctionArguments};
-use std::ops::ControlFlow;
+
 use tree::signatures::{Argument, CallForm, Kind, Passed, Resolved, Unresolved, functions, resolve_function};
 use tree::{Call, Column, Expr, ExprKind, SetCall, Volatility};
 use types::PgType;
 
 /// The schemas in which PostgreSQL, TimescaleDB and its toolkit keep the functions that are built in here.
-const FUNCTION_SCHEMAS: [&str; 5] =
-    ["pg_catalog", "public", "_timescaledb_functions", "_timescaledb_internal", "toolkit_experimental"];
+pub(crate) const FUNCTION_SCHEMAS: [&str; 8] = [
+    "pg_catalog",
+    "information_schema",
+    "public",
+    "seriatim",
+    "_timescaledb_functions",
+    "_timescaledb_internal",
+    "timescaledb_experimental",
+    "toolkit_experimental",
+];
 
 /// An argument as it was written.
 pub(crate) struct Given {
@@ -41,26 +49,20 @@ impl Given {
     }
 }
 
-pub(super) fn written_arguments(function: &ast::Function) -> &[FunctionArg] {
-    if let FunctionArguments::List(list) = &function.args { &list.args } else { &[] }
+pub(crate) fn written_arguments(written: &FunctionArguments) -> &[FunctionArg] {
+    if let FunctionArguments::List(list) = written { &list.args } else { &[] }
 }
 
-/// Whether one of its functions may return rows.
-pub fn returns_rows(expr: &Written) -> bool {
-    let is_set = |name: String| functions(&name).iter().any(|signature| signature.kind == Kind::Rows);
-    let found = syntax::walk::visit_expressions(expr, |part| match part {
-        Written::Function(call) if parts(&call.name).pop().is_some_and(is_set) => ControlFlow::Break(()),
-        _ => ControlFlow::Continue(()),
-    });
-    found.is_break()
-}
-
-fn choose(name: &str, given: &[Given], form: CallForm) -> std::result::Result<Resolved, Unresolved> {
+pub(crate) fn signature_arguments(given: &[Given]) -> Vec<Argument<'_>> {
     let arguments = given.iter().map(|given| Argument {
         name: given.name.as_deref().filter(|name| *name != syntax::marks::VARIADIC),
         ty: &given.value.ty,
     });
-    let mut arguments = arguments.collect::<Vec<_>>();
+    arguments.collect()
+}
+
+fn choose(name: &str, given: &[Given], form: CallForm) -> std::result::Result<Resolved, Unresolved> {
+    let mut arguments = signature_arguments(given);
     match resolve_function(name, &arguments, form) {
         // As an extension, an untyped literal is text where nothing else decides a polymorphic type.
         Err(Unresolved::Polymorphic) => {
@@ -76,7 +78,7 @@ pub(super) fn is_callable(name: &str, given: &[Given]) -> bool {
 }
 
 /// `name(integer, b => text)`
-pub(super) fn described(name: &str, given: &[Given]) -> String {
+pub(crate) fn described(name: &str, given: &[Given]) -> String {
     let types = given.iter().map(|given| match given.name.as_deref() {
         None | Some(syntax::marks::VARIADIC) => type_name(&given.value.ty),
         Some(name) => format!("{name} => {}", type_name(&given.value.ty)),
@@ -95,11 +97,17 @@ impl Binder<'_> {
             }
             _ => {}
         }
-        let arguments = self.arguments(&name, written_arguments(function))?;
+        let arguments = self.arguments(&name, written_arguments(&function.args))?;
         if super::aggregates::has_aggregate_syntax(function) {
+            let may_be_routine =
+                (function.within_group.is_empty() && function.over.is_none()) || functions(&name).is_empty();
+            if may_be_routine && self.chosen_routine(&function.name, &arguments)?.is_some() {
+                let message = format!("{name} is neither a window function nor an aggregate function");
+                return Err(errors::wrong_object(message));
+            }
             return self.aggregate_or_window(&name, arguments, function);
         }
-        let called = self.call(&name, arguments)?;
+        let called = self.written_call(&function.name, &name, arguments)?;
         self.value_of_call(called)
     }
 
@@ -135,12 +143,7 @@ impl Binder<'_> {
                     if matches!(function, "counter_agg" | "gauge_agg" | "with_bounds")
                         && parts(&range.name) == ["tstzrange"] =>
                 {
-                    given.extend(self.arguments("tstzrange", written_arguments(range))?);
-                }
-                FunctionArgExpr::Expr(Written::Cast { data_type, .. })
-                    if function == super::ARGUMENT && given.len() == 1 =>
-                {
-                    given.push(Given::unnamed(Expr::null(self.data_type(data_type)?)));
+                    given.extend(self.arguments("tstzrange", written_arguments(&range.args))?);
                 }
                 FunctionArgExpr::Expr(value) => given.push(Given { name, value: self.expression(value)? }),
                 FunctionArgExpr::QualifiedWildcard(relation) => {
@@ -150,6 +153,8 @@ impl Binder<'_> {
                 _ => return Err(errors::syntax("syntax error at or near \"*\"")),
             }
         }
+        // JDBC has a parameter of type `void` for the result of a call. PostgreSQL leaves it out of the arguments.
+        given.retain(|it| !(it.value.ty == PgType::Void && matches!(it.value.kind, tree::ExprKind::Parameter(_))));
         Ok(given)
     }
 
@@ -198,7 +203,7 @@ impl Binder<'_> {
             });
         }
         self.unrepeatable_count += usize::from(resolved.function.volatility == Volatility::Volatile);
-        let call = Call { function: resolved.function, args, variadic };
+        let call = Call { function: resolved.function.into(), args, variadic };
         Ok(BoundCall { call, ty: resolved.result, columns: resolved.columns })
     }
 
@@ -237,7 +242,8 @@ impl Binder<'_> {
         if self.level().sets.len() == position {
             self.level().sets.push(Vec::new());
         }
-        let is_stable = bound.call.args.iter().all(|arg| arg.volatility() != Volatility::Volatile);
+        let is_repeatable = bound.call.function.routine().is_none_or(|own| own.volatility != Volatility::Volatile);
+        let is_stable = is_repeatable && bound.call.args.iter().all(|arg| arg.volatility() != Volatility::Volatile);
         let known = self.level().sets[position].iter().find(|set| is_stable && set.call == bound.call).cloned();
         let set = known.unwrap_or_else(|| {
             let set = self.set_call(bound.call, &bound.ty, bound.columns, Role::Set(position));
@@ -260,7 +266,7 @@ impl Binder<'_> {
         role: Role,
     ) -> SetCall {
         if columns.is_empty() {
-            columns.push((call.function.name.to_owned(), ty.clone()));
+            columns.push((call.function.label().to_owned(), ty.clone()));
         }
         SetCall { call, columns: columns.into_iter().map(|(name, ty)| self.new_column(name, ty, role)).collect() }
     }

@@ -28,6 +28,12 @@ pub(crate) fn compared_type(left: &PgType, symbol: &str, right: &PgType) -> Resu
         };
         return own.iter().zip(other).map(field).collect::<Result<_>>().map(PgType::Composite);
     }
+    // As an extension, a literal beside an object may be a name. PostgreSQL reads it as an oid.
+    if let (PgType::Unknown, object) | (object, PgType::Unknown) = (left, right)
+        && object.is_object()
+    {
+        return Ok(object.clone());
+    }
     let missing = |why| no_operator(symbol, &[left, right], why);
     let resolved = resolve_operator("=", &[left, right]).map_err(missing)?;
     let types = resolved.arguments.iter().map(|(_, ty)| ty).collect::<Vec<_>>();
@@ -154,8 +160,7 @@ impl Binder<'_> {
             }
             (_, array) => self.expression(array)?,
         };
-
-        let value = self.expression(left)?;
+        let (value, array) = (self.expression(left)?, self.vector_as_array(array)?);
         let element = match &array.ty {
             PgType::Array(_) | PgType::Unknown => array.ty.innermost().0,
             _ => return Err(errors::wrong_object("op ANY/ALL (array) requires array on right side")),

@@ -47,7 +47,8 @@ impl Binder<'_> {
 
     fn parameter(&mut self, name: &str) -> Result<Expr> {
         let number = name.strip_prefix('$').and_then(|digits| digits.parse::<usize>().ok());
-        let Some(number) = number.filter(|number| (1..=PARAMETERS_MAX).contains(number)) else {
+        let last = self.environment.variables.numbered_count.unwrap_or(PARAMETERS_MAX);
+        let Some(number) = number.filter(|number| (1..=last).contains(number)) else {
             return Err(Error::new(SqlState::UNDEFINED_PARAMETER, format!("there is no parameter {name}")));
         };
         if self.parameters.len() < number {

@@ -19,11 +19,11 @@ use sqlparser::ast::{self, BinaryOperator, Expr as Written};
 use tree::{Case, Comparison, Expr, ExprKind, SortKey, Test};
 use types::PgType;
 
-pub use calls::returns_rows;
-pub(crate) use calls::{BoundCall, Called};
+pub(crate) use calls::{BoundCall, Called, FUNCTION_SCHEMAS, Given, described, signature_arguments, written_arguments};
+pub(crate) use comparisons::compared_type;
 pub(crate) use literals::whole_number;
 pub(crate) use rows::fields_of;
-pub use special::ARGUMENT;
+pub(crate) use special::{is_special, type_called};
 
 impl Binder<'_> {
     /// The type of the result is `unknown` for an untyped literal, NULL, or a parameter that has no type yet.
@@ -162,6 +162,7 @@ impl Binder<'_> {
         // PostgreSQL looks at the type of ELSE first.
         results.insert(0, otherwise.map_or(Ok(Expr::null(PgType::Unknown)), |it| self.expression(it))?);
         let (mut results, ty) = self.unify("CASE", results)?;
+        self.check_conditional("CASE", tests.iter().chain(&results))?;
         let otherwise = Some(results.remove(0)).filter(|_| otherwise.is_some());
         let branches = tests.into_iter().zip(results).collect();
         Ok(Expr::new(ty, ExprKind::Case(Box::new(Case { operand, branches, otherwise }))))

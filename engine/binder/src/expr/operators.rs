@@ -44,7 +44,7 @@ impl Binder<'_> {
         self.operator(&op.to_string(), vec![operand])
     }
 
-    pub(super) fn operator(&mut self, symbol: &str, operands: Vec<Expr>) -> Result<Expr> {
+    pub(crate) fn operator(&mut self, symbol: &str, operands: Vec<Expr>) -> Result<Expr> {
         let types = operands.iter().map(|operand| &operand.ty).collect::<Vec<_>>();
         let resolved = resolve_operator(symbol, &types).map_err(|why| no_operator(symbol, &types, why))?;
         let bound = self.apply(resolved, operands, false)?;
@@ -106,7 +106,7 @@ impl Binder<'_> {
     /// `state -> accessor(x)` is `accessor(state, x)`, or `accessor(x, state)` for those that take the state last.
     fn accessor(&mut self, state: Expr, accessor: &ast::Function) -> Result<Expr> {
         let name = self.function_name(&accessor.name)?;
-        let mut arguments = self.arguments(&name, super::calls::written_arguments(accessor))?;
+        let mut arguments = self.arguments(&name, super::calls::written_arguments(&accessor.args))?;
         arguments.insert(0, Given::unnamed(state));
         if arguments.len() > 1 && !super::calls::is_callable(&name, &arguments) {
             arguments.swap(0, 1);
@@ -126,7 +126,7 @@ pub(super) fn symbol_of(op: &BinaryOperator) -> String {
 
 fn argument_of_all(pattern: &Written) -> Option<&Written> {
     let Written::Function(call) = bare(pattern) else { return None };
-    match super::calls::written_arguments(call) {
+    match super::calls::written_arguments(&call.args) {
         [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(array))] if parts(&call.name) == ["all"] => Some(array),
         _ => None,
     }

@@ -6,7 +6,7 @@ use crate::errors::{self, type_name};
 use crate::names::{bare, parts};
 use proto::Result;
 use sqlparser::ast::{self, Expr as Written, FunctionArg, FunctionArgExpr};
-use tree::{Expr, ExprKind, Test};
+use tree::{Comparison, Expr, ExprKind, Test, Volatility};
 use types::PgType;
 
 /// A row with the fields `f1`, `f2` and so on.
@@ -42,7 +42,7 @@ impl Binder<'_> {
         match bare(written) {
             Written::Tuple(written) => written.iter().try_for_each(|field| self.add_field(field, &mut fields))?,
             Written::Function(call) if parts(&call.name) == ["row"] => {
-                for argument in written_arguments(call) {
+                for argument in written_arguments(&call.args) {
                     match argument {
                         FunctionArg::Unnamed(FunctionArgExpr::Expr(field)) => self.add_field(field, &mut fields)?,
                         FunctionArg::Unnamed(FunctionArgExpr::QualifiedWildcard(name)) => {
@@ -78,6 +78,9 @@ impl Binder<'_> {
 
     /// `t.*` as one value.
     pub(crate) fn row_of(&mut self, name: &ast::ObjectName) -> Result<Expr> {
+        if let Some(record) = self.record_named(&parts(name)) {
+            return Ok(record);
+        }
         let relation = self.relation_named(parts(name))?.clone();
         Ok(self.whole_row(&relation))
     }
@@ -85,11 +88,36 @@ impl Binder<'_> {
     /// A row is NULL if all its fields are, and NOT NULL if none is.
     pub(super) fn null_test(&mut self, written: &Written, negated: bool) -> Result<Expr> {
         let value = self.value(written)?;
+        // A test of each field would compute the row once for each.
+        if let PgType::Composite(fields) = &value.ty
+            && !matches!(value.kind, ExprKind::Row { .. })
+            && value.volatility() == Volatility::Volatile
+        {
+            let wanted = Expr::integer(PgType::Int4, if negated { 0 } else { fields.len() as i64 });
+            let count = self.builtin_call("null_fields_count", vec![value])?;
+            return self.compare(Expr::new(count.ty, ExprKind::Call(count.call)), Comparison::Eq, wanted);
+        }
         Ok(Expr::all(fields_of(value).into_iter().map(|field| field.is(Test::Null, negated)).collect()))
     }
 
+    /// A set-returning function runs before `construct` decides whether it is needed. PostgreSQL refuses all of them there, and we
+    /// refuse those that have effects.
+    pub(super) fn check_conditional<'e>(
+        &mut self,
+        construct: &str,
+        parts: impl IntoIterator<Item = &'e Expr>,
+    ) -> Result<()> {
+        let sets =
+            self.level().sets.iter().flatten().filter(|set| set.call.function.volatility == Volatility::Volatile);
+        let columns = sets.flat_map(|set| set.columns.iter().map(|column| column.id)).collect::<Vec<_>>();
+        if columns.is_empty() || !self.columns_read(parts).iter().any(|read| columns.contains(read)) {
+            return Ok(());
+        }
+        Err(errors::not_allowed(format!("set-returning functions are not allowed in {construct}")))
+    }
+
     /// `(row).name`
-    pub(super) fn field(&mut self, row: Expr, name: &str) -> Result<Expr> {
+    pub(crate) fn field(&mut self, row: Expr, name: &str) -> Result<Expr> {
         let PgType::Composite(types) = &row.ty else {
             let ty = type_name(&row.ty);
             let message = format!("column notation .{name} applied to type {ty}, which is not a composite type");

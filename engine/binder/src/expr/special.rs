@@ -1,22 +1,18 @@
 //! The forms of SQL that have a syntax of their own, or look like calls and follow rules of their own.
 
-use super::calls::{Given, described};
+use super::calls::Given;
 use super::comparisons::compared_type;
 use crate::Binder;
-use crate::errors::{self, no_function, type_name};
+use crate::errors;
 use crate::names::trim_function;
 use proto::{Error, Result};
 use sqlparser::ast::{CeilFloorKind, DateTimeField, Expr as Written};
-use tree::signatures::{Unresolved, cast_context, functions};
-use tree::{Case, Coercion, Comparison, Constant, Expr, ExprKind};
+use tree::signatures::functions;
+use tree::{Case, Comparison, Constant, Expr, ExprKind};
 use types::{PgType, TimeLimits};
 
-/// An argument of a user-defined function whose body was put in the place of its call: the value, the same cast to the
-/// parameter's type, and the function's name.
-pub const ARGUMENT: &str = "argument_of_function";
-
 /// Whether [`Binder::special_call`] is the one to bind it.
-pub(super) fn is_special(name: &str, arguments: &[Given]) -> bool {
+pub(crate) fn is_special(name: &str, arguments: &[Given]) -> bool {
     if arguments.iter().any(|argument| argument.name.is_some()) {
         return false;
     }
@@ -24,7 +20,6 @@ pub(super) fn is_special(name: &str, arguments: &[Given]) -> bool {
         ("coalesce" | "greatest" | "least" | "grouping", [_, ..])
         | ("nullif", [_, _])
         | ("pg_typeof", [_])
-        | (ARGUMENT, [_, _, _])
         | ("current_date" | "current_role" | "current_catalog" | "user", [])
         | ("timestamp" | "timestamptz", [_, _]) => true,
         ("current_timestamp" | "localtimestamp" | "current_time" | "localtime", arguments) => arguments.len() <= 1,
@@ -35,7 +30,7 @@ pub(super) fn is_special(name: &str, arguments: &[Given]) -> bool {
 }
 
 /// `float8(x)` is a cast.
-fn type_called(name: &str) -> Option<PgType> {
+pub(crate) fn type_called(name: &str) -> Option<PgType> {
     PgType::parse(name).filter(|ty| ty.internal_name() == name)
 }
 
@@ -44,17 +39,20 @@ impl Binder<'_> {
         let mut arguments = given.into_iter().map(|given| given.value).collect::<Vec<_>>();
         match name {
             "coalesce" | "greatest" | "least" => {
+                if name == "coalesce" {
+                    self.check_conditional("COALESCE", &arguments)?;
+                }
                 let (arguments, ty) = self.unify(&name.to_ascii_uppercase(), arguments)?;
                 Ok(Expr::new(ty, ExprKind::Call(self.builtin_call(name, arguments)?.call)))
             }
             "nullif" => self.nullif(arguments.remove(0), arguments.remove(0)),
             "grouping" => self.grouping_mask(arguments),
             "pg_typeof" => {
-                let name = type_name(&arguments[0].ty);
+                let oid = arguments[0].ty.oid();
                 self.typed(arguments.remove(0))?;
-                Ok(Expr::constant(PgType::Regtype, name))
+                Ok(Expr::constant(PgType::Regtype, oid.to_string()))
             }
-            ARGUMENT => checked_argument(arguments).and_then(|(value, ty)| self.cast(value, &ty)),
+
             "current_role" | "user" => self.call_by_name("current_user", arguments),
             "current_catalog" => self.call_by_name("current_database", arguments),
             "current_date" => self.now_as(PgType::Date, None),
@@ -159,18 +157,4 @@ fn has_mixed_operators(first: &PgType, second: &PgType) -> bool {
         (first.unlimited(), second.unlimited()),
         (Int2 | Int4, Int4 | Int8) | (Float4 | Name, _) | (Date | Timestamp, Timestamp | Timestamptz)
     )
-}
-
-/// See [`ARGUMENT`]. The value must be one that PostgreSQL converts without being asked.
-fn checked_argument(mut arguments: Vec<Expr>) -> Result<(Expr, PgType)> {
-    let (value, cast) = (arguments.remove(0), arguments.remove(0));
-    let fits = value.ty == PgType::Unknown
-        || value.ty.same_as(&cast.ty)
-        || cast_context(&value.ty, &cast.ty) == Some(Coercion::Implicit);
-    match (fits, arguments[0].as_constant()) {
-        (false, Some(Constant::Text(name))) => {
-            Err(no_function(&described(name, &[Given::unnamed(value)]), Unresolved::NoMatch))
-        }
-        _ => Ok((value, cast.ty)),
-    }
 }

@@ -12,14 +12,14 @@ use tree::{Column, Comparison, Expr, FromItem, Join, JoinKind, RelationName, Row
 use types::PgType;
 
 /// A part of a FROM, with its names.
-pub(super) struct Item {
+pub(crate) struct Item {
     pub from: FromItem,
     pub names: Namespace,
 }
 
 impl Binder<'_> {
     /// Leaves the names in the innermost level. While an item is bound, those before it are there for LATERAL.
-    pub(super) fn sources(&mut self, written: &[ast::TableWithJoins]) -> Result<Option<FromItem>> {
+    pub(crate) fn sources(&mut self, written: &[ast::TableWithJoins]) -> Result<Option<FromItem>> {
         let mut from = None;
         for item in written {
             let Item { from: right, names } = self.joins(item)?;
@@ -32,7 +32,7 @@ impl Binder<'_> {
         Ok(from)
     }
 
-    fn joins(&mut self, written: &ast::TableWithJoins) -> Result<Item> {
+    pub(crate) fn joins(&mut self, written: &ast::TableWithJoins) -> Result<Item> {
         let at_start = self.self_references();
         let mut left = self.factor(&written.relation)?;
         for join in &written.joins {
@@ -148,7 +148,7 @@ impl Binder<'_> {
         }
     }
 
-    fn factor(&mut self, written: &TableFactor) -> Result<Item> {
+    pub(crate) fn factor(&mut self, written: &TableFactor) -> Result<Item> {
         match written {
             TableFactor::Table { name, alias, args: None, sample, with_hints, .. } if with_hints.is_empty() => {
                 let item = self.table(name, alias.as_ref()).map_err(|error| errors::at_name(error, name))?;
@@ -198,14 +198,24 @@ impl Binder<'_> {
             let (rows, columns) = (Rows::Cte(named.id), named.columns.clone());
             return self.source_of_query(&name, rows, &columns, alias);
         }
-        let stored = RelationName { schema, name };
-        let Some(mut relation) = self.environment.catalog.relation(&stored)? else {
-            let schema = stored.schema.map(|schema| schema + ".").unwrap_or_default();
-            return Err(errors::undefined_table(format!("relation \"{schema}{}\" does not exist", stored.name)));
+        self.relation_source(RelationName::Written { schema, name: name.clone() }, &name, alias)
+    }
+
+    /// A relation of the catalog, which goes by `own_name` unless it has an alias.
+    pub(crate) fn relation_source(
+        &mut self,
+        name: RelationName,
+        own_name: &str,
+        alias: Option<&TableAlias>,
+    ) -> Result<Item> {
+        let schema = if let RelationName::Written { schema, .. } = &name { schema.clone() } else { None };
+        let Some(mut relation) = self.environment.catalog.relation(&name)? else {
+            let schema = schema.map(|schema| schema + ".").unwrap_or_default();
+            return Err(errors::undefined_table(format!("relation \"{schema}{own_name}\" does not exist")));
         };
-        relation.schema = relation.schema.or(stored.schema.clone());
-        let origins = (0..relation.columns.len()).map(|at| Some((stored.clone(), at))).collect();
-        self.source(&stored.name, Rows::Relation(stored.clone()), relation, origins, alias)
+        relation.schema = relation.schema.or(schema);
+        let origins = (0..relation.columns.len()).map(|at| Some((name.clone(), at))).collect();
+        self.source(own_name, Rows::Relation(name), relation, origins, alias)
     }
 
     pub(super) fn source_of_query(
@@ -216,8 +226,7 @@ impl Binder<'_> {
         alias: Option<&TableAlias>,
     ) -> Result<Item> {
         let origins = columns.iter().map(|column| self.facts(column.id).origin.clone()?.stored).collect();
-        let column =
-            |own: &Column| RelationColumn { name: own.name.clone(), ty: own.ty.clone(), hidden: false, relation: None };
+        let column = |own: &Column| RelationColumn { name: own.name.clone(), ty: own.ty.clone(), hidden: false };
         let relation =
             Relation { schema: None, columns: columns.iter().map(column).collect(), primary_key: Vec::new() };
         self.source(name, rows, relation, origins, alias)
@@ -247,18 +256,13 @@ impl Binder<'_> {
         let (mut names, mut columns) = (Namespace::of(own), Vec::new());
         for (stored, origin) in relation.columns.into_iter().zip(origins) {
             let shown = if stored.hidden { None } else { aliases.next() }.unwrap_or_else(|| stored.name.clone());
-            let source = stored.relation.unwrap_or_else(|| name.clone());
             let column = self.new_column(&shown, stored.ty, Role::Input);
             let facts = self.facts_mut(column.id);
-            facts.label = if source.is_empty() { shown.clone() } else { format!("{source}.{shown}") };
-            facts.origin = (!source.is_empty()).then(|| Origin { source: source.clone(), stored: origin });
+            facts.label = if name.is_empty() { shown.clone() } else { format!("{name}.{shown}") };
+            facts.origin = (!name.is_empty()).then(|| Origin { source: name.clone(), stored: origin });
             let field_name = if is_stored { stored.name } else { shown.clone() };
             let named = Rc::new(NamedColumn { name: shown, field_name, value: column.read(), hidden: stored.hidden });
-            let at = names.relations.iter().position(|known| known.name == source).unwrap_or_else(|| {
-                names.relations.push(NamedRelation { name: source, takes_schema, ..NamedRelation::default() });
-                names.relations.len() - 1
-            });
-            names.relations[at].columns.push(Rc::clone(&named));
+            names.relations[0].columns.push(Rc::clone(&named));
             names.columns.push(named);
             columns.push(column);
         }
@@ -291,7 +295,7 @@ impl Binder<'_> {
     }
 
     /// Each source has a presence column at first. Only those stay that a whole row reads.
-    pub(super) fn keep_presences_read(&self, from: &mut FromItem) {
+    pub(crate) fn keep_presences_read(&self, from: &mut FromItem) {
         match from {
             FromItem::Source(source) => source.presence = source.presence.filter(|it| self.presences.contains(it)),
             FromItem::Join(join) => {

@@ -3,7 +3,7 @@
 use super::from::{Item, column_aliases};
 use super::selection;
 use crate::expr::{BoundCall, Called, fields_of};
-use crate::names::folded;
+use crate::names::{folded, parts};
 use crate::scope::{Clause, NamedColumn, Role};
 use crate::{Binder, errors};
 use proto::Result;
@@ -16,17 +16,22 @@ use types::PgType;
 impl Binder<'_> {
     pub(super) fn function_source(
         &mut self,
-        name: &ast::ObjectName,
+        written: &ast::ObjectName,
         arguments: &[FunctionArg],
         ordinality: bool,
         alias: Option<&TableAlias>,
     ) -> Result<Item> {
-        let name = self.function_name(name)?;
+        let name = self.function_name(written)?;
+        if let Some(item) =
+            self.in_clause(Clause::Function, |it| it.populated_source(&name, arguments, ordinality, alias))?
+        {
+            return Ok(item);
+        }
         let calls = match name == "unnest" && arguments.len() > 1 {
             true => arguments.chunks(1).collect(),
             false => vec![arguments],
         };
-        self.in_clause(Clause::Function, |binder| binder.side_by_side(&name, &calls, ordinality, alias))
+        self.in_clause(Clause::Function, |binder| binder.side_by_side(written, &name, &calls, ordinality, alias))
     }
 
     /// `unnest(a, b)` is one call for each array.
@@ -42,17 +47,19 @@ impl Binder<'_> {
 
     fn side_by_side(
         &mut self,
+        written: &ast::ObjectName,
         name: &str,
         calls: &[&[FunctionArg]],
         ordinality: bool,
         alias: Option<&TableAlias>,
     ) -> Result<Item> {
         // The one column of a function's values is named after the relation.
-        let own = alias.filter(|_| calls.len() == 1).map_or_else(|| name.to_owned(), |alias| folded(&alias.name));
+        let bare = &parts(written).pop().unwrap_or_default();
+        let own = alias.filter(|_| calls.len() == 1).map_or_else(|| bare.clone(), |alias| folded(&alias.name));
         let (mut sets, mut is_scalar) = (Vec::new(), calls.len() == 1 && !ordinality);
         for arguments in calls {
             let arguments = self.arguments(name, arguments)?;
-            let bound = match self.call(name, arguments)? {
+            let bound = match self.written_call(written, name, arguments)? {
                 Called::Function(bound) if matches!(bound.call.function.kind, Kind::Rows | Kind::Scalar) => bound,
                 other => {
                     let value = self.value_of_call(other)?;
@@ -64,12 +71,17 @@ impl Binder<'_> {
         }
         let mut columns = sets.iter().flat_map(|set| set.columns.clone()).collect::<Vec<_>>();
         columns.extend(ordinality.then(|| self.new_column("ordinality", PgType::Int8, Role::Output)));
-        let rows = Rows::Functions { calls: sets, ordinality };
-        if columns.iter().any(|column| matches!(column.ty, PgType::Composite(_))) {
+        // A row among the several results of a routine stays one column.
+        let is_row = |set: &SetCall| {
+            let has_row = set.columns.iter().any(|column| matches!(column.ty, PgType::Composite(_)));
+            has_row && (set.columns.len() == 1 || set.call.function.routine().is_none())
+        };
+        let (has_rows, rows) = (sets.iter().any(is_row), Rows::Functions { calls: sets, ordinality });
+        if has_rows {
             let alias_alone = alias.map(|alias| TableAlias { columns: Vec::new(), ..alias.clone() });
-            return with_fields(self.source_of_query(name, rows, &columns, alias_alone.as_ref())?, alias);
+            return with_fields(self.source_of_query(bare, rows, &columns, alias_alone.as_ref())?, alias);
         }
-        let mut item = self.source_of_query(name, rows, &columns, alias)?;
+        let mut item = self.source_of_query(bare, rows, &columns, alias)?;
         item.names.relations[0].is_scalar = is_scalar;
         Ok(item)
     }

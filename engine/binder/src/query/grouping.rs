@@ -231,7 +231,8 @@ impl Binder<'_> {
         for calls in moved.into_iter().rev().filter(|calls| !calls.is_empty()) {
             let columns = calls.iter().flat_map(|set| set.columns.clone()).collect::<Vec<_>>();
             columns.iter().for_each(|column| self.facts_mut(column.id).role = Role::Input);
-            let (name, rows) = (calls[0].call.function.name.to_owned(), Rows::Functions { calls, ordinality: false });
+            let (name, rows) =
+                (calls[0].call.function.label().to_owned(), Rows::Functions { calls, ordinality: false });
             let right = FromItem::Source(Box::new(Source { name, rows, columns, presence: None }));
             select.from = Some(match select.from.take() {
                 Some(left) => FromItem::Join(Box::new(Join { kind: JoinKind::Inner, left, right, condition: None })),

@@ -5,6 +5,8 @@ mod from;
 mod functions;
 mod grouping;
 mod ordering;
+mod populated;
+mod returned;
 mod select;
 mod sets;
 mod with;
@@ -17,7 +19,8 @@ use std::rc::Rc;
 use tree::{Body, Column, Constant, Expr, FromItem, Query, Rows, Select, Source};
 use types::PgType;
 
-pub(crate) use with::NamedQuery;
+pub(crate) use from::Item;
+pub(crate) use with::{NamedQuery, mentions};
 
 impl Binder<'_> {
     /// A query whose untyped result columns are text.
@@ -33,7 +36,7 @@ impl Binder<'_> {
     }
 
     /// A query whose untyped result columns wait for the other side of a set operation.
-    fn open_query(&mut self, written: &ast::Query) -> Result<Query> {
+    pub(crate) fn open_query(&mut self, written: &ast::Query) -> Result<Query> {
         self.with_scope(written.with.as_ref(), |binder| binder.after_with(written))
     }
 
@@ -170,7 +173,7 @@ impl Binder<'_> {
     }
 
     /// A query as the only source of the innermost level.
-    fn derived(&mut self, query: Query) -> Source {
+    pub(crate) fn derived(&mut self, query: Query) -> Source {
         let columns = query.columns.iter().map(|column| self.new_column(&column.name, column.ty.clone(), Role::Input));
         let columns = columns.collect::<Vec<_>>();
         self.show_columns(&columns);
@@ -184,7 +187,7 @@ impl Binder<'_> {
 }
 
 /// The query that shows all outputs.
-fn selection(select: Select) -> Query {
+pub(crate) fn selection(select: Select) -> Query {
     let columns = select.outputs.iter().map(|output| output.column.clone()).collect();
     Query::new(Body::Select(Box::new(select)), columns)
 }

@@ -2,7 +2,7 @@
 
 use crate::expr::fields_of;
 use crate::names::{bare, folded, parts};
-use crate::scope::Clause;
+use crate::scope::{Clause, Level};
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind};
@@ -14,7 +14,7 @@ use types::PgType;
 const COLUMNS_MAX: usize = 2 * 1664;
 
 /// The outputs of a SELECT while it is bound.
-pub(super) struct Outputs<'a> {
+pub(crate) struct Outputs<'a> {
     pub all: Vec<Computed<Expr>>,
     /// How each column of the select list was written; `None` for those of a `*`.
     pub written: Vec<Option<&'a ast::Expr>>,
@@ -51,8 +51,18 @@ impl Binder<'_> {
         let columns = outputs.shown().iter().map(|output| output.column.clone()).collect();
         let level = self.level();
         let (windows, sets) = (std::mem::take(&mut level.windows), std::mem::take(&mut level.sets));
-        let mut select =
-            Select { from, filter, grouping: None, having, windows, qualify, sets, outputs: outputs.all, distinct };
+        let mut select = Select {
+            from,
+            filter,
+            is_barrier: false,
+            grouping: None,
+            having,
+            windows,
+            qualify,
+            sets,
+            outputs: outputs.all,
+            distinct,
+        };
         self.group(&mut select, groups)?;
         if let Some(from) = &mut select.from {
             self.keep_presences_read(from);
@@ -61,11 +71,29 @@ impl Binder<'_> {
         Ok(Query { order_by, ..Query::new(Body::Select(Box::new(select)), columns) })
     }
 
+    /// `SELECT written`, converted by `convert`.
+    pub(crate) fn selected(
+        &mut self,
+        written: &ast::Expr,
+        convert: impl FnOnce(&mut Self, Expr) -> Result<Expr>,
+    ) -> Result<Query> {
+        self.in_level(Level { clause: Clause::Select, ..Level::default() }, |binder| {
+            let value = binder.expression(written)?;
+            let value = convert(binder, value).map_err(|error| binder.located(error, written))?;
+            let outputs = vec![binder.computed(binder.column_name(written), value)];
+            let level = binder.level();
+            let (windows, sets) = (std::mem::take(&mut level.windows), std::mem::take(&mut level.sets));
+            let mut select = Select { windows, sets, outputs, ..Select::default() };
+            binder.group(&mut select, super::grouping::Groups::default())?;
+            Ok(super::selection(select))
+        })
+    }
+
     fn filter(&mut self, clause: Clause, written: Option<&ast::Expr>) -> Result<Option<Expr>> {
         written.map(|written| self.in_clause(clause, |binder| binder.condition(clause.name(), written))).transpose()
     }
 
-    fn select_list<'a>(&mut self, items: &'a [SelectItem]) -> Result<Outputs<'a>> {
+    pub(crate) fn select_list<'a>(&mut self, items: &'a [SelectItem]) -> Result<Outputs<'a>> {
         let mut outputs = Outputs { all: Vec::new(), written: Vec::new() };
         for item in items {
             self.environment.catalog.check_interrupt()?;
@@ -128,6 +156,9 @@ impl Binder<'_> {
 
     /// `t.*`
     fn columns_of(&self, name: &ast::ObjectName) -> Result<Vec<(String, Expr)>> {
+        if let Some(record) = self.record_named(&parts(name)) {
+            return named_fields(record);
+        }
         let relation = self.relation_named(parts(name)).map_err(|error| errors::at_name(error, name))?;
         let shown = relation.columns.iter().filter(|column| !column.hidden);
         Ok(shown.map(|column| (column.name.clone(), column.value.clone())).collect())
@@ -135,21 +166,24 @@ impl Binder<'_> {
 
     /// `(row).*`
     fn fields(&mut self, written: &ast::Expr) -> Result<Vec<(String, Expr)>> {
-        let row = self.value(written)?;
-        let PgType::Composite(types) = row.ty.clone() else {
-            return Err(errors::wrong_object(format!("type {} is not composite", errors::type_name(&row.ty))));
-        };
-        Ok(types.into_iter().map(|(name, _)| name).zip(fields_of(row)).collect())
+        named_fields(self.value(written)?)
     }
 
     /// An output that is sorted, grouped or compared cannot wait for its type.
-    pub(super) fn settle_output(&mut self, output: &mut Computed<Expr>) -> Result<()> {
+    pub(crate) fn settle_output(&mut self, output: &mut Computed<Expr>) -> Result<()> {
         if output.value.ty == PgType::Unknown {
             output.value = self.typed(output.value.clone())?;
             output.column.ty = output.value.ty.clone();
         }
         Ok(())
     }
+}
+
+fn named_fields(row: Expr) -> Result<Vec<(String, Expr)>> {
+    let PgType::Composite(types) = row.ty.clone() else {
+        return Err(errors::wrong_object(format!("type {} is not composite", errors::type_name(&row.ty))));
+    };
+    Ok(types.into_iter().map(|(name, _)| name).zip(fields_of(row)).collect())
 }
 
 /// The parser also reads the clauses of other databases.

@@ -24,7 +24,7 @@ pub(crate) struct NamedQuery {
 
 impl Binder<'_> {
     /// Binds a query with the names of its WITH in scope.
-    pub(super) fn with_scope(
+    pub(crate) fn with_scope(
         &mut self,
         with: Option<&ast::With>,
         bind: impl FnOnce(&mut Self) -> Result<Query>,
@@ -48,7 +48,22 @@ impl Binder<'_> {
         Ok(query)
     }
 
-    fn cte(&mut self, name: String, written: &ast::Cte, may_recurse: bool) -> Result<Cte> {
+    /// Makes `name` mean rows with these columns that are computed before the rest of the statement.
+    pub(crate) fn name_rows(&mut self, name: &str, written: &ast::Cte, columns: &[Column]) -> Result<CteRef> {
+        let (id, columns) = (CteRef(self.ctes_count), renamed(name, written, columns)?);
+        self.ctes_count += 1;
+        self.ctes.push(NamedQuery {
+            name: name.to_owned(),
+            id,
+            columns,
+            uses_count: 0,
+            is_repeatable: true,
+            is_pending: false,
+        });
+        Ok(id)
+    }
+
+    pub(crate) fn cte(&mut self, name: String, written: &ast::Cte, may_recurse: bool) -> Result<Cte> {
         let (id, unrepeatable_before) = (CteRef(self.ctes_count), self.unrepeatable_count);
         self.ctes_count += 1;
         let recursive = may_recurse && mentions(&*written.query, &name);
@@ -148,7 +163,7 @@ impl Binder<'_> {
     }
 }
 
-fn mentions(part: &impl syntax::walk::Tree, name: &str) -> bool {
+pub(crate) fn mentions(part: &impl syntax::walk::Tree, name: &str) -> bool {
     let found = |relation: &ast::ObjectName| match parts(relation) == [name] {
         true => ControlFlow::Break(()),
         false => ControlFlow::Continue(()),

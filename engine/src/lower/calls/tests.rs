@@ -3,7 +3,6 @@
 use super::super::context::{Columns, Statement};
 use super::super::value::holds;
 use super::super::{Relations, scalar};
-use crate::Settings;
 use arrow::datatypes::Schema;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::{ExprSchemable, LogicalPlan, ident};
@@ -27,6 +26,7 @@ fn example(function: &str, parameter: &str) -> PgType {
         "anyarray" | "anycompatiblearray" => integers(),
         _ if function == "array_concat" => integers(),
         "any" | "anyelement" | "anycompatible" => PgType::Int4,
+        "char" => PgType::Char,
         "record" => PgType::Composite(vec![("a".to_owned(), PgType::Int4)]),
         name if name.starts_with("state") => PgType::Bytea,
         name => PgType::parse(name).unwrap_or_else(|| panic!("{name} is a type")),
@@ -52,11 +52,11 @@ fn check(function: Builtin) -> Result<(), String> {
         ("interpolate", 1..) => Expr::null(ty),
         _ => Expr::new(ty, ExprKind::Column(id(position))),
     });
-    let call = Expr::new(result, ExprKind::Call(Call { function, args: args.collect(), variadic: false }));
+    let call =
+        Expr::new(result, ExprKind::Call(Call { function: function.into(), args: args.collect(), variadic: false }));
 
-    let settings = Settings::default();
-    let config = Arc::clone(crate::semantics::config(&settings).options());
-    let statement = Statement::new(&NoRelations, &settings, &config);
+    let config = Arc::clone(crate::semantics::config(&crate::Settings::default()).options());
+    let statement = Statement::new(&NoRelations, &config);
     let context = statement.outermost().over_columns(&schema, &columns);
     let value = scalar::expression(&call, &context).map_err(|error| error.to_string())?;
     let computed = value.expr.get_type(&schema).map_err(|error| error.to_string())?;

@@ -9,17 +9,17 @@
 use super::grouping::{Grouping, SOURCE, Step, replaced};
 use super::layout::Layout;
 use super::matching::Match;
-use super::{Freshness, Rewriter, name_of};
+use super::{Freshness, Rewriter};
 use crate::continuous::{ContinuousDef, in_ranges};
 use crate::error::hide;
-use crate::fragment::scan::RelationName;
 use crate::functions::scalar::cast_to;
 use crate::lower::numbered_name;
 use crate::plan::Relation;
 use crate::plan::provider::HypertableProvider;
+use crate::plan::references::{name_of, reference};
 use crate::{ChunkDef, TableDef};
+use datafusion::common::Result;
 use datafusion::common::metadata::FieldMetadata;
-use datafusion::common::{Result, TableReference};
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::expr::Alias;
 use datafusion::logical_expr::utils::conjunction;
@@ -29,13 +29,7 @@ use datafusion::logical_expr::{
 use proto::{ChunkId, Error, TimeRanges};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// The schema of relations that an answer reads, and that are not looked at again.
-const OWN: &str = "\0continuous";
-
-pub(super) fn is_own(name: &RelationName) -> bool {
-    name.0.as_deref() == Some(OWN)
-}
+use tree::RelationName;
 
 pub(super) struct Answer<'a> {
     pub aggregate: &'a ContinuousDef,
@@ -149,7 +143,7 @@ impl Rewriter<'_> {
         (live, history): (&TimeRanges, &TimeRanges),
         provider: NewProvider,
     ) -> Result<LogicalPlan> {
-        let (def, chunks) = table(self.aggregates.unchecked(&self.aggregates.names(aggregate.partials).0))?;
+        let (def, chunks) = table(self.aggregates.unchecked(&RelationName::unchecked(aggregate.partials)))?;
         if !def.columns.iter().map(|column| column.ty.arrow()).eq(layout.columns.iter().map(|(_, ty)| ty.arrow())) {
             return Err(self.unanswerable(aggregate, "its partials have other columns than its definition needs"));
         }
@@ -184,10 +178,9 @@ impl Rewriter<'_> {
     }
 
     fn scan(&self, def: Arc<TableDef>, chunks: Arc<Vec<Arc<ChunkDef>>>, provider: NewProvider) -> Result<LogicalPlan> {
-        let name = (Some(OWN.to_owned()), def.id.to_string());
+        let name = RelationName::Chunks(def.id);
         self.scope.bring(name.clone(), Relation::Table { def: Arc::clone(&def), chunks });
-        let reference = TableReference::partial(OWN, name.1.as_str());
-        LogicalPlanBuilder::scan(reference, provider_as_source(Arc::new(provider(name, def))), None)?.build()
+        LogicalPlanBuilder::scan(reference(&name), provider_as_source(Arc::new(provider(name, def))), None)?.build()
     }
 }
 

@@ -7,14 +7,15 @@
 
 use super::grouping::{Grouping, Rows, any_part, is_of_source, source_column};
 use super::immutable::is_immutable;
-use super::{Aggregates, Rewriter, name_of, unsealed};
+use super::{Aggregates, Rewriter, unsealed};
 use crate::continuous::{Bucket, ContinuousDef, States, rows_count};
 use crate::error::{hide, reveal};
 use crate::plan::context::Scope;
 use crate::plan::prepare::Planner;
+use crate::plan::references::name_of;
 use crate::plan::{QueryContext, Relation, Relations};
 use crate::resources::stack::roomy;
-use crate::semantics::{QueryMemory, Reading, session_state};
+use crate::semantics::{QueryMemory, session_state};
 use crate::{PgType, Settings};
 use arrow::datatypes::{DataType, Fields};
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -23,6 +24,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use parking_lot::Mutex;
 use proto::{Error, SqlState, TableId, TimeRanges};
 use std::sync::Arc;
+use tree::RelationName;
 
 #[derive(Debug, PartialEq)]
 pub struct Layout {
@@ -60,9 +62,9 @@ impl Layout {
     ///
     /// # Errors
     /// TimescaleDB's for a query that cannot be one.
-    pub fn of_view(view: TableId, source: TableId, reading: &Reading, context: &QueryContext) -> proto::Result<Layout> {
+    pub fn of_view(view: TableId, source: TableId, context: &QueryContext) -> proto::Result<Layout> {
         let derived = |settings: Settings| {
-            roomy(|| derive(view, source, reading, &QueryContext { settings, ..context.clone() })).map_err(reveal)
+            roomy(|| derive(view, source, &QueryContext { settings, ..context.clone() })).map_err(reveal)
         };
         let (layout, _) = derived(context.settings.clone())?;
         // Constants are folded by now. Those that were none show in another session.
@@ -169,7 +171,7 @@ impl Rewriter<'_> {
         if aggregate.coverage.former_rule.is_empty() {
             return TimeRanges::default();
         }
-        let stored = match self.aggregates.unchecked(&self.aggregates.names(aggregate.partials).0) {
+        let stored = match self.aggregates.unchecked(&RelationName::unchecked(aggregate.partials)) {
             Some(Relation::Table { chunks, .. }) => chunks.iter().map(|chunk| chunk.time).collect(),
             _ => TimeRanges::default(),
         };
@@ -179,8 +181,8 @@ impl Rewriter<'_> {
     /// As `derive`, with the precision that decimals have in the partials. Another release may have estimated a different one
     /// for the same values.
     pub(super) fn stored_layout(&self, aggregate: &ContinuousDef) -> Result<(Layout, LogicalPlan)> {
-        let (mut layout, source) = derive(aggregate.view, aggregate.source, &aggregate.reading, &self.scope.context)?;
-        let partials = self.aggregates.unchecked(&self.aggregates.names(aggregate.partials).0);
+        let (mut layout, source) = derive(aggregate.view, aggregate.source, &self.scope.context)?;
+        let partials = self.aggregates.unchecked(&RelationName::unchecked(aggregate.partials));
         let stored = partials.iter().filter_map(Relation::table).flat_map(|table| &table.columns);
         for ((_, ty), stored) in layout.columns.iter_mut().zip(stored) {
             if let (DataType::Decimal128(_, scale), DataType::Decimal128(_, stored_scale)) =
@@ -205,14 +207,15 @@ impl Rewriter<'_> {
 }
 
 /// The layout, and the source as the view reads it.
-fn derive(view: TableId, source: TableId, reading: &Reading, context: &QueryContext) -> Result<(Layout, LogicalPlan)> {
+fn derive(view: TableId, source: TableId, context: &QueryContext) -> Result<(Layout, LogicalPlan)> {
     let scope =
         Scope::new(&QueryContext { relations: Arc::new(Unchecked(Arc::clone(&context.relations))), ..context.clone() });
     let state = session_state(&context.settings, QueryMemory::default());
     let rewriter = Rewriter::new(&state, &scope)?;
-    let (name, _) = rewriter.aggregates.names(view);
-    let Some(Relation::View { sql, .. }) = scope.relation(&name) else { return Err(invalid("Its view is gone.")) };
-    let plan = Planner::new(&state, &scope, reading).and_then(|planner| planner.view(&name, &sql));
+    let Some(Relation::View { query, .. }) = scope.relation(&RelationName::unchecked(view)) else {
+        return Err(invalid("Its view is gone."));
+    };
+    let plan = Planner::new(&state, &scope).and_then(|planner| planner.view(view, &query));
     let plan = unsealed(plan.map_err(hide)?, &state)?;
     let (mut found, mut has_groups) = (None, false);
     plan.apply_with_subqueries(|node| {
@@ -281,8 +284,12 @@ fn mutable() -> DataFusionError {
 struct Unchecked(Arc<dyn Relations>);
 
 impl Relations for Unchecked {
-    fn relation(&self, schema: Option<&str>, name: &str) -> Option<Relation> {
-        self.0.aggregates()?.unchecked(&(schema.map(str::to_owned), name.to_owned()))
+    fn relation(&self, name: &RelationName) -> Option<Relation> {
+        self.0.aggregates()?.unchecked(name)
+    }
+
+    fn catalog(&self) -> Option<&dyn binder::Catalog> {
+        self.0.catalog()
     }
 
     fn aggregates(&self) -> Option<&dyn Aggregates> {

@@ -22,13 +22,13 @@ pub(super) use unions::aggregated_apart;
 use crate::AggregateUse;
 use crate::continuous::{Accuracy, ContinuousDef};
 use crate::error::hide;
-use crate::fragment::scan::RelationName;
 use crate::plan::Relation;
 use crate::plan::context::Scope;
+use crate::plan::references::name_of;
 use crate::subquery::Seal;
 use answer::Answer;
+use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
-use datafusion::common::{Result, TableReference};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{Aggregate, LogicalPlan};
 use datafusion::optimizer::{Analyzer, AnalyzerRule};
@@ -38,6 +38,7 @@ use proto::{Error, TableId, TimeRanges};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tree::{Reader, RelationName};
 
 /// A query of the hypertable is not answered from partials that stand for fewer rows.
 const ROWS_PER_PARTIAL_MIN: f64 = 4.0;
@@ -47,11 +48,8 @@ pub trait Aggregates {
     /// By their views.
     fn all(&self) -> &BTreeMap<TableId, Arc<ContinuousDef>>;
 
-    /// Of a name within a view: that view, and the relation that it means.
-    fn reference(&self, name: &RelationName) -> Option<(TableId, TableId)>;
-
-    /// A name for the relation, and the one that users know.
-    fn names(&self, relation: TableId) -> (RelationName, String);
+    /// The name that users know.
+    fn name(&self, relation: TableId) -> String;
 
     /// As `Relations::relation`, for a statement that needs no right to it.
     fn unchecked(&self, name: &RelationName) -> Option<Relation>;
@@ -134,14 +132,13 @@ impl<'a> Rewriter<'a> {
 
     /// The view in which this node stands for a table or for the view of an aggregate, and which.
     fn reference(&self, node: &LogicalPlan) -> Option<(TableId, TableId)> {
-        match node {
-            LogicalPlan::TableScan(scan) => self.aggregates.reference(&name_of(&scan.table_name)),
-            LogicalPlan::SubqueryAlias(view) => self
-                .aggregates
-                .reference(&name_of(&view.alias))
-                .filter(|(_, read)| self.aggregates.all().contains_key(read)),
-            _ => None,
-        }
+        let (reference, is_view) = match node {
+            LogicalPlan::TableScan(scan) => (&scan.table_name, false),
+            LogicalPlan::SubqueryAlias(view) => (&view.alias, true),
+            _ => return None,
+        };
+        let RelationName::Id { id, reader: Reader::OwnerOf(view) } = name_of(reference) else { return None };
+        (!is_view || self.aggregates.all().contains_key(&id)).then_some((view, id))
     }
 
     /// The aggregate whose view reads its source in this node.
@@ -151,7 +148,7 @@ impl<'a> Rewriter<'a> {
     }
 
     fn unanswerable(&self, aggregate: &ContinuousDef, why: &str) -> datafusion::error::DataFusionError {
-        let name = self.aggregates.names(aggregate.view).1;
+        let name = self.aggregates.name(aggregate.view);
         layout::invalid(format!("\"{name}\" cannot be answered from what it stores: {why}."))
     }
 
@@ -190,7 +187,7 @@ impl<'a> Rewriter<'a> {
         for aggregate in aggregates {
             match self.automatic(aggregate, &grouping, &times, accuracy) {
                 Ok(answer) => answers.push(answer),
-                Err(why) => reasons.push(format!("{} is not used: {why}", self.aggregates.names(aggregate.view).1)),
+                Err(why) => reasons.push(format!("{} is not used: {why}", self.aggregates.name(aggregate.view))),
             }
         }
         let cost = |answer: &Answer<'_>| {
@@ -206,7 +203,7 @@ impl<'a> Rewriter<'a> {
     /// Those over the table that this node scans, if it has any, and the times of its chunks.
     fn aggregates_of(&self, node: &LogicalPlan) -> Option<(Vec<&'a ContinuousDef>, TimeRanges)> {
         let LogicalPlan::TableScan(scan) = node else { return None };
-        let name = Some(name_of(&scan.table_name)).filter(|name| !answer::is_own(name))?;
+        let name = Some(name_of(&scan.table_name)).filter(|name| !matches!(name, RelationName::Chunks(_)))?;
         let Relation::Table { def, chunks } = self.scope.relation(&name)? else { return None };
         let aggregates = self
             .aggregates
@@ -247,7 +244,7 @@ impl<'a> Rewriter<'a> {
     }
 
     fn answered(&self, answer: Answer<'_>) -> Result<LogicalPlan> {
-        let name = self.aggregates.names(answer.aggregate.view).1;
+        let name = self.aggregates.name(answer.aggregate.view);
         self.scope.note(match answer.raw.length().div_ceil(answer.aggregate.bucket.length().unsigned_abs()) {
             0 => format!("{name} (partials only)"),
             buckets => format!("{name} (partials; buckets from raw rows: {buckets})"),
@@ -258,8 +255,4 @@ impl<'a> Rewriter<'a> {
 
 fn rows_per_partial(aggregate: &ContinuousDef) -> f64 {
     aggregate.coverage.rows_count as f64 / aggregate.coverage.partials_count.max(1) as f64
-}
-
-fn name_of(relation: &TableReference) -> RelationName {
-    (relation.schema().map(str::to_owned), relation.table().to_owned())
 }

@@ -1,26 +1,28 @@
 //! The coordinator's door to all of this: prepare a statement, run it, explain it.
 
+mod preparing;
+
 use crate::continuous::ContinuousDef;
 use crate::error::reveal;
 use crate::exec::executor::{EngineOptions, PARTITIONS_MAX, runtime, task};
 use crate::exec::operators::{conditions_in_turn, on_coordinator};
-use crate::fragment::scan::RelationName;
 use crate::functions::cast::convert_scalar;
+use crate::host;
+use crate::plan::bindable::Bindable;
 use crate::plan::context::{QueryContext, Scope};
 use crate::plan::continuous::{self, Maintenance};
 use crate::plan::cut::fragment;
-use crate::plan::dependencies::{FoldedSettings, Used, is_unchanged, used};
+use crate::plan::dependencies::{Dependencies, FoldedSettings};
 use crate::plan::direct::Direct;
-use crate::plan::expansion::expressions_count;
 use crate::plan::explain::{self, Analyzed, ExplainOptions, Explained};
 use crate::plan::join_fallback;
-use crate::plan::output::OutputColumn;
+use crate::plan::output::{OutputColumn, with_record_fields};
 use crate::plan::plan_cache::constants::{self, Marks};
 use crate::plan::plan_cache::template::{Instance, Template, Templates};
 use crate::plan::prepare::Planner;
 use crate::plan::provider::holds_rows;
 use crate::plan::statement_memory::{Memory, StatementMemory};
-use crate::plan::target::{is_brought_along, narrowed};
+use crate::plan::target::narrowed;
 use crate::plan::time_limit;
 use crate::plan::{last_point, ranked_rows};
 use crate::resources::cooperative::{Scheduling, interruptible};
@@ -28,10 +30,13 @@ use crate::resources::stack::{roomy, roomy_future};
 use crate::resources::workers::Rows;
 use crate::resources::workers::Workers;
 use crate::semantics::Zone;
-use crate::semantics::{QueryMemory, Reading, config, session_state, with_sequences};
+use crate::semantics::{QueryMemory, Reading, config, session_state, with_session};
 use crate::{PgType, Settings};
 use arrow::array::RecordBatch;
+use datafusion::common::ParamValues;
 use datafusion::common::ScalarValue;
+use datafusion::common::metadata::{FieldMetadata, ScalarAndMetadata};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::memory_pool::MemoryConsumer;
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{SessionState, TaskContext};
@@ -41,19 +46,17 @@ use datafusion::prelude::SessionConfig;
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Clock, Error, Result, SqlState};
-use sqlparser::ast::Statement;
 use std::sync::Arc;
 
 /// A statement whose names and types are known. `run` plans it anew when its relations have changed, or when the plan holds
 /// settings or a time that are not those of the run.
 #[derive(Clone)]
 pub struct Prepared {
-    statement: Statement,
+    query: Arc<dyn Bindable>,
     plan: LogicalPlan,
     params: Vec<PgType>,
     columns: Vec<OutputColumn>,
-    /// The relations it was prepared with.
-    used: Vec<(RelationName, Used)>,
+    dependencies: Dependencies,
     /// What it looked up, for a run in the same breath.
     fresh: Option<Arc<Scope>>,
     templates: Arc<Templates>,
@@ -88,11 +91,23 @@ impl Prepared {
         self.reading.as_ref()
     }
 
-    /// Whether its relations are what they were when it was prepared. Those that a statement which writes brings along
-    /// (`target`) are not looked for.
+    /// Whether it calls a function that the session's task must answer.
+    pub fn calls_session(&self) -> bool {
+        let mut found = false;
+        let _ = self.plan.apply_with_subqueries(|node| {
+            found |= node.expressions().iter().any(host::calls_session);
+            Ok(TreeNodeRecursion::Continue)
+        });
+        found
+    }
+
+    pub fn dependencies(&self) -> &Dependencies {
+        &self.dependencies
+    }
+
+    /// As [`Dependencies::hold`].
     pub fn is_current(&self, context: &QueryContext) -> bool {
-        let scope = Scope::new(context);
-        self.used.iter().filter(|(name, _)| !is_brought_along(name)).all(|used| is_unchanged(used, &scope))
+        self.dependencies.hold(context)
     }
 
     /// For whoever runs it again and again, and from other sessions: it keeps nothing of the one that prepared it, and its
@@ -114,6 +129,8 @@ pub struct QueryResult {
     pub stream: BoxStream<'static, Result<RecordBatch>>,
     /// The same rows without the coordinator, if that can be.
     pub direct: Option<Direct>,
+    /// The rows only come while the session answers the calls of its host, and the query must not be run again.
+    pub calls_session: bool,
 }
 
 #[derive(Clone)]
@@ -154,53 +171,6 @@ impl Engine {
         self.statements.reserve(bytes)
     }
 
-    /// Plans a `SELECT`, `VALUES` or `WITH`. `param_types` are the types the client declared.
-    ///
-    /// # Errors
-    /// What PostgreSQL reports when it analyses a statement: unknown relations, columns, functions, wrong types.
-    pub fn prepare(
-        &self,
-        statement: &Statement,
-        param_types: &[Option<PgType>],
-        context: &QueryContext,
-    ) -> Result<Prepared> {
-        self.prepare_as(statement, param_types, Reading::of(&context.settings), context)
-    }
-
-    /// As [`Engine::prepare`], for a query that was written in another zone or style than the session has.
-    ///
-    /// # Errors
-    /// As [`Engine::prepare`].
-    pub fn prepare_as(
-        &self,
-        statement: &Statement,
-        param_types: &[Option<PgType>],
-        reading: Reading,
-        context: &QueryContext,
-    ) -> Result<Prepared> {
-        let scope = Arc::new(Scope::new(context));
-        let state = state(&scope, &self.runtime);
-        roomy(|| {
-            let expressions_count = expressions_count(statement);
-            let _memory = self.statements.for_planning(expressions_count, &[])?;
-            let planned = Planner::new(&state, &scope, &reading)?.plan(statement, param_types)?;
-            Ok(Prepared {
-                statement: statement.clone(),
-                plan: planned.plan,
-                params: planned.params,
-                columns: planned.columns,
-                used: scope.used().into_iter().map(used).collect(),
-                fresh: Some(Arc::clone(&scope)),
-                templates: Arc::default(),
-                reading: Some(reading),
-                settings: FoldedSettings::of(&context.settings),
-                now_us: planned.reads_clock.then_some(context.settings.now_us),
-                warnings: planned.warnings,
-                expressions_count,
-            })
-        })
-    }
-
     /// Runs it at the context's snapshot.
     ///
     /// # Errors
@@ -215,6 +185,11 @@ impl Engine {
             Some(planned) => planned,
             None => roomy_future(self.plan(prepared, params, context, Joins::Hashed)).await?,
         };
+        if host::waits_for_session(&planned.plan) {
+            let stream = host::workers()?.carry(planned.interruptible()?.rows(), &self.runtime.memory_pool);
+            let stream = with_record_fields(stream, &prepared.columns);
+            return Ok(QueryResult { columns: prepared.columns.clone(), stream, direct: None, calls_session: true });
+        }
         let hashes = join_fallback::hashes(&planned.plan);
         let small = planned.small && !hashes;
         let direct = Direct::of(&planned.plan, &planned.task);
@@ -230,7 +205,12 @@ impl Engine {
                 }
             });
         }
-        Ok(QueryResult { columns: prepared.columns.clone(), stream: self.carried(rows, small), direct })
+        Ok(QueryResult {
+            columns: prepared.columns.clone(),
+            stream: with_record_fields(self.carried(rows, small), &prepared.columns),
+            direct,
+            calls_session: false,
+        })
     }
 
     /// The rows as they are computed on the workers, from now on; when they are `small`, from when they are not.
@@ -240,6 +220,10 @@ impl Engine {
             Some(workers) => workers.carry(rows, &self.runtime.memory_pool),
             None => rows,
         }
+    }
+
+    pub(crate) fn query_memory(&self) -> QueryMemory {
+        QueryMemory::of(&self.runtime)
     }
 
     fn scheduling(&self) -> Scheduling {
@@ -266,7 +250,10 @@ impl Engine {
         let mut analyzed = None;
         if options.analyze {
             let started = self.clock.elapsed();
-            let mut stream = self.carried(planned.rows(), false);
+            let mut stream = match host::waits_for_session(&plan) {
+                true => host::workers()?.carry(planned.rows(), &self.runtime.memory_pool),
+                false => self.carried(planned.rows(), false),
+            };
             let mut rows = 0;
             while let Some(batch) = stream.next().await {
                 rows += batch?.num_rows();
@@ -293,7 +280,7 @@ impl Engine {
         let scope = Arc::new(scope_for(prepared, context));
         let params = typed(prepared, params)?;
         let Some((template, values)) = prepared.templates.find(&params, &scope) else { return Ok(None) };
-        if !unchanged(prepared, &scope) {
+        if !prepared.dependencies.hold_in(&scope) {
             return Ok(None);
         }
         let mut config = configured(config(&context.settings), &scope);
@@ -316,26 +303,33 @@ impl Engine {
         let scope = Arc::new(scope_for(prepared, context));
         let mut state = state(&scope, &self.runtime);
         state.config_mut().options_mut().optimizer.prefer_hash_join = joins == Joins::Hashed;
-        if prepared.used.iter().any(|(_, used)| matches!(used, Used::Changed(_))) {
+        if prepared.dependencies.has_changed_rows() {
             // RETURNING gives rows in the order in which they were changed.
             let options = state.config_mut().options_mut();
             options.optimizer.enable_round_robin_repartition = false;
             options.optimizer.repartition_file_scans = false;
         }
-        let has_same_relations = unchanged(prepared, &scope);
+        let has_same_relations = prepared.dependencies.hold_in(&scope);
         let logical = match has_same_relations && prepared.holds_for(&context.settings) {
             true => prepared.plan.clone(),
             false => self.planned_anew(prepared, &state, &scope)?,
         };
+        let used = scope.used();
+        let catalogs_count = used.iter().filter(|(_, used)| matches!(used, crate::plan::Relation::Catalog(_))).count();
+        if catalogs_count > 0 && catalogs_count == used.len() {
+            // No node takes part, and there are too few rows to divide among threads.
+            state.config_mut().options_mut().execution.target_partitions = 1;
+        }
         let params = typed(prepared, params)?;
         if !continuous::candidates(&scope).is_empty() {
-            let filled = narrowed(filled_in(logical.clone(), params.clone())?, &scope).map_err(reveal)?;
+            let filled =
+                narrowed(filled_in(logical.clone(), params.clone(), &prepared.params)?, &scope).map_err(reveal)?;
             // What is dirty differs from run to run: it leaves no template.
             if let Some(analyzed) = continuous::rewritten(filled, &state, &scope).map_err(reveal)? {
                 return self.over_partials(analyzed, &state, &scope).await;
             }
         }
-        let may_be_kept = has_same_relations && prepared.now_us.is_none();
+        let may_be_kept = has_same_relations && catalogs_count == 0 && prepared.now_us.is_none();
         let marked = match may_be_kept && joins == Joins::Hashed && prepared.templates.is_wanted() {
             true => marked(&logical, &params, &state, &scope)?,
             false => None,
@@ -343,10 +337,10 @@ impl Engine {
         let (plan, marks) = match marked {
             Some((analyzed, marks)) => {
                 // Analyzed once is enough, and twice would change it: what it made of casts are constants now.
-                (physical(filled_in(analyzed, params)?, &state).await?, Some(marks))
+                (physical(filled_in(analyzed, params, &prepared.params)?, &state).await?, Some(marks))
             }
             None => {
-                let logical = narrowed(filled_in(logical, params)?, &scope).map_err(reveal)?;
+                let logical = narrowed(filled_in(logical, params, &prepared.params)?, &scope).map_err(reveal)?;
                 (state.create_physical_plan(&logical).await.map_err(reveal)?, None)
             }
         };
@@ -398,9 +392,8 @@ impl Engine {
     }
 
     fn planned_anew(&self, prepared: &Prepared, state: &SessionState, scope: &Scope) -> Result<LogicalPlan> {
-        let types = prepared.params.iter().cloned().map(Some).collect::<Vec<_>>();
         let reading = prepared.reading.clone().unwrap_or_else(|| Reading::of(&scope.context.settings));
-        let planned = Planner::new(state, scope, &reading)?.plan(&prepared.statement, &types)?;
+        let planned = Planner::reading_as(state, scope, &reading)?.plan(&*prepared.query)?;
         let same_shape = |a: &OutputColumn, b: &OutputColumn| a.name == b.name && a.ty == b.ty;
         let same = planned.columns.len() == prepared.columns.len()
             && planned.columns.iter().zip(&prepared.columns).all(|(a, b)| same_shape(a, b));
@@ -443,9 +436,7 @@ fn state(scope: &Arc<Scope>, runtime: &RuntimeEnv) -> SessionState {
     let mut state = session_state(&scope.context.settings, QueryMemory::of(runtime));
     let config = state.config().clone();
     *state.config_mut() = configured(config, scope);
-    if let Some(sequences) = scope.context.relations.sequences() {
-        with_sequences(&mut state, sequences);
-    }
+    with_session(&mut state, scope.context.relations.sequences(), scope.context.relations.host());
     state
 }
 
@@ -480,10 +471,17 @@ fn marked(
     constants::mark(analyzed.map_err(reveal)?, params, scope).map_err(reveal)
 }
 
-fn filled_in(plan: LogicalPlan, params: Vec<ScalarValue>) -> Result<LogicalPlan> {
+/// A value such as a `jsonb` is a text to Arrow, so it takes its type along as a constant does.
+fn filled_in(plan: LogicalPlan, params: Vec<ScalarValue>, types: &[PgType]) -> Result<LogicalPlan> {
+    let typed = |(value, ty): (ScalarValue, &PgType)| {
+        let metadata = ty.has_own_text().then(|| FieldMetadata::new_from_field(&ty.field("", true)));
+        ScalarAndMetadata::new(value, metadata)
+    };
     match params.is_empty() {
         true => Ok(plan),
-        false => plan.with_param_values(params).map_err(reveal),
+        false => plan
+            .with_param_values(ParamValues::List(params.into_iter().zip(types).map(typed).collect()))
+            .map_err(reveal),
     }
 }
 
@@ -494,10 +492,6 @@ fn scope_for(prepared: &Prepared, context: &QueryContext) -> Scope {
         Some(fresh) => fresh.continued(context),
         None => Scope::new(context),
     }
-}
-
-fn unchanged(prepared: &Prepared, scope: &Scope) -> bool {
-    prepared.used.iter().all(|used| is_unchanged(used, scope))
 }
 
 /// Parameters in the types the statement gave them.

@@ -6,7 +6,6 @@
 //! same in each run too, because an optimizer may drop them in favour of one that is not. What is left must
 //! be the same in the next run: it names no parameter without being bound to its value, no clock, and no day.
 
-use crate::Settings;
 use crate::fragment::parameter;
 use crate::functions::arrays::innermost;
 use crate::functions::cast::TIME_CASTS;
@@ -21,7 +20,7 @@ use datafusion::logical_expr::expr::{Between, InList, Placeholder};
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{
-    BinaryExpr, Expr, ExprSchemable, Filter, LogicalPlan, Operator, Projection, Volatility,
+    BinaryExpr, Expr, ExprSchemable, Filter, LogicalPlan, Operator, Projection, UserDefinedLogicalNode, Volatility,
 };
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use std::collections::HashSet;
@@ -53,19 +52,17 @@ pub(crate) struct Marks {
 /// # Errors
 /// `None` when it cannot become a template.
 pub(crate) fn mark(plan: LogicalPlan, params: &[ScalarValue], scope: &Scope) -> Result<Option<(LogicalPlan, Marks)>> {
-    let settings = &scope.context.settings;
     let tables = scope.used().into_iter().all(|(_, used)| match used {
-        Relation::Table { .. } | Relation::View { .. } => true,
+        Relation::Table { .. } | Relation::View { .. } | Relation::Restricted(_) => true,
         Relation::Target { only, .. } => only.is_empty(),
-        Relation::Rows(_) | Relation::Changed { .. } | Relation::Restricted(_) => false,
+        Relation::Rows(_) | Relation::Catalog(_) | Relation::Changed { .. } => false,
     });
     // An operator of our own may hold what it found in a condition.
-    if !tables
-        || plan.exists(|node| Ok(matches!(node, LogicalPlan::Extension(own) if !is_in_order(own.node.as_ref()))))?
-    {
+    let is_plain = |node: &dyn UserDefinedLogicalNode| is_in_order(node) || crate::security::is_barrier(node);
+    if !tables || plan.exists(|node| Ok(matches!(node, LogicalPlan::Extension(own) if !is_plain(own.node.as_ref()))))? {
         return Ok(None);
     }
-    let mut marker = Marker { params, settings, shared: HashSet::new(), exchanged: Vec::new() };
+    let mut marker = Marker { params, scope, shared: HashSet::new(), exchanged: Vec::new() };
     let filters = marker.look_over(&plan)?;
     // Under another name a column may be in any of them.
     if filters > 1 && !marker.shared.is_empty() {
@@ -156,7 +153,7 @@ fn any_expr(plan: &LogicalPlan, is: impl Fn(&Expr, &DFSchema) -> bool) -> Result
 
 struct Marker<'a> {
     params: &'a [ScalarValue],
-    settings: &'a Settings,
+    scope: &'a Scope,
     /// Columns that other conditions speak of, too: an optimizer may drop one of those, or make another of it, because of
     /// a constant, and nothing would be missed. Their constants are not marked.
     shared: HashSet<Column>,
@@ -206,7 +203,7 @@ impl Marker<'_> {
 
     /// What a constant beside a column of the type is now.
     fn value(&self, expr: &Expr, ty: &DataType) -> Option<ScalarValue> {
-        let value = is_constant(expr).then(|| value_of(expr, self.params, self.settings))?;
+        let value = is_constant(expr).then(|| value_of(expr, self.params, self.scope))?;
         value.filter(|value| value.data_type() == *ty && parameter::travels(value))
     }
 
@@ -290,7 +287,7 @@ fn column_type(expr: &Expr, schema: &DFSchema) -> Option<DataType> {
     schema.field_from_column(column).ok().map(|field| field.data_type().clone())
 }
 
-/// Constants, parameters and `now()`, with immutable functions around them; nothing that reads a row.
+/// Constants, parameters, `now()` and `current_user`, with functions around them; nothing that reads a row.
 fn is_constant(expr: &Expr) -> bool {
     let mut constant = true;
     let look = expr.apply(|part| {
@@ -304,12 +301,12 @@ fn is_constant(expr: &Expr) -> bool {
     look.is_ok() && constant
 }
 
-pub(crate) fn values_of(exprs: &[Expr], params: &[ScalarValue], settings: &Settings) -> Option<Vec<ScalarValue>> {
-    exprs.iter().map(|expr| value_of(expr, params, settings)).collect()
+pub(crate) fn values_of(exprs: &[Expr], params: &[ScalarValue], scope: &Scope) -> Option<Vec<ScalarValue>> {
+    exprs.iter().map(|expr| value_of(expr, params, scope)).collect()
 }
 
 /// What a constant is in this run. NULL is none: planners know what becomes of a comparison with it.
-fn value_of(expr: &Expr, params: &[ScalarValue], settings: &Settings) -> Option<ScalarValue> {
+fn value_of(expr: &Expr, params: &[ScalarValue], scope: &Scope) -> Option<ScalarValue> {
     let param = |placeholder: &Placeholder| params.get(crate::plan::prepare::position(&placeholder.id)?).cloned();
     let value = match expr {
         Expr::Placeholder(placeholder) => param(placeholder)?,
@@ -321,7 +318,10 @@ fn value_of(expr: &Expr, params: &[ScalarValue], settings: &Settings) -> Option<
                 },
                 _ => Ok(Transformed::no(part)),
             });
-            let config = crate::semantics::config(settings);
+            let mut config = crate::semantics::config(&scope.context.settings);
+            if let Some(host) = scope.context.relations.host() {
+                crate::host::attach(config.options_mut(), host);
+            }
             let context = SimplifyContext::builder().with_config_options(Arc::clone(config.options())).build();
             match ExprSimplifier::new(context).simplify(filled.ok()?.data).ok()? {
                 Expr::Literal(value, _) => value,

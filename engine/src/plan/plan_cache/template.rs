@@ -109,7 +109,7 @@ impl Templates {
         let template = made.remove(found);
         made.insert(0, Arc::clone(&template));
         drop(made);
-        let values = values_of(&template.exchanged, params, settings)?;
+        let values = values_of(&template.exchanged, params, scope)?;
         Some((template, values))
     }
 

@@ -2,8 +2,9 @@
 
 use crate::exec::{ChunkRequest, ChunkRows, ChunkStore, EngineOptions, Executor};
 use crate::placement::slots_of;
-use crate::plan::target::{Narrowing, TARGET};
+use crate::plan::target::Narrowing;
 use crate::plan::{Engine, ExplainOptions, Explained, Nodes, QueryContext, Relation, Relations};
+use crate::view::ViewQuery;
 use crate::{ChunkDef, ColumnDef, ColumnSource, Hypertable, PgType, Settings, Shuffling, SpaceDimension, TableDef};
 use arrow::array::{
     Array, ArrayRef, Float64Array, Int32Array, Int64Array, RecordBatch, RecordBatchOptions, StringArray,
@@ -25,6 +26,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
+use tree::{RelationName, StoredQuery};
 
 pub const DAY_US: i64 = 86_400_000_000;
 /// 2019-01-01 00:00 UTC.
@@ -225,14 +227,19 @@ impl Nodes for World {
 }
 
 impl Relations for World {
-    fn relation(&self, schema: Option<&str>, name: &str) -> Option<Relation> {
-        if schema == Some(TARGET) {
-            let Some(Relation::Table { def, chunks }) = self.relation(None, name) else { return None };
-            let only = self.0.only.lock().clone();
-            return Some(Relation::Target { def, chunks, only: Arc::new(only) });
+    fn relation(&self, name: &RelationName) -> Option<Relation> {
+        let relations = self.0.relations.lock();
+        match name {
+            RelationName::Written { schema, .. } if schema.as_deref() == Some("other") => None,
+            RelationName::Written { name, .. } => relations.get(name).cloned(),
+            RelationName::Target(id) => relations.values().find_map(|relation| match relation.clone() {
+                Relation::Table { def, chunks } if def.id == *id => {
+                    Some(Relation::Target { def, chunks, only: Arc::new(self.0.only.lock().clone()) })
+                }
+                _ => None,
+            }),
+            _ => None,
         }
-        let visible = matches!(schema, None | Some("public"));
-        self.0.relations.lock().get(name).filter(|_| visible).cloned()
     }
 }
 
@@ -400,9 +407,23 @@ impl Cluster {
         cluster.load(def.clone(), &rows(&def, 200, 30, 3));
         let def = hypertable(4, "nothing", nodes, 7);
         cluster.load(def.clone(), &rows(&def, 0, 30, 4));
-        let view = "SELECT device, temp FROM conditions WHERE temp > 50".to_owned();
-        cluster.relations.lock().insert("hot".into(), Relation::View { sql: view, reading: None });
-        Arc::new(cluster)
+        let cluster = Arc::new(cluster);
+        cluster.define_view("hot", "SELECT device, temp FROM conditions WHERE temp > 50", &cluster.context(true));
+        cluster
+    }
+
+    /// A query as a view keeps it.
+    pub fn stored(&self, sql: &str, context: &QueryContext) -> proto::Result<StoredQuery> {
+        let statements = syntax::statements(sql).map_err(|error| syntax::syntax_error(error, sql))?;
+        let sqlparser::ast::Statement::Query(query) = &statements[0] else { panic!("{sql} is not a query") };
+        self.engine.bind(context, |environment| {
+            binder::store_query(binder::bind_query(query, &[], environment)?.query, environment.catalog)
+        })
+    }
+
+    pub fn define_view(&self, name: &str, sql: &str, context: &QueryContext) {
+        let query = ViewQuery::new(self.stored(sql, context).unwrap());
+        self.relations.lock().insert(name.to_owned(), Relation::View { id: TableId(1000), query });
     }
 
     pub fn context(self: &Arc<Self>, push_down: bool) -> QueryContext {

@@ -10,6 +10,7 @@ mod gapfill;
 mod joins;
 mod last_point;
 mod prepare;
+mod printing;
 mod round_trip;
 mod run;
 mod runs;

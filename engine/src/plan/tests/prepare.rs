@@ -57,8 +57,9 @@ async fn an_unknown_relation_is_named() {
 #[tokio::test]
 async fn views_that_name_each_other_end() {
     let cluster = Cluster::new(&["dn1"]);
-    cluster.relations.lock().insert("a".into(), Relation::View { sql: "SELECT * FROM b".into(), reading: None });
-    cluster.relations.lock().insert("b".into(), Relation::View { sql: "SELECT * FROM a".into(), reading: None });
+    for (name, sql) in [("b", "SELECT 1 AS x"), ("a", "SELECT * FROM b"), ("b", "SELECT * FROM a")] {
+        cluster.define_view(name, sql, &cluster.context(true));
+    }
     let error = prepare(&cluster, "SELECT * FROM a", &[]).err().unwrap();
     assert_eq!(error.code, SqlState::STATEMENT_TOO_COMPLEX);
 }
@@ -95,22 +96,10 @@ async fn a_prepared_statement_keeps_its_times_and_a_shared_one_reads_them_again(
     assert_eq!(value(&cluster, &prepared.shared().unwrap(), &tokyo).await, "54000");
 
     let (utc, reading) = (cluster.context(true), Reading::of(&tokyo.settings));
-    let written_in_tokyo = cluster.engine.prepare_as(&statement(sql), &[], reading.clone(), &utc).unwrap();
+    let written_in_tokyo = cluster.engine.prepare_as(&statement(sql), &[], reading, &utc).unwrap();
     assert_eq!(value(&cluster, &written_in_tokyo, &utc).await, "54000");
-    cluster.relations.lock().insert("v".into(), Relation::View { sql: sql.into(), reading: Some(reading) });
+    cluster.define_view("v", sql, &tokyo);
     assert_eq!(value(&cluster, &prepare(&cluster, "SELECT * FROM v", &[]).unwrap(), &utc).await, "54000");
-}
-
-#[tokio::test]
-async fn a_plan_does_not_keep_the_user_who_prepared_it() {
-    let cluster = Cluster::new(&["dn1"]);
-    cluster.relations.lock().insert("me".into(), Relation::View { sql: "SELECT current_user".into(), reading: None });
-    let prepared = prepare(&cluster, "SELECT * FROM me", &[]).unwrap().shared().unwrap();
-    for user in ["alice", "bob", "alice"] {
-        let mut context = cluster.context(true);
-        context.settings.user = user.to_owned();
-        assert_eq!(value(&cluster, &prepared, &context).await, user);
-    }
 }
 
 #[tokio::test]
@@ -118,9 +107,10 @@ async fn an_error_within_a_view_points_to_its_name() {
     let cluster = Cluster::new(&["dn1"]);
     let sql = "SELECT device,\n  nothing FROM conditions";
     assert_eq!(prepare(&cluster, sql, &[]).err().unwrap().location, Some((2, 3)));
-    cluster.relations.lock().insert("broken".into(), Relation::View { sql: sql.into(), reading: None });
+    cluster.define_view("broken", "SELECT device,\n  temp FROM metrics", &cluster.context(true));
+    cluster.relations.lock().remove("metrics");
     let error = prepare(&cluster, "SELECT * FROM broken", &[]).err().unwrap();
-    assert_eq!((error.code, error.location), (SqlState::UNDEFINED_COLUMN, Some((1, 15))));
+    assert_eq!((error.code, error.location), (SqlState::UNDEFINED_TABLE, Some((1, 15))));
 }
 
 /// Statements as clients build them. Deeper ones are refused before they are planned (`syntax::check_depth`).

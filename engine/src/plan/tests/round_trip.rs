@@ -5,11 +5,12 @@ use super::cluster::{Cluster, statement, text};
 use crate::Settings;
 use crate::as_of::{AsOfMergeExec, Columns, Matching};
 use crate::fragment::codec::{decode, encode};
+use crate::plan::bindable::Written;
 use crate::plan::context::Scope;
 use crate::plan::cut::TRAVELLING;
 use crate::plan::prepare::Planner;
 use crate::resources::stack::{roomy, roomy_future};
-use crate::semantics::{QueryMemory, Reading, session_state};
+use crate::semantics::{QueryMemory, session_state};
 use arrow::compute::{SortOptions, concat_batches};
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::execution::SessionState;
@@ -74,8 +75,8 @@ fn state(prefers_hash_join: bool) -> SessionState {
 
 async fn planned(sql: &str, state: &SessionState) -> Plan {
     let scope = Scope::new(&Arc::new(Cluster::empty(&[])).context(true));
-    let planner = || Planner::new(state, &scope, &Reading::of(&Settings::default()));
-    let planned = roomy(|| planner()?.plan(&statement(&sql.replace("$m", ROWS)), &[]));
+    let written = Written { statement: statement(&sql.replace("$m", ROWS)).into(), parameters: Vec::new() };
+    let planned = roomy(|| Planner::new(state, &scope)?.plan(&written));
     let logical = planned.unwrap_or_else(|error| panic!("{sql}: {error}")).plan;
     roomy_future(state.create_physical_plan(&logical)).await.unwrap_or_else(|error| panic!("{sql}: {error}"))
 }

@@ -1,19 +1,55 @@
 //! The relations behind statements that change rows.
 
-use super::cluster::{Cluster, text};
-use crate::plan::Relation;
-use crate::plan::target::{CHANGED, Narrowing, changed_column};
+use super::cluster::{Cluster, statement};
+use crate::plan::target::{ADDRESS, Narrowing};
+use crate::plan::{Bindable, Relation};
 use crate::{PgType, TableDef};
-use arrow::array::{ArrayRef, AsArray, Float64Array, Int32Array, RecordBatch, StringArray};
+use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch};
+use arrow::compute::concat_batches;
 use arrow::datatypes::{Int32Type, Int64Type, Schema};
-use proto::SqlState;
+use binder::{BoundQuery, Environment, bind_query};
+use futures::TryStreamExt;
+use proto::{Result, SqlState, TableId};
+use sqlparser::ast::Statement;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tree::{Body, Builder, Computed, RelationName, Rows};
 
-const ADDRESSES: &str = "SELECT c.\"\0chunk\", c.\"\0part\", c.\"\0row\", c.device FROM \"\0target\".conditions AS c";
+/// `SELECT c.device FROM conditions AS c <rest>`, with the table as a target and the address in front.
+struct Addressed(TableId, String);
+
+impl Bindable for Addressed {
+    fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
+        let Statement::Query(written) = statement(&format!("SELECT c.device FROM conditions AS c {}", self.1)) else {
+            panic!("a query");
+        };
+        let (mut query, mut builder) = (bind_query(&written, &[], environment)?.query, Builder::default());
+        let address = ADDRESS.map(|(name, _)| builder.column(name, PgType::Int8));
+        let source = query.sources_mut().remove(0);
+        source.rows = Rows::Relation(RelationName::Target(self.0));
+        source.columns.extend(address.clone());
+        let Body::Select(select) = &mut query.body else { panic!("a SELECT") };
+        let shown = address.map(|own| Computed { column: builder.column("address", PgType::Int8), value: own.read() });
+        select.outputs.splice(..0, shown);
+        query.columns = select.outputs.iter().map(|output| output.column.clone()).collect();
+        Ok(BoundQuery::of(query))
+    }
+}
+
+fn conditions(cluster: &Cluster) -> Arc<TableDef> {
+    cluster.relations.lock()["conditions"].table().cloned().expect("it is a table")
+}
+
+async fn addressed(cluster: &Arc<Cluster>, rest: &str, push_down: bool) -> RecordBatch {
+    let (query, context) = (Addressed(conditions(cluster).id, rest.to_owned()), cluster.context(push_down));
+    let prepared = cluster.engine.prepare_bindable(Arc::new(query), &context).unwrap();
+    let batches: Vec<_> =
+        cluster.engine.run(&prepared, &[], &context).await.unwrap().stream.try_collect().await.unwrap();
+    concat_batches(&batches.first().map_or_else(|| Arc::new(Schema::empty()), RecordBatch::schema), &batches).unwrap()
+}
 
 async fn addresses(cluster: &Arc<Cluster>, rest: &str, push_down: bool) -> BTreeSet<(i64, i64, i64)> {
-    let found = cluster.query(&format!("{ADDRESSES} {rest}"), push_down).await.unwrap();
+    let found = addressed(cluster, rest, push_down).await;
     if found.num_rows() == 0 {
         return BTreeSet::new();
     }
@@ -53,7 +89,7 @@ async fn a_narrowed_target_yields_the_rows_it_is_narrowed_to() {
     ] {
         *cluster.only.lock() = Narrowing::to("device", &wanted(values), 2).into_iter().collect();
         for push_down in [true, false] {
-            let found = cluster.query(ADDRESSES, push_down).await.unwrap();
+            let found = addressed(&cluster, "", push_down).await;
             let sql = format!("SELECT device FROM conditions WHERE {filter}");
             let expected = cluster.query(&sql, push_down).await.unwrap();
             assert_eq!(found.num_rows(), expected.num_rows(), "{filter}");
@@ -67,38 +103,15 @@ async fn a_narrowed_target_yields_the_rows_it_is_narrowed_to() {
     }
 }
 
-fn changed(def: &Arc<TableDef>) -> Relation {
-    let fields = [
-        PgType::Int4.field(&changed_column("c", "device"), true),
-        PgType::Float8.field(&changed_column("c", "temp"), true),
-        PgType::Text.field(&changed_column("o", "device"), true),
-    ];
-    let schema = Arc::new(Schema::new(fields.to_vec()));
-    let batch = |n: i32| {
-        let columns: Vec<ArrayRef> = vec![
-            Arc::new(Int32Array::from(vec![n, n + 1])),
-            Arc::new(Float64Array::from(vec![0.5, 1.5])),
-            Arc::new(StringArray::from(vec!["x", "y"])),
-        ];
-        RecordBatch::try_new(schema.clone(), columns).unwrap()
-    };
-    let batches = (0..50).map(|n| batch(n * 2)).collect::<Vec<_>>();
-    Relation::Changed { def: def.clone(), schema: schema.clone(), batches: Arc::new(batches) }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn changed_rows_keep_their_order_and_the_names_of_their_relations() {
+async fn changed_rows_keep_their_order() {
     let cluster = Cluster::new(&["dn1"]);
-    let Some(Relation::Table { def, .. }) = cluster.relations.lock().get("conditions").cloned() else {
-        panic!("conditions is a table");
-    };
-    cluster.relations.lock().insert(CHANGED.to_owned(), changed(&def));
-    let sql = "SELECT c.device, o.device AS other, temp * 2 AS twice FROM \"\0changed\"";
-    let found = cluster.query(sql, true).await.unwrap();
-    let devices = found.column(0).as_primitive::<Int32Type>().values().to_vec();
-    assert_eq!(devices, (0..100).collect::<Vec<_>>());
-    assert_eq!(text(&found.slice(1, 1), true)[1], "| 1      | y     | 3.0   |");
-    let ambiguous = cluster.query("SELECT device FROM \"\0changed\"", true).await.unwrap_err();
-    assert_eq!(ambiguous.code, SqlState::AMBIGUOUS_COLUMN);
-    assert_eq!(cluster.query("SELECT * FROM \"\0changed\"", true).await.unwrap().num_columns(), 3);
+    let schema = Arc::new(Schema::new(vec![PgType::Int4.field("device", true)]));
+    let batch =
+        |n: i32| RecordBatch::try_new(schema.clone(), vec![Arc::new(Int32Array::from(vec![n, n + 1]))]).unwrap();
+    let batches = Arc::new((0..50).map(|n| batch(n * 2)).collect());
+    let changed = Relation::Changed { def: conditions(&cluster), schema, batches };
+    cluster.relations.lock().insert("changed".to_owned(), changed);
+    let found = cluster.query("SELECT device + 1 FROM changed", true).await.unwrap();
+    assert_eq!(found.column(0).as_primitive::<Int32Type>().values().to_vec(), (1..=100).collect::<Vec<_>>());
 }

@@ -12,7 +12,7 @@
 
 use super::super::answer::call;
 use super::super::node::Kind;
-use super::super::outer::{from_outside, once};
+use super::super::outer::{from_outside, once, used};
 use super::super::{MARK, filtered, projected};
 use super::partition::{is_sorted, keys};
 use super::{Numbers, Pulled, Wanted, exchanged, pulled, sees_order};
@@ -40,7 +40,16 @@ pub fn looked_up(
     if let LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: true, .. }) = query.base
         && !matches!(query.rows, Rows::Aggregated(_))
     {
-        // A SELECT without FROM is an expression over the outer row.
+        // A SELECT without FROM is an expression over the outer row, unless a sub-query of its own reads that row.
+        let reads_row = |part: &Expr| match part {
+            Expr::ScalarSubquery(nested) => Ok(!used(&nested.subquery, outer)?.is_empty()),
+            _ => Ok(false),
+        };
+        for output in &query.outputs {
+            if output.exists(reads_row)? {
+                return Ok(None);
+            }
+        }
         let values = query.outputs.into_iter().map(|output| from_outside(output, outer)).collect::<Result<_>>()?;
         return Ok(Some((input.clone(), values)));
     }

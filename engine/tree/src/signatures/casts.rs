@@ -103,6 +103,7 @@ pub fn cast_context(from: &PgType, to: &PgType) -> Option<Coercion> {
         (PgType::Unknown, _) | (PgType::Composite(_), PgType::Record) => Some(Coercion::Implicit),
         _ if from.same_as(to) => Some(Coercion::Implicit),
         (PgType::Array(_), PgType::Array(_)) => cast_context(from.innermost().0, to.innermost().0),
+        (_, PgType::Array(_)) if let Some(element) = from.vector_element() => cast_context(element, to.innermost().0),
         (PgType::Composite(from), PgType::Composite(to)) if from.len() == to.len() => {
             let mut fields = from.iter().zip(to).map(|((_, from), (_, to))| cast_context(from, to));
             fields.try_fold(Coercion::Implicit, |context, field| Some(context.max(field?)))
@@ -196,7 +197,7 @@ pub(super) fn category(ty: &PgType) -> Category {
         Char => Category::Internal,
         Inet | Cidr => Category::Network,
         Int2 | Int4 | Int8 | Float4 | Float8 | Numeric(_) | Money => Category::Number,
-        Oid | Regclass | Regtype | Regproc | Regnamespace | Regrole => Category::Number,
+        Oid | Regclass | Regtype | Regproc | Regprocedure | Regnamespace | Regrole => Category::Number,
         Record | Composite(_) | Void | Unknown => Category::Pseudo,
         Text | Varchar(_) | Bpchar(_) | Name => Category::String,
         Interval => Category::Timespan,

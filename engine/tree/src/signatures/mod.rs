@@ -19,7 +19,8 @@
 //! A type is its name in `pg_type`, with `[]` for an array, or one of PostgreSQL's polymorphic types. A default is the text
 //! of a value, or `NULL`. `as` names the implementation where the engine has it under another name. A function is immutable
 //! unless it says `stable` or `volatile`, and returns NULL for a NULL argument unless it says `called_on_null`. A
-//! `fallback` is a form that PostgreSQL lacks: it is tried only if the other signatures give no match, or several.
+//! `fallback` is a form that PostgreSQL lacks: it is tried only if the other signatures give no match, or several. A parameter
+//! may have further names, as in `relation/hypertable regclass`. `coordinator` and `session` give the function's [`Place`].
 //!
 //! The number of an array's dimensions is part of its type. An array parameter takes any number of them, and the argument
 //! keeps its own. `anyelement` is the innermost type of an `anyarray`. An `anyarray` result has the dimensions of the deepest
@@ -30,15 +31,17 @@
 //! the bound `anyelement`, and `state` is the type of the first state argument.
 //!
 //! `table` reads the files, `resolve` chooses a signature, `pattern` matches its parameters, and `casts` knows which types
-//! convert to which.
+//! convert to which. Users' functions (`routine`) are further candidates under the same rules.
 
 mod casts;
 mod pattern;
 mod resolve;
+mod routine;
 mod table;
 
 pub use casts::{cast_context, common_type};
-pub use resolve::{resolve_function, resolve_operator};
+pub use resolve::{resolve_call, resolve_function, resolve_operator};
+pub use routine::{Function, Overload, Routine};
 pub use table::{all, functions};
 
 use pattern::Pattern;
@@ -61,6 +64,7 @@ pub struct Signature {
     pub volatility: Volatility,
     /// Whether a NULL argument makes the result NULL.
     pub strict: bool,
+    pub place: Place,
     is_fallback: bool,
     parameters: Vec<Parameter>,
     /// If the last parameter is variadic: what it takes after the keyword `VARIADIC`.
@@ -70,14 +74,26 @@ pub struct Signature {
     returns: Returns,
 }
 
+/// Who computes a function.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Place {
+    /// The engine, on any node.
+    Anywhere,
+    /// The coordinator, from the statement's version of the catalog and of the settings.
+    Coordinator,
+    /// The session's own task, because the function has effects or waits.
+    Session,
+}
+
 #[derive(Debug)]
-struct Parameter {
+pub struct Parameter {
+    /// Its names, with `/` between them.
     name: Option<&'static str>,
     /// The type as the table writes it.
-    written: &'static str,
+    pub written: &'static str,
     pattern: Pattern,
     /// `Some(None)` is a default of NULL.
-    default: Option<Option<&'static str>>,
+    pub default: Option<Option<&'static str>>,
 }
 
 #[derive(Debug)]
@@ -140,6 +156,13 @@ pub struct Resolved {
     pub columns: Vec<(String, PgType)>,
 }
 
+#[derive(Debug, Clone, PartialEq)]
+pub enum Chosen {
+    Builtin(Resolved),
+    /// The position of an [`Overload`], and the arguments as in [`Resolved`]. A default has no text here.
+    Routine(usize, Vec<(Passed, PgType)>),
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Passed {
     /// The argument at this position of the call.
@@ -154,6 +177,32 @@ pub enum Unresolved {
     Ambiguous,
     /// No argument determines a polymorphic type.
     Polymorphic,
+}
+
+impl Signature {
+    pub fn parameters(&self) -> &[Parameter] {
+        &self.parameters
+    }
+
+    /// The name and the type of each column of the result; a single value has no name. Polymorphic ones are left out.
+    pub fn result_columns(&self) -> Vec<(Option<&'static str>, &PgType)> {
+        let columns = match &self.returns {
+            Returns::Value(pattern) => vec![(None, pattern)],
+            Returns::Columns(columns) => columns.iter().map(|(name, pattern)| (Some(*name), pattern)).collect(),
+        };
+        let typed = columns.into_iter().filter_map(|(name, pattern)| match pattern {
+            Pattern::Type(ty) => Some((name, ty)),
+            _ => None,
+        });
+        typed.collect()
+    }
+}
+
+impl Parameter {
+    /// The first one is the name that listings show.
+    pub fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.name.into_iter().flat_map(|names| names.split('/'))
+    }
 }
 
 impl Deref for Builtin {

@@ -121,6 +121,7 @@ impl Pattern {
             (Pattern::Type(ty), _) => casts::is_implicit(argument, ty),
             (Pattern::Element(_, Shape::NonArray), PgType::Array(_)) => false,
             (Pattern::Element(..), _) | (Pattern::Array(_), PgType::Array(_)) => true,
+            (Pattern::Array(_), _) => argument.vector_element().is_some(),
             (Pattern::State(aggregates), PgType::State(_)) => aggregates.is_empty() || self.is_exact(argument),
             (Pattern::State(_), PgType::Bytea) => true,
             _ => false,
@@ -153,7 +154,7 @@ impl Bindings {
                         is_enum |= *shape == Shape::Enum;
                     }
                     (Pattern::Array(own), _) if *own == family => {
-                        elements.push(argument.innermost().0);
+                        elements.push(argument.vector_element().unwrap_or(argument.innermost().0));
                         dimensions = dimensions.max(argument.innermost().1);
                     }
                     (Pattern::State(_), _) if family == Family::Same => elements.push(match argument {

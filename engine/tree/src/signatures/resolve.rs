@@ -5,19 +5,47 @@
 
 use super::casts::{self, Category, Leniency};
 use super::pattern::{Bindings, Fit, Pattern};
-use super::{Argument, Builtin, CallForm, Kind, Passed, Resolved, Returns, Signature, Unresolved, table};
+use super::{
+    Argument, Builtin, CallForm, Chosen, Kind, Overload, Passed, Resolved, Returns, Signature, Unresolved, table,
+};
+use std::cmp::Reverse;
 use types::PgType;
 
 /// A signature whose parameters the call's arguments can fill, whatever their types.
-struct Candidate {
-    signature: &'static Signature,
+struct Candidate<'s> {
+    signature: &'s Signature,
+    origin: Origin,
     /// In the order of the signature. A variadic parameter has an entry for each of its arguments.
-    slots: Vec<(Passed, &'static Pattern)>,
+    slots: Vec<(Passed, &'s Pattern)>,
+}
+
+#[derive(Clone, Copy)]
+enum Origin {
+    Builtin(Builtin),
+    /// The position of an overload, and that of its schema in the search path.
+    Routine(usize, usize),
 }
 
 /// # Errors
 /// No signature matches, or several match equally well.
 pub fn resolve_function(name: &str, arguments: &[Argument], form: CallForm) -> Result<Resolved, Unresolved> {
+    resolve_call(table::functions(name), &[], arguments, form).and_then(builtin)
+}
+
+fn builtin(chosen: Chosen) -> Result<Resolved, Unresolved> {
+    if let Chosen::Builtin(resolved) = chosen { Ok(resolved) } else { Err(Unresolved::NoMatch) }
+}
+
+/// Chooses among built-in functions and users' routines. Of two with the same parameters, the built-in one hides the routine.
+///
+/// # Errors
+/// No signature matches, or several match equally well.
+pub fn resolve_call(
+    builtins: &'static [Signature],
+    routines: &[Overload],
+    arguments: &[Argument],
+    form: CallForm,
+) -> Result<Chosen, Unresolved> {
     let types: Vec<_> = arguments.iter().map(|argument| argument.ty).collect();
     // The binder reports a function of the wrong kind, so that kind comes last.
     let rank = |kind| match (kind, form.over) {
@@ -28,13 +56,18 @@ pub fn resolve_function(name: &str, arguments: &[Argument], form: CallForm) -> R
     };
     let is_plain = !form.variadic && arguments.iter().all(|argument| argument.name.is_none());
     for wanted in 0..3 {
-        let signatures = table::functions(name)
+        let signatures = builtins
             .iter()
             .filter(|signature| signature.ordered_count == form.ordered_count && rank(signature.kind) == wanted);
         if is_plain && let Some(signature) = signatures.clone().find(|signature| is_exact(signature, &types)) {
             return Candidate::positional(signature).resolved(&types, Leniency::None);
         }
-        let candidates: Vec<_> = signatures.filter_map(|signature| Candidate::of(signature, arguments, form)).collect();
+        let signatures = signatures.map(|signature| (signature, &[][..], Origin::Builtin(Builtin(signature))));
+        let routines = routines.iter().enumerate().filter(|_| form.ordered_count == 0 && rank(Kind::Scalar) == wanted);
+        let routines =
+            routines.map(|(position, own)| (&own.signature, &own.names[..], Origin::Routine(position, own.rank)));
+        let candidate = |(signature, names, origin)| Candidate::of(signature, names, origin, arguments, form);
+        let candidates: Vec<_> = signatures.chain(routines).filter_map(candidate).collect();
         let resolved = resolve(&candidates, &types);
         if !matches!(resolved, Err(Unresolved::NoMatch)) {
             return resolved;
@@ -55,10 +88,11 @@ pub fn resolve_operator(symbol: &str, operands: &[&PgType]) -> Result<Resolved, 
         [PgType::Unknown, known] | [known, PgType::Unknown] => &[known, known],
         _ => operands,
     };
-    match signatures().find(|signature| is_exact(signature, assumed)) {
+    let chosen = match signatures().find(|signature| is_exact(signature, assumed)) {
         Some(signature) => Candidate::positional(signature).resolved(operands, Leniency::None),
         None => resolve(&signatures().map(Candidate::positional).collect::<Vec<_>>(), operands),
-    }
+    };
+    chosen.and_then(builtin)
 }
 
 fn is_exact(signature: &Signature, types: &[&PgType]) -> bool {
@@ -68,7 +102,7 @@ fn is_exact(signature: &Signature, types: &[&PgType]) -> bool {
         && signature.parameters.iter().zip(types).all(|(parameter, ty)| parameter.pattern.is_exact(ty))
 }
 
-fn resolve(candidates: &[Candidate], types: &[&PgType]) -> Result<Resolved, Unresolved> {
+fn resolve(candidates: &[Candidate], types: &[&PgType]) -> Result<Chosen, Unresolved> {
     let mut error = Unresolved::NoMatch;
     for is_fallback in [false, true] {
         let group = candidates.iter().filter(|candidate| candidate.signature.is_fallback == is_fallback);
@@ -101,15 +135,27 @@ fn resolve(candidates: &[Candidate], types: &[&PgType]) -> Result<Resolved, Unre
 }
 
 /// The best match that needs the least leniency. Of several equally good ones, it is the first in the table.
-fn leniently(candidates: &[Candidate], types: &[&PgType]) -> Option<Result<Resolved, Unresolved>> {
+fn leniently(candidates: &[Candidate], types: &[&PgType]) -> Option<Result<Chosen, Unresolved>> {
     [Leniency::Beside, Leniency::Anywhere, Leniency::Argument].into_iter().find_map(|level| {
         best(candidates.iter(), types, level).first().map(|candidate| candidate.resolved(types, level))
     })
 }
 
 /// The candidates that take the arguments, less those that PostgreSQL's heuristics rank lower.
-fn best<'a>(candidates: impl Iterator<Item = &'a Candidate>, types: &[&PgType], level: Leniency) -> Vec<&'a Candidate> {
+fn best<'a, 's>(
+    candidates: impl Iterator<Item = &'a Candidate<'s>>,
+    types: &[&PgType],
+    level: Leniency,
+) -> Vec<&'a Candidate<'s>> {
     let mut best: Vec<_> = candidates.filter(|candidate| candidate.takes(types, level)).collect();
+    // `rate` and `average` are everybody's words, so a routine wins over a function that would take an untyped value as a state.
+    if best.iter().any(|candidate| matches!(candidate.origin, Origin::Routine(..))) {
+        best.retain(|candidate| {
+            !candidate.given().any(|(position, pattern)| {
+                matches!(pattern, Pattern::State(_)) && !matches!(types[position], PgType::State(_))
+            })
+        });
+    }
     for least in [Fit::Exact, Fit::Preferred] {
         keep_highest(&mut best, |candidate| {
             candidate.given().filter(|(position, pattern)| pattern.fit(types[*position]) >= least).count()
@@ -119,10 +165,15 @@ fn best<'a>(candidates: impl Iterator<Item = &'a Candidate>, types: &[&PgType], 
         keep_by_category(&mut best, types);
         keep_by_known_type(&mut best, types, level);
     }
-    // Of signatures that declare the same types for these arguments, the one without variadic or omitted ones wins.
+    // Of signatures that declare the same types for these arguments, the first in the search path wins, and then the one
+    // without variadic or omitted ones. Two routines that differ only by their defaults are ambiguous.
     if best.windows(2).all(|pair| pair[0].given().eq(pair[1].given())) {
         keep_highest(&mut best, |candidate| {
-            (candidate.signature.variadic.is_none(), candidate.slots.len() == types.len())
+            let is_fixed = candidate.signature.variadic.is_none();
+            match candidate.origin {
+                Origin::Builtin(_) => (Reverse(None), is_fixed, candidate.slots.len() == types.len()),
+                Origin::Routine(_, rank) => (Reverse(Some(rank)), is_fixed, false),
+            }
         });
     }
     best
@@ -171,22 +222,27 @@ fn keep_by_known_type(candidates: &mut Vec<&Candidate>, types: &[&PgType], level
     }
 }
 
-impl Candidate {
+impl<'s> Candidate<'s> {
     /// For a call with one positional argument for each parameter.
-    fn positional(signature: &'static Signature) -> Candidate {
+    fn positional(signature: &'static Signature) -> Candidate<'s> {
         let parameters = signature.parameters.iter().enumerate();
         let slots = parameters.map(|(position, parameter)| (Passed::Given(position), &parameter.pattern)).collect();
-        Candidate { signature, slots }
+        Candidate { signature, origin: Origin::Builtin(Builtin(signature)), slots }
     }
 
-    fn of(signature: &'static Signature, arguments: &[Argument], form: CallForm) -> Option<Candidate> {
+    /// `names` are those of a routine's parameters.
+    fn of(
+        signature: &'s Signature,
+        names: &[String],
+        origin: Origin,
+        arguments: &[Argument],
+        form: CallForm,
+    ) -> Option<Candidate<'s>> {
         let positional_count = arguments.iter().take_while(|argument| argument.name.is_none()).count();
         let mut slots = Vec::with_capacity(signature.parameters.len());
         for (position, parameter) in signature.parameters.iter().enumerate() {
-            let by_name = || {
-                let name = parameter.name?;
-                arguments.iter().position(|argument| argument.name == Some(name))
-            };
+            let named = |name: &str| arguments.iter().position(|it| it.name == Some(name));
+            let by_name = || parameter.names().find_map(named).or_else(|| named(names.get(position)?));
             let passed = match if position < positional_count { Some(position) } else { by_name() } {
                 Some(position) => Passed::Given(position),
                 None => Passed::Default(parameter.default?),
@@ -203,31 +259,35 @@ impl Candidate {
             }
             _ => {}
         }
-        let candidate = Candidate { signature, slots };
+        let candidate = Candidate { signature, origin, slots };
         (candidate.given().count() == arguments.len()).then_some(candidate)
     }
 
     /// The position in the call of each given argument, and the pattern that it must match.
-    fn given(&self) -> impl Iterator<Item = (usize, &'static Pattern)> {
+    fn given(&self) -> impl Iterator<Item = (usize, &'s Pattern)> {
         self.slots.iter().filter_map(|&(passed, pattern)| match passed {
             Passed::Given(position) => Some((position, pattern)),
             Passed::Default(_) => None,
         })
     }
 
-    fn pattern(&self, position: usize) -> Option<&'static Pattern> {
+    fn pattern(&self, position: usize) -> Option<&'s Pattern> {
         self.given().find(|(own, _)| *own == position).map(|(_, pattern)| pattern)
     }
 
     /// Each slot's pattern and the type of what is passed there. A default is an untyped literal.
-    fn passed<'a>(&self, types: &[&'a PgType]) -> Vec<(&'static Pattern, &'a PgType)> {
+    fn passed<'a>(&self, types: &[&'a PgType]) -> Vec<(&'s Pattern, &'a PgType)> {
         let ty = |passed| if let Passed::Given(position) = passed { types[position] } else { &PgType::Unknown };
         self.slots.iter().map(|&(passed, pattern)| (pattern, ty(passed))).collect()
     }
 
     fn takes(&self, types: &[&PgType], level: Leniency) -> bool {
         let kind = self.signature.kind;
-        let level = if matches!(kind, Kind::Scalar | Kind::Rows) { level } else { level.min(Leniency::Anywhere) };
+        let level = match (self.origin, kind) {
+            (Origin::Routine(..), _) => Leniency::None,
+            (_, Kind::Scalar | Kind::Rows) => level,
+            _ => level.min(Leniency::Anywhere),
+        };
         let mut converted: Option<&PgType> = None;
         for (position, pattern) in self.given().filter(|(position, pattern)| !pattern.takes(types[*position])) {
             let (Pattern::Type(wanted), true) = (pattern, level != Leniency::None) else { return false };
@@ -246,7 +306,7 @@ impl Candidate {
         Bindings::of(&self.passed(types), level).is_some()
     }
 
-    fn resolved(&self, types: &[&PgType], level: Leniency) -> Result<Resolved, Unresolved> {
+    fn resolved(&self, types: &[&PgType], level: Leniency) -> Result<Chosen, Unresolved> {
         let passed = self.passed(types);
         let bindings = Bindings::of(&passed, level).ok_or(Unresolved::NoMatch)?;
         let result = |pattern| bindings.result(pattern).ok_or(Unresolved::Polymorphic);
@@ -254,6 +314,10 @@ impl Candidate {
         for ((source, _), (pattern, ty)) in self.slots.iter().zip(passed) {
             arguments.push((*source, bindings.argument(pattern, ty).ok_or(Unresolved::Polymorphic)?));
         }
+        let function = match self.origin {
+            Origin::Builtin(function) => function,
+            Origin::Routine(position, _) => return Ok(Chosen::Routine(position, arguments)),
+        };
         let mut columns = Vec::new();
         let result = match &self.signature.returns {
             Returns::Value(pattern) => result(pattern)?,
@@ -267,6 +331,6 @@ impl Candidate {
                 }
             }
         };
-        Ok(Resolved { function: Builtin(self.signature), arguments, result, columns })
+        Ok(Chosen::Builtin(Resolved { function, arguments, result, columns }))
     }
 }

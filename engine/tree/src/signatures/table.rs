@@ -1,7 +1,7 @@
 //! Reads the text files of signatures, once, and indexes them by name. A test checks that every line can be read.
 
 use super::pattern::Pattern;
-use super::{Builtin, Kind, Parameter, Returns, Signature, Volatility};
+use super::{Builtin, Kind, Parameter, Place, Returns, Signature, Volatility};
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
@@ -9,7 +9,7 @@ type Index = HashMap<&'static str, Vec<Signature>>;
 
 pub(super) const OPERATOR_FILE: &str = include_str!("operators.txt");
 
-pub(super) const FUNCTION_FILES: [&str; 11] = [
+pub(super) const FUNCTION_FILES: [&str; 14] = [
     include_str!("math.txt"),
     include_str!("text.txt"),
     include_str!("times.txt"),
@@ -21,6 +21,9 @@ pub(super) const FUNCTION_FILES: [&str; 11] = [
     include_str!("rows.txt"),
     include_str!("timescale.txt"),
     include_str!("hyperfunctions.txt"),
+    include_str!("admin.txt"),
+    include_str!("session.txt"),
+    include_str!("catalog.txt"),
 ];
 
 /// The word before the name. A scalar function has none.
@@ -77,6 +80,7 @@ pub(super) fn signature(line: &'static str) -> Option<Signature> {
         implementation: name,
         volatility: Volatility::Immutable,
         strict: true,
+        place: Place::Anywhere,
         is_fallback: false,
         parameters: Vec::new(),
         variadic: None,
@@ -101,6 +105,8 @@ pub(super) fn signature(line: &'static str) -> Option<Signature> {
             "as" => signature.implementation = options.next()?,
             "stable" => signature.volatility = Volatility::Stable,
             "volatile" => signature.volatility = Volatility::Volatile,
+            "coordinator" => signature.place = Place::Coordinator,
+            "session" => signature.place = Place::Session,
             "fallback" => signature.is_fallback = true,
             "called_on_null" => signature.strict = false,
             _ => return None,

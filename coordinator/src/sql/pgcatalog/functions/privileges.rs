@@ -1,30 +1,32 @@
 //! `has_table_privilege` and its family.
 
-use super::session::database_name;
-use super::{Eval, quote_ident};
-use crate::sql::pgcatalog::run::{Context, column_of};
+use super::Eval;
+use super::session::{as_text, database_name};
+use crate::sql::pgcatalog::Catalogs;
+use crate::sql::pgcatalog::quote_ident;
+use crate::sql::pgcatalog::schema::column_of;
 use crate::sql::pgcatalog::value::Value;
 use engine::PgType;
 use proto::{Error, Result, SqlState};
 
 pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
-    ("pg_has_role(text*, text*, text?) bool", |ctx, args| privilege(ctx, "role", args)),
-    ("has_any_column_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "any column", args)),
-    ("has_column_privilege(text*, text*, text*, text?) bool", |ctx, args| privilege(ctx, "column", args)),
-    ("has_table_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "table", args)),
-    ("has_schema_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "schema", args)),
-    ("has_database_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "database", args)),
-    ("has_function_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "function", args)),
-    ("has_sequence_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "sequence", args)),
-    ("has_server_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "server", args)),
-    ("has_foreign_data_wrapper_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "wrapper", args)),
-    ("has_tablespace_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "tablespace", args)),
-    ("has_type_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "type", args)),
-    ("has_language_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "language", args)),
-    ("has_parameter_privilege(text*, text*, text?) bool", |ctx, args| privilege(ctx, "parameter", args)),
-    ("row_security_active(text*) bool", |ctx, args| {
-        let table = ctx.parse_reg(&PgType::Regclass, args[0].as_str())?.to_string();
-        Ok(Value::Bool(!ctx.catalog.has_privilege(&ctx.catalog.current_user(), "rows", &table, "", false)))
+    ("pg_has_role", |catalogs, args| privilege(catalogs, "role", args)),
+    ("has_any_column_privilege", |catalogs, args| privilege(catalogs, "any column", args)),
+    ("has_column_privilege", |catalogs, args| privilege(catalogs, "column", args)),
+    ("has_table_privilege", |catalogs, args| privilege(catalogs, "table", args)),
+    ("has_schema_privilege", |catalogs, args| privilege(catalogs, "schema", args)),
+    ("has_database_privilege", |catalogs, args| privilege(catalogs, "database", args)),
+    ("has_function_privilege", |catalogs, args| privilege(catalogs, "function", args)),
+    ("has_sequence_privilege", |catalogs, args| privilege(catalogs, "sequence", args)),
+    ("has_server_privilege", |catalogs, args| privilege(catalogs, "server", args)),
+    ("has_foreign_data_wrapper_privilege", |catalogs, args| privilege(catalogs, "wrapper", args)),
+    ("has_tablespace_privilege", |catalogs, args| privilege(catalogs, "tablespace", args)),
+    ("has_type_privilege", |catalogs, args| privilege(catalogs, "type", args)),
+    ("has_language_privilege", |catalogs, args| privilege(catalogs, "language", args)),
+    ("has_parameter_privilege", |catalogs, args| privilege(catalogs, "parameter", args)),
+    ("row_security_active", |catalogs, args| {
+        let table = catalogs.object_oid(&PgType::Regclass, as_text(&args[0]).as_str())?.to_string();
+        Ok(Value::Bool(!catalogs.system().has_privilege(&catalogs.system().current_user(), "rows", &table, "", false)))
     }),
 ];
 
@@ -32,12 +34,12 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
 ///
 /// # Errors
 /// `42704` for an unknown name.
-fn role_name(ctx: &mut Context, given: &str) -> Result<String> {
+fn role_name(catalogs: &Catalogs, given: &str) -> Result<String> {
     match given.parse::<i64>() {
-        Ok(oid) => Ok(ctx
+        Ok(oid) => Ok(catalogs
             .lookup_value("pg_roles", "oid", &Value::Int(oid), "rolname")
             .map_or_else(String::new, |name| name.as_str().to_owned())),
-        Err(_) if given == "public" || ctx.catalog.roles().iter().any(|role| role.name == given) => {
+        Err(_) if given == "public" || catalogs.system().roles().iter().any(|role| role.name == given) => {
             Ok(given.to_owned())
         }
         Err(_) => Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("role \"{given}\" does not exist"))),
@@ -45,45 +47,50 @@ fn role_name(ctx: &mut Context, given: &str) -> Result<String> {
 }
 
 /// `([role,] object, [column,] privilege)`.
-fn privilege(ctx: &mut Context, object: &str, args: &[Value]) -> Result<Value> {
-    let mut args = args.to_vec();
+fn privilege(catalogs: &Catalogs, object: &str, args: &[Value]) -> Result<Value> {
+    let mut args = args.iter().map(as_text).collect::<Vec<_>>();
     let column = (object == "column").then(|| args.remove(args.len() - 2));
     let (role, name, wanted) = match &args[..] {
-        [name, wanted] => (ctx.catalog.current_user(), name, wanted),
-        [role, name, wanted] => (role_name(ctx, role.as_str())?, name, wanted),
+        [name, wanted] => (catalogs.system().current_user(), name, wanted),
+        [role, name, wanted] => (role_name(catalogs, role.as_str())?, name, wanted),
         _ => return Ok(Value::Null),
     };
     let wanted = wanted.as_str().split(',').map(|one| asked(object, one)).collect::<Result<Vec<_>>>()?;
-    let Some(name) = object_name(ctx, object, name, column.as_ref())? else { return Ok(Value::Null) };
-    let holds = |asked: &Asked| ctx.catalog.has_privilege(&role, object, &name, &asked.privilege, asked.to_grant);
+    let Some(name) = securable(catalogs, object, name, column.as_ref())? else {
+        return Ok(Value::Null);
+    };
+    let holds = |asked: &Asked| catalogs.system().has_privilege(&role, object, &name, &asked.privilege, asked.to_grant);
     Ok(Value::Bool(wanted.iter().any(holds)))
 }
 
 /// As `SystemCatalog::has_privilege` takes it; `None` for a number that nothing has.
-fn object_name(ctx: &mut Context, object: &str, given: &Value, column: Option<&Value>) -> Result<Option<String>> {
+fn securable(catalogs: &Catalogs, object: &str, given: &Value, column: Option<&Value>) -> Result<Option<String>> {
     let text = given.as_str();
     let (relation, field, oid) = match (object, text.parse::<i64>()) {
         ("table" | "sequence" | "column" | "any column", _) => {
-            ("pg_class", "relname", ctx.parse_reg(&PgType::Regclass, text)?)
+            ("pg_class", "relname", catalogs.object_oid(&PgType::Regclass, text)?)
         }
-        ("function", _) => ("pg_proc", "proname", ctx.parse_reg(&PgType::Regproc, text)?),
+        ("function", _) => ("pg_proc", "proname", catalogs.object_oid(&PgType::Regproc, text)?),
         ("schema", Ok(oid)) => ("pg_namespace", "nspname", oid),
-        ("schema", _) => ("pg_namespace", "nspname", ctx.parse_reg(&PgType::Regnamespace, &quote_ident(text))?),
+        ("schema", _) => ("pg_namespace", "nspname", catalogs.object_oid(&PgType::Regnamespace, &quote_ident(text))?),
         ("database", Ok(oid)) => ("pg_database", "datname", oid),
-        ("database", _) => return database_name(ctx, given).map(Some),
+        ("database", _) => return database_name(catalogs, given).map(Some),
         ("server", Ok(oid)) => ("pg_foreign_server", "srvname", oid),
-        ("role", _) => return role_name(ctx, text).map(Some),
+        ("role", _) => return role_name(catalogs, text).map(Some),
         _ => return Ok(Some(text.to_owned())),
     };
-    let Some(name) = ctx.lookup_value(relation, "oid", &Value::Int(oid), field) else { return Ok(None) };
-    if object == "sequence" && ctx.lookup_value(relation, "oid", &Value::Int(oid), "relkind") != Some(Value::text("S"))
+    let Some(name) = catalogs.lookup_value(relation, "oid", &Value::Int(oid), field) else {
+        return Ok(None);
+    };
+    if object == "sequence"
+        && catalogs.lookup_value(relation, "oid", &Value::Int(oid), "relkind") != Some(Value::text("S"))
     {
         return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", name.as_str())));
     }
     let mut place = String::new();
     if let Some(column) = column.map(Value::as_str) {
         let (columns, field) =
-            (ctx.lookup("pg_attribute", "attrelid", &Value::Int(oid)), column_of("pg_attribute", "attname"));
+            (catalogs.lookup("pg_attribute", "attrelid", &Value::Int(oid)), column_of("pg_attribute", "attname"));
         let found = match column.parse::<i64>() {
             Ok(number) => usize::try_from(number - 1).ok().filter(|at| *at < columns.len()),
             Err(_) => Some(columns.iter().position(|row| row[field].as_str() == column).ok_or_else(|| {

@@ -1,5 +1,6 @@
 //! What belongs to the cluster rather than to one table: roles, databases, servers, extensions, settings, backends.
 
+use super::Maker;
 use super::model::Names;
 use super::objects::int;
 use super::{TIMESCALEDB_VERSION, oids};
@@ -9,36 +10,33 @@ use crate::sql::pgcatalog::system::{ListedLock, SystemCatalog};
 use crate::sql::pgcatalog::value::{Row, Value};
 use cluster::txn::locks::{AdvisoryKey, Object};
 
-pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
+pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
-        "pg_authid" | "pg_roles" => roles(name, fill, catalog),
-        "pg_user" | "pg_shadow" => users(fill, catalog),
-        "pg_db_role_setting" => role_settings(fill, catalog),
-        "pg_auth_members" => members(fill, catalog),
-        "pg_database" => databases(fill, catalog),
-        "pg_extension" => extensions(fill, catalog),
-        "pg_foreign_server" => servers(fill, catalog),
-        "pg_foreign_data_wrapper" if catalog.timescaledb() || !catalog.data_nodes().is_empty() => vec![fill.row([
-            ("oid", int(oids::TIMESCALEDB_FDW)),
-            ("fdwname", Value::text("timescaledb_fdw")),
-            ("fdwowner", int(10)),
-        ])],
-        "pg_settings" => settings(fill, catalog),
-        "pg_prepared_statements" => prepared_statements(fill, catalog),
-        "pg_cursors" => cursors(fill, catalog),
-        "pg_stat_activity" => activity(fill, catalog),
-        "pg_default_acl" => default_acls(fill, catalog),
-        "pg_stat_ssl" => encryption(fill, catalog),
-        "pg_hba_file_rules" => access_rules(fill, catalog),
-        "pg_locks" => locks(fill, catalog),
-        "pg_stat_database" => databases_statistics(fill, catalog),
-        "pg_timezone_names" => crate::sql::pgcatalog::functions::sets::time_zones(catalog.now_us()),
-        "pg_available_extensions" => available_extensions(fill, catalog),
+        "pg_authid" | "pg_roles" => roles,
+        "pg_user" | "pg_shadow" => users,
+        "pg_db_role_setting" => role_settings,
+        "pg_auth_members" => members,
+        "pg_database" => databases,
+        "pg_extension" => extensions,
+        "pg_foreign_server" => servers,
+        "pg_foreign_data_wrapper" => wrappers,
+        "pg_settings" => settings,
+        "pg_prepared_statements" => prepared_statements,
+        "pg_cursors" => cursors,
+        "pg_stat_activity" => activity,
+        "pg_default_acl" => default_acls,
+        "pg_stat_ssl" => encryption,
+        "pg_hba_file_rules" => access_rules,
+        "pg_locks" => locks,
+        "pg_stat_database" => databases_statistics,
+        "pg_timezone_names" => |_, catalog| crate::sql::pgcatalog::functions::time_zones(catalog.now_us()),
+        "pg_available_extensions" => available_extensions,
         _ => return None,
     })
 }
 
-fn roles(relation: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+fn roles(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let relation = fill.def.name.as_str();
     let roles = catalog.roles().into_iter().map(|role| {
         let config = config(&role);
         let mut row = fill.row([
@@ -206,6 +204,17 @@ fn available_extensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
     rows.collect()
 }
 
+fn wrappers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    if !catalog.timescaledb() && catalog.data_nodes().is_empty() {
+        return Vec::new();
+    }
+    vec![fill.row([
+        ("oid", int(oids::TIMESCALEDB_FDW)),
+        ("fdwname", Value::text("timescaledb_fdw")),
+        ("fdwowner", int(10)),
+    ])]
+}
+
 fn servers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let roles = Names::roles(catalog);
     let rows = catalog.data_nodes().into_iter().map(|server| {
@@ -224,7 +233,9 @@ fn servers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut settings = catalog.settings();
     settings.sort_by_key(|setting| setting.name.to_lowercase());
-    let some = |text: &str| if text.is_empty() { Value::Null } else { Value::text(text) };
+    let some = |text: &str| {
+        if text.is_empty() { Value::Null } else { Value::text(text) }
+    };
     let rows = settings.into_iter().map(|setting| {
         fill.row([
             ("name", Value::text(&setting.name)),
@@ -289,7 +300,10 @@ fn locks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         let half = |key: i64| Value::Int(key & 0xffff_ffff);
         let about = match wanted.object {
             Object::Transaction(number) => {
-                vec![("locktype", Value::text("transactionid")), ("transactionid", Value::Int(number as i64))]
+                vec![
+                    ("locktype", Value::text("transactionid")),
+                    ("transactionid", Value::Int(number as i64 & 0xffff_ffff)),
+                ]
             }
             Object::Row(_) => vec![("locktype", Value::text("tuple"))],
             Object::Job(job) => vec![("locktype", Value::text("object")), ("objid", int(job))],
@@ -382,7 +396,9 @@ fn activity(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("application_name", Value::text(backend.application)),
             ("query", Value::text("<insufficient privilege>")),
         ]);
-        let Some(details) = backend.details else { return row };
+        let Some(details) = backend.details else {
+            return row;
+        };
         let idle = details.state.starts_with("idle");
         let known = [
             ("client_addr", Value::opt_text(details.client_addr)),

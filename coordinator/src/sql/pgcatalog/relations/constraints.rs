@@ -1,5 +1,6 @@
 //! Constraints in `information_schema`.
 
+use super::Maker;
 use super::model::Names;
 use super::standard::yes_or_no;
 use crate::sql::pgcatalog::schema::Filler;
@@ -9,18 +10,21 @@ use engine::{ForeignKeyDef, KeyKind, ReferenceAction, TableDef};
 use proto::ColumnId;
 use std::sync::Arc;
 
-pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
-    let of = match name {
-        "table_constraints" => table_constraints,
-        "check_constraints" => check_constraints,
-        "key_column_usage" => key_column_usage,
-        "referential_constraints" => referential_constraints,
-        "constraint_column_usage" => constraint_column_usage,
+pub(super) fn maker(name: &str) -> Option<Maker> {
+    Some(match name {
+        "table_constraints" => |fill, catalog| of_each_table(fill, catalog, table_constraints),
+        "check_constraints" => |fill, catalog| of_each_table(fill, catalog, check_constraints),
+        "key_column_usage" => |fill, catalog| of_each_table(fill, catalog, key_column_usage),
+        "referential_constraints" => |fill, catalog| of_each_table(fill, catalog, referential_constraints),
+        "constraint_column_usage" => |fill, catalog| of_each_table(fill, catalog, constraint_column_usage),
         _ => return None,
-    };
+    })
+}
+
+fn of_each_table(fill: &Filler, catalog: &dyn SystemCatalog, rows: fn(&TableDef, &Source<'_>) -> Vec<Row>) -> Vec<Row> {
     let tables = catalog.tables();
     let source = Source { tables: &tables, schemas: Names::schemas(catalog), fill, catalog };
-    Some(tables.iter().flat_map(|table| of(table, &source)).collect())
+    tables.iter().flat_map(|table| rows(table, &source)).collect()
 }
 
 /// What the rows are made of.
@@ -86,7 +90,9 @@ fn table_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
 
 fn check_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
     let Source { fill, catalog, .. } = *from;
-    let checks = table.checks.iter().map(|check| (check.name.clone(), format!("(({}))", check.condition)));
+    let checks = table.checks.iter().map(|check| {
+        (check.name.clone(), format!("({})", catalog.expression_text(&check.condition, Some(table), false)))
+    });
     let not_null = not_null(table, &from.schemas).map(|(name, column)| (name, format!("{column} IS NOT NULL")));
     let rows = checks.chain(not_null).map(|(name, clause)| {
         let clause = ("check_clause", Value::text(clause));
@@ -171,7 +177,9 @@ fn constraint_column_usage(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
         rows.extend(columns.iter().filter_map(|column| row(name, table, column)));
     }
     for key in &table.foreign_keys {
-        let Some(other) = other(key, tables) else { continue };
+        let Some(other) = other(key, tables) else {
+            continue;
+        };
         rows.extend(key.referenced.iter().filter_map(|column| row(&key.name, other, column)));
     }
     rows

@@ -35,7 +35,7 @@ pub(super) fn aggregates(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             ("compression_enabled", Value::Bool(partials.hypertable.as_ref()?.compression.is_some())),
             ("materialization_hypertable_schema", Value::text(&partials.schema)),
             ("materialization_hypertable_name", Value::text(&partials.name)),
-            ("view_definition", Value::text(&view.sql)),
+            ("view_definition", super::view_definition(catalog, view.oid, false)),
             ("finalized", Value::Bool(true)),
         ]))
     });

@@ -1,7 +1,8 @@
 //! What `pg_dump` asks for beside the definitions: which objects come with an extension, and the labels in which a dump keeps
 //! what makes a table a hypertable.
 
-use super::model::{What, chunk_schemas, classes};
+use super::Maker;
+use super::model::{TIMESCALEDB_SCHEMAS, What, chunk_schemas, classes};
 use super::objects::{default_oid, int, relation_oid, rule_oid};
 use super::timescale::hypertables_of;
 use super::{functions, oids, sequences};
@@ -9,20 +10,15 @@ use crate::sql::pgcatalog::schema::{self, Filler};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
 use crate::sql::timescale::{AggregateLabel, HypertableLabel};
-use catalog::sequence_of;
 use proto::TableId;
 
-pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
+pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
-        "pg_depend" => {
-            let mut rows = sequences::dependencies(fill, catalog);
-            rows.extend(of_defaults(fill, catalog));
-            rows.extend(of_views(fill, catalog));
-            rows.extend(of_policies(fill, catalog));
-            rows.extend(members(fill, catalog));
-            rows
-        }
-        "pg_seclabels" => labels(fill, catalog),
+        "pg_depend" => |fill, catalog| {
+            let kinds: [Maker; 6] = [sequences::dependencies, of_defaults, of_views, of_policies, of_routines, members];
+            kinds.iter().flat_map(|rows| rows(fill, catalog)).collect()
+        },
+        "pg_seclabels" => labels,
         _ => return None,
     })
 }
@@ -43,11 +39,34 @@ fn of_defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for table in catalog.tables() {
         for (place, column) in table.columns.iter().enumerate() {
-            if let Some(sequence) = column.default.as_deref().and_then(sequence_of) {
+            for sequence in column.default.iter().flat_map(|default| default.dependencies().named.iter().copied()) {
                 let default = || ("pg_attrdef", default_oid(table.id.0, place as i64 + 1));
                 rows.push(needs(fill, default(), sequence, "n"));
                 rows.push(needs(fill, default(), table.id, "a"));
             }
+        }
+    }
+    rows
+}
+
+/// A function needs the tables whose rows it takes or returns, and a default or a check needs the functions that it calls.
+fn of_routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for own in catalog.routines() {
+        let relations = own.arguments.iter().filter_map(|argument| argument.row_of).chain(own.row_of);
+        rows.extend(relations.map(|relation| needs(fill, ("pg_proc", int(own.oid)), relation, "n")));
+    }
+    for table in catalog.tables() {
+        let defaults = (1..).zip(&table.columns).filter_map(|(number, column)| {
+            Some((("pg_attrdef", default_oid(table.id.0, number)), column.expression()?))
+        });
+        let checks = table.checks.iter().map(|check| (("pg_constraint", int(check.oid)), &check.condition));
+        for (object, expression) in defaults.chain(checks) {
+            rows.extend(expression.dependencies().routines.iter().map(|routine| {
+                let mut row = needs(fill, object.clone(), TableId(*routine), "n");
+                fill.set(&mut row, "refclassid", relation_oid("pg_proc"));
+                row
+            }));
         }
     }
     rows
@@ -58,7 +77,7 @@ fn of_policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     for table in catalog.tables() {
         for policy in &table.security.policies {
             rows.push(needs(fill, ("pg_policy", int(policy.oid)), table.id, "a"));
-            rows.extend(policy.reads.iter().map(|read| needs(fill, ("pg_policy", int(policy.oid)), *read, "n")));
+            rows.extend(policy.reads().iter().map(|read| needs(fill, ("pg_policy", int(policy.oid)), *read, "n")));
         }
     }
     rows
@@ -69,7 +88,7 @@ fn of_views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let views = catalog.views().into_iter().map(|view| (TableId(view.oid), view.reads));
     let stored = catalog.tables().into_iter().filter_map(|table| {
         let query = table.query.as_ref()?;
-        Some((table.id, query.reads.keys().copied().collect()))
+        Some((table.id, query.query.reads().into_iter().collect()))
     });
     let mut rows = Vec::new();
     for (view, reads) in views.chain(stored) {
@@ -100,19 +119,11 @@ fn members(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     if !catalog.timescaledb() {
         return made.map(|object| member(oids::PLPGSQL_EXTENSION, object)).collect();
     }
-    let schemas = [
-        oids::TIMESCALEDB_INFORMATION,
-        oids::TIMESCALEDB_EXPERIMENTAL,
-        oids::TIMESCALEDB_INTERNAL,
-        oids::TIMESCALEDB_FUNCTIONS,
-        oids::TIMESCALEDB_CATALOG,
-        oids::SERIATIM_INFORMATION,
-    ];
     let own = schema::relations().iter().filter(|def| schema::comes_with_timescaledb(&def.schema)).map(|def| def.oid);
-    let members = schemas.into_iter().map(|oid| ("pg_namespace", oid));
+    let members = TIMESCALEDB_SCHEMAS.into_iter().map(|(oid, _)| ("pg_namespace", oid));
     let members = members.chain(own.map(|oid| ("pg_class", oid)));
     let members = members.map(|(of, oid)| (of, int(oid))).chain(made);
-    let members = members.chain(functions::outside_pg_catalog(catalog).into_iter().map(|oid| ("pg_proc", oid)));
+    let members = members.chain(functions::of_timescaledb(catalog).map(|oid| ("pg_proc", int(oid))));
     members.map(|object| member(oids::TIMESCALEDB_EXTENSION, object)).collect()
 }
 
@@ -122,8 +133,7 @@ fn labels(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     });
     let of_views = catalog.views().into_iter().filter_map(|view| {
         let (aggregate, _) = view.continuous?;
-        let label =
-            AggregateLabel { materialized_only: aggregate.materialized_only, reading: aggregate.reading.clone() };
+        let label = AggregateLabel { materialized_only: aggregate.materialized_only, reading: None };
         Some((view.oid, "view", view.name, serde_json::to_string(&label).ok()?))
     });
     let rows = of_tables.chain(of_views).map(|(oid, kind, name, label)| {

@@ -3,17 +3,19 @@
 use super::model::Names;
 use super::objects::{char, int};
 use super::standard::data_type;
-use crate::sql::pgcatalog::run::column_of;
-use crate::sql::pgcatalog::schema::Filler;
+use crate::sql::pgcatalog::schema::{Filler, column_of};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
+use catalog::DomainDef;
 
-/// As the types they are made of, which are among `known`.
-pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog, known: &[Row]) -> Vec<Row> {
+/// As the types they are made of, which are built in or among `enums`.
+pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog, enums: &[Row]) -> Vec<Row> {
     let (schemas, roles) = (Names::schemas(catalog), Names::roles(catalog));
-    let rows = catalog.domains().into_iter().filter_map(|own| {
+    let domains = catalog.domains();
+    let built_in = if domains.is_empty() { Vec::new() } else { super::recorded(fill.def) };
+    let rows = domains.into_iter().filter_map(|own| {
         let base = int(own.ty.oid());
-        let mut row = known.iter().find(|row| row[column_of("pg_type", "oid")] == base)?.clone();
+        let mut row = built_in.iter().chain(enums).find(|row| row[column_of("pg_type", "oid")] == base)?.clone();
         for (name, value) in [
             ("oid", int(own.oid)),
             ("typname", Value::text(&own.name)),
@@ -24,14 +26,18 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog, known: &[Row]) -
             ("typnotnull", Value::Bool(!own.nullable)),
             ("typbasetype", base),
             ("typtypmod", int(own.ty.typmod())),
-            ("typdefaultbin", Value::opt_text(own.default.clone())),
-            ("typdefault", Value::opt_text(own.default.clone())),
+            ("typdefaultbin", default(catalog, &own)),
+            ("typdefault", default(catalog, &own)),
         ] {
             fill.set(&mut row, name, value);
         }
         Some(row)
     });
     rows.collect()
+}
+
+fn default(catalog: &dyn SystemCatalog, domain: &DomainDef) -> Value {
+    Value::opt_text(domain.default.as_ref().map(|default| catalog.expression_text(default, None, false)))
 }
 
 pub(super) fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
@@ -46,7 +52,7 @@ pub(super) fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row
                 ("convalidated", Value::Bool(true)),
                 ("contypid", int(own.oid)),
                 ("conislocal", Value::Bool(true)),
-                ("conbin", Value::text(&check.condition)),
+                ("conbin", Value::text(catalog.expression_text(&check.condition, None, false))),
             ])
         }));
     }
@@ -61,7 +67,7 @@ pub(super) fn standard(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("domain_schema", Value::text(&own.schema)),
             ("domain_name", Value::text(&own.name)),
             ("data_type", Value::text(data_type(&own.ty))),
-            ("domain_default", Value::opt_text(own.default.clone())),
+            ("domain_default", default(catalog, &own)),
             ("udt_catalog", Value::text(catalog.current_database())),
             ("udt_schema", Value::text("pg_catalog")),
             ("udt_name", Value::text(own.ty.internal_name())),

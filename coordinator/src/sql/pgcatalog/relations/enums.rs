@@ -2,30 +2,13 @@
 
 use super::model::Names;
 use super::objects::int;
-use crate::sql::pgcatalog::quote_ident;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
-use engine::PgType;
 
 /// PostgreSQL's oids of `…_in`, `…_out`, `…_recv` and `…_send`.
 const ENUM_FUNCTIONS: [u32; 4] = [3506, 3507, 3532, 3533];
 const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
-
-/// A type's name, with its schema where the name alone would not find it.
-pub(super) fn type_name(catalog: &dyn SystemCatalog, ty: &PgType) -> String {
-    match ty {
-        PgType::Array(element) => format!("{}[]", type_name(catalog, element)),
-        PgType::Enum(own) => {
-            let def = catalog.enums().into_iter().find(|other| other.ty.oid == own.oid);
-            match def.filter(|def| !catalog.search_path().contains(&def.schema)) {
-                Some(def) => format!("{}.{}", quote_ident(&def.schema), quote_ident(&def.ty.name)),
-                None => ty.to_string(),
-            }
-        }
-        ty => ty.to_string(),
-    }
-}
 
 /// Each with its array type.
 pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {

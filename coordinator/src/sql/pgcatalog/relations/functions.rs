@@ -3,13 +3,11 @@
 use super::model::Names;
 use super::objects::int;
 use super::oids;
-use crate::sql::pgcatalog::functions;
-use crate::sql::pgcatalog::schema::{self, Filler, PG_CATALOG};
+use crate::sql::pgcatalog::schema::{self, Filler};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
+use catalog::FunctionDef;
 use engine::PgType;
-use engine::functions::FUNCTIONS;
-use std::collections::BTreeSet;
 
 /// Languages.
 const INTERNAL: i32 = 12;
@@ -17,6 +15,40 @@ const C: i32 = 13;
 const SQL: i32 = 14;
 /// As `pg_language` lists it.
 const PLPGSQL: i32 = 13_563;
+
+/// The oid of the pseudo-type `trigger`.
+const TRIGGER: u32 = 2279;
+
+/// An argument of a user's function, or a column of its result that is declared like one.
+pub(crate) struct Parameter<'a> {
+    pub name: &'a str,
+    pub ty: &'a PgType,
+    /// The row type of a table has the table's oid.
+    pub type_oid: u32,
+    /// As in `proargmodes`.
+    pub mode: char,
+    pub default: Option<&'a str>,
+}
+
+/// The arguments, and then the columns.
+pub(crate) fn parameters(own: &FunctionDef) -> Vec<Parameter<'_>> {
+    let is_out = |name: &str| own.has_out && !name.is_empty() && own.columns.iter().any(|(other, _)| other == name);
+    let given = own.arguments.iter().enumerate().map(|(at, argument)| Parameter {
+        name: &argument.name,
+        ty: &argument.ty,
+        type_oid: argument.row_of.map_or_else(|| argument.ty.oid(), |relation| relation.0),
+        mode: match own.is_variadic && at + 1 == own.arguments.len() {
+            true => 'v',
+            false if is_out(&argument.name) => 'b',
+            false => 'i',
+        },
+        default: argument.default.as_deref(),
+    });
+    let mode = if own.has_out { 'o' } else { 't' };
+    let is_given = |name: &str| is_out(name) && own.arguments.iter().any(|argument| argument.name == name);
+    let columns = own.columns.iter().filter(|(name, _)| (own.has_out || own.names_columns) && !is_given(name));
+    given.chain(columns.map(|(name, ty)| Parameter { name, ty, type_oid: ty.oid(), mode, default: None })).collect()
+}
 
 fn char(c: char) -> Value {
     Value::text(c.to_string())
@@ -30,36 +62,31 @@ fn oids_in(text: &str) -> Value {
     Value::array(text.split_whitespace().filter_map(|oid| oid.parse().ok()).map(Value::Int))
 }
 
-/// The functions of extensions.
-pub(super) fn outside_pg_catalog(catalog: &dyn SystemCatalog) -> Vec<Value> {
-    let Some(def) = schema::find(None, "pg_proc") else { return Vec::new() };
-    let (Some(oid), Some(namespace)) = (def.index_of("oid"), def.index_of("pronamespace")) else { return Vec::new() };
-    let rows = procedures(&Filler::new(def), catalog).into_iter();
-    let rows = rows.filter(|row| row[namespace].as_int() != Some(i64::from(super::oids::PG_CATALOG)));
-    let own = catalog.routines().iter().map(|own| i64::from(own.oid)).collect::<BTreeSet<_>>();
-    let rows = rows.filter(|row| row[oid].as_int().is_none_or(|oid| !own.contains(&oid)));
-    rows.map(|row| row[oid].clone()).collect()
+/// The oids of the functions that come with the extension.
+pub(super) fn of_timescaledb(catalog: &dyn SystemCatalog) -> impl Iterator<Item = u32> {
+    [oids::INSERT_BLOCKER].into_iter().chain((0..catalog.functions().len()).map(oids::function))
 }
 
-pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let schemas = Names::schemas(catalog);
-    let procedure = |oid: Value, name: &str, schema: &str, language: i32| {
-        let values = [
-            ("oid", oid),
-            ("proname", Value::text(name)),
-            ("pronamespace", Value::Int(schemas.oid(schema))),
-            ("proowner", int(10)),
-            ("prolang", int(language)),
-            ("procost", Value::Float(1.0)),
-            ("prokind", char('f')),
-            ("proparallel", char('s')),
-            ("prosrc", Value::text(name)),
-        ];
-        fill.row(values)
-    };
+fn procedure_row(fill: &Filler, oid: Value, name: &str, schema: i64, language: i32) -> Row {
+    fill.row([
+        ("oid", oid),
+        ("proname", Value::text(name)),
+        ("pronamespace", Value::Int(schema)),
+        ("proowner", int(10)),
+        ("prolang", int(language)),
+        ("procost", Value::Float(1.0)),
+        ("prokind", char('f')),
+        ("proparallel", char('s')),
+        ("prosrc", Value::text(name)),
+    ])
+}
+
+/// PostgreSQL's functions.
+pub(super) fn built_in(fill: &Filler) -> Vec<Row> {
+    let procedure = |oid: Value, name: &str| procedure_row(fill, oid, name, oids::PG_CATALOG.into(), INTERNAL);
     let mut rows = Vec::new();
     for recorded in schema::static_rows("pg_proc") {
-        let mut row = procedure(number(recorded[0]), recorded[1], PG_CATALOG, INTERNAL);
+        let mut row = procedure(number(recorded[0]), recorded[1]);
         let set = [
             ("pronargs", number(recorded[2])),
             ("prorettype", number(recorded[3])),
@@ -70,11 +97,11 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         set.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
         rows.push(row);
     }
-    for recorded in schema::static_rows("functions").filter(|recorded| exists(recorded[1])) {
+    for recorded in schema::static_rows("functions").filter(|recorded| engine::functions::exists(recorded[1])) {
         let [oid, name, kind, set, returns, arguments, volatile, strict, defaults, variadic] = recorded[..] else {
             continue;
         };
-        let mut row = procedure(number(oid), name, PG_CATALOG, INTERNAL);
+        let mut row = procedure(number(oid), name);
         let set = [
             ("prokind", Value::text(kind)),
             ("proretset", Value::Bool(set == "t")),
@@ -89,23 +116,32 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         set.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
         rows.push(row);
     }
-    let roles = Names::roles(catalog);
+    rows
+}
+
+/// The users' functions, and TimescaleDB's.
+pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (schemas, roles, mut rows) = (Names::schemas(catalog), Names::roles(catalog), Vec::new());
+    let procedure = |oid: Value, name: &str, schema: &str, language: i32| {
+        procedure_row(fill, oid, name, schemas.oid(schema), language)
+    };
     for own in catalog.routines() {
         let language = if own.language == "sql" { SQL } else { PLPGSQL };
         let mut row = procedure(int(own.oid), &own.name, &own.schema, language);
-        let given = || own.arguments.iter().map(|argument| (&argument.name, &argument.ty, 'i'));
-        let mode = if own.has_out { 'o' } else { 't' };
-        let has_modes = own.names_columns || own.has_out;
-        let shown = own.columns.iter().filter(|_| has_modes).map(|(name, ty)| (name, ty, mode));
-        let all = given().chain(shown).collect::<Vec<_>>();
-        let (named, of_table) = (all.iter().any(|(name, ..)| !name.is_empty()), has_modes);
-        let record = || int(2249);
-        let returned = match &own.columns[..] {
-            [] if own.is_trigger => int(2279),
-            [] => int(PgType::Void.oid()),
-            [(_, ty)] => int(ty.oid()),
-            _ => record(),
+        let all = parameters(&own);
+        let (named, has_modes) = (all.iter().any(|it| !it.name.is_empty()), all.iter().any(|it| it.mode != 'i'));
+        let each = |is_shown: bool, value: fn(&Parameter) -> Value| match is_shown {
+            true => Value::array(all.iter().map(value)),
+            false => Value::Null,
         };
+        let returned = match (own.row_of, &own.columns[..]) {
+            (Some(relation), _) => relation.0,
+            (None, []) if own.is_trigger => TRIGGER,
+            (None, []) => PgType::Void.oid(),
+            (None, [(_, ty)]) => ty.oid(),
+            (None, _) => PgType::Record.oid(),
+        };
+        let variadic = own.arguments.last().filter(|_| own.is_variadic).map_or(0, |last| last.ty.innermost().0.oid());
         let defaults = own.arguments.iter().filter_map(|argument| argument.default.clone()).collect::<Vec<_>>();
         let settings = own.settings.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>();
         let set = [
@@ -124,25 +160,19 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             ("pronargs", Value::Int(own.arguments.len() as i64)),
             ("pronargdefaults", Value::Int(defaults.len() as i64)),
             ("proargdefaults", if defaults.is_empty() { Value::Null } else { Value::text(defaults.join(", ")) }),
-            ("prorettype", returned),
-            ("proargtypes", Value::array(given().map(|(_, ty, _)| int(ty.oid())))),
-            ("proargnames", if named { Value::texts(all.iter().map(|(name, ..)| name.as_str())) } else { Value::Null }),
-            (
-                "proargmodes",
-                if of_table { Value::array(all.iter().map(|(.., mode)| char(*mode))) } else { Value::Null },
-            ),
-            (
-                "proallargtypes",
-                if of_table { Value::array(all.iter().map(|(_, ty, _)| int(ty.oid()))) } else { Value::Null },
-            ),
+            ("prorettype", int(returned)),
+            ("provariadic", int(variadic)),
+            ("proargtypes", Value::array(all[..own.arguments.len()].iter().map(|it| int(it.type_oid)))),
+            ("proargnames", each(named, |it| Value::text(it.name))),
+            ("proargmodes", each(has_modes, |it| char(it.mode))),
+            ("proallargtypes", each(has_modes, |it| int(it.type_oid))),
         ];
         set.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
         rows.push(row);
     }
     if catalog.timescaledb() {
         let mut blocker = procedure(int(oids::INSERT_BLOCKER), "insert_blocker", "_timescaledb_functions", C);
-        // The pseudo-type trigger.
-        fill.set(&mut blocker, "prorettype", int(2279));
+        fill.set(&mut blocker, "prorettype", int(TRIGGER));
         fill.set(&mut blocker, "provolatile", char('v'));
         rows.push(blocker);
         for (position, function) in catalog.functions().iter().enumerate() {
@@ -164,23 +194,4 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
         }
     }
     rows
-}
-
-/// Whether PostgreSQL has a function of this name that gives one value for each row, and no other of that name.
-pub(crate) fn is_of_single_rows(name: &str) -> bool {
-    let mut found = schema::static_rows("pg_proc").filter(|row| row[1] == name).peekable();
-    (found.peek().is_some() || FUNCTIONS.scalar(name).is_some()) && found.all(|row| row[2] == "f" && row[3] == "f")
-}
-
-/// Whether a function of PostgreSQL's can be called here, in whatever executor.
-pub(crate) fn exists(name: &str) -> bool {
-    /// The session's own.
-    const SESSION: [&str; 5] = ["set_config", "pg_cancel_backend", "pg_terminate_backend", "pg_sleep", "pg_sleep_for"];
-    functions::exists(name)
-        || FUNCTIONS.scalar(name).is_some()
-        || engine::functions::is_aggregate(name)
-        || engine::functions::exists(name)
-        || SESSION.contains(&name)
-        || name.starts_with("pg_advisory_")
-        || name.starts_with("pg_try_advisory_")
 }

@@ -5,24 +5,25 @@ use super::objects::int;
 use crate::sql::pgcatalog::schema::{self, Filler};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
-use engine::{KeyKind, PgType};
+use engine::{IndexItem, KeyKind, PgType};
+use std::sync::LazyLock;
 
 pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    let operators: Vec<(i64, i64)> = recorded_opclasses();
-    for table in catalog.tables() {
+    for table in catalog.tables().into_iter().filter(|table| fill.wants_oid("indrelid", table.id.0)) {
         for index in indexes(&table) {
             let count = index.columns.len() as i64;
             let type_at =
                 |position: usize| position.checked_sub(1).map_or(PgType::Text.oid(), |at| table.columns[at].ty.oid());
             let types = || index.columns.iter().map(|(position, _)| i64::from(type_at(*position)));
-            let operator = |ty: i64| operators.iter().find(|(input, _)| *input == ty).map_or(0, |(_, oid)| *oid);
-            let computed = (0..index.columns.len()).filter(|at| index.columns[*at].0 == 0);
-            let expressions = computed.filter_map(|at| index.item(&table, at, false)).collect::<Vec<_>>().join(", ");
+            let operator = |ty: i64| OPERATOR_CLASSES.iter().find(|(input, _)| *input == ty).map_or(0, |(_, oid)| *oid);
+            let text = |expression| catalog.expression_text(expression, Some(&table), false);
+            let items = index.named.iter().flat_map(|named| &named.items);
+            let expressions = items.filter_map(IndexItem::expression).map(text).collect::<Vec<_>>().join(", ");
             let condition = index.named.as_ref().and_then(|named| named.condition.as_ref());
             rows.push(fill.row([
                 ("indexprs", if expressions.is_empty() { Value::Null } else { Value::text(&expressions) }),
-                ("indpred", condition.map_or(Value::Null, |condition| Value::text(format!("({condition})")))),
+                ("indpred", Value::opt_text(condition.map(text))),
                 ("indexrelid", int(index.oid)),
                 ("indrelid", int(table.id.0)),
                 ("indnatts", Value::Int(count)),
@@ -47,7 +48,7 @@ pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 /// `(input type, operator class)` of the B-tree defaults.
-fn recorded_opclasses() -> Vec<(i64, i64)> {
+static OPERATOR_CLASSES: LazyLock<Vec<(i64, i64)>> = LazyLock::new(|| {
     let rows = schema::static_rows("pg_opclass").filter(|row| row[1] == "403");
     rows.filter_map(|row| Some((row[6].parse().ok()?, row[0].parse().ok()?))).collect()
-}
+});

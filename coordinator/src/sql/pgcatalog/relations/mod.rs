@@ -25,44 +25,74 @@ mod timescaledb_catalog;
 mod views;
 
 pub(super) use continuous::tables_with_partials;
-pub(crate) use functions::{exists as is_function, is_of_single_rows};
+pub(super) use functions::{Parameter, parameters};
 pub(super) use model::{Index, indexes};
-pub(crate) use oids::constraint as constraint_of_key;
 pub(crate) use sequences::{sequence_rows, serial_sequence};
 pub(crate) use timescale::{TIMESCALEDB_COMMENT, TIMESCALEDB_VERSION};
+pub(super) use views::view_definition;
 
-use super::schema::{self, Filler, RelationDef, is_integer};
+use super::schema::{self, Filler, PG_CATALOG, RelationDef, is_integer};
 use super::system::SystemCatalog;
 use super::value::{Interval, Row, Value};
 use engine::PgType;
-use std::sync::Arc;
 use types::parse_interval;
 
-pub(crate) fn rows(def: &Arc<RelationDef>, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let fill = Filler::new(def.clone());
-    match (def.schema.as_str(), def.name.as_str()) {
-        ("pg_catalog", "pg_proc") => functions::procedures(&fill, catalog),
-        ("pg_catalog", name) => objects::rows(name, &fill, catalog)
-            .or_else(|| cluster::rows(name, &fill, catalog))
-            .or_else(|| sequences::rows(name, &fill, catalog))
-            .or_else(|| dependencies::rows(name, &fill, catalog))
-            .or_else(|| views::rows(name, &fill, catalog))
-            .or_else(|| security::rows(name, &fill, catalog))
-            .unwrap_or_else(|| recorded(def)),
-        ("information_schema", name) => {
-            let rows = standard::rows(name, &fill, catalog).or_else(|| sequences::rows(name, &fill, catalog));
-            rows.or_else(|| security::rows(name, &fill, catalog)).unwrap_or_default()
-        }
-        ("_timescaledb_catalog", name) => timescaledb_catalog::rows(name, &fill, catalog).unwrap_or_default(),
-        ("timescaledb_information", "continuous_aggregates") => continuous::aggregates(&fill, catalog),
-        ("timescaledb_information", "job_errors") => jobs::runs(&fill, catalog, false),
-        ("timescaledb_information", "job_history") => jobs::runs(&fill, catalog, true),
-        (schema, name) => timescale::rows(schema, name, &fill, catalog).unwrap_or_default(),
+/// Makes the rows of a relation for one statement.
+pub(super) type Maker = fn(&Filler, &dyn SystemCatalog) -> Vec<Row>;
+
+/// Makes the rows that a relation has in every database with, or without, the extension `timescaledb`.
+pub(super) type ConstantMaker = fn(&Filler, bool) -> Vec<Row>;
+
+pub(super) fn maker(def: &RelationDef) -> Option<Maker> {
+    let first = |makers: &[fn(&str) -> Option<Maker>]| makers.iter().find_map(|maker| maker(&def.name));
+    match def.schema.as_str() {
+        PG_CATALOG => first(&[
+            objects::maker,
+            cluster::maker,
+            sequences::maker,
+            dependencies::maker,
+            views::maker,
+            security::maker,
+        ]),
+        "information_schema" => first(&[standard::maker, sequences::maker, security::maker]),
+        "_timescaledb_catalog" => timescaledb_catalog::maker(&def.name),
+        schema => timescale::maker(schema, &def.name),
+    }
+}
+
+pub(super) fn constant_maker(def: &RelationDef) -> Option<ConstantMaker> {
+    Some(match def.name.as_str() {
+        _ if def.schema != PG_CATALOG => return None,
+        "pg_class" => objects::system_classes,
+        "pg_attribute" => objects::system_attributes,
+        "pg_proc" => |fill, _| functions::built_in(fill),
+        "pg_am"
+        | "pg_collation"
+        | "pg_language"
+        | "pg_opclass"
+        | "pg_range"
+        | "pg_tablespace"
+        | "pg_timezone_abbrevs"
+        | "pg_type" => |fill, _| recorded(fill.def),
+        _ => return None,
+    })
+}
+
+/// The columns in which a relation's maker leaves out the values that are not wanted.
+pub(super) fn key_columns(def: &RelationDef) -> &'static [&'static str] {
+    match def.name.as_str() {
+        "pg_class" => &["oid", "relname"],
+        "pg_attribute" => &["attrelid"],
+        "pg_attrdef" => &["adrelid"],
+        "pg_constraint" => &["conrelid"],
+        "pg_index" => &["indrelid"],
+        "columns" => &["table_name"],
+        _ => &[],
     }
 }
 
 /// Rows as PostgreSQL 15 has them in every database.
-pub(crate) fn recorded(def: &RelationDef) -> Vec<Row> {
+fn recorded(def: &RelationDef) -> Vec<Row> {
     let names: Vec<(&str, i64)> = match def.name.as_str() {
         // Functions are named by their OIDs inside.
         "pg_type" | "pg_am" | "pg_language" | "pg_range" => function_oids(),

@@ -7,6 +7,8 @@ use engine::{ChunkDef, ColumnDef, IndexDef, IndexItem, KeyKind, PgType, TableDef
 use proto::ColumnId;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use tree::signatures::Kind;
+use tree::{Expr, ExprKind};
 
 pub(super) struct Class {
     pub oid: u32,
@@ -40,9 +42,19 @@ pub(in crate::sql::pgcatalog) struct Index {
 
 impl Index {
     /// The column or expression at a place, as PostgreSQL writes it.
-    pub fn item(&self, table: &TableDef, at: usize, with_order: bool) -> Option<String> {
-        if let Some(IndexItem::Expression(text)) = self.named.as_ref().and_then(|index| index.items.get(at)) {
-            return Some(text.clone());
+    pub fn item(
+        &self,
+        catalog: &dyn SystemCatalog,
+        table: &TableDef,
+        at: usize,
+        with_order: bool,
+        pretty: bool,
+    ) -> Option<String> {
+        if let Some(IndexItem::Expression(expression)) = self.named.as_ref().and_then(|index| index.items.get(at)) {
+            let text = catalog.expression_text(expression, Some(table), pretty);
+            let is_call =
+                |expr: &Expr| matches!(&expr.kind, ExprKind::Call(call) if call.function.kind != Kind::Operator);
+            return Some(if expression.expr().is_ok_and(is_call) { text } else { format!("({text})") });
         }
         let (position, descending) = *self.columns.get(at)?;
         let nulls_first = match self.named.as_ref().and_then(|index| index.items.get(at)) {
@@ -60,12 +72,17 @@ impl Index {
     }
 
     /// `CREATE INDEX …`, on `relation`.
-    pub fn definition(&self, table: &TableDef, relation: &str) -> String {
-        let items = (0..self.columns.len()).filter_map(|at| self.item(table, at, true)).collect::<Vec<_>>().join(", ");
+    pub fn definition(&self, catalog: &dyn SystemCatalog, table: &TableDef, relation: &str, pretty: bool) -> String {
+        let items = (0..self.columns.len())
+            .filter_map(|at| self.item(catalog, table, at, true, pretty))
+            .collect::<Vec<_>>()
+            .join(", ");
         let (name, unique) = (quote_ident(&self.name), if self.key.is_some() { "UNIQUE " } else { "" });
         let method = self.named.as_ref().map_or("btree", |index| &index.method);
         let condition = self.named.as_ref().and_then(|index| index.condition.as_ref());
-        let condition = condition.map_or(String::new(), |condition| format!(" WHERE ({condition})"));
+        let condition = condition.map_or(String::new(), |condition| {
+            format!(" WHERE {}", catalog.expression_text(condition, Some(table), pretty))
+        });
         format!("CREATE {unique}INDEX {name} ON {relation} USING {method} ({items}){condition}")
     }
 }
@@ -108,7 +125,9 @@ fn default_indexes(table: &TableDef) -> Vec<Index> {
     let Some(hypertable) = table.hypertable.as_ref().filter(|hypertable| hypertable.default_indexes) else {
         return Vec::new();
     };
-    let Some(time) = position(table, hypertable.time_column) else { return Vec::new() };
+    let Some(time) = position(table, hypertable.time_column) else {
+        return Vec::new();
+    };
     let time_name = &table.columns[time].name;
     let index = |number, name, columns| {
         let oid = oids::index(table.id, number);
@@ -169,24 +188,32 @@ pub(super) fn classes(catalog: &dyn SystemCatalog) -> Vec<Class> {
     classes
 }
 
+const SYSTEM_SCHEMAS: [(u32, &str); 3] = [
+    (oids::PG_CATALOG, schema::PG_CATALOG),
+    (oids::PG_TOAST, "pg_toast"),
+    (oids::INFORMATION_SCHEMA, "information_schema"),
+];
+
+pub(super) const TIMESCALEDB_SCHEMAS: [(u32, &str); 6] = [
+    (oids::SERIATIM_INFORMATION, "seriatim_information"),
+    (oids::TIMESCALEDB_INFORMATION, "timescaledb_information"),
+    (oids::TIMESCALEDB_EXPERIMENTAL, "timescaledb_experimental"),
+    (oids::TIMESCALEDB_CATALOG, "_timescaledb_catalog"),
+    (oids::TIMESCALEDB_INTERNAL, "_timescaledb_internal"),
+    (oids::TIMESCALEDB_FUNCTIONS, "_timescaledb_functions"),
+];
+
+pub(super) fn system_schema_oid(name: &str) -> u32 {
+    SYSTEM_SCHEMAS.iter().chain(&TIMESCALEDB_SCHEMAS).find(|(_, own)| *own == name).map_or(0, |(oid, _)| *oid)
+}
+
 /// All schemas, the system's first.
 pub(super) fn schemas(catalog: &dyn SystemCatalog) -> Vec<Schema> {
     let superuser =
         catalog.roles().into_iter().find(|role| role.oid == 10).map_or("postgres".to_owned(), |role| role.name);
     let own = |oid, name: &str| Schema { oid, name: name.to_owned(), owner: superuser.clone(), acl: None };
-    let mut schemas = vec![
-        own(oids::PG_CATALOG, schema::PG_CATALOG),
-        own(oids::PG_TOAST, "pg_toast"),
-        own(oids::INFORMATION_SCHEMA, "information_schema"),
-    ];
-    if catalog.timescaledb() {
-        schemas.push(own(oids::SERIATIM_INFORMATION, "seriatim_information"));
-        schemas.push(own(oids::TIMESCALEDB_INFORMATION, "timescaledb_information"));
-        schemas.push(own(oids::TIMESCALEDB_EXPERIMENTAL, "timescaledb_experimental"));
-        schemas.push(own(oids::TIMESCALEDB_CATALOG, "_timescaledb_catalog"));
-        schemas.push(own(oids::TIMESCALEDB_INTERNAL, "_timescaledb_internal"));
-        schemas.push(own(oids::TIMESCALEDB_FUNCTIONS, "_timescaledb_functions"));
-    }
+    let system = SYSTEM_SCHEMAS.iter().chain(TIMESCALEDB_SCHEMAS.iter().filter(|_| catalog.timescaledb()));
+    let mut schemas = system.map(|(oid, name)| own(*oid, name)).collect::<Vec<_>>();
     schemas.extend(chunk_schemas(catalog).into_iter().map(|(name, oid)| own(oid, &name)));
     let known: Vec<String> = schemas.iter().map(|schema| schema.name.clone()).collect();
     schemas.extend(catalog.schemas().into_iter().filter(|schema| !known.contains(&schema.name)));

@@ -1,37 +1,40 @@
 //! `pg_class` and what hangs on it.
 
-use super::model::{Class, Names, What, classes, indexes, schemas};
-use super::sequences::{identity, shown_default};
-use super::{attached, domains, enums, index_rows, oids, recorded};
-use crate::sql::pgcatalog::schema::{self, Filler};
+use super::Maker;
+use super::model::{Class, Names, What, classes, indexes, schemas, system_schema_oid};
+use super::sequences::identity;
+use super::{attached, domains, enums, index_rows, oids};
+use crate::sql::pgcatalog::schema::{self, Filler, RelationDef};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
 use engine::{ColumnDef, ColumnSource, KeyDef, KeyKind, PgType, ReferenceAction, TableDef};
 use proto::ColumnId;
 use std::sync::Arc;
 
-pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
+pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
-        "pg_namespace" => namespaces(fill, catalog),
-        "pg_class" => class_rows(fill, catalog),
-        "pg_attribute" => attributes(fill, catalog),
-        "pg_attrdef" => defaults(fill, catalog),
-        "pg_index" => index_rows::rows(fill, catalog),
-        "pg_constraint" => constraints(fill, catalog),
-        "pg_inherits" => inherits(fill, catalog),
-        "pg_trigger" => attached::triggers(fill, catalog),
-        "pg_description" => attached::descriptions(fill, catalog),
-        "pg_foreign_table" => foreign_tables(fill, catalog),
-        "pg_rewrite" => attached::rewrites(fill, catalog),
-        "pg_type" => {
-            let mut rows = recorded(schema::find(None, "pg_type")?.as_ref());
-            rows.extend(enums::types(fill, catalog));
-            rows.extend(domains::types(fill, catalog, &rows));
-            rows
-        }
-        "pg_enum" => enums::labels(fill, catalog),
+        "pg_namespace" => namespaces,
+        "pg_class" => class_rows,
+        "pg_attribute" => attributes,
+        "pg_attrdef" => defaults,
+        "pg_index" => index_rows::rows,
+        "pg_constraint" => constraints,
+        "pg_inherits" => inherits,
+        "pg_trigger" => attached::triggers,
+        "pg_description" => attached::descriptions,
+        "pg_foreign_table" => foreign_tables,
+        "pg_rewrite" => attached::rewrites,
+        "pg_type" => types,
+        "pg_proc" => super::functions::procedures,
+        "pg_enum" => enums::labels,
         _ => return None,
     })
+}
+
+fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = enums::types(fill, catalog);
+    rows.extend(domains::types(fill, catalog, &rows));
+    rows
 }
 
 pub(super) fn int(n: impl Into<i64>) -> Value {
@@ -61,18 +64,33 @@ fn namespaces(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows.collect()
 }
 
-fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (schema_oids, roles) = (Names::schemas(catalog), Names::roles(catalog));
-    let system =
-        schema::relations().iter().filter(|def| catalog.timescaledb() || !schema::comes_with_timescaledb(&def.schema));
-    let system = system.map(|def| {
+fn system_relations(timescaledb: bool) -> impl Iterator<Item = &'static RelationDef> {
+    schema::relations().iter().filter(move |def| timescaledb || !schema::comes_with_timescaledb(&def.schema))
+}
+
+pub(super) fn system_classes(fill: &Filler, timescaledb: bool) -> Vec<Row> {
+    let rows = system_relations(timescaledb).map(|def| {
         let mut row = class_row(fill, def.oid, &def.name, def.kind, def.columns.len());
-        fill.set(&mut row, "relnamespace", Value::Int(schema_oids.oid(&def.schema)));
+        fill.set(&mut row, "relnamespace", int(system_schema_oid(&def.schema)));
         fill.set(&mut row, "relowner", int(10));
         row
     });
-    let barriers = catalog.views().into_iter().filter(|view| view.is_barrier).map(|view| view.oid).collect::<Vec<_>>();
-    let own = classes(catalog).into_iter().map(|class| {
+    rows.collect()
+}
+
+fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (schema_oids, roles) = (Names::schemas(catalog), Names::roles(catalog));
+    let is_wanted = |class: &Class| fill.wants_oid("oid", class.oid) && fill.wants_name("relname", &class.name);
+    let view_options =
+        catalog.views().into_iter().filter(|view| view.is_barrier || view.check_option.is_some()).map(|view| {
+            let barrier = view.is_barrier.then(|| "security_barrier=true".to_owned());
+            (
+                view.oid,
+                barrier.into_iter().chain(view.check_option.map(|option| format!("check_option={option}"))).collect(),
+            )
+        });
+    let view_options = view_options.collect::<Vec<(u32, Vec<String>)>>();
+    let rows = classes(catalog).into_iter().filter(is_wanted).map(|class| {
         let columns = match &class.what {
             What::Table(table) | What::Chunk(table, _) => table.columns.len(),
             What::View(columns) => columns.len(),
@@ -101,15 +119,15 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             fill.set(&mut row, "relrowsecurity", Value::Bool(table.security.is_enabled));
             fill.set(&mut row, "relforcerowsecurity", Value::Bool(table.security.is_forced));
         }
-        if barriers.contains(&class.oid) {
-            fill.set(&mut row, "reloptions", Value::texts(["security_barrier=true".to_owned()]));
+        if let Some((_, options)) = view_options.iter().find(|(oid, _)| *oid == class.oid) {
+            fill.set(&mut row, "reloptions", Value::texts(options.clone()));
         }
         if let Some(acl) = catalog.acl(class.oid, None) {
             fill.set(&mut row, "relacl", Value::texts(acl));
         }
         row
     });
-    system.chain(own).collect()
+    rows.collect()
 }
 
 fn class_row(fill: &Filler, oid: u32, name: &str, kind: char, columns: usize) -> Row {
@@ -150,11 +168,9 @@ struct Attribute<'a> {
 const SEQUENCE_COLUMNS: [(&str, PgType); 3] =
     [("last_value", PgType::Int8), ("log_cnt", PgType::Int8), ("is_called", PgType::Bool)];
 
-fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+pub(super) fn system_attributes(fill: &Filler, timescaledb: bool) -> Vec<Row> {
     let mut rows = Vec::new();
-    for def in
-        schema::relations().iter().filter(|def| catalog.timescaledb() || !schema::comes_with_timescaledb(&def.schema))
-    {
+    for def in system_relations(timescaledb) {
         for (at, column) in def.columns.iter().enumerate() {
             let attribute = Attribute {
                 name: &column.name,
@@ -168,7 +184,12 @@ fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             rows.push(attribute_row(fill, def.oid, at, &attribute));
         }
     }
-    for class in classes(catalog) {
+    rows
+}
+
+fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for class in classes(catalog).into_iter().filter(|class| fill.wants_oid("attrelid", class.oid)) {
         let plain = |name, ty, not_null| Attribute {
             name,
             ty,
@@ -272,57 +293,10 @@ fn with_columns(catalog: &dyn SystemCatalog) -> impl Iterator<Item = (Class, std
     })
 }
 
-/// A default as PostgreSQL stores it: a text literal carries its column's type.
-/// Constants that PostgreSQL writes without a type, and negative ones, which it writes with one.
-fn plain_default(ty: &PgType, default: &str) -> Option<String> {
-    let text = default.strip_prefix('\'').and_then(|text| text.strip_suffix('\''));
-    let is_number = |text: &str| text.starts_with(|c: char| c.is_ascii_digit()) && text.parse::<f64>().is_ok();
-    let is_whole = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
-    match (ty, text) {
-        (PgType::Bool, Some(text)) => {
-            let text = text.to_lowercase();
-            let is_true = ["t", "true", "y", "yes", "on", "1"].contains(&text.as_str());
-            let is_false = ["f", "false", "n", "no", "off", "0"].contains(&text.as_str());
-            (is_true || is_false).then(|| is_true.to_string())
-        }
-        (PgType::Int4, Some(text)) if is_whole(text) => Some(text.to_owned()),
-        (PgType::Numeric(_), Some(text)) if is_number(text) => Some(text.to_owned()),
-        (_, None) => {
-            let digits = default.strip_prefix('-').map(str::trim_start).filter(|digits| is_number(digits))?;
-            Some(format!("'-{digits}'::{}", if is_whole(digits) { "integer" } else { "numeric" }))
-        }
-        _ => None,
-    }
-}
-
-pub(super) fn stored_default(catalog: &dyn SystemCatalog, column: &ColumnDef, default: &str) -> String {
-    if let Some(shown) = shown_default(catalog, default) {
-        return shown;
-    }
-    // The type is written anew: an enum's may need its schema.
-    let default = match default.rsplit_once("::") {
-        Some((literal, named))
-            if matches!(column.ty, PgType::Enum(_))
-                || PgType::parse(named).is_some_and(|ty| ty.unlimited() == column.ty.unlimited()) =>
-        {
-            literal
-        }
-        _ => default,
-    };
-    if let Some(plain) = plain_default(&column.ty, default) {
-        return plain;
-    }
-    let literal = default.len() >= 2 && default.starts_with('\'') && default.ends_with('\'');
-    match literal {
-        true => {
-            let mut ty = column.ty.clone();
-            if matches!(ty, PgType::Varchar(_)) {
-                ty = PgType::Varchar(None);
-            }
-            format!("{default}::{}", enums::type_name(catalog, &ty))
-        }
-        false => default.to_owned(),
-    }
+/// A column's default, or what generates it. That of an identity column is not shown.
+pub(super) fn shown_expression(catalog: &dyn SystemCatalog, table: &TableDef, column: &ColumnDef) -> Option<String> {
+    let expression = column.expression().filter(|_| identity(column).is_empty())?;
+    Some(catalog.expression_text(expression, Some(table), false))
 }
 
 pub(super) fn default_oid(relation: u32, number: i64) -> Value {
@@ -335,14 +309,9 @@ pub(super) fn rule_oid(view: u32) -> Value {
 
 fn defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (class, table) in with_columns(catalog) {
+    for (class, table) in with_columns(catalog).filter(|(class, _)| fill.wants_oid("adrelid", class.oid)) {
         for (at, column) in table.columns.iter().enumerate() {
-            let default = match &column.source {
-                ColumnSource::Given => column.default.as_ref().map(|default| stored_default(catalog, column, default)),
-                ColumnSource::Identity { .. } => None,
-                ColumnSource::Computed(expression) => Some(format!("({expression})")),
-            };
-            if let Some(default) = default {
+            if let Some(default) = shown_expression(catalog, &table, column) {
                 let number = at as i64 + 1;
                 rows.push(fill.row([
                     ("oid", default_oid(class.oid, number)),
@@ -362,7 +331,7 @@ fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     rows.extend(domains::constraints(fill, catalog));
     let tables = catalog.tables();
-    for table in &tables {
+    for table in tables.iter().filter(|table| fill.wants_oid("conrelid", table.id.0)) {
         for index in indexes(table) {
             let kind = match index.key {
                 Some(KeyKind::Primary) => 'p',
@@ -391,7 +360,7 @@ fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("convalidated", Value::Bool(true)),
                 ("conrelid", int(table.id.0)),
                 ("conislocal", Value::Bool(true)),
-                ("conbin", Value::text(&check.condition)),
+                ("conbin", Value::text(catalog.expression_text(&check.condition, Some(table), false))),
             ])
         }));
         for key in &table.foreign_keys {
@@ -455,7 +424,9 @@ fn inherits(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn foreign_tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let servers = catalog.data_nodes();
     let rows = classes(catalog).into_iter().filter(|class| class.kind == 'f').filter_map(|class| {
-        let What::Chunk(_, chunk) = &class.what else { return None };
+        let What::Chunk(_, chunk) = &class.what else {
+            return None;
+        };
         let node = chunk.nodes().next()?;
         let server = servers.iter().find(|server| server.name == node.as_str())?;
         Some(fill.row([("ftrelid", int(class.oid)), ("ftserver", int(server.oid))]))

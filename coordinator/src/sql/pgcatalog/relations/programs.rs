@@ -1,7 +1,6 @@
 //! Functions and triggers in `information_schema`.
 
 use super::standard::{data_type, yes_or_no};
-use crate::sql::pgcatalog::functions::objects::enclosed;
 use crate::sql::pgcatalog::quote_ident;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
@@ -14,6 +13,7 @@ fn result(own: &FunctionDef) -> Option<String> {
     match &own.columns[..] {
         _ if own.is_procedure => None,
         _ if own.is_trigger => Some("trigger".to_owned()),
+        _ if own.row_of.is_some() => Some("USER-DEFINED".to_owned()),
         [] => Some("void".to_owned()),
         [(_, ty)] => Some(data_type(ty)),
         _ => Some("record".to_owned()),
@@ -67,13 +67,16 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let database = || Value::text(catalog.current_database());
     for table in catalog.tables() {
         for trigger in &table.triggers {
-            let Some(function) = functions.iter().find(|own| own.oid == trigger.function) else { continue };
+            let Some(function) = functions.iter().find(|own| own.oid == trigger.function) else {
+                continue;
+            };
             let in_path = catalog.search_path().contains(&function.schema);
             let schema = if in_path { String::new() } else { format!("{}.", quote_ident(&function.schema)) };
             let arguments = trigger.arguments.iter().map(|argument| format!("'{}'", argument.replace('\'', "''")));
             let arguments = arguments.collect::<Vec<_>>().join(", ");
             let call = format!("EXECUTE FUNCTION {schema}{}({arguments})", quote_ident(&function.name));
-            let condition = trigger.condition.as_ref().map(|text| enclosed(text, false));
+            let condition =
+                trigger.condition.as_ref().map(|condition| catalog.trigger_condition_text(condition, &table, false));
             rows.extend(events(trigger).map(|event| {
                 fill.row([
                     ("trigger_catalog", database()),

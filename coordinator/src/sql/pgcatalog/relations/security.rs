@@ -1,29 +1,37 @@
 //! Row-level policies, and the views of the standard on who was granted what.
 
+use super::Maker;
 use super::model::{Names, What, classes};
 use super::objects::{char, int};
 use super::standard::yes_or_no;
 use crate::sql::pgcatalog::acl;
-use crate::sql::pgcatalog::functions::objects::enclosed;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
 use engine::TableDef;
 use engine::security::{PolicyCommand, PolicyDef};
 
-pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
-    let each_policy = |row: &dyn Fn(&TableDef, &PolicyDef) -> Row| {
-        let tables = catalog.tables();
-        tables.iter().flat_map(|table| table.security.policies.iter().map(|policy| row(table, policy))).collect()
-    };
+pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
-        "pg_policy" => each_policy(&|table, policy| stored_policy(fill, &Names::roles(catalog), table, policy)),
-        "pg_policies" => each_policy(&|table, policy| shown_policy(fill, table, policy)),
-        "table_privileges" | "role_table_grants" => relation_grants(fill, catalog, false),
-        "column_privileges" | "role_column_grants" => relation_grants(fill, catalog, true),
-        "routine_privileges" | "role_routine_grants" => routine_grants(fill, catalog),
+        "pg_policy" => |fill, catalog| each_policy(fill, catalog, stored_policy),
+        "pg_policies" => |fill, catalog| each_policy(fill, catalog, shown_policy),
+        "table_privileges" | "role_table_grants" => |fill, catalog| relation_grants(fill, catalog, false),
+        "column_privileges" | "role_column_grants" => |fill, catalog| relation_grants(fill, catalog, true),
+        "routine_privileges" | "role_routine_grants" => routine_grants,
         _ => return None,
     })
+}
+
+fn each_policy(
+    fill: &Filler,
+    catalog: &dyn SystemCatalog,
+    row: fn(&Filler, &dyn SystemCatalog, &TableDef, &PolicyDef) -> Row,
+) -> Vec<Row> {
+    let tables = catalog.tables();
+    tables
+        .iter()
+        .flat_map(|table| table.security.policies.iter().map(move |policy| row(fill, catalog, table, policy)))
+        .collect()
 }
 
 fn command(policy: &PolicyDef) -> (char, &'static str) {
@@ -36,11 +44,12 @@ fn command(policy: &PolicyDef) -> (char, &'static str) {
     }
 }
 
-fn condition(text: Option<&String>) -> Value {
-    Value::opt_text(text.map(|text| enclosed(text, false)))
+fn condition(catalog: &dyn SystemCatalog, table: &TableDef, condition: Option<&tree::Stored>) -> Value {
+    Value::opt_text(condition.map(|condition| catalog.expression_text(condition, Some(table), false)))
 }
 
-fn stored_policy(fill: &Filler, roles: &Names, table: &TableDef, policy: &PolicyDef) -> Row {
+fn stored_policy(fill: &Filler, catalog: &dyn SystemCatalog, table: &TableDef, policy: &PolicyDef) -> Row {
+    let roles = Names::roles(catalog);
     let everybody = policy.roles.is_empty().then_some(0);
     fill.row([
         ("oid", int(policy.oid)),
@@ -49,12 +58,12 @@ fn stored_policy(fill: &Filler, roles: &Names, table: &TableDef, policy: &Policy
         ("polcmd", char(command(policy).0)),
         ("polpermissive", Value::Bool(policy.is_permissive)),
         ("polroles", Value::array(policy.roles.iter().map(|role| roles.oid(role)).chain(everybody).map(Value::Int))),
-        ("polqual", condition(policy.using.as_ref())),
-        ("polwithcheck", condition(policy.check.as_ref())),
+        ("polqual", condition(catalog, table, policy.using.as_ref())),
+        ("polwithcheck", condition(catalog, table, policy.check.as_ref())),
     ])
 }
 
-fn shown_policy(fill: &Filler, table: &TableDef, policy: &PolicyDef) -> Row {
+fn shown_policy(fill: &Filler, catalog: &dyn SystemCatalog, table: &TableDef, policy: &PolicyDef) -> Row {
     let mut roles =
         policy.roles.iter().map(String::as_str).chain(policy.roles.is_empty().then_some("public")).collect::<Vec<_>>();
     roles.sort_unstable();
@@ -65,8 +74,8 @@ fn shown_policy(fill: &Filler, table: &TableDef, policy: &PolicyDef) -> Row {
         ("permissive", Value::text(if policy.is_permissive { "PERMISSIVE" } else { "RESTRICTIVE" })),
         ("roles", Value::texts(roles)),
         ("cmd", Value::text(command(policy).1)),
-        ("qual", condition(policy.using.as_ref())),
-        ("with_check", condition(policy.check.as_ref())),
+        ("qual", condition(catalog, table, policy.using.as_ref())),
+        ("with_check", condition(catalog, table, policy.check.as_ref())),
     ])
 }
 

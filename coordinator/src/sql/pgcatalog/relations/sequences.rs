@@ -1,5 +1,6 @@
 //! Sequences, and the columns that take their values from one.
 
+use super::Maker;
 use super::objects::{int, relation_oid};
 use crate::sql::pgcatalog::quote_ident;
 use crate::sql::pgcatalog::schema::Filler;
@@ -7,22 +8,22 @@ use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
 use arrow::array::{BooleanArray, Int64Array, RecordBatch};
 use arrow::datatypes::Schema;
-use catalog::{SequenceDef, SequencePosition, sequence_of};
+use catalog::{SequenceDef, SequencePosition};
 use engine::plan::Relation;
 use engine::{ColumnDef, ColumnSource, PgType};
 use proto::TableId;
 use std::sync::Arc;
 
-pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
-    let sequences = catalog.sequences();
-    let sequences = sequences.iter();
+pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
-        "pg_sequence" => sequences.map(|(sequence, _)| definition(fill, sequence)).collect(),
-        "pg_sequences" => sequences.map(|(sequence, position)| listed(fill, sequence, *position)).collect(),
-        "sequences" => {
-            let own = sequences.filter(|(sequence, _)| !sequence.is_identity);
-            own.map(|(sequence, _)| standard(fill, catalog, sequence)).collect()
+        "pg_sequence" => |fill, catalog| catalog.sequences().iter().map(|(own, _)| definition(fill, own)).collect(),
+        "pg_sequences" => {
+            |fill, catalog| catalog.sequences().iter().map(|(own, position)| listed(fill, own, *position)).collect()
         }
+        "sequences" => |fill, catalog| {
+            let shown = catalog.sequences().into_iter().filter(|(own, _)| !own.is_identity);
+            shown.map(|(own, _)| standard(fill, catalog, &own)).collect()
+        },
         _ => return None,
     })
 }
@@ -96,19 +97,6 @@ fn standard(fill: &Filler, catalog: &dyn SystemCatalog, sequence: &SequenceDef) 
         ("increment", Value::text(sequence.increment.to_string())),
         ("cycle_option", Value::text(if sequence.cycle { "YES" } else { "NO" })),
     ])
-}
-
-/// `nextval('t_id_seq'::regclass)`; `None` when the default takes no numbers from a sequence that there is.
-pub(super) fn shown_default(catalog: &dyn SystemCatalog, default: &str) -> Option<String> {
-    let id = sequence_of(default)?;
-    let sequences = catalog.sequences();
-    let (sequence, _) = sequences.iter().find(|(sequence, _)| sequence.id == id)?;
-    let name = quote_ident(&sequence.name);
-    let name = match catalog.search_path().contains(&sequence.schema) {
-        true => name,
-        false => format!("{}.{name}", quote_ident(&sequence.schema)),
-    };
-    Some(format!("nextval('{}'::regclass)", name.replace('\'', "''")))
 }
 
 /// `pg_attribute.attidentity`.

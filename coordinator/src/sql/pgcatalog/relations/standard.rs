@@ -1,7 +1,8 @@
 //! `information_schema`.
 
+use super::Maker;
 use super::model::{Class, What, classes, schemas};
-use super::objects::stored_default;
+use super::objects::shown_expression;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
@@ -10,24 +11,24 @@ use engine::{ColumnSource, PgType};
 use proto::{ColumnId, TableId};
 use std::sync::Arc;
 
-pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
+pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
-        "schemata" => schemata(fill, catalog),
-        "tables" => tables(fill, catalog),
-        "columns" => columns(fill, catalog),
-        "views" => views(fill, catalog),
-        "domains" => super::domains::standard(fill, catalog),
-        "routines" => super::programs::routines(fill, catalog),
-        "triggers" => super::programs::triggers(fill, catalog),
+        "schemata" => schemata,
+        "tables" => tables,
+        "columns" => columns,
+        "views" => views,
+        "domains" => super::domains::standard,
+        "routines" => super::programs::routines,
+        "triggers" => super::programs::triggers,
         "information_schema_catalog_name" => {
-            vec![fill.row([("catalog_name", Value::text(catalog.current_database()))])]
+            |fill, catalog| vec![fill.row([("catalog_name", Value::text(catalog.current_database()))])]
         }
-        "enabled_roles" => {
+        "enabled_roles" => |fill, catalog| {
             let is_held = |role: &String| catalog.has_privilege(&catalog.current_user(), "role", role, "USAGE", false);
             let held = catalog.roles().into_iter().map(|role| role.name).filter(is_held);
             held.map(|role| fill.row([("role_name", Value::text(role))])).collect()
-        }
-        _ => return super::constraints::rows(name, fill, catalog),
+        },
+        _ => return super::constraints::maker(name),
     })
 }
 
@@ -81,8 +82,8 @@ fn views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("table_catalog", Value::text(catalog.current_database())),
             ("table_schema", Value::text(view.schema)),
             ("table_name", Value::text(view.name)),
-            ("view_definition", Value::text(format!(" {};", view.sql.trim().trim_end_matches(';')))),
-            ("check_option", Value::text("NONE")),
+            ("view_definition", super::view_definition(catalog, view.oid, false)),
+            ("check_option", Value::text(view.check_option.unwrap_or("none").to_uppercase())),
             ("is_updatable", yes_or_no(is_updatable(catalog, view.oid))),
             ("is_insertable_into", yes_or_no(is_updatable(catalog, view.oid))),
             ("is_trigger_updatable", yes_or_no(false)),
@@ -98,7 +99,8 @@ struct Column {
     name: String,
     ty: PgType,
     nullable: bool,
-    default: Option<String>,
+    /// Its default, or what generates it.
+    expression: Option<String>,
     source: ColumnSource,
     updatable: bool,
     /// That an identity column takes its numbers from.
@@ -111,19 +113,14 @@ fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         let found = sequences.iter().find(|(own, _)| own.is_identity && own.owned_by == Some((table, column)));
         found.map(|(sequence, _)| Arc::clone(sequence))
     };
-    for class in tabular(catalog) {
+    for class in tabular(catalog).filter(|class| fill.wants_name("table_name", &class.name)) {
         let columns: Vec<Column> = match &class.what {
             What::Table(table) | What::Chunk(table, _) => {
                 let stored = table.columns.iter().map(|column| Column {
                     name: column.name.clone(),
                     ty: column.ty.clone(),
                     nullable: column.nullable,
-                    default: match column.source {
-                        ColumnSource::Given => {
-                            column.default.as_ref().map(|text| stored_default(catalog, column, text))
-                        }
-                        _ => None,
-                    },
+                    expression: shown_expression(catalog, table, column),
                     source: column.source.clone(),
                     updatable: true,
                     sequence: sequence_of(table.id, column.id),
@@ -136,7 +133,7 @@ fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                     name: name.clone(),
                     ty: ty.clone(),
                     nullable: true,
-                    default: None,
+                    expression: None,
                     source: ColumnSource::Given,
                     updatable: updatable.contains(name),
                     sequence: None,
@@ -191,7 +188,7 @@ fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usi
         Value::opt_text(column.sequence.as_ref().map(|sequence| of(sequence).to_string()))
     };
     let computed = match &column.source {
-        ColumnSource::Computed(expression) => Some(expression),
+        ColumnSource::Computed(_) => column.expression.as_ref(),
         _ => None,
     };
     fill.row([
@@ -200,7 +197,7 @@ fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usi
         ("table_name", Value::text(&class.name)),
         ("column_name", Value::text(&column.name)),
         ("ordinal_position", Value::Int(at as i64 + 1)),
-        ("column_default", Value::opt_text(column.default.as_ref())),
+        ("column_default", Value::opt_text(column.expression.as_ref().filter(|_| computed.is_none()))),
         ("is_nullable", yes_or_no(column.nullable)),
         ("data_type", Value::text(data_type(&column.ty))),
         ("character_maximum_length", optional(length)),

@@ -1,11 +1,13 @@
 //! TimescaleDB's views, in their 2.13 shape with later columns at the end and, where the tutorial asks for it, in that of the 2.0 betas.
 
+use super::Maker;
 use super::continuous::tables_with_partials;
-use crate::sql::pgcatalog::functions::objects::size_pretty;
-use crate::sql::pgcatalog::functions::quote_ident;
+use super::objects::int;
+use crate::sql::pgcatalog::quote_ident;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::{Bytes, DataNodeServer, SystemCatalog};
 use crate::sql::pgcatalog::value::{Interval, Row, Value};
+use engine::functions::size_pretty;
 use engine::{ColumnDef, Compression, Hypertable, Ordering, Partitioning, PgType, TableDef};
 use proto::ColumnId;
 use std::sync::Arc;
@@ -15,27 +17,28 @@ pub(crate) const TIMESCALEDB_VERSION: &str = "2.13.1";
 pub(crate) const TIMESCALEDB_COMMENT: &str =
     "Enables scalable inserts and complex queries for time-series data (Community Edition)";
 
-pub(super) fn rows(schema: &str, name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
+pub(super) fn maker(schema: &str, name: &str) -> Option<Maker> {
     Some(match (schema, name) {
-        ("timescaledb_information", "hypertables") => hypertables(fill, catalog),
-        ("timescaledb_information", "hypertable") => hypertables_beta(fill, catalog),
-        ("timescaledb_information", "data_nodes") => data_nodes(fill, catalog),
-        ("timescaledb_information", "data_node") => data_nodes_beta(fill, catalog),
-        ("timescaledb_information", "chunks") => chunks(fill, catalog),
-        ("timescaledb_information", "dimensions") => dimensions(fill, catalog),
-        ("timescaledb_information", "compression_settings") => compression_settings(fill, catalog),
+        ("timescaledb_information", "hypertables") => hypertables,
+        ("timescaledb_information", "hypertable") => hypertables_beta,
+        ("timescaledb_information", "data_nodes") => data_nodes,
+        ("timescaledb_information", "data_node") => data_nodes_beta,
+        ("timescaledb_information", "chunks") => chunks,
+        ("timescaledb_information", "dimensions") => dimensions,
+        ("timescaledb_information", "compression_settings") => compression_settings,
         ("timescaledb_information", "hypertable_compression_settings" | "hypertable_columnstore_settings") => {
-            hypertable_settings(fill, catalog)
+            hypertable_settings
         }
-        ("timescaledb_information", "chunk_compression_settings" | "chunk_columnstore_settings") => {
-            chunk_settings(fill, catalog)
-        }
-        ("timescaledb_information", "jobs") => super::jobs::jobs(fill, catalog),
-        ("timescaledb_information", "job_stats") => super::jobs::job_stats(fill, catalog),
-        ("seriatim_information", "replicas") => replicas(fill, catalog),
-        ("seriatim_information", "slow_queries") => slow_queries(fill, catalog),
-        ("seriatim_information", "transactions") => transactions(fill, catalog),
-        ("timescaledb_experimental", "chunk_replication_status") => replication(fill, catalog),
+        ("timescaledb_information", "chunk_compression_settings" | "chunk_columnstore_settings") => chunk_settings,
+        ("timescaledb_information", "jobs") => super::jobs::jobs,
+        ("timescaledb_information", "job_stats") => super::jobs::job_stats,
+        ("timescaledb_information", "job_errors") => |fill, catalog| super::jobs::runs(fill, catalog, false),
+        ("timescaledb_information", "job_history") => |fill, catalog| super::jobs::runs(fill, catalog, true),
+        ("timescaledb_information", "continuous_aggregates") => super::continuous::aggregates,
+        ("seriatim_information", "replicas") => replicas,
+        ("seriatim_information", "slow_queries") => slow_queries,
+        ("seriatim_information", "transactions") => transactions,
+        ("timescaledb_experimental", "chunk_replication_status") => replication,
         _ => return None,
     })
 }
@@ -121,7 +124,9 @@ fn hypertables_beta(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         let chunks = catalog.chunks(table.id).len() as i64;
         let bytes = catalog.table_bytes(table.id);
         // Nothing to measure before the first chunk.
-        let size = |bytes: u64| if chunks == 0 { Value::Null } else { Value::text(size_pretty(bytes as i64)) };
+        let size = |bytes: u64| {
+            if chunks == 0 { Value::Null } else { Value::text(size_pretty(bytes as i64)) }
+        };
         fill.row([
             ("table_schema", Value::text(&table.schema)),
             ("table_name", Value::text(&table.name)),
@@ -183,7 +188,9 @@ fn is_time(ty: &PgType) -> bool {
 fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
-        let Some(time) = time_column(&table, &hypertable) else { continue };
+        let Some(time) = time_column(&table, &hypertable) else {
+            continue;
+        };
         let timed = is_time(&time.ty);
         for chunk in catalog.chunks(table.id) {
             let bound = |wanted: bool, at: i64| match (wanted, timed) {
@@ -217,7 +224,9 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
         for (dimension, number) in hypertable.declared().zip(1..) {
-            let Some(column) = table.column_by_id(dimension.column) else { continue };
+            let Some(column) = table.column_by_id(dimension.column) else {
+                continue;
+            };
             let (kind, size) = match dimension.partitioning {
                 Partitioning::Range(width) if is_time(&column.ty) => {
                     ("Time", ("time_interval", Value::Interval(Arc::new(interval(width)))))
@@ -244,7 +253,9 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn compression_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
-        let Some(compression) = &hypertable.compression else { continue };
+        let Some(compression) = &hypertable.compression else {
+            continue;
+        };
         let row = |column: ColumnId| {
             fill.row([
                 ("hypertable_schema", Value::text(&table.schema)),
@@ -270,26 +281,22 @@ fn compression_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> 
 
 /// A row for each hypertable, also for those without compression.
 fn hypertable_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let listed = catalog.tables().iter().map(|table| table.id).collect::<Vec<_>>();
     let rows = hypertables_among(tables_with_partials(catalog)).into_iter().map(|(table, hypertable)| {
         let [segment_by, order_by] = settings(&table, hypertable.compression.as_ref());
-        let relation = regclass(listed.contains(&table.id), table.id.0, &table.schema, &table.name);
-        fill.row([("hypertable", relation), ("segmentby", segment_by), ("orderby", order_by)])
+        fill.row([("hypertable", int(table.id.0)), ("segmentby", segment_by), ("orderby", order_by)])
     });
     rows.collect()
 }
 
 /// A row for each compressed chunk, with the settings that its hypertable has now.
 fn chunk_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let listed = catalog.tables().iter().map(|table| table.id).collect::<Vec<_>>();
     let mut rows = Vec::new();
     for (table, hypertable) in hypertables_among(tables_with_partials(catalog)) {
         let [segment_by, order_by] = settings(&table, hypertable.compression.as_ref());
         for chunk in catalog.chunks(table.id).into_iter().filter(|chunk| chunk.compressed) {
-            let (oid, name) = (super::oids::chunk(chunk.id), chunk.name(&hypertable));
             rows.push(fill.row([
-                ("hypertable", regclass(listed.contains(&table.id), table.id.0, &table.schema, &table.name)),
-                ("chunk", regclass(listed.contains(&table.id), oid, &hypertable.chunk_schema, &name)),
+                ("hypertable", int(table.id.0)),
+                ("chunk", int(super::oids::chunk(chunk.id))),
                 ("segmentby", segment_by.clone()),
                 ("orderby", order_by.clone()),
             ]));
@@ -298,14 +305,11 @@ fn chunk_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows
 }
 
-/// The table or one of its chunks. Partials are not in `pg_class`, so they are given by name.
-fn regclass(is_listed: bool, oid: u32, schema: &str, name: &str) -> Value {
-    if is_listed { Value::Int(i64::from(oid)) } else { Value::text(format!("{schema}.{name}")) }
-}
-
 /// The columns `segmentby` and `orderby`.
 fn settings(table: &TableDef, compression: Option<&Compression>) -> [Value; 2] {
-    let Some(compression) = compression else { return [Value::Null, Value::Null] };
+    let Some(compression) = compression else {
+        return [Value::Null, Value::Null];
+    };
     let name = |id: ColumnId| table.column_by_id(id).map_or("", |column| &column.name);
     let ordering = |by: &Ordering| {
         let options = match (by.descending, by.nulls_first) {

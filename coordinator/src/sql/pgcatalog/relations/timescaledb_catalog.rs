@@ -1,6 +1,7 @@
 //! The tables in which TimescaleDB 2.13 keeps its hypertables, dimensions and chunks. Scripts read them, as in
 //! `SELECT drop_chunks(…) FROM _timescaledb_catalog.hypertable`.
 
+use super::Maker;
 use super::objects::int;
 use super::timescale::hypertables_of;
 use crate::sql::pgcatalog::schema::Filler;
@@ -9,11 +10,11 @@ use crate::sql::pgcatalog::value::{Row, Value};
 
 const FUNCTIONS: &str = "_timescaledb_functions";
 
-pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
+pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
-        "hypertable" => hypertables(fill, catalog),
-        "dimension" => dimensions(fill, catalog),
-        "chunk" => chunks(fill, catalog),
+        "hypertable" => hypertables,
+        "dimension" => dimensions,
+        "chunk" => chunks,
         _ => return None,
     })
 }
@@ -42,7 +43,9 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for (table, hypertable) in hypertables_of(catalog) {
         for dimension in hypertable.declared() {
-            let Some(column) = table.column_by_id(dimension.column) else { continue };
+            let Some(column) = table.column_by_id(dimension.column) else {
+                continue;
+            };
             let mut row = fill.row([
                 ("id", int(rows.len() as i64 + 1)),
                 ("hypertable_id", int(hypertable.id)),

@@ -1,19 +1,20 @@
 //! The views of `pg_catalog` over tables, views and indexes.
 
+use super::Maker;
 use super::model::{What, classes, indexes};
 use super::objects::int;
-use crate::sql::pgcatalog::functions::quote_ident;
+use crate::sql::pgcatalog::quote_ident;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
 
-pub(super) fn rows(name: &str, fill: &Filler, catalog: &dyn SystemCatalog) -> Option<Vec<Row>> {
+pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
-        "pg_tables" => tables(fill, catalog),
-        "pg_views" => views(fill, catalog),
-        "pg_matviews" => materialized_views(fill, catalog),
-        "pg_indexes" => index_rows(fill, catalog),
-        "pg_stat_user_tables" | "pg_stat_all_tables" => statistics(fill, catalog),
+        "pg_tables" => tables,
+        "pg_views" => views,
+        "pg_matviews" => materialized_views,
+        "pg_indexes" => index_rows,
+        "pg_stat_user_tables" | "pg_stat_all_tables" => statistics,
         _ => return None,
     })
 }
@@ -37,13 +38,18 @@ fn tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows.collect()
 }
 
+/// As `pg_get_viewdef` gives it; NULL for a relation that has no query.
+pub(crate) fn view_definition(catalog: &dyn SystemCatalog, oid: u32, pretty: bool) -> Value {
+    Value::opt_text(catalog.query_text(proto::TableId(oid), pretty).map(|query| format!(" {query};")))
+}
+
 fn views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = catalog.views().into_iter().map(|view| {
         fill.row([
             ("schemaname", Value::text(view.schema)),
             ("viewname", Value::text(view.name)),
             ("viewowner", Value::text(view.owner)),
-            ("definition", Value::text(format!(" {};", view.sql.trim().trim_end_matches(';')))),
+            ("definition", view_definition(catalog, view.oid, false)),
         ])
     });
     rows.collect()
@@ -59,7 +65,7 @@ fn materialized_views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("matviewowner", Value::text(&table.owner)),
             ("hasindexes", Value::Bool(!indexes(table).is_empty())),
             ("ispopulated", Value::Bool(query.is_populated)),
-            ("definition", Value::text(format!(" {};", query.sql))),
+            ("definition", view_definition(catalog, table.id.0, false)),
         ])
     });
     rows.collect()
@@ -74,7 +80,7 @@ fn index_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("schemaname", Value::text(&table.schema)),
                 ("tablename", Value::text(&table.name)),
                 ("indexname", Value::text(&index.name)),
-                ("indexdef", Value::text(index.definition(&table, &relation))),
+                ("indexdef", Value::text(index.definition(catalog, &table, &relation, false))),
             ]));
         }
     }

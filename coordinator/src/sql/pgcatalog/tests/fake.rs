@@ -5,6 +5,7 @@ use catalog::EnumDef;
 use engine::{ChunkDef, ColumnDef, ColumnSource, Hypertable, PgType, SpaceDimension, TableDef};
 use proto::{ChunkId, ColumnId, NodeName, SlotSet, TableId, TimeRange, TimeSlicing};
 use std::sync::Arc;
+use tree::{Constant, Expr, Stored};
 
 pub(crate) const CONDITIONS: u32 = 16433;
 pub(crate) const DEVICES: u32 = 16449;
@@ -13,6 +14,7 @@ const WEEK_US: i64 = 7 * 86_400_000_000;
 /// 2018-12-27, the Thursday before the tutorial's first row.
 const FIRST_SLICE_US: i64 = 1_545_868_800_000_000;
 
+#[derive(Clone)]
 pub(crate) struct Tutorial {
     /// `CREATE EXTENSION timescaledb` was run; without it the schemas are plain ones, as in the recording server.
     pub timescaledb: bool,
@@ -101,15 +103,32 @@ impl SystemCatalog for Tutorial {
             compression: None,
         });
         let mut id = column(1, "id", PgType::Int4, false);
-        id.default = Some("7".to_owned());
+        id.default = Some(Stored::new(Expr::integer(PgType::Int4, 7), &[]).unwrap());
         let mut label = column(2, "label", PgType::Varchar(Some(20)), false);
-        label.default = Some("'x'".to_owned());
+        label.default = Some(Stored::new(Expr::constant(PgType::Varchar(None), "x"), &[]).unwrap());
         label.comment = Some("painted on it".to_owned());
         let price = column(3, "price", PgType::Numeric(Some((10, 2))), true);
         let tags = column(4, "tags", PgType::Array(Box::new(PgType::Text)), true);
         let mut devices = table(DEVICES, "devices", vec![id, label, price, tags]);
         devices.comment = Some("what measures".to_owned());
         vec![Arc::new(conditions), Arc::new(devices)]
+    }
+
+    fn expression_text(&self, expr: &Stored, _: Option<&TableDef>, _: bool) -> String {
+        let expr = expr.expr().unwrap();
+        match expr.as_constant() {
+            Some(Constant::Integer(number)) => number.to_string(),
+            Some(Constant::Text(text)) => format!("'{text}'::{}", expr.ty),
+            _ => panic!("the tutorial has only constant defaults"),
+        }
+    }
+
+    fn trigger_condition_text(&self, _: &Stored, _: &TableDef, _: bool) -> String {
+        panic!("the tutorial has no triggers")
+    }
+
+    fn query_text(&self, relation: TableId, _: bool) -> Option<String> {
+        (relation.0 == WARM).then(|| "SELECT time, device FROM conditions WHERE temp > 30".to_owned())
     }
 
     fn updatable_columns(&self, _: TableId) -> Vec<String> {
@@ -119,6 +138,7 @@ impl SystemCatalog for Tutorial {
     fn views(&self) -> Vec<View> {
         vec![View {
             is_barrier: false,
+            check_option: None,
             continuous: None,
             reads: Vec::new(),
             oid: WARM,
@@ -126,7 +146,6 @@ impl SystemCatalog for Tutorial {
             name: "warm".to_owned(),
             owner: "testuser".to_owned(),
             columns: vec![("time".to_owned(), PgType::Timestamptz), ("device".to_owned(), PgType::Int4)],
-            sql: "SELECT time, device FROM conditions WHERE temp > 30".to_owned(),
         }]
     }
 
@@ -313,55 +332,5 @@ impl SystemCatalog for Tutorial {
                 query: "SELECT 1".to_owned(),
             }),
         }]
-    }
-}
-
-/// Session functions that only remember that they were called.
-#[derive(Default)]
-pub(crate) struct Calls {
-    pub made: Vec<String>,
-}
-
-impl Functions for Calls {
-    fn signature(&self, _: Option<&str>, name: &str) -> Option<Signature> {
-        let columns = |columns: &[(&str, PgType)]| {
-            columns.iter().map(|(name, ty)| (name.to_string(), ty.clone())).collect::<Vec<_>>()
-        };
-        match name {
-            "create_distributed_hypertable" => Some(Signature {
-                columns: columns(&[
-                    ("hypertable_id", PgType::Int4),
-                    ("schema_name", PgType::Name),
-                    ("table_name", PgType::Name),
-                    ("created", PgType::Bool),
-                ]),
-                set: false,
-                changes: true,
-            }),
-            "show_chunks" => {
-                Some(Signature { columns: columns(&[("show_chunks", PgType::Regclass)]), set: true, changes: false })
-            }
-            "set_config" => {
-                Some(Signature { columns: columns(&[("set_config", PgType::Text)]), set: false, changes: true })
-            }
-            "distributed_exec" => Some(Signature { columns: Vec::new(), set: false, changes: true }),
-            _ => None,
-        }
-    }
-
-    fn call(&mut self, _: Option<&str>, name: &str, args: &[Argument]) -> Result<Vec<Row>> {
-        let args_text = args.iter().map(|arg| {
-            let name = arg.name.as_ref().map(|name| format!("{name}=>")).unwrap_or_default();
-            format!("{name}{:?}", arg.value)
-        });
-        self.made.push(format!("{name}({})", args_text.collect::<Vec<_>>().join(", ")));
-        Ok(match name {
-            "create_distributed_hypertable" => {
-                vec![vec![Value::Int(1), Value::text("public"), Value::text("conditions"), Value::Bool(true)]]
-            }
-            "show_chunks" => vec![vec![Value::Int(0x4000_0001)], vec![Value::Int(0x4000_0002)]],
-            "set_config" => vec![vec![args[1].value.clone()]],
-            _ => vec![Vec::new()],
-        })
     }
 }

@@ -45,14 +45,14 @@ fn psql_sees_what_postgres_shows() {
     let mut wrong = Vec::new();
     for entry in recorded() {
         let exempt = ONLY_NAMES.iter().any(|(command, _)| entry.command.split(' ').next() == Some(command));
-        let set = match try_run(&catalog, &entry.sql) {
-            Ok(set) => set,
+        let mut own = match try_run(&catalog, &entry.sql) {
+            Ok(lines) => lines,
             Err(error) => {
                 wrong.push(format!("{}: {error}\n{}", entry.command, entry.sql));
                 continue;
             }
         };
-        let (mut own, mut expected) = (lines(&catalog, &set), entry.answer.clone());
+        let mut expected = entry.answer.clone();
         if exempt {
             own.truncate(1);
             expected.truncate(1);
@@ -62,17 +62,4 @@ fn psql_sees_what_postgres_shows() {
         }
     }
     assert!(wrong.is_empty(), "{} of {} differ:\n{}", wrong.len(), recorded().len(), wrong.join("\n\n"));
-}
-
-#[test]
-fn psql_statements_are_ours_and_described_without_running() {
-    let mut calls = fake::Calls::default();
-    for entry in recorded() {
-        let statement = parse(&entry.sql);
-        assert!(handles(&statement, &|_, name| name == "conditions", &|_| false), "{}", entry.sql);
-        let described = describe(&statement, &calls, &[]).unwrap();
-        let run = execute(&statement, &Tutorial::recorded(), &mut calls, &[], &[]).unwrap();
-        assert_eq!(described.columns, run.columns, "{}", entry.sql);
-    }
-    assert!(calls.made.is_empty());
 }

@@ -83,16 +83,23 @@ fn chunks_are_the_hypertables_children() {
     assert_eq!(rows, expected);
 }
 
-/// A relation for a statement that the planner runs.
 #[test]
-fn whole_relations_come_with_names_for_oids() {
-    let set = relation(None, "pg_am", &Tutorial::finished()).unwrap().unwrap();
-    assert_eq!(set.columns[2], ("amhandler".to_owned(), PgType::Regproc));
-    assert_eq!(set.rows.len(), 7);
-    assert_eq!(set.to_batch().unwrap().num_rows(), 7);
-    assert!(relation(Some("public"), "conditions", &Tutorial::finished()).unwrap().is_none());
+fn every_relation_can_be_read() {
+    let catalogs = Arc::new(Catalogs::new(Arc::new(Tutorial::finished())));
+    assert!(relation(Some("public"), "conditions", &catalogs).is_none());
     for def in schema::relations() {
-        let set = relation(Some(&def.schema), &def.name, &Tutorial::finished()).unwrap().unwrap();
-        set.to_batch().unwrap();
+        let Some(Relation::Catalog(table)) = relation(Some(&def.schema), &def.name, &catalogs) else {
+            panic!("{}", def.name)
+        };
+        table.rows(&(0..table.schema().fields().len()).collect::<Vec<_>>(), &[]).unwrap();
     }
+}
+
+/// `\d` must not make the rows of thousands of other tables.
+#[test]
+fn a_key_limits_the_rows_that_are_made() {
+    let catalogs = Arc::new(Catalogs::new(Arc::new(Tutorial::finished())));
+    let Some(Relation::Catalog(table)) = relation(None, "pg_attribute", &catalogs) else { panic!("it is a catalog") };
+    let key = engine::plan::Key { column: 0, values: vec![fake::DEVICES.into()] };
+    assert_eq!(table.rows(&[0], &[key]).unwrap().last().unwrap().num_rows(), 4);
 }

@@ -60,7 +60,7 @@ impl Partials {
             return Ok(aggregate.coverage.former_rule.clone());
         }
         let (_, context) = Box::pin(query::surroundings(session)).await?;
-        let layout = Layout::of_view(aggregate.view, aggregate.source, &aggregate.reading, &context)?;
+        let layout = Layout::of_view(aggregate.view, aggregate.source, &context)?;
         Ok(layout.outdated(aggregate, &catalog.chunks(aggregate.partials).iter().map(|chunk| chunk.time).collect()))
     }
 

@@ -6,7 +6,7 @@ use super::column_type::{TypeChange, change_types};
 use super::columns::{checked_name, unserved};
 use super::relation::renamed_part;
 use super::table::{column_of, owned};
-use super::{foreign_keys, keys, object_name, skip_or};
+use super::{foreign_keys, keys, object_name, skip_or, validation};
 use crate::sql::session::Session;
 use crate::sql::session::parse::{TableOption, fold};
 use crate::sql::timescale::{CompressionOptions, OptionKey, TimescaleOptions};
@@ -43,9 +43,10 @@ pub async fn alter(session: &mut Session, alter: &AlterTable) -> Result<&'static
             alter_one(session, &table, operation).await?;
             continue;
         }
-        let changes = step.iter().filter_map(|operation| type_change(operation));
-        let changes = changes.map(|(column, ty, using)| TypeChange::new(column_of(&table, &fold(column))?, ty, using));
-        let changes = changes.collect::<Result<Vec<_>>>()?;
+        let mut changes = Vec::new();
+        for (column, ty, using) in step.iter().filter_map(|operation| type_change(operation)).collect::<Vec<_>>() {
+            changes.push(TypeChange::new(session, &table, column_of(&table, &fold(column))?, ty, using).await?);
+        }
         change_types(session, &table, changes).await?;
     }
     Ok("ALTER TABLE")
@@ -140,13 +141,7 @@ async fn alter_one(session: &mut Session, table: &TableDef, operation: &AlterTab
     let catalog = session.catalog().await;
     let relation = catalog.relation_by_id(table.id).ok_or_else(|| Error::internal("the table was found"))?;
     if let Some(change) = of_any_relation(session, &relation, operation) {
-        let change = change?;
-        if let CatalogChange::RenameRelation { name, .. } = &change {
-            for beside in super::policy::renaming_table(table, name)? {
-                session.change(beside).await?;
-            }
-        }
-        return session.change_relation(change).await;
+        return session.change_relation(change?).await;
     }
     if let Some(change) = super::policy::switch(table, operation) {
         return session.change(change).await;
@@ -169,7 +164,7 @@ async fn alter_one(session: &mut Session, table: &TableDef, operation: &AlterTab
             add_constraint(session, table, constraint, *not_valid).await
         }
         AlterTableOperation::ValidateConstraint { name } => match check_named(table, name) {
-            Some(check) => refuse_violating(session, table, check).await,
+            Some(check) => validation::check(session, table, check).await,
             None => match table.foreign_keys.iter().find(|key| key.name == fold(name)) {
                 Some(key) => foreign_keys::check_rows(session, table, key).await,
                 None => Err(no_constraint(table, &fold(name))),
@@ -229,7 +224,7 @@ async fn add_constraint(
     if let Some(wanted) = checks::of_constraint(constraint) {
         let check = checks::add(session, &mut table.clone(), wanted).await?;
         if !not_valid {
-            refuse_violating(session, table, &check).await?;
+            validation::check(session, table, &check).await?;
         }
         return session.change(CatalogChange::AddCheck { table: table.id, check }).await;
     }
@@ -248,14 +243,6 @@ async fn add_constraint(
     let key = keys::resolved(session, &catalog, table, wanted)?;
     keys::check_rows(session, table, &key).await?;
     session.change(CatalogChange::AddKey { table: table.id, key }).await
-}
-
-/// # Errors
-/// `23514` when rows are there that the constraint would not let in.
-pub async fn refuse_violating(session: &mut Session, table: &TableDef, check: &CheckDef) -> Result<()> {
-    let text = format!("check constraint \"{}\" of relation \"{}\" is violated by some row", check.name, table.name);
-    let error = Error::new(SqlState::CHECK_VIOLATION, text);
-    checks::refuse_rows(session, table, &format!("NOT ({})", check.condition), error).await
 }
 
 /// `ALTER TABLE … SET (…)`: TimescaleDB's options. PostgreSQL's storage parameters are accepted without effect.

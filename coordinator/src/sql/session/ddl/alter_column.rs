@@ -1,45 +1,32 @@
 //! What ALTER TABLE does to columns, and to the rows that are there already.
 
-use super::checks;
 use super::column_type::{TypeChange, change_types};
-use super::columns::{checked_name, column, numbered};
-use super::policy;
-use super::sequence::{self, Numbered, bound_default, settings};
+use super::columns::{bind_default, bind_values, checked_name, column, numbered};
+use super::definition::of_table;
+use super::sequence::{self, Numbered, settings};
 use super::table::{column_of, no_column};
-use super::{foreign_keys, keys, skip_or, time_constants, view};
+use super::{checks, dependents, foreign_keys, keys, skip_or, validation};
 use crate::sql::session::Session;
-use crate::sql::session::expression::calls_volatile;
-use crate::sql::session::parse::{Command, fold, parse};
-use crate::sql::session::prepared;
-use crate::sql::session::relations::unchecked_name;
-use crate::sql::session::write::{self, Write, parsed_expr, quoted};
-use catalog::{CatalogChange, ColumnAlteration, sequence_of};
+use crate::sql::session::parse::fold;
+use catalog::{CatalogChange, ColumnAlteration};
 use cluster::txn::locks::Mode;
-use engine::{ColumnDef, ColumnSource, PgType, TableDef};
+use engine::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Ident};
-use syntax::print;
-use types::TimeContext;
+use tree::Volatility;
 
 pub async fn add_column(session: &mut Session, table: &TableDef, ast: &ColumnAst, if_not_exists: bool) -> Result<()> {
-    let id = table.next_column;
-    let mut column = column(ast, id)?;
+    let (id, catalog) = (table.next_column, session.catalog().await);
+    let column = column(session, &catalog, ast, id)?;
     if if_not_exists && table.column(&column.name).is_some() {
         let message = format!("column \"{}\" of relation \"{}\" already exists, skipping", column.name, table.name);
         session.notice(Notice::notice(message));
         return Ok(());
     }
-    let catalog = session.catalog().await;
-    policy::check_new_name(&catalog, table, &column.name)?;
-    if let Some(text) = &column.default
-        && let Some(bound) = bound_default(session, &catalog, &parsed_expr(text)?, &column.ty)?
-    {
-        column.default = Some(bound);
-    }
     let mut with_column = table.clone();
     with_column.columns.push(column);
-    time_constants::bind_generated(&mut with_column, &session.times()?)?;
+    bind_values(session, &mut with_column, std::slice::from_ref(ast)).await?;
     let sequences = sequence::of_table(session, &catalog, &mut with_column, numbered(ast, id)?.into_iter().collect())?;
     let place = with_column.columns.len() - 1;
     let added = &with_column.columns[place];
@@ -60,22 +47,16 @@ pub async fn add_column(session: &mut Session, table: &TableDef, ast: &ColumnAst
     // Until each row has a value.
     with_column.columns[place].nullable |= filling == Filling::Each;
     if has_rows && is_required && filling == Filling::None {
-        let text = format!(
-            "column \"{}\" of relation \"{}\" contains null values",
-            with_column.columns[place].name, table.name
-        );
-        let error = Error::new(SqlState::NOT_NULL_VIOLATION, text);
-        checks::refuse_rows(session, table, "true", error).await?;
+        validation::not_null(session, table, &with_column.columns[place]).await?;
     }
     session.change(CatalogChange::AddColumn { table: table.id, column: with_column.columns[place].clone() }).await?;
     for sequence in sequences {
         session.change(CatalogChange::CreateSequence(sequence)).await?;
     }
-    checks::check_computed(session, &with_column).await?;
+
     if filling == Filling::Each {
         session.exclude_writers(table, Mode::AccessExclusive).await?;
-        let name = with_column.columns[place].name.clone();
-        give_each(session, &with_column, &name).await?;
+        session.fill_column(&with_column, id).await?;
         if is_required {
             let alteration = ColumnAlteration { nullable: Some(false), ..ColumnAlteration::default() };
             session.change(CatalogChange::AlterColumn { table: table.id, column: id, alteration }).await?;
@@ -91,10 +72,10 @@ pub async fn add_column(session: &mut Session, table: &TableDef, ast: &ColumnAst
         foreign_keys::check_rows(session, &with_column, &key).await?;
         session.change(CatalogChange::AddForeignKey { table: table.id, key }).await?;
     }
-    for wanted in checks::of_column(ast) {
+    for wanted in checks::of_column(session, &catalog, ast, id)? {
         let check = checks::add(session, &mut with_column, wanted).await?;
         if has_rows {
-            super::alter::refuse_violating(session, &with_column, &check).await?;
+            validation::check(session, &with_column, &check).await?;
         }
         session.change(CatalogChange::AddCheck { table: table.id, check }).await?;
     }
@@ -117,18 +98,11 @@ async fn filling(session: &mut Session, column: &ColumnDef) -> Result<Filling> {
         return Ok(Filling::Each);
     }
     let Some(default) = &column.default else { return Ok(Filling::None) };
-    if sequence_of(default).is_some() || calls_volatile(&parsed_expr(default)?) {
+    let default = default.expr()?;
+    if default.volatility() == Volatility::Volatile {
         return Ok(Filling::Each);
     }
-    // A cast would cut a text that is too long.
-    let ty = if matches!(column.ty, PgType::Varchar(_) | PgType::Bpchar(_)) { &PgType::Text } else { &column.ty };
-    let value = prepared::constant(session, default, ty).await?;
-    if value.is_null() {
-        return Ok(Filling::None);
-    }
-    let text = time_constants::plain_text(&value, ty)?;
-    engine::functions::scalar_value::parse_scalar(&column.ty, &text, &TimeContext::UTC)?;
-    Ok(Filling::Same(text))
+    Ok(validation::value_of(session, default).await?.map_or(Filling::None, Filling::Same))
 }
 
 pub async fn drop_columns(
@@ -140,36 +114,18 @@ pub async fn drop_columns(
 ) -> Result<()> {
     for name in names.iter().map(fold) {
         match table.column(&name) {
-            Some(column) => {
-                policy::drop_with_column(session, table, &name, cascade).await?;
-                for change in foreign_keys::dropping_column(session, table, column, cascade).await? {
-                    session.change(change).await?;
-                }
-                for change in checks::dropping(table, &name, cascade)? {
-                    session.change(change).await?;
-                }
-                session.change(CatalogChange::DropColumn { table: table.id, column: column.id }).await?;
-            }
+            Some(column) => dependents::drop_column(session, table, column, cascade).await?,
             None => skip_or(session, if_exists, no_column(table, &name))?,
         }
     }
-    let names = names.iter().map(fold).collect::<Vec<_>>().join(", ");
-    view::check_readers(session, table, &names, cascade).await
+    Ok(())
 }
 
 pub async fn rename_column(session: &mut Session, table: &TableDef, old: &str, new: String) -> Result<()> {
     // RENAME alone does not name the relation in this error.
     let missing = || Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist"));
     let column = table.column(old).ok_or_else(missing)?.id;
-    let name = checked_name(new)?;
-    let beside =
-        [checks::renaming(table, old, &name)?, policy::renaming(&*session.catalog().await, table, old, &name)?]
-            .concat();
-    session.change(CatalogChange::RenameColumn { table: table.id, column, name }).await?;
-    for change in beside {
-        session.change(change).await?;
-    }
-    Ok(())
+    session.change(CatalogChange::RenameColumn { table: table.id, column, name: checked_name(new)? }).await
 }
 
 /// `ALTER COLUMN`.
@@ -183,10 +139,8 @@ pub async fn change_column(
     let alteration = match operation {
         AlterColumnOperation::SetDefault { value } => {
             check_default(table, column)?;
-            super::columns::check_no_columns(value)?;
-            let catalog = session.catalog().await;
-            let bound = bound_default(session, &catalog, value, &column.ty)?.unwrap_or_else(|| print(value));
-            ColumnAlteration { default: Some(Some(bound)), ..ColumnAlteration::default() }
+            let default = bind_default(session, of_table(table), name, &column.ty, value).await?;
+            ColumnAlteration { default: Some(default), ..ColumnAlteration::default() }
         }
         AlterColumnOperation::DropDefault => {
             check_default(table, column)?;
@@ -211,7 +165,8 @@ pub async fn change_column(
         AlterColumnOperation::SetNotNull if !column.nullable => return Ok(()),
         AlterColumnOperation::SetNotNull => return session.set_not_null(table, column).await,
         AlterColumnOperation::SetDataType { data_type, using, .. } => {
-            return change_types(session, table, vec![TypeChange::new(column, data_type, using.as_ref())?]).await;
+            let change = TypeChange::new(session, table, column, data_type, using.as_ref()).await?;
+            return change_types(session, table, vec![change]).await;
         }
         AlterColumnOperation::AddGenerated { generated_as, sequence_options } => {
             let options = settings(sequence_options.as_deref().unwrap_or_default())?;
@@ -263,24 +218,11 @@ async fn add_identity(session: &mut Session, table: &TableDef, column: &ColumnDe
     Ok(())
 }
 
-/// Gives every row the column's default, or what is computed for it.
-async fn give_each(session: &mut Session, table: &TableDef, column: &str) -> Result<()> {
-    let sql = format!("UPDATE {} SET {} = DEFAULT", unchecked_name(table.id), quoted(column));
-    let Some(Command::Sql(statement)) = parse(&sql)?.pop().map(|parsed| parsed.command) else {
-        return Err(Error::internal("an UPDATE reads back as a statement"));
-    };
-    let write = Write::of(&statement)?.ok_or_else(|| Error::internal("an UPDATE writes"))?;
-    let plan = write::prepare(session, &write, &[]).await?;
-    write::run(session, &statement, &plan, &[]).await.map(drop)
-}
-
 impl Session {
     /// # Errors
     /// `23502` when a row has a NULL there.
     pub(crate) async fn set_not_null(&mut self, table: &TableDef, column: &ColumnDef) -> Result<()> {
-        let text = format!("column \"{}\" of relation \"{}\" contains null values", column.name, table.name);
-        let error = Error::new(SqlState::NOT_NULL_VIOLATION, text);
-        checks::refuse_rows(self, table, &format!("{} IS NULL", quoted(&column.name)), error).await?;
+        validation::not_null(self, table, column).await?;
         let alteration = ColumnAlteration { nullable: Some(false), ..ColumnAlteration::default() };
         self.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await
     }

@@ -1,43 +1,60 @@
 //! `ALTER COLUMN … TYPE`. The rows are written again, unless their values stay as they are.
 
-use super::alter::refuse_violating;
-use super::checks::{self, first_row, mentions};
 use super::columns::column_type;
-use super::{computed_key, foreign_keys, keys};
+use super::definition::{bind, of_table, parsed};
+use super::{computed_key, foreign_keys, keys, validation};
 use crate::sql::session::Session;
-use crate::sql::session::expression::has_query;
-use crate::sql::session::parse::fold;
-use crate::sql::session::write::{assigns, parsed_expr, parsed_query, quoted, stored_type};
-use catalog::{CatalogChange, ColumnAlteration, ColumnNames};
+use crate::sql::session::definitions::{expression_text, trigger_condition_text};
+use binder::{Definition, Violation};
+use catalog::{CatalogChange, CatalogState, ColumnAlteration, Object, Part, expressions};
 use cluster::txn::locks::Mode;
 use engine::{ColumnDef, ColumnSource, KeyKind, PgType, TableDef};
-use proto::{ColumnId, Error, Result, SqlState, TableId};
-use sqlparser::ast::{DataType, Expr, Select, SelectItem, Visitor};
-use std::collections::BTreeMap;
-use std::ops::ControlFlow;
-use syntax::print;
-use syntax::walk::visit;
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{self, DataType};
+use tree::signatures::cast_context;
+use tree::{Coercion, Expr, ExprKind, Stored, StoredColumn};
 
 /// `ALTER COLUMN column TYPE ty USING using`.
 pub struct TypeChange<'a> {
     column: &'a ColumnDef,
     ty: PgType,
     /// The new value, unless it is the old one.
-    using: Option<&'a Expr>,
+    using: Option<Stored>,
 }
 
 impl<'a> TypeChange<'a> {
     /// # Errors
-    /// For a type that does not exist.
-    pub fn new(column: &'a ColumnDef, wanted: &DataType, using: Option<&'a Expr>) -> Result<TypeChange<'a>> {
-        let using = using.filter(|using| !is_column(using, column));
-        Ok(TypeChange { column, ty: column_type(wanted)?, using })
+    /// For a type that does not exist, and those of binding the USING.
+    pub async fn new(
+        session: &mut Session,
+        table: &TableDef,
+        column: &'a ColumnDef,
+        wanted: &DataType,
+        using: Option<&ast::Expr>,
+    ) -> Result<TypeChange<'a>> {
+        let catalog = session.catalog().await;
+        let mut change = TypeChange { column, ty: column_type(session, &catalog, wanted)?, using: None };
+        if let Some(using) = using {
+            let definition = Definition::Transform { column: &column.name, ty: &change.ty };
+            let using = bind(session, of_table(table), using, definition).await?;
+            change.using = (using != change.old_value()? || !assigns(&column.ty, &change.ty)).then_some(using);
+        }
+        Ok(change)
     }
 
-    fn new_value(&self) -> String {
-        let value = self.using.map_or_else(|| quoted(&self.column.name), print);
-        format!("CAST(({value}) AS {})", stored_type(&self.ty))
+    /// The column's value in the new type.
+    fn old_value(&self) -> Result<Stored> {
+        let value = Expr::new(self.column.ty.clone(), ExprKind::Parameter(0));
+        Stored::new(assigned(value, &self.ty), &[StoredColumn::of(self.column.id)])
     }
+}
+
+fn assigns(from: &PgType, to: &PgType) -> bool {
+    from.same_as(to) || cast_context(from, to).is_some_and(|context| context <= Coercion::Assignment)
+}
+
+fn assigned(value: Expr, ty: &PgType) -> Expr {
+    if value.ty == *ty { value } else { Expr::new(ty.clone(), ExprKind::Cast(Box::new(value), Coercion::Assignment)) }
 }
 
 /// Changes the types of different columns at once: every USING reads the row as it was.
@@ -51,10 +68,9 @@ pub async fn change_types(session: &mut Session, table: &TableDef, mut changes: 
             let text = format!("cannot alter type of column \"{}\" twice", column.name);
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
         }
-        check_cast(column, ty, *using)?;
+        check_cast(column, ty, using.is_some())?;
         check_column(table, column, ty)?;
-        check_views(session, table, column).await?;
-        super::policy::check_retyping(&*session.catalog().await, table, &column.name)?;
+        check_readers(&*session.catalog().await, table, column)?;
     }
     session.exclude_writers(table, Mode::AccessExclusive).await?;
     // Their expressions may get other types and values.
@@ -64,8 +80,17 @@ pub async fn change_types(session: &mut Session, table: &TableDef, mut changes: 
         session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await?;
     }
     change_rows(session, table, &changes).await?;
-    for (index, key) in computed.iter().filter_map(|key| key.index().zip(key.computed.as_ref())) {
-        computed_key::add(session, table, index, key.reading.clone()).await?;
+    let catalog = session.catalog().await;
+    let changed = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
+    convert_expressions(session, changed, &changes).await?;
+    for key in computed {
+        let Some(mut index) = key.index() else { continue };
+        for stored in
+            index.items.iter_mut().filter_map(|it| it.expression_mut()).chain(&mut index.condition).collect::<Vec<_>>()
+        {
+            *stored = rebound(session, changed, stored, Definition::IndexExpression).await?;
+        }
+        computed_key::add(session, table, index).await?;
     }
     for change in &changes {
         check_constraints(session, table, change.column).await?;
@@ -92,42 +117,81 @@ async fn change_rows(session: &mut Session, table: &TableDef, changes: &[TypeCha
         let text = "operation not supported on hypertables that have compression enabled";
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
     }
-    let item = |column: &ColumnDef| {
-        let change = changes.iter().find(|change| change.column.id == column.id);
-        change.map_or_else(|| quoted(&column.name), TypeChange::new_value)
-    };
-    let items = table.columns.iter().map(item).collect::<Vec<_>>().join(", ");
-    session.rewrite_table(table, &items, alterations).await
+    let value =
+        |change: &TypeChange| Ok((change.column.id, change.using.clone().map_or_else(|| change.old_value(), Ok)?));
+    let values = changes.iter().map(value).collect::<Result<Vec<_>>>()?;
+    session.rewrite_table(table, &values, alterations).await
 }
 
-/// Whether an expression is the column's value as it is.
-fn is_column(expr: &Expr, column: &ColumnDef) -> bool {
-    match expr {
-        Expr::Identifier(name) => fold(name) == column.name,
-        Expr::Nested(inner) => is_column(inner, column),
-        Expr::Cast { expr, data_type, .. } => {
-            is_column(expr, column) && column_type(data_type).is_ok_and(|ty| ty == column.ty)
-        }
-        _ => false,
+/// Gives the columns' defaults and generating expressions the new types, and binds again what reads the columns.
+async fn convert_expressions(session: &mut Session, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
+    for (part, former) in expressions(table) {
+        let definition = match part {
+            Part::Default(id) | Part::Generated(id) => {
+                if let Some((change, value)) = changes.iter().find(|it| it.column.id == id).zip(former.expr().ok()) {
+                    let value = match &value.kind {
+                        ExprKind::Cast(inner, Coercion::Assignment) if assigns(&inner.ty, &change.ty) => inner,
+                        _ => value,
+                    };
+                    let expression = Stored::new(assigned(value.clone(), &change.ty), former.columns())?;
+                    replace(session, table, part, former, expression).await?;
+                }
+                continue;
+            }
+            _ if !changes.iter().any(|change| former.names(change.column.id)) => continue,
+            Part::Check(_) => Definition::Check,
+            Part::Index(_) | Part::Key(_) => Definition::IndexExpression,
+            Part::Trigger(_) => Definition::TriggerCondition,
+            Part::Policy(_) => Definition::Policy,
+        };
+        let expression = rebound(session, table, former, definition).await?;
+        replace(session, table, part, former, expression).await?;
     }
+    Ok(())
+}
+
+async fn replace(
+    session: &mut Session,
+    table: &TableDef,
+    part: Part,
+    former: &Stored,
+    expression: Stored,
+) -> Result<()> {
+    session.change(CatalogChange::ReplaceExpression { table: table.id, part, former: former.clone(), expression }).await
+}
+
+/// Other types call for other operators. As in PostgreSQL, they are chosen by binding the expression's text again.
+async fn rebound(
+    session: &mut Session,
+    table: &TableDef,
+    stored: &Stored,
+    definition: Definition<'_>,
+) -> Result<Stored> {
+    stored.expr()?;
+    let (catalog, path) = (session.catalog().await, session.search_path());
+    let text = match definition {
+        Definition::TriggerCondition => {
+            trigger_condition_text(&catalog, &session.database, &path, stored, table, false)
+        }
+        _ => expression_text(&catalog, &session.database, &path, stored, Some(table), false),
+    };
+    let bound = bind(session, of_table(table), &parsed(&text)?, definition).await;
+    bound.map_err(|error| Error { location: None, ..error })
 }
 
 /// # Errors
 /// `42804` when PostgreSQL would ask for a USING, too.
-fn check_cast(column: &ColumnDef, ty: &PgType, using: Option<&Expr>) -> Result<()> {
-    if using.is_some_and(has_query) {
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot use subquery in transform expression"));
-    }
-    if assigns(ty, &column.ty) {
+fn check_cast(column: &ColumnDef, ty: &PgType, has_using: bool) -> Result<()> {
+    if assigns(&column.ty, ty) {
         return Ok(());
     }
     let name = &column.name;
-    if using.is_none() {
+    if !has_using {
         let text = format!("column \"{name}\" cannot be cast automatically to type {ty}");
         let hint = format!("You might need to specify \"USING {name}::{ty}\".");
         return Err(Error::new(SqlState::DATATYPE_MISMATCH, text).hint(hint));
     }
-    if column.default.is_some() {
+    if column.expression().is_some() {
         let text = format!("default for column \"{name}\" cannot be cast automatically to type {ty}");
         return Err(Error::new(SqlState::DATATYPE_MISMATCH, text));
     }
@@ -144,7 +208,7 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
     }
     for other in table.columns.iter().filter(|other| other.id != column.id) {
         if let ColumnSource::Computed(expression) = &other.source
-            && mentions(&parsed_expr(expression)?, &column.name)
+            && expression.reads(column.id)
         {
             let text = "cannot alter type of a column used by a generated column";
             let detail = format!("Column \"{}\" is used by generated column \"{}\".", column.name, other.name);
@@ -165,48 +229,20 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
 }
 
 /// # Errors
-/// `0A000` when a view reads the column.
-async fn check_views(session: &mut Session, table: &TableDef, column: &ColumnDef) -> Result<()> {
-    let catalog = session.catalog().await;
-    for view in catalog.views().filter(|view| view.reads.contains_key(&table.id)) {
-        if reads(&view.bound, &view.reads, table.id, column.id)? {
-            let text = "cannot alter type of a column used by a view or rule";
-            let detail = format!("rule _RETURN on view {} depends on column \"{}\"", view.name, column.name);
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).detail(detail));
-        }
-    }
-    for (view, query) in catalog.stored_readers(table.id) {
-        if reads(&query.bound, &query.reads, table.id, column.id)? {
-            let text = "cannot alter type of a column used by a view or rule";
-            let name = &view.name;
-            let detail = format!("rule _RETURN on materialized view {name} depends on column \"{}\"", column.name);
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).detail(detail));
-        }
-    }
-    Ok(())
-}
-
-/// Whether the query of a view names the column, or takes all there are.
-pub fn reads(query: &str, known: &BTreeMap<TableId, ColumnNames>, table: TableId, column: ColumnId) -> Result<bool> {
-    // It has the name that the query knows it by.
-    let Some((_, column)) = known.get(&table).into_iter().flatten().find(|(id, _)| *id == column) else {
-        return Ok(false);
+/// `0A000` when a view or a policy reads the column.
+fn check_readers(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -> Result<()> {
+    let object = Object::Column(table.id, column.id);
+    let refused = |text: &str, reader: String| {
+        let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot alter type of a column used {text}"));
+        Err(error.detail(format!("{reader} depends on column \"{}\"", column.name)))
     };
-    struct Search<'a>(&'a str);
-    impl Visitor for Search<'_> {
-        type Break = ();
-
-        fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
-            let is_star =
-                |item: &SelectItem| matches!(item, SelectItem::Wildcard(_) | SelectItem::QualifiedWildcard(..));
-            if select.projection.iter().any(is_star) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        }
-
-        fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
-            if mentions(expr, self.0) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        }
+    if let Some(view) = catalog.dependent_views(object).first() {
+        return refused("by a view or rule", format!("rule _RETURN on {} {}", view.kind(), view.name()));
     }
-    Ok(visit(&parsed_query(query)?, &mut Search(column)).is_break())
+    match catalog.policies().find(|(of, policy)| policy.conditions().any(|it| object.is_used_by(of, it))) {
+        Some((of, policy)) => refused("in a policy definition", Part::Policy(policy.oid).described(of)),
+        None => Ok(()),
+    }
 }
 
 /// Whether the stored values are those of the new type, too: texts that are not too long for it.
@@ -218,8 +254,7 @@ async fn stays(session: &mut Session, table: &TableDef, column: &ColumnDef, ty: 
         (PgType::Text | PgType::Varchar(None), _) => Ok(true),
         (PgType::Varchar(Some(longest)), PgType::Varchar(Some(before))) if longest >= before => Ok(true),
         (PgType::Varchar(Some(longest)), _) => {
-            let longer = format!("WHERE char_length({}) > {longest}", quoted(&column.name));
-            Ok(first_row(session, table, "1::text", &longer).await?.is_none())
+            Ok(validation::find(session, table, Violation::Longer(column.id, *longest)).await?.is_none())
         }
         _ => Ok(false),
     }
@@ -230,13 +265,13 @@ async fn check_constraints(session: &mut Session, before: &TableDef, column: &Co
     let catalog = session.catalog().await;
     let table = catalog.table_by_id(before.id).ok_or_else(|| Error::internal("the table was there"))?;
     for check in &table.checks {
-        if mentions(&parsed_expr(&check.condition)?, &column.name) {
-            refuse_violating(session, table, check).await?;
+        if check.condition.reads(column.id) {
+            validation::check(session, table, check).await?;
         }
     }
     for key in table.keys.iter().filter(|key| key.kind != KeyKind::Index && key.columns.contains(&column.id)) {
         keys::check_rows(session, table, key).await?;
     }
-    checks::check_computed(session, table).await?;
+
     foreign_keys::check_column(session, table, column.id).await
 }

@@ -1,26 +1,34 @@
 //! Column definitions out of `CREATE TABLE` and `ALTER TABLE`.
 
+use super::definition::{bind, is_mutable, of_table};
+use super::object_name;
 use super::sequence::{Numbered, serial_type, settings};
 use crate::sql::session::parse::{SequenceSetting, fold};
-use engine::{ColumnDef, ColumnSource, PgType};
+use crate::sql::session::{Session, user_types};
+use binder::{DefinedTable, Definition};
+use catalog::{CatalogState, DomainDef};
+use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{ArrayElemTypeDef, ColumnDef as ColumnAst, ColumnOption, DataType, Expr};
-use std::ops::ControlFlow;
-use syntax::print;
+use std::sync::Arc;
+use tree::{Constant, ExprKind, Stored};
 
 /// Longest identifier PostgreSQL keeps; longer ones are cut there and refused here.
 const NAME_BYTES_MAX: usize = 63;
 
+/// Without its own default and its generating expression, which [`bind_values`] adds once the table has all its columns.
+///
 /// # Errors
 /// A type nobody knows, a constraint that is not served, a name out of bounds.
-pub fn column(ast: &ColumnAst, id: ColumnId) -> Result<ColumnDef> {
-    let name = checked_name(fold(&ast.name))?;
+pub fn column(session: &Session, catalog: &CatalogState, ast: &ColumnAst, id: ColumnId) -> Result<ColumnDef> {
+    let domain = domain_of(session, catalog, &ast.data_type);
+    let ty = serial_type(&ast.data_type).or_else(|| domain.map(|domain| domain.ty.clone()));
     let mut column = ColumnDef {
         id,
-        name,
-        ty: serial_type(&ast.data_type).map_or_else(|| column_type(&ast.data_type), Ok)?,
+        name: checked_name(fold(&ast.name))?,
+        ty: ty.map_or_else(|| column_type(session, catalog, &ast.data_type), Ok)?,
         nullable: true,
-        default: None,
+        default: domain.and_then(|domain| domain.default.clone()),
         missing: None,
         comment: None,
         source: ColumnSource::Given,
@@ -29,30 +37,93 @@ pub fn column(ast: &ColumnAst, id: ColumnId) -> Result<ColumnDef> {
         match &option.option {
             ColumnOption::Null => column.nullable = true,
             ColumnOption::NotNull => column.nullable = false,
-            ColumnOption::Default(expr) => column.default = default_text(expr)?,
+            ColumnOption::Default(_) | ColumnOption::Generated { .. } => column.default = None,
             ColumnOption::Collation(_) => {}
             // `keys`, `checks` and `foreign_keys` read them.
             ColumnOption::PrimaryKey(_)
             | ColumnOption::Unique(_)
             | ColumnOption::Check(_)
             | ColumnOption::ForeignKey(_) => {}
-            ColumnOption::Generated { generation_expr: Some(expression), .. } => {
-                let mut expression = expression;
-                while let Expr::Nested(inner) = expression {
-                    expression = inner;
-                }
-                column.source = ColumnSource::Computed(print(expression));
-            }
-            // `sequence` reads them.
-            ColumnOption::Generated { .. } => {}
             other => return Err(unserved(&format!("column option {other}"))),
         }
     }
-    if column.default.is_some() && matches!(column.source, ColumnSource::Computed(_)) {
+    column.nullable &= domain.is_none_or(|domain| domain.nullable);
+    Ok(column)
+}
+
+/// Binds the defaults and the generating expressions of the table's last columns, which `written` declares.
+///
+/// # Errors
+/// Those of binding; `42P17` for a generating expression that is not a function of the row's ordinary columns.
+pub async fn bind_values(session: &mut Session, table: &mut TableDef, written: &[ColumnAst]) -> Result<()> {
+    let first = table.columns.len() - written.len();
+    for (place, ast) in (first..).zip(written) {
+        for option in &ast.options {
+            let ColumnDef { name, ty, .. } = &table.columns[place];
+            match &option.option {
+                ColumnOption::Default(value) => {
+                    table.columns[place].default = bind_default(session, of_table(table), name, ty, value).await?;
+                }
+                ColumnOption::Generated { generation_expr: Some(value), .. } => {
+                    let value =
+                        bind(session, of_table(table), value, Definition::Generated { column: name, ty }).await?;
+                    table.columns[place].source = ColumnSource::Computed(value);
+                }
+                _ => {}
+            }
+        }
+    }
+    table.columns[first..].iter().try_for_each(|column| check_generated(table, column))
+}
+
+/// `None` for `DEFAULT NULL`, which is what a column without a default has.
+pub async fn bind_default(
+    session: &mut Session,
+    table: DefinedTable<'_>,
+    column: &str,
+    ty: &PgType,
+    written: &Expr,
+) -> Result<Option<Stored>> {
+    let default = bind(session, table, written, Definition::Default { column, ty }).await?;
+    let mut value = default.expr()?;
+    while let ExprKind::Cast(inner, _) = &value.kind {
+        value = inner;
+    }
+    let is_null = value.as_constant() == Some(&Constant::Null);
+    Ok((!is_null).then_some(default))
+}
+
+fn check_generated(table: &TableDef, column: &ColumnDef) -> Result<()> {
+    let ColumnSource::Computed(value) = &column.source else { return Ok(()) };
+    if column.default.is_some() {
         let text = format!("both default and generation expression specified for column \"{}\"", column.name);
         return Err(Error::new(SqlState::SYNTAX_ERROR, text));
     }
-    Ok(column)
+    let invalid = |text: &str| Error::new(SqlState::INVALID_OBJECT_DEFINITION, text);
+    if value.reads_whole_row() {
+        return Err(invalid("cannot use whole-row variable in column generation expression")
+            .detail("This would cause the generated column to depend on its own value."));
+    }
+    let mut generated = table.columns.iter().filter(|other| matches!(other.source, ColumnSource::Computed(_)));
+    if let Some(other) = generated.find(|other| value.reads(other.id)) {
+        return Err(invalid(&format!(
+            "cannot use generated column \"{}\" in column generation expression",
+            other.name
+        ))
+        .detail("A generated column cannot reference another generated column."));
+    }
+    match is_mutable(value) {
+        true => Err(invalid("generation expression is not immutable")),
+        false => Ok(()),
+    }
+}
+
+/// The domain that a column is declared with.
+pub fn domain_of<'a>(session: &Session, catalog: &'a CatalogState, ty: &DataType) -> Option<&'a Arc<DomainDef>> {
+    match ty {
+        DataType::Custom(name, modifiers) if modifiers.is_empty() => session.find_domain(catalog, &object_name(name)),
+        _ => None,
+    }
 }
 
 /// The sequence that the column is to have, if any.
@@ -79,32 +150,6 @@ pub fn numbered(ast: &ColumnAst, id: ColumnId) -> Result<Option<Numbered>> {
     })
 }
 
-/// `None` for `DEFAULT NULL`, which is what a column without a default has.
-fn default_text(expr: &Expr) -> Result<Option<String>> {
-    check_no_columns(expr)?;
-    let text = print(expr);
-    Ok((!text.eq_ignore_ascii_case("null")).then_some(text))
-}
-
-/// # Errors
-/// `0A000` for a default that names a column.
-pub fn check_no_columns(default: &Expr) -> Result<()> {
-    let found = syntax::walk::visit_expressions(default, |part| match part {
-        // Its names are those of its own relations.
-        Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. } => ControlFlow::Break(false),
-        Expr::Function(call) if call.args.to_string().contains("=>") => ControlFlow::Break(false),
-        Expr::Identifier(name) if !fold(name).starts_with("current_") => ControlFlow::Break(true),
-        Expr::CompoundIdentifier(_) => ControlFlow::Break(true),
-        _ => ControlFlow::Continue(()),
-    });
-    match found {
-        ControlFlow::Break(true) => {
-            Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot use column reference in DEFAULT expression"))
-        }
-        _ => Ok(()),
-    }
-}
-
 pub fn unserved(what: &str) -> Error {
     Error::unsupported(what)
 }
@@ -124,12 +169,17 @@ pub fn checked_name(name: String) -> Result<String> {
 
 /// # Errors
 /// `42704 type "x" does not exist`.
-pub fn column_type(ast: &DataType) -> Result<PgType> {
-    // The session has replaced the name of an enum by its whole definition.
-    if let DataType::Custom(name, _) = ast
-        && let Some(own) = types::Enumeration::parse(&super::object_name(name).1)
+pub fn column_type(session: &Session, catalog: &CatalogState, ast: &DataType) -> Result<PgType> {
+    type_of(ast, &|schema, name| user_types::find(catalog, &session.database, &session.search_path(), schema, name))
+}
+
+fn type_of(ast: &DataType, user_type: &impl Fn(Option<&str>, &str) -> Result<Option<PgType>>) -> Result<PgType> {
+    if let DataType::Custom(name, modifiers) = ast
+        && modifiers.is_empty()
+        && let (schema, name) = object_name(name)
+        && let Some(own) = user_type(schema.as_deref(), &name)?
     {
-        return Ok(PgType::Enum(Box::new(own)));
+        return Ok(own);
     }
     let ty = match ast {
         DataType::Array(
@@ -137,7 +187,7 @@ pub fn column_type(ast: &DataType) -> Result<PgType> {
             | ArrayElemTypeDef::AngleBracket(element)
             | ArrayElemTypeDef::Qualified(element, _),
         ) => {
-            return column_type(element).map(|element| PgType::Array(Box::new(element)));
+            return type_of(element, user_type).map(|element| PgType::Array(Box::new(element)));
         }
         // Their precision and scale are checked there.
         DataType::Numeric(_) | DataType::Decimal(_) | DataType::Dec(_) | DataType::Time(..) => {
@@ -172,7 +222,7 @@ mod tests {
 
     fn parsed(text: &str) -> Result<PgType> {
         let mut parser = syntax::parser(text).unwrap();
-        column_type(&parser.parse_data_type().unwrap())
+        type_of(&parser.parse_data_type().unwrap(), &|_, _| Ok(None))
     }
 
     /// What `\d` shows for a column declared so, on PostgreSQL 15.

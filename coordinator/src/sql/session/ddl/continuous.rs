@@ -1,22 +1,22 @@
 //! CREATE and ALTER of continuous aggregates: a view is made as any other, and then gets a table for its partials.
 
+use super::materialized::Definition;
 use super::{no_relation, object_name, skip_or, table, view};
 use crate::sql::session::continuous::{Partials, Refresh};
-use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::{LocalRelations, bound_name};
-use crate::sql::session::write::parsed_query;
-use crate::sql::session::{Session, TableOption, temporary};
+use crate::sql::session::relations::LocalRelations;
+use crate::sql::session::{Session, TableOption, query, temporary};
 use crate::sql::timescale::{OptionKey, TimescaleOptions};
 use arrow::array::new_null_array;
-use catalog::{CatalogChange, CatalogState, ChunkKey, Relation};
+use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, ViewDef};
 use engine::continuous::{ContinuousDef, Coverage};
 use engine::plan::{ExplainOptions, Layout, Maintenance};
 use engine::semantics::Reading;
-use engine::{ColumnDef, ColumnSource, Compression, Hypertable, Ordering, SpaceDimension, TableDef};
+use engine::{ColumnDef, ColumnSource, Compression, Hypertable, Ordering, PgType, SpaceDimension, TableDef};
 use futures::TryStreamExt;
 use proto::{ColumnId, CommitSeq, Error, Result, SqlState, TableId, TimeRanges, TimeSlicing};
 use service::Notice;
-use sqlparser::ast::{CreateView, Statement};
+use sqlparser::ast::CreateView;
+use std::sync::Arc;
 
 /// Partials are few: their time slices are so many times as wide as the hypertable's.
 const SLICES_FACTOR: i64 = 10;
@@ -87,8 +87,7 @@ pub async fn create(session: &mut Session, create: &CreateView, options: &Option
         _ => None,
     };
     let view = view::define(session, create).await?;
-    let reading = Reading::of(&session.settings());
-    make(session, view, options, reading, former).await?;
+    make(session, view, options, former).await?;
     if with_data {
         let hint = "Use WITH NO DATA if you do not want to refresh the continuous aggregate on creation.";
         let catalog = session.catalog().await;
@@ -100,25 +99,35 @@ pub async fn create(session: &mut Session, create: &CreateView, options: &Option
     Ok(())
 }
 
-/// Of a view that a dump has made.
+/// Of a view that a dump has made. The dump of an earlier release says how the times in the text of that view are to be read.
 pub async fn adopt(
     session: &mut Session,
     name: &(Option<String>, String),
     materialized_only: bool,
-    reading: Reading,
+    reading: Option<Reading>,
 ) -> Result<()> {
     session.check_writable("SECURITY LABEL")?;
     let catalog = session.catalog().await;
     let found = session.find(&catalog, name).ok_or_else(|| no_relation(name))?;
     session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
-    make(
-        session,
-        found.id(),
-        &Options { materialized_only: Some(materialized_only), ..Options::default() },
-        reading,
-        None,
-    )
-    .await
+    if let (Relation::View(view), Some(reading)) = (found, reading)
+        && !reading.is_of(&session.settings())
+        && has_times(view)?
+    {
+        let text = format!("continuous aggregate \"{}\" was defined in another time zone or date style", view.name);
+        let hint = "Times without an offset in its query were read as this session reads them. Check its definition.";
+        session.notice(Notice::warning(SqlState::new("01000"), &text).hint(hint));
+    }
+    make(session, found.id(), &Options { materialized_only: Some(materialized_only), ..Options::default() }, None).await
+}
+
+fn has_times(view: &ViewDef) -> Result<bool> {
+    let mut found = false;
+    view.query.bound()?.query.visit(&mut |part| {
+        let is_time = matches!(part.ty.unlimited(), PgType::Date | PgType::Timestamp | PgType::Timestamptz);
+        found |= is_time && matches!(part.as_constant(), Some(tree::Constant::Text(_)));
+    });
+    Ok(found)
 }
 
 /// An aggregate before its view is replaced.
@@ -138,7 +147,7 @@ impl Former {
         }
         let partials = Partials::open(session, found.id()).await?;
         let (aggregate, (_, context)) = (&partials.aggregate, query::surroundings(session).await?);
-        let layout = Layout::of_view(aggregate.view, aggregate.source, &aggregate.reading, &context)?;
+        let layout = Layout::of_view(aggregate.view, aggregate.source, &context)?;
         Ok(Former { history: partials.query(session, Maintenance::History).await?, partials, layout })
     }
 
@@ -189,11 +198,7 @@ impl Former {
 }
 
 /// The catalog once nobody else changes the relation, which must be an aggregate of the session's.
-async fn locked(
-    session: &mut Session,
-    catalog: &CatalogState,
-    found: Relation<'_>,
-) -> Result<std::sync::Arc<CatalogState>> {
+async fn locked(session: &mut Session, catalog: &CatalogState, found: Relation<'_>) -> Result<Arc<CatalogState>> {
     if !catalog.aggregates().contains_key(&found.id()) {
         return Err(Error::new(
             SqlState::WRONG_OBJECT_TYPE,
@@ -204,15 +209,10 @@ async fn locked(
     Partials::lock(session, &[found.id()]).await
 }
 
-async fn make(
-    session: &mut Session,
-    view: TableId,
-    options: &Options,
-    reading: Reading,
-    former: Option<Former>,
-) -> Result<()> {
+async fn make(session: &mut Session, view: TableId, options: &Options, former: Option<Former>) -> Result<()> {
     let catalog = session.catalog().await;
-    let (source, owner) = source_of(&catalog, view)?;
+    let (source, definition) = source_of(&catalog, view)?;
+    check_functions(&catalog, definition)?;
     if former.is_none() && matches!(source, Relation::Table(table) if table.security.is_enabled) {
         let text = "cannot create continuous aggregate on hypertable with row security";
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
@@ -226,11 +226,11 @@ async fn make(
             source.owner(),
         )
         .await?;
-    let layout = Layout::of_view(view, source.id(), &reading, &query::surroundings(session).await?.1)?;
+    let layout = Layout::of_view(view, source.id(), &query::surroundings(session).await?.1)?;
     let hypertable =
         catalog.table_by_id(lower.map_or(source.id(), |lower| lower.hypertable)).expect("a view keeps what it reads");
     let mut table = partials_table(session, &layout, hypertable, former.as_ref().map(|former| &*former.partials.table));
-    owner.clone_into(&mut table.owner);
+    definition.owner.clone_into(&mut table.owner);
     options.apply(&mut table, &layout)?;
     let aggregate = ContinuousDef {
         view,
@@ -248,7 +248,7 @@ async fn make(
             .materialized_only
             .or(former.as_ref().map(|former| former.partials.aggregate.materialized_only))
             .unwrap_or(false),
-        reading,
+        reading: None,
         coverage: Coverage::default(),
         layout: Default::default(),
     };
@@ -257,13 +257,13 @@ async fn make(
         None => put(session, aggregate, table).await?,
     }
     // What no reader could plan is refused now.
-    let all = Statement::Query(Box::new(parsed_query(&format!("SELECT * FROM {}", bound_name(view)))?));
-    let plan: QueryPlan = query::prepare(session, &all, &[]).await?;
+    let all = Arc::new(Definition { view, query: definition.query.clone() });
+    let plan = query::prepare_bindable(session, all, &LocalRelations::default()).await?;
     query::explain(session, &plan, &[], &LocalRelations::default(), &ExplainOptions::new(false, false)).await.map(drop)
 }
 
-/// With the view's owner.
-fn source_of(catalog: &CatalogState, view: TableId) -> Result<(Relation<'_>, &str)> {
+/// With the view itself.
+fn source_of(catalog: &CatalogState, view: TableId) -> Result<(Relation<'_>, &ViewDef)> {
     let invalid =
         |detail| Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate view").detail(detail);
     let Some(Relation::View(view)) = catalog.relation_by_id(view) else { return Err(invalid("It is not a view.")) };
@@ -271,12 +271,28 @@ fn source_of(catalog: &CatalogState, view: TableId) -> Result<(Relation<'_>, &st
         matches!(read, Relation::Table(table) if table.hypertable.is_some())
             || catalog.aggregates().contains_key(&read.id())
     };
-    match view.reads.keys().filter_map(|id| catalog.relation_by_id(*id)).filter(is_source).collect::<Vec<_>>()[..] {
+    match view
+        .query
+        .reads()
+        .into_iter()
+        .filter_map(|id| catalog.relation_by_id(id))
+        .filter(is_source)
+        .collect::<Vec<_>>()[..]
+    {
         _ if temporary::is_temporary(&view.schema) => Err(invalid("It must not use temporary tables or views.")),
-        [source] => Ok((source, &view.owner)),
+        [source] => Ok((source, view)),
         [] => Err(invalid("At least one hypertable should be used in the view definition.")),
         _ => Err(invalid("Only one hypertable or continuous aggregate is allowed in the view definition.")),
     }
+}
+
+/// Partials would not equal the aggregate of their rows if a function could give another result later.
+fn check_functions(catalog: &CatalogState, view: &ViewDef) -> Result<()> {
+    let mut called = view.query.dependencies().routines.iter().filter_map(|oid| catalog.function(*oid));
+    let Some(function) = called.find(|function| function.volatility != 'i') else { return Ok(()) };
+    let text = "only immutable functions supported in continuous aggregate view";
+    Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text)
+        .detail(format!("The function {} is not declared IMMUTABLE.", function.name)))
 }
 
 async fn put(session: &mut Session, aggregate: ContinuousDef, partials: TableDef) -> Result<()> {
@@ -351,8 +367,7 @@ pub async fn alter(
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot disable continuous aggregates"));
     }
     let mut aggregate = ContinuousDef::clone(now.aggregate(found.id())?);
-    let layout =
-        Layout::of_view(aggregate.view, aggregate.source, &aggregate.reading, &query::surroundings(session).await?.1)?;
+    let layout = Layout::of_view(aggregate.view, aggregate.source, &query::surroundings(session).await?.1)?;
     let mut table = TableDef::clone(now.partials_of(&aggregate));
     options.apply(&mut table, &layout)?;
     let compression = table.hypertable.as_ref().and_then(|own| own.compression.clone());

@@ -8,7 +8,7 @@ use crate::sql::pgcatalog::extensions::{AVAILABLE, served_part};
 use crate::sql::pgcatalog::is_system_schema;
 use crate::sql::session::Session;
 use crate::sql::session::parse::{DatabaseOption, fold};
-use catalog::{CatalogChange, CatalogState, Database, Extension, Relation, Right, Rights, Schema};
+use catalog::{CatalogChange, CatalogState, Database, Extension, Object, Relation, Right, Rights, Schema};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use sqlparser::ast::{AlterSchema, AlterSchemaOperation, CreateExtension, DropExtension, Owner, SchemaName};
@@ -209,12 +209,18 @@ pub async fn drop_schema(session: &mut Session, name: &str, if_exists: bool, cas
             };
             drop::relation(session, kind, &relation, true, true).await?;
         }
-        for own in catalog.functions(&database).filter(|own| own.schema == name) {
+        // Some may have gone with a table.
+        let left = session.catalog().await;
+        for own in left.functions(&database).filter(|own| own.schema == name) {
+            super::dependents::drop_dependents(session, Object::Routine(own.oid)).await?;
             session.change(CatalogChange::DropFunction(own.oid)).await?;
         }
         for own in catalog.enums(&database).filter(|own| own.schema == name) {
+            super::dependents::drop_dependents(session, Object::Type(own.ty.oid)).await?;
             session.change(CatalogChange::DropEnum(own.ty.oid)).await?;
         }
+        // Some may have gone with a function or a type.
+        let catalog = session.catalog().await;
         for own in catalog.domains(&database).filter(|own| own.schema == name) {
             session.change(CatalogChange::DropDomain(own.oid)).await?;
         }

@@ -1,24 +1,18 @@
-//! CREATE, ALTER and DROP DOMAIN, and the columns that are declared with one.
+//! CREATE, ALTER and DROP DOMAIN.
 
-use super::checks::{self, renamed};
-use super::columns::{checked_name, column_type, unserved};
+use super::columns::{self, bind_default, checked_name, unserved};
+use super::definition::of_domain;
 use super::names::free_name;
-use super::{object_name, skip_or};
+use super::{checks, object_name, skip_or};
 use crate::sql::session::Session;
-use crate::sql::session::expression::has_query;
-use crate::sql::session::parse::{Command, RelationChange, parse};
-use crate::sql::session::query;
+use crate::sql::session::parse::RelationChange;
+use binder::DefinedTable;
 use catalog::{CatalogChange, DomainDef};
-use engine::{CheckDef, PgType};
+use engine::CheckDef;
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{
-    ColumnDef as ColumnAst, ColumnOption, CreateTable, DataType, DropBehavior, DropDomain, Ident, Statement,
-};
+use sqlparser::ast::{ColumnOption, CreateTable, DropBehavior, DropDomain};
 use std::sync::Arc;
-use syntax::print;
-
-/// What its constraints call the value.
-const VALUE: &str = "value";
+use tree::StoredColumn;
 
 /// # Errors
 /// `42804` for a constraint that is no condition, `42710` for a name that is taken.
@@ -30,12 +24,19 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<&'sta
         return Err(Error::new(SqlState::SYNTAX_ERROR, "a domain has one type"));
     };
     let schema = session.target_schema(schema.as_deref()).await?;
-    let (mut nullable, mut default) = (true, None);
+    let catalog = session.catalog().await;
+    // It may be made of another domain.
+    let base = columns::domain_of(session, &catalog, &column.data_type);
+    let ty =
+        base.map_or_else(|| columns::column_type(session, &catalog, &column.data_type), |base| Ok(base.ty.clone()))?;
+    let (mut nullable, mut default) = (true, base.and_then(|base| base.default.clone()));
     for option in &column.options {
         match &option.option {
             ColumnOption::Null => nullable = true,
             ColumnOption::NotNull => nullable = false,
-            ColumnOption::Default(expr) => default = Some(print(expr)),
+            ColumnOption::Default(value) => {
+                default = bind_default(session, DefinedTable::default(), &name, &ty, value).await?
+            }
             ColumnOption::Collation(_) | ColumnOption::Check(_) => {}
             other => {
                 let text = format!("{other} is not possible for domains");
@@ -49,26 +50,15 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<&'sta
         schema,
         name,
         owner: session.current_user().to_owned(),
-        ty: column_type(&column.data_type)?,
-        nullable,
+        ty,
+        nullable: nullable && base.is_none_or(|base| base.nullable),
         default,
         checks: Vec::new(),
     };
-    for wanted in checks::of_column(column) {
-        let (name, condition) = wanted.parts();
-        if has_query(&condition) {
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot use subquery in check constraint"));
-        }
-        let sql =
-            format!("SELECT ({}) FROM (SELECT CAST(NULL AS {}) AS {VALUE}) AS d", print(&condition), def.ty.in_sql());
-        let plan = query::prepare(session, &statement(&sql)?, &[]).await?;
-        let ty = plan.columns().first().map_or(PgType::Unknown, |column| column.ty.clone());
-        if ty != PgType::Bool {
-            let text = format!("argument of CHECK must be type boolean, not type {ty}");
-            return Err(Error::new(SqlState::DATATYPE_MISMATCH, text));
-        }
+    for wanted in checks::of_column(session, &catalog, column, StoredColumn::VALUE.id)? {
+        let condition = wanted.bound(session, of_domain(&def.ty)).await?;
         let taken = |name: &str| def.checks.iter().any(|check| check.name == name);
-        let name = match name {
+        let name = match wanted.name {
             Some(name) if taken(&name) => {
                 let text = format!("constraint \"{name}\" for domain \"{}\" already exists", def.name);
                 return Err(Error::new(SqlState::DUPLICATE_OBJECT, text));
@@ -76,63 +66,10 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<&'sta
             Some(name) => checked_name(name)?,
             None => free_name(&def.name, &[], "check", taken),
         };
-        def.checks.push(CheckDef { oid: session.new_oid(), name, condition: print(&condition) });
+        def.checks.push(CheckDef { oid: session.new_oid(), name, condition });
     }
     session.change(CatalogChange::PutDomain(def)).await?;
     Ok("CREATE DOMAIN")
-}
-
-fn statement(sql: &str) -> Result<Statement> {
-    match parse(sql)?.pop().map(|parsed| parsed.command) {
-        Some(Command::Sql(statement)) => Ok(statement),
-        _ => Err(Error::internal("a statement reads back as one")),
-    }
-}
-
-/// The column with the domain's type and constraints.
-///
-/// # Errors
-/// None that a domain has which was made.
-pub fn declare(column: &mut ColumnAst, domain: &DomainDef) -> Result<()> {
-    let name = Ident::with_quote('"', crate::sql::session::parse::fold(&column.name));
-    let mut text = format!("CREATE TABLE d ({} {}", print(&name), domain.ty.in_sql());
-    let has = |wanted: fn(&ColumnOption) -> bool| column.options.iter().any(|option| wanted(&option.option));
-    if !domain.nullable {
-        text.push_str(" NOT NULL");
-    }
-    if let Some(default) = &domain.default
-        && !has(|option| matches!(option, ColumnOption::Default(_) | ColumnOption::Generated { .. }))
-    {
-        text.push_str(&format!(" DEFAULT {default}"));
-    }
-    for check in &domain.checks {
-        // A domain that is made of this one calls it the same.
-        let condition = if name.value == VALUE { None } else { renamed(&check.condition, VALUE, &name.value)? };
-        text.push_str(&format!(" CHECK ({})", condition.as_ref().unwrap_or(&check.condition)));
-    }
-    let Statement::CreateTable(mut table) = statement(&format!("{text})"))? else {
-        return Err(Error::internal("a table reads back as one"));
-    };
-    let declared = table.columns.pop().ok_or_else(|| Error::internal("a table has its column"))?;
-    column.data_type = declared.data_type;
-    column.options.extend(declared.options);
-    Ok(())
-}
-
-/// The domain's type, where nothing looks at its constraints.
-///
-/// # Errors
-/// `0A000` when it has any.
-pub fn bare_type(domain: &DomainDef) -> Result<DataType> {
-    if domain.is_constrained() {
-        let text = format!("the domain \"{}\", which has constraints, but for a column", domain.name);
-        return Err(Error::unsupported(text));
-    }
-    let Statement::CreateTable(mut table) = statement(&format!("CREATE TABLE d (v {})", domain.ty.in_sql()))? else {
-        return Err(Error::internal("a table reads back as one"));
-    };
-    let column = table.columns.pop().ok_or_else(|| Error::internal("a table has its column"))?;
-    Ok(column.data_type)
 }
 
 async fn found(session: &mut Session, name: &(Option<String>, String)) -> Result<Arc<DomainDef>> {

@@ -2,7 +2,7 @@
 
 use super::{foreign_keys, object_name, skip_or};
 use crate::sql::session::Session;
-use catalog::{CatalogChange, Relation};
+use catalog::{CatalogChange, CatalogState, Object, Relation};
 use proto::{Error, Result, SqlState, TableId};
 use service::Notice;
 use sqlparser::ast::ObjectName;
@@ -97,20 +97,48 @@ pub async fn drop_dependants(session: &mut Session, relation: TableId, cascade: 
     let mut next = 0;
     while let Some(id) = order.get(next).copied() {
         next += 1;
-        let views = catalog.views().filter(|view| view.reads.contains_key(&id)).map(|view| view.id);
-        for reader in views.chain(catalog.stored_readers(id).map(|(table, _)| table.id)) {
-            order.retain(|known| *known != reader);
-            order.push(reader);
+        let views = catalog.views().map(|view| (view.id, &view.query));
+        let materialized = catalog.tables().filter_map(|table| Some((table.id, &table.query.as_ref()?.query)));
+        for (reader, _) in views.chain(materialized).filter(|(_, query)| query.dependencies().has_relation(id)) {
+            if !order.contains(&reader) {
+                order.push(reader);
+            }
         }
     }
     for id in &order {
-        super::policy::drop_readers(session, *id).await?;
+        super::dependents::drop_parts(session, Object::Relation(*id)).await?;
     }
-    for id in order.into_iter().skip(1).rev() {
-        let Some(found) = catalog.relation_by_id(id) else { continue };
-        session.notice(Notice::notice(format!("drop cascades to {} {}", found.kind(), found.name())));
-        let is_stored = matches!(found, Relation::Table(_));
-        session.change(if is_stored { CatalogChange::DropTable(id) } else { CatalogChange::DropView(id) }).await?;
+    order.remove(0);
+    // A view may have gone with a function.
+    let left = session.catalog().await;
+    order.retain(|id| left.relation_by_id(*id).is_some());
+    while !order.is_empty() {
+        let is_needed = |id: TableId| order.iter().any(|other| *other != id && depends_on(&catalog, *other, id));
+        let id = order.remove(order.iter().rposition(|id| !is_needed(*id)).unwrap_or(0));
+        drop_cascading(session, &catalog, id).await?;
     }
     Ok(())
+}
+
+/// Drops a view or a materialized view because something that it depends on goes, and its readers before it.
+pub async fn drop_view(session: &mut Session, view: TableId) -> Result<()> {
+    drop_dependants(session, view, true).await?;
+    let catalog = session.catalog().await;
+    drop_cascading(session, &catalog, view).await
+}
+
+fn depends_on(catalog: &CatalogState, view: TableId, relation: TableId) -> bool {
+    let query = match catalog.relation_by_id(view) {
+        Some(Relation::View(view)) => Some(&view.query),
+        Some(Relation::Table(table)) => table.query.as_ref().map(|materialized| &materialized.query),
+        Some(Relation::Sequence(_)) | None => None,
+    };
+    query.is_some_and(|query| query.dependencies().has_relation(relation))
+}
+
+async fn drop_cascading(session: &mut Session, catalog: &CatalogState, id: TableId) -> Result<()> {
+    let Some(found) = catalog.relation_by_id(id) else { return Ok(()) };
+    session.notice(Notice::notice(format!("drop cascades to {} {}", found.kind(), found.name())));
+    let is_stored = matches!(found, Relation::Table(_));
+    session.change(if is_stored { CatalogChange::DropTable(id) } else { CatalogChange::DropView(id) }).await
 }

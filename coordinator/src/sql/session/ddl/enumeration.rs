@@ -1,10 +1,10 @@
 //! CREATE, ALTER and DROP TYPE, of types that are lists of labels.
 
 use super::columns::{checked_name, unserved};
-use super::{object_name, skip_or};
+use super::{dependents, object_name, skip_or};
 use crate::sql::session::Session;
 use crate::sql::session::parse::{RelationChange, fold};
-use catalog::{CatalogChange, EnumDef};
+use catalog::{CatalogChange, EnumDef, Object};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use sqlparser::ast::{
@@ -115,9 +115,13 @@ pub async fn alter(session: &mut Session, alter: &AlterType) -> Result<&'static 
             let at = place(own, &from.value)?;
             own.labels.remove(at);
             insert(own, at, &to.value)?;
-            // Rows have the label itself.
-            if !session.catalog().await.tables_with_enum(own.oid).is_empty() {
+            // Rows and constants have the label itself.
+            let (catalog, object) = (session.catalog().await, Object::Type(own.oid));
+            if !catalog.tables_with_enum(own.oid).is_empty() {
                 return Err(unserved("ALTER TYPE … RENAME VALUE of a type that columns have"));
+            }
+            if !catalog.dependent_parts(object).is_empty() || !catalog.dependent_views(object).is_empty() {
+                return Err(unserved("ALTER TYPE … RENAME VALUE of a type that definitions use"));
             }
         }
     }
@@ -126,7 +130,7 @@ pub async fn alter(session: &mut Session, alter: &AlterType) -> Result<&'static 
 }
 
 /// # Errors
-/// `2BP01` when a column has the type.
+/// `2BP01` when a column has the type, or a definition uses it.
 pub async fn drop(
     session: &mut Session,
     name: &(Option<String>, String),
@@ -141,6 +145,9 @@ pub async fn drop(
     };
     if cascade && !session.catalog().await.tables_with_enum(def.ty.oid).is_empty() {
         return Err(unserved("DROP TYPE … CASCADE of a type that columns have"));
+    }
+    if cascade {
+        dependents::drop_dependents(session, Object::Type(def.ty.oid)).await?;
     }
     session.change(CatalogChange::DropEnum(def.ty.oid)).await
 }

@@ -1,15 +1,11 @@
 //! FOREIGN KEY constraints: what a statement asks for, and what becomes of them when the other table goes.
 
-use super::checks::first_row;
 use super::columns::{checked_name, unserved};
 use super::names::free_name;
-use super::{no_relation, object_name};
+use super::{no_relation, object_name, validation};
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
-use crate::sql::session::query::prepare_with;
-use crate::sql::session::relations::LocalRelations;
-use crate::sql::session::relations::unchecked_name;
-use crate::sql::session::write::{parsed_query, quoted};
+use binder::{Violation, are_comparable};
 use catalog::{CatalogChange, CatalogState, Privilege, Relation, Securable};
 use cluster::txn::locks::Mode;
 use engine::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};
@@ -17,7 +13,7 @@ use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::Notice;
 use sqlparser::ast::{
     ColumnDef as ColumnAst, ColumnOption, ConstraintReferenceMatchKind, DeferrableInitial, ForeignKeyConstraint,
-    ReferentialAction, Statement, TableConstraint,
+    ReferentialAction, TableConstraint,
 };
 
 /// Those among a column's own constraints.
@@ -136,20 +132,16 @@ pub async fn resolved(session: &mut Session, table: &TableDef, wanted: &ForeignK
         deferred: initially == Some(DeferrableInitial::Deferred),
     };
     for (own, other) in pairs.iter().filter(|(own, other)| own.ty != other.ty) {
-        check_types(session, &key.name, own, other).await?;
+        check_types(&key.name, own, other)?;
     }
     Ok(key)
 }
 
 /// # Errors
 /// `42804` when values of these columns cannot be equal.
-async fn check_types(session: &mut Session, key: &str, own: &ColumnDef, other: &ColumnDef) -> Result<()> {
-    let sql = format!("SELECT NULL::{} = NULL::{}", own.ty.in_sql(), other.ty.in_sql());
-    let statement = Statement::Query(Box::new(parsed_query(&sql)?));
-    let outcome = prepare_with(session, &statement, &[], &LocalRelations::default()).await;
-    let Some(error) = outcome.err() else { return Ok(()) };
-    if error.code != SqlState::UNDEFINED_FUNCTION {
-        return Err(error);
+fn check_types(key: &str, own: &ColumnDef, other: &ColumnDef) -> Result<()> {
+    if are_comparable(&own.ty, &other.ty) {
+        return Ok(());
     }
     let text = format!("foreign key constraint \"{key}\" cannot be implemented");
     let types = format!("{} and {}", own.ty, other.ty);
@@ -176,19 +168,11 @@ pub async fn check_rows(session: &mut Session, table: &TableDef, key: &ForeignKe
         return Ok(());
     }
     let referenced = catalog.table_by_id(key.references).ok_or_else(|| Error::internal("the other table was there"))?;
-    let names = |of: &TableDef, ids: &[ColumnId]| {
-        let names = ids.iter().filter_map(|id| of.column_by_id(*id)).map(|column| column.name.clone());
-        names.collect::<Vec<_>>()
-    };
-    let (own, others) = (names(table, &key.columns), names(referenced, &key.referenced));
-    let column = |name: &String| format!("{}.{}", quoted(&table.name), quoted(name));
-    let there = own.iter().map(|name| format!("{} IS NOT NULL", column(name))).collect::<Vec<_>>().join(" AND ");
-    let equal = own.iter().zip(&others).map(|(own, other)| format!("\0r.{} = {}", quoted(other), column(own)));
-    let equal = equal.collect::<Vec<_>>().join(" AND ").replace('\0', "");
-    let other = unchecked_name(referenced.id);
-    let clauses = format!("WHERE {there} AND NOT EXISTS (SELECT 1 FROM {other} AS r WHERE {equal})");
-    let items = own.iter().map(|name| format!("{}::text", column(name))).collect::<Vec<_>>().join(", ");
-    let Some(values) = first_row(session, table, &items, &clauses).await? else { return Ok(()) };
+    let (columns, references) = (key.columns.clone(), key.references);
+    let violation = Violation::Dangling { columns, references, referenced: key.referenced.clone() };
+    let Some(values) = validation::find(session, table, violation).await? else { return Ok(()) };
+    let own = key.columns.iter().filter_map(|id| table.column_by_id(*id));
+    let own = own.map(|column| column.name.as_str()).collect::<Vec<_>>();
     let text = format!("insert or update on table \"{}\" violates foreign key constraint \"{}\"", table.name, key.name);
     let shown = format!("({})=({})", own.join(", "), values.join(", "));
     let detail = format!("Key {shown} is not present in table \"{}\".", referenced.name);
@@ -301,7 +285,7 @@ pub async fn check_column(session: &mut Session, table: &TableDef, column: Colum
             });
             let Some((own, other)) = touched else { continue };
             if let (Some(own), Some(other)) = (referring.column_by_id(*own), referenced.column_by_id(*other)) {
-                check_types(session, &key.name, own, other).await?;
+                check_types(&key.name, own, other)?;
             }
             check_rows(session, referring, key).await?;
         }

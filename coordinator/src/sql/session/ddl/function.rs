@@ -3,23 +3,24 @@
 use super::alter::owner_name;
 use super::columns::{checked_name, column_type};
 use super::{object_name, skip_or};
-use crate::sql::pgcatalog::{self, Functions};
+
 use crate::sql::session::Session;
+use crate::sql::session::parse::fold;
 use crate::sql::session::parse::procedure::parse_block;
-use crate::sql::session::parse::{Command, Parsed, fold, parse};
+use crate::sql::session::query;
+use crate::sql::session::relations::LocalRelations;
 use crate::sql::session::routines;
 use crate::sql::session::setting_statements::{list_value, text};
 use crate::sql::session::settings::{needs_superuser, spelled};
 use crate::sql::session::temporary;
-use crate::sql::session::write::{Write, writes_in_with};
-use crate::sql::timescale;
-use catalog::{ArgumentDef, CatalogChange, CatalogState, FunctionDef, Relation};
+
+use catalog::{ArgumentDef, CatalogChange, CatalogState, FunctionDef, Relation, row_fields};
 use engine::PgType;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId};
 use sqlparser::ast::{
     AlterFunction, AlterFunctionAction, AlterFunctionOperation, ArgMode, CreateFunction, CreateFunctionBody, DataType,
-    Expr, FunctionBehavior, FunctionCalledOnNull, FunctionDefinitionSetParam, FunctionDesc, FunctionReturnType,
-    FunctionSecurity, FunctionSetValue, OperateFunctionArg, ResetConfig, Statement, Value,
+    DropBehavior, Expr, FunctionBehavior, FunctionCalledOnNull, FunctionDefinitionSetParam, FunctionDesc,
+    FunctionReturnType, FunctionSecurity, FunctionSetValue, OperateFunctionArg, ResetConfig, Value,
 };
 use std::sync::Arc;
 use syntax::print;
@@ -42,48 +43,40 @@ pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure
     };
     let name = checked_name(name)?;
     let language = language(create)?;
-    check_served(create, &name)?;
-    let arguments = create.args.as_deref().unwrap_or_default();
-    if arguments.len() > ARGUMENTS_MAX {
-        let text = format!("functions cannot have more than {ARGUMENTS_MAX} arguments");
-        return Err(Error::new(SqlState::new("54023"), text));
+    if create.temporary {
+        return Err(Error::unsupported("CREATE TEMPORARY FUNCTION"));
     }
-    let is_out = |arg: &&OperateFunctionArg| !is_procedure && matches!(arg.mode, Some(ArgMode::Out));
-    let (out, arguments) = arguments.iter().partition::<Vec<_>, _>(is_out);
-    let arguments = arguments.into_iter().map(argument).collect::<Result<Vec<_>>>()?;
-    let out = out_columns(session, &out, is_temporary).await?;
+    let catalog = session.catalog().await;
+    let written = create.args.as_deref().unwrap_or_default();
+    let Parameters { arguments, out, is_variadic } = parameters(session, &catalog, written, is_procedure)?;
     let has_out = !out.is_empty();
-    let (columns, returns_set, names_columns) = match is_procedure {
-        true => (Vec::new(), false, false),
-        false if has_out => (out, matches!(create.return_type, Some(FunctionReturnType::SetOf(_))), false),
-        false => returned(create.return_type.as_ref(), &name, &language)?,
+    let returns_set = matches!(
+        create.return_type,
+        Some(FunctionReturnType::SetOf(_) | FunctionReturnType::DataType(DataType::Table(Some(_))))
+    );
+    let Returned { columns, names_columns, row_of } = match is_procedure || has_out {
+        true => Returned { columns: out, ..Returned::default() },
+        false => returned(session, &catalog, create.return_type.as_ref(), &name, &language)?,
     };
+    // Nothing follows the table of such a column when that is changed.
+    if !is_temporary && columns.iter().any(|(_, ty)| matches!(ty, PgType::Composite(_))) {
+        return Err(Error::unsupported("rows of tables as OUT arguments but in pg_temp"));
+    }
     let body = body(create.function_body.as_ref())?;
     let volatility = create.behavior.as_ref().map_or('v', volatility);
-    let has_statements = language == "sql" && (columns.is_empty() || !is_one_query(&body));
     let mut settings = Vec::new();
     for param in &create.set_params {
         set(session, &mut settings, param).await?;
     }
     let called = create.called_on_null.as_ref();
     let strict = called.is_some_and(|called| !matches!(called, FunctionCalledOnNull::CalledOnNullInput));
-    let catalog = session.catalog().await;
-    let types = |arguments: &[ArgumentDef]| arguments.iter().map(|argument| argument.ty.clone()).collect::<Vec<_>>();
     let replaced = catalog
         .functions_named(&session.database, &schema, &name)
-        .find(|other| create.or_replace && types(&other.arguments) == types(&arguments))
-        .cloned();
+        .map(|other| catalog.current_function(other))
+        .find(|other| create.or_replace && other.has_types(arguments.iter().map(|argument| &argument.ty)));
     let (oid, owner) = match &replaced {
         Some(replaced) => {
             session.check_owner_of("function", &name, &replaced.owner).await?;
-            let is_same = match names_columns {
-                true => replaced.columns == columns,
-                false => replaced.columns.iter().map(|(_, ty)| ty).eq(columns.iter().map(|(_, ty)| ty)),
-            };
-            if !is_same || (replaced.returns_set, replaced.names_columns) != (returns_set, names_columns) {
-                let text = "cannot change return type of existing function".to_owned();
-                return Err(invalid(text).hint(format!("Use DROP FUNCTION {} first.", replaced.signature())));
-            }
             (replaced.oid, replaced.owner.clone())
         }
         None => (session.new_oid(), session.current_user().to_owned()),
@@ -106,36 +99,95 @@ pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure
         language,
         is_procedure,
         is_trigger: matches!(&create.return_type, Some(FunctionReturnType::DataType(ty)) if ty.to_string().eq_ignore_ascii_case("trigger")),
-        has_statements,
+        is_variadic,
+        row_of,
         is_definer: matches!(create.security, Some(FunctionSecurity::Definer)),
         settings,
         body,
     };
-    if session.variables.is_on("check_function_bodies") {
-        match def.is_query() {
-            true => Box::pin(routines::bound(session, &def)).await.map(|_| ())?,
-            false if def.language == "sql" => parse(&def.body).map(|_| ())?,
-            false => parse_block(&def.body).map(|_| ())?,
-        }
-    }
-    let change =
-        if replaced.is_some() { CatalogChange::AlterFunction(def) } else { CatalogChange::CreateFunction(def) };
-    session.change(change).await?;
+    replaced.iter().try_for_each(|replaced| check_replaceable(&catalog, replaced, &def))?;
+    let change = if replaced.is_some() { CatalogChange::AlterFunction } else { CatalogChange::CreateFunction };
+    session.change(change(def.clone())).await?;
+    Box::pin(check(session, &def)).await?;
     Ok(tag)
 }
 
-/// As in PostgreSQL, what a function takes and gives has no length, precision or scale.
-fn type_of(declared: &DataType) -> Result<PgType> {
-    fn without_modifier(ty: &PgType) -> PgType {
-        match ty.unlimited() {
-            PgType::Varchar(_) => PgType::Varchar(None),
-            PgType::Bpchar(_) => PgType::Bpchar(None),
-            PgType::Numeric(_) => PgType::Numeric(None),
-            PgType::Array(element) => PgType::Array(Box::new(without_modifier(element))),
-            other => other.clone(),
+/// Stored definitions and prepared calls rely on what the function has declared so far.
+fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: &FunctionDef) -> Result<()> {
+    let refuse = |text: &str| {
+        Err(invalid(text.to_owned()).hint(format!("Use DROP {} {} first.", old.kind().to_uppercase(), old.signature())))
+    };
+    if old.is_procedure != new.is_procedure {
+        return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot change routine kind"));
+    }
+    let has_names = |def: &FunctionDef| def.columns.len() > 1 || def.names_columns;
+    let is_same = |((name, ty), (other, own)): (&(String, PgType), &(String, PgType))| {
+        ty.same_as(own) && (name == other || !has_names(old))
+    };
+    let shape = |def: &FunctionDef| (def.returns_set, def.is_trigger, def.row_of, def.columns.len());
+    if shape(old) != shape(new) || !old.columns.iter().zip(&new.columns).all(is_same) {
+        return refuse("cannot change return type of existing function");
+    }
+    match old.body == new.body && old.strict == new.strict {
+        true => Ok(()),
+        false => check_not_aggregated(catalog, old),
+    }
+}
+
+/// The stored rows of a continuous aggregate answer queries, so they must not be of another function than those call.
+fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef) -> Result<()> {
+    for aggregate in catalog.aggregates().values() {
+        let Some(Relation::View(view)) = catalog.relation_by_id(aggregate.view) else { continue };
+        let mut called = view.query.dependencies().routines.clone();
+        let mut unread = called.iter().filter_map(|oid| catalog.function(*oid)).collect::<Vec<_>>();
+        // A body is text, and may call any function whose name it contains.
+        while let Some(body) = unread.pop().map(|caller| caller.body.to_lowercase()) {
+            let named = catalog.functions(&def.database).filter(|other| body.contains(&other.name.to_lowercase()));
+            unread.extend(named.filter(|other| called.insert(other.oid)));
+        }
+        if called.contains(&def.oid) {
+            let what = format!(
+                "changing function {}, which the continuous aggregate \"{}\" calls,",
+                def.signature(),
+                view.name
+            );
+            return Err(Error::unsupported(what).hint("Drop the continuous aggregate first."));
         }
     }
-    column_type(declared).map(|ty| without_modifier(&ty))
+    Ok(())
+}
+
+/// Its defaults, and with `check_function_bodies` its body. A query may call the function itself.
+async fn check(session: &mut Session, def: &FunctionDef) -> Result<()> {
+    let query = match def.language.as_str() {
+        _ if !session.variables.is_on("check_function_bodies") => None,
+        "sql" => routines::query_of(def)?.filter(|_| def.settings.is_empty()),
+        _ => parse_block(&def.body).map(|_| None)?,
+    };
+    let (routine, catalog) = (routines::declared(def), session.catalog().await);
+    let (context, _) = query::context(session, &catalog, &LocalRelations::default()).await?;
+    session.server.engine.bind(&context, |environment| {
+        for parameter in routine.parameters.iter().filter(|parameter| parameter.default.is_some()) {
+            binder::bind_default(parameter, environment)?;
+        }
+        query.iter().try_for_each(|query| {
+            binder::bind_body(&routine, query, environment).map(|_| ()).map_err(Error::without_location)
+        })
+    })
+}
+
+/// A type, or the row type of a table. As in PostgreSQL, what a function takes and gives has no length, precision or scale.
+fn type_of(session: &Session, catalog: &CatalogState, declared: &DataType) -> Result<PgType> {
+    match table_of(session, catalog, declared).and_then(row_fields) {
+        Some(fields) => Ok(PgType::Composite(fields)),
+        None => column_type(session, catalog, declared).map(|ty| ty.without_modifiers()),
+    }
+}
+
+/// The relation whose rows the name means, if it is not that of a type.
+fn table_of<'a>(session: &Session, catalog: &'a CatalogState, declared: &DataType) -> Option<Relation<'a>> {
+    let DataType::Custom(name, _) = declared else { return None };
+    session.find(catalog, &object_name(name)).filter(|_| column_type(session, catalog, declared).is_err())
 }
 
 fn volatility(behavior: &FunctionBehavior) -> char {
@@ -144,16 +196,6 @@ fn volatility(behavior: &FunctionBehavior) -> char {
         FunctionBehavior::Stable => 's',
         FunctionBehavior::Volatile => 'v',
     }
-}
-
-/// What is wrong with it is said when it is bound.
-fn is_one_query(body: &str) -> bool {
-    parse(body).ok().is_none_or(|parsed| match &parsed[..] {
-        [Parsed { command: Command::Sql(query @ Statement::Query(_)), .. }] => {
-            !writes_in_with(query) && matches!(Write::of(query), Ok(None))
-        }
-        _ => false,
-    })
 }
 
 /// `SET name = value` of a function.
@@ -212,75 +254,90 @@ fn language(create: &CreateFunction) -> Result<String> {
     }
 }
 
-fn check_served(create: &CreateFunction, name: &str) -> Result<()> {
-    if create.temporary {
-        return Err(Error::unsupported("CREATE TEMPORARY FUNCTION"));
-    }
-    // `rate`, `delta` and `average` are everybody's words: the user's function is the one that is called.
-    if (pgcatalog::is_function(name) && !engine::is_hyperfunction(name))
-        || timescale::Known.signature(None, name).is_some()
-    {
-        return Err(Error::unsupported(format!("a function of one's own with the name of a built-in one, \"{name}\"")));
-    }
-    Ok(())
+#[derive(Default)]
+struct Parameters {
+    arguments: Vec<ArgumentDef>,
+    /// What `OUT` and `INOUT` arguments give.
+    out: Vec<(String, PgType)>,
+    is_variadic: bool,
 }
 
-fn argument(arg: &OperateFunctionArg) -> Result<ArgumentDef> {
-    if !matches!(arg.mode, None | Some(ArgMode::In)) {
-        return Err(Error::unsupported("INOUT and VARIADIC arguments, and OUT arguments of procedures"));
+fn parameters(
+    session: &Session,
+    catalog: &CatalogState,
+    written: &[OperateFunctionArg],
+    is_procedure: bool,
+) -> Result<Parameters> {
+    if written.len() > ARGUMENTS_MAX {
+        let text = format!("functions cannot have more than {ARGUMENTS_MAX} arguments");
+        return Err(Error::new(SqlState::new("54023"), text));
     }
-    let name = arg.name.as_ref().map_or(Ok(String::new()), |name| checked_name(fold(name)))?;
-    Ok(ArgumentDef { name, ty: type_of(&arg.data_type)?, default: arg.default_expr.as_ref().map(print) })
-}
-
-/// What `OUT` arguments give. One that is a row of a table is there as its fields.
-async fn out_columns(
-    session: &mut Session,
-    out: &[&OperateFunctionArg],
-    is_temporary: bool,
-) -> Result<Vec<(String, PgType)>> {
-    let (catalog, mut columns) = (session.catalog().await, Vec::new());
-    for (at, arg) in out.iter().enumerate() {
-        let name =
-            arg.name.as_ref().map_or_else(|| Ok(format!("column{}", at + 1)), |name| checked_name(fold(name)))?;
-        let table = match &arg.data_type {
-            DataType::Custom(ty, _) => session.find(&catalog, &object_name(ty)),
-            _ => None,
-        };
-        let table = table.and_then(|found| if let Relation::Table(table) = found { Some(table) } else { None });
-        match table {
-            None => columns.push((name, type_of(&arg.data_type)?)),
-            // Its columns may be others later.
-            Some(_) if !is_temporary => {
-                return Err(Error::unsupported("rows of tables as OUT arguments but in pg_temp"));
+    let mut all = Parameters::default();
+    for arg in written {
+        let name = arg.name.as_ref().map_or(Ok(String::new()), |name| checked_name(fold(name)))?;
+        let (ty, default) = (type_of(session, catalog, &arg.data_type)?, arg.default_expr.as_ref().map(print));
+        if matches!(arg.mode, Some(ArgMode::Out | ArgMode::InOut)) {
+            if is_procedure {
+                return Err(Error::unsupported("OUT and INOUT arguments of procedures"));
             }
-            Some(table) => {
-                columns.extend(table.columns.iter().map(|field| (format!("{name}.{}", field.name), field.ty.clone())));
-            }
+            let column = if name.is_empty() { format!("column{}", all.out.len() + 1) } else { name.clone() };
+            all.out.push((column, ty.clone()));
         }
+        if arg.mode == Some(ArgMode::Out) {
+            continue;
+        }
+        if all.is_variadic {
+            return Err(invalid("VARIADIC parameter must be the last input parameter".to_owned()));
+        }
+        all.is_variadic = arg.mode == Some(ArgMode::Variadic);
+        if all.is_variadic && !matches!(ty, PgType::Array(_)) {
+            return Err(invalid("VARIADIC parameter must be an array".to_owned()));
+        }
+        if !name.is_empty() && all.arguments.iter().any(|other| other.name == name) {
+            return Err(invalid(format!("parameter name \"{name}\" used more than once")));
+        }
+        let row_of = table_of(session, catalog, &arg.data_type).map(|table| table.id());
+        all.arguments.push(ArgumentDef { name, ty, default, row_of });
     }
-    Ok(columns)
+    Ok(all)
 }
 
-type Returned = (Vec<(String, PgType)>, bool, bool);
+#[derive(Default)]
+struct Returned {
+    columns: Vec<(String, PgType)>,
+    names_columns: bool,
+    row_of: Option<TableId>,
+}
 
-fn returned(ty: Option<&FunctionReturnType>, name: &str, language: &str) -> Result<Returned> {
-    let one = |ty: &DataType| match ty.to_string().to_lowercase().as_str() {
-        "void" => Ok(Vec::new()),
-        "trigger" if language == "plpgsql" => Ok(Vec::new()),
-        "trigger" | "record" => Err(Error::unsupported(format!("functions that return {ty}"))),
-        _ => type_of(ty).map(|ty| vec![(name.to_owned(), ty)]),
-    };
-    match ty {
-        None => Err(invalid("function result type must be specified".to_owned())),
+fn returned(
+    session: &Session,
+    catalog: &CatalogState,
+    written: Option<&FunctionReturnType>,
+    name: &str,
+    language: &str,
+) -> Result<Returned> {
+    let ty = match written {
+        None => return Err(invalid("function result type must be specified".to_owned())),
         Some(FunctionReturnType::DataType(DataType::Table(Some(columns)))) => {
-            let columns =
-                columns.iter().map(|column| Ok((checked_name(fold(&column.name))?, type_of(&column.data_type)?)));
-            Ok((columns.collect::<Result<_>>()?, true, true))
+            let columns = columns
+                .iter()
+                .map(|column| Ok((checked_name(fold(&column.name))?, type_of(session, catalog, &column.data_type)?)));
+            return Ok(Returned { columns: columns.collect::<Result<_>>()?, names_columns: true, row_of: None });
         }
-        Some(FunctionReturnType::DataType(ty)) => Ok((one(ty)?, false, false)),
-        Some(FunctionReturnType::SetOf(ty)) => Ok((one(ty)?, true, false)),
+        Some(FunctionReturnType::DataType(ty) | FunctionReturnType::SetOf(ty)) => ty,
+    };
+    match ty.to_string().to_lowercase().as_str() {
+        "void" => return Ok(Returned::default()),
+        "trigger" if language == "plpgsql" => return Ok(Returned::default()),
+        "trigger" | "record" => return Err(Error::unsupported(format!("functions that return {ty}"))),
+        _ => {}
     }
+    Ok(match (type_of(session, catalog, ty)?, table_of(session, catalog, ty)) {
+        (PgType::Composite(columns), Some(table)) => {
+            Returned { columns, names_columns: false, row_of: Some(table.id()) }
+        }
+        (ty, _) => Returned { columns: vec![(name.to_owned(), ty)], ..Returned::default() },
+    })
 }
 
 fn body(body: Option<&CreateFunctionBody>) -> Result<String> {
@@ -326,13 +383,22 @@ pub fn missing(wanted: &FunctionDesc) -> Error {
     Error::new(SqlState::UNDEFINED_FUNCTION, format!("function {wanted} does not exist"))
 }
 
-pub async fn drop(session: &mut Session, all: &[FunctionDesc], if_exists: bool, procedures: bool) -> Result<()> {
+pub async fn drop(
+    session: &mut Session,
+    all: &[FunctionDesc],
+    if_exists: bool,
+    behavior: Option<DropBehavior>,
+    procedures: bool,
+) -> Result<()> {
     session.check_writable(if procedures { "DROP PROCEDURE" } else { "DROP FUNCTION" })?;
     for wanted in all {
         let catalog = session.catalog().await;
         match found(session, &catalog, wanted)?.filter(|def| def.is_procedure == procedures) {
             Some(def) => {
                 session.check_owner_of("function", &def.name, &def.owner).await?;
+                if behavior == Some(DropBehavior::Cascade) {
+                    super::dependents::drop_dependents(session, catalog::Object::Routine(def.oid)).await?;
+                }
                 session.change(CatalogChange::DropFunction(def.oid)).await?;
             }
             None => {
@@ -345,14 +411,13 @@ pub async fn drop(session: &mut Session, all: &[FunctionDesc], if_exists: bool, 
 
 pub fn found(session: &Session, catalog: &CatalogState, wanted: &FunctionDesc) -> Result<Option<Arc<FunctionDef>>> {
     let (schema, name) = object_name(&wanted.name);
-    let types = wanted.args.as_ref().map(|args| args.iter().map(|arg| type_of(&arg.data_type)).collect());
-    let types: Option<Vec<PgType>> = types.transpose()?;
-    let path = session.functions_path(schema);
-    for schema in path {
-        let named = catalog.functions_named(&session.database, &schema, &name);
-        let mut fitting = named.filter(|def| {
-            types.as_ref().is_none_or(|types| def.arguments.iter().map(|argument| &argument.ty).eq(types.iter()))
-        });
+    let inputs = wanted.args.iter().flatten().filter(|arg| arg.mode != Some(ArgMode::Out));
+    let types = inputs.map(|arg| type_of(session, catalog, &arg.data_type)).collect::<Result<Vec<_>>>()?;
+    let path = session.search_path();
+    for schema in temporary::functions_path(&path, schema.as_deref()) {
+        let named = catalog.functions_named(&session.database, schema, &name);
+        let mut fitting =
+            named.filter(|def| wanted.args.is_none() || catalog.current_function(def).has_types(types.iter()));
         if let Some(found) = fitting.next() {
             return match fitting.next() {
                 None => Ok(Some(Arc::clone(found))),

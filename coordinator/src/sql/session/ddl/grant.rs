@@ -2,7 +2,6 @@
 //! schemas are in `rights`.
 
 use super::{function, no_relation, rights};
-use crate::sql::pgcatalog;
 use crate::sql::session::Session;
 use crate::sql::session::dispatch::done;
 use crate::sql::session::parse::{Granted, Granting, Objects};
@@ -214,7 +213,7 @@ async fn securables(session: &mut Session, objects: &Objects) -> Result<Vec<Secu
                 match function::found(session, &catalog, wanted)? {
                     Some(own) if is_of(kind, own.is_procedure) => found.push(Securable::Function(own.oid)),
                     Some(own) => return Err(is_not(&own.signature(), kind)),
-                    None if pgcatalog::is_function(&super::object_name(&wanted.name).1) => {
+                    None if !tree::signatures::functions(&super::object_name(&wanted.name).1).is_empty() => {
                         warn_without_effect(session, "privileges on built-in functions", "Every role may call them.");
                     }
                     None => return Err(function::missing(wanted)),

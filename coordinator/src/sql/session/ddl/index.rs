@@ -2,22 +2,21 @@
 //! kept sorted and carry statistics, and has a name only.
 
 use super::columns::{checked_name, unserved};
-use super::computed_key::{self, unqualified};
+use super::definition::{bind, of_table};
 use super::names::free_name;
 use super::relation::renamed_part;
-use super::table::{column_of, owned};
-use super::{foreign_keys, keys, no_relation, object_name, skip_or};
+use super::table::owned;
+use super::{computed_key, foreign_keys, keys, no_relation, object_name, skip_or};
 use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
-use crate::sql::session::write::parsed_expr;
+use binder::Definition;
 use catalog::{CatalogChange, CatalogState};
-use engine::semantics::Reading;
 use engine::{IndexDef, IndexItem, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use sqlparser::ast::{CreateIndex, Expr, OrderByExpr, OrderBySort};
 use std::sync::Arc;
-use syntax::print;
+use tree::signatures::Kind;
+use tree::{ExprKind, Stored};
 
 pub async fn create(session: &mut Session, create: &CreateIndex) -> Result<&'static str> {
     session.check_writable("CREATE INDEX")?;
@@ -34,7 +33,15 @@ pub async fn create(session: &mut Session, create: &CreateIndex) -> Result<&'sta
     if create.unique {
         check_unique(create)?;
     }
-    let items = create.columns.iter().map(|column| item(&table, &column.column)).collect::<Result<Vec<_>>>()?;
+    let mut items = Vec::new();
+    for column in &create.columns {
+        let value = bound(session, &table, create, &column.column.expr, Definition::IndexExpression).await?;
+        items.push(item(value, &column.column));
+    }
+    let condition = match &create.predicate {
+        Some(condition) => Some(bound(session, &table, create, condition, Definition::IndexPredicate).await?),
+        None => None,
+    };
     let catalog = session.catalog().await;
     let name = match &create.name {
         Some(name) => object_name(name).1,
@@ -45,7 +52,6 @@ pub async fn create(session: &mut Session, create: &CreateIndex) -> Result<&'sta
         return Ok("CREATE INDEX");
     }
     let method = create.using.as_ref().map_or_else(|| "btree".to_owned(), |using| using.to_string().to_lowercase());
-    let condition = create.predicate.as_ref().map(|condition| print(&unqualified(&table, bare(condition))));
     let index = IndexDef { oid: session.new_oid(), name: checked_name(name)?, method, items, condition };
     if !create.unique {
         session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
@@ -54,8 +60,7 @@ pub async fn create(session: &mut Session, create: &CreateIndex) -> Result<&'sta
                 .detail("Chunks are kept sorted by their space column and time, with statistics for everything else."),
         );
     } else if computed_key::is_needed_for(&index) {
-        let reading = Reading::of(&session.settings());
-        computed_key::add(session, &table, index, reading).await?;
+        computed_key::add(session, &table, index).await?;
     } else {
         let columns = index.items.iter().filter_map(|item| name_of(&table, item)).collect();
         let wanted = keys::Wanted { name: Some(index.name), kind: KeyKind::Index, columns };
@@ -78,26 +83,35 @@ fn check_unique(create: &CreateIndex) -> Result<()> {
     unserved_parts.iter().find(|(given, _)| *given).map_or(Ok(()), |(_, what)| Err(unserved(what)))
 }
 
-fn item(table: &TableDef, given: &OrderByExpr) -> Result<IndexItem> {
-    let (expr, descending) = (unqualified(table, &given.expr), given.options.sort == Some(OrderBySort::Desc));
-    Ok(match bare(&expr) {
-        Expr::Identifier(ident) => IndexItem::Column {
-            column: column_of(table, &fold(ident))
-                .map_err(|error| Error::new(error.code, format!("column \"{}\" does not exist", fold(ident))))?
-                .id,
+/// An index that is only a name may use functions, operators and types that do not exist here, such as `to_tsvector`. Such an
+/// expression is kept as text, to be shown.
+async fn bound(
+    session: &mut Session,
+    table: &TableDef,
+    create: &CreateIndex,
+    written: &Expr,
+    definition: Definition<'_>,
+) -> Result<Stored> {
+    match bind(session, of_table(table), written, definition).await {
+        Err(error)
+            if !create.unique && [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_OBJECT].contains(&error.code) =>
+        {
+            Ok(Stored::text(syntax::print(written)))
+        }
+        bound => bound,
+    }
+}
+
+fn item(value: Stored, given: &OrderByExpr) -> IndexItem {
+    let descending = given.options.sort == Some(OrderBySort::Desc);
+    match value.expr().map(|expr| &expr.kind) {
+        Ok(ExprKind::Parameter(at)) => IndexItem::Column {
+            column: value.columns()[*at].id,
             descending,
             nulls_first: given.options.nulls_first.unwrap_or(descending),
         },
-        _ => IndexItem::Expression(print(&expr)),
-    })
-}
-
-/// Without the parentheses around it.
-fn bare(mut expr: &Expr) -> &Expr {
-    while let Expr::Nested(inner) = expr {
-        expr = inner;
+        _ => IndexItem::Expression(value),
     }
-    expr
 }
 
 fn is_taken(catalog: &CatalogState, table: &TableDef, name: &str) -> bool {
@@ -116,8 +130,8 @@ pub fn default_name(catalog: &CatalogState, table: &TableDef, items: &[IndexItem
 fn name_of(table: &TableDef, item: &IndexItem) -> Option<String> {
     match item {
         IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| column.name.clone()),
-        IndexItem::Expression(text) => Some(match parsed_expr(text).as_ref().map(bare) {
-            Ok(Expr::Function(call)) => object_name(&call.name).1,
+        IndexItem::Expression(stored) => Some(match stored.expr().map(|expr| &expr.kind) {
+            Ok(ExprKind::Call(call)) if call.function.kind != Kind::Operator => call.function.label().to_owned(),
             _ => "expr".to_owned(),
         }),
     }

@@ -2,12 +2,12 @@
 //! and the name PostgreSQL would give where the statement gives none. Keys are checked where rows are staged; there is
 //! no index to build.
 
-use super::checks;
 use super::columns::{checked_name, unserved};
 use super::names::free_name;
+use super::validation;
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
-use crate::sql::session::write::quoted;
+use binder::Violation;
 use catalog::{CatalogChange, CatalogState, errors};
 use engine::{KeyDef, KeyKind, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
@@ -131,18 +131,12 @@ pub async fn check_rows(session: &mut Session, table: &TableDef, key: &KeyDef) -
         return Ok(());
     }
     let columns = key.columns.iter().filter_map(|id| table.column_by_id(*id)).collect::<Vec<_>>();
-    let names = columns.iter().map(|column| quoted(&column.name)).collect::<Vec<_>>();
-    if key.kind == KeyKind::Primary {
-        for column in columns.iter().filter(|column| column.nullable) {
-            let text = format!("column \"{}\" of relation \"{}\" contains null values", column.name, table.name);
-            let error = Error::new(SqlState::NOT_NULL_VIOLATION, text);
-            checks::refuse_rows(session, table, &format!("{} IS NULL", quoted(&column.name)), error).await?;
+    for column in &columns {
+        if key.kind == KeyKind::Primary && column.nullable {
+            validation::not_null(session, table, column).await?;
         }
     }
-    let items = names.iter().map(|name| format!("{name}::text")).collect::<Vec<_>>().join(", ");
-    let there = names.iter().map(|name| format!("{name} IS NOT NULL")).collect::<Vec<_>>().join(" AND ");
-    let clauses = format!("WHERE {there} GROUP BY {} HAVING count(*) > 1", names.join(", "));
-    let Some(values) = checks::first_row(session, table, &items, &clauses).await? else {
+    let Some(values) = validation::find(session, table, Violation::Duplicate(key.columns.clone())).await? else {
         // The nodes compare what is stored, and rows that are older than a column have its default nowhere.
         return match columns.iter().any(|column| column.missing.is_some()) {
             true => rewrite_rows(session, table, Vec::new()).await,
@@ -164,8 +158,7 @@ pub async fn rewrite_rows(session: &mut Session, table: &TableDef, changes: Vec<
         let text = "operation not supported on hypertables that have compression enabled";
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
     }
-    let items = table.columns.iter().map(|column| quoted(&column.name)).collect::<Vec<_>>().join(", ");
-    session.rewrite_table(table, &items, changes).await
+    session.rewrite_table(table, &[], changes).await
 }
 
 fn columns(table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {

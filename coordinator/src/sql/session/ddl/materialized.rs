@@ -1,21 +1,31 @@
 //! Materialized views: a table, and the query that fills it. REFRESH puts new chunks in the place of the old ones in one
 //! transaction, so that readers never wait and never see half of it.
 
-use super::bound::bind;
 use super::columns::checked_name;
-use super::view::{Described, described};
-use super::{no_relation, object_name, table};
+use super::{no_relation, object_name, table, view};
 use crate::sql::session::Session;
-use crate::sql::session::parse::shown_frames;
-use crate::sql::session::relations::own_text;
-use crate::sql::session::temporary;
-use crate::sql::session::write::parsed_query;
+use binder::{BoundQuery, Environment};
 use catalog::{CatalogChange, Relation};
-use engine::semantics::Reading;
-use engine::{StoredQuery, TableDef};
-use proto::{ColumnId, Error, Result, SqlState};
+use engine::TableDef;
+use engine::plan::Bindable;
+use engine::view::{Materialized, ViewQuery};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, Outcome};
-use sqlparser::ast::{CreateView, Statement};
+use sqlparser::ast::CreateView;
+use std::sync::Arc;
+use tree::Reader;
+
+/// The query of a view or a materialized view, as a statement that reads with the rights of its owner.
+pub struct Definition {
+    pub view: TableId,
+    pub query: ViewQuery,
+}
+
+impl Bindable for Definition {
+    fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
+        binder::bind_stored(self.query.bound()?, Reader::OwnerOf(self.view), environment)
+    }
+}
 
 /// # Errors
 /// Of its query; `0A000` when that reads temporary relations.
@@ -29,16 +39,13 @@ pub async fn create(session: &mut Session, create: &CreateView, with_data: bool)
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
         return Ok(Outcome::Done { tag: "CREATE MATERIALIZED VIEW".to_owned() });
     }
-    let bound = bind(&catalog, &session.database, &session.search_path(), &create.query)?;
-    let found = bound.reads.keys().filter_map(|id| catalog.relation_by_id(*id));
-    if found.into_iter().any(|found| temporary::is_temporary(found.place().1)) {
+    let (query, columns) = view::bound(session, create).await?;
+    if view::reads_temporary(&catalog, &query) {
         let text = "materialized views must not use temporary tables or views";
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
     }
-    let Described { sql, bound, reads, columns } = described(session, create, bound).await?;
     table::check_columns(&columns)?;
-    let reading = Some(Reading::of(&session.settings()));
-    let query = Some(StoredQuery { sql: shown_frames(&sql), bound, reads, is_populated: false, reading });
+    let query = Some(Materialized { query, is_populated: false });
     let next_column = ColumnId(columns.len() as u32 + 1);
     let view = TableDef { columns, next_column, query, ..table::new_table(session, schema, name) };
     session.change(CatalogChange::CreateTable(view.clone())).await?;
@@ -96,10 +103,10 @@ pub async fn refresh(
 /// Runs its query as its owner, whoever asks. Returns the number of rows it has now.
 async fn fill(session: &mut Session, view: &TableDef) -> Result<u64> {
     let query = view.query.as_ref().ok_or_else(|| Error::internal("a materialized view has a query"))?;
-    let query = parsed_query(&own_text(&query.bound, view.id))?;
+    let query = Arc::new(Definition { view: view.id, query: query.query.clone() });
     let changes = vec![CatalogChange::MarkPopulated { table: view.id, is_populated: true }];
     let invoker = session.enter_owner(&view.owner).await?;
-    let filled = session.refill_table(view, &Statement::Query(Box::new(query)), changes).await;
+    let filled = session.refill_table(view, query, changes).await;
     session.leave_owner(invoker);
     filled
 }

@@ -1,7 +1,8 @@
 //! Definitions: statements that change the catalog. Each only adds changes to the transaction; what they do is undone by
 //! ROLLBACK.
 //!
-//! `columns` types and column definitions · `keys` PRIMARY KEY and UNIQUE · `checks` CHECK and generated columns, `time_constants` in them ·
+//! `columns` types and column definitions · `keys` PRIMARY KEY and UNIQUE · `checks` CHECK and generated columns ·
+//! `definition` binds expressions, `validation` checks existing rows, `dependents` CASCADE, `upgrade` binds what earlier releases stored ·
 //! `foreign_keys` · `sequence` and what takes numbers from one, `identity` · `index`, `computed_key` · `names` where none is given · `table`
 //! CREATE, TRUNCATE · `alter`, `table_action`, `alter_column`, `column_type` · `relation` other names and owners · `drop` tables and views ·
 //! `view` views, `bound` their queries, `materialized`, `continuous` · `enumeration`, `domain` types · `function` · `trigger` · `database` databases, schemas, extensions ·
@@ -9,7 +10,6 @@
 
 mod alter;
 mod alter_column;
-mod bound;
 mod checks;
 mod column_type;
 mod columns;
@@ -18,10 +18,13 @@ mod computed_key;
 mod continuous;
 mod database;
 mod database_options;
+mod definition;
+mod dependents;
 mod domain;
 mod drop;
 mod enumeration;
 mod foreign_keys;
+pub mod former_views;
 mod function;
 pub mod grant;
 mod identity;
@@ -36,23 +39,24 @@ mod role;
 mod sequence;
 mod table;
 mod table_action;
-mod time_constants;
 mod trigger;
+mod upgrade;
+mod validation;
 mod view;
 
 pub(super) use columns::column_type;
 pub(super) use comment::comment_on;
 pub(super) use continuous::{adopt as adopt_aggregate, alter as alter_aggregate};
 pub(super) use database::{create as create_database, set_owner as set_database_owner};
-pub(super) use domain::{bare_type, create as create_domain, declare};
+pub(super) use domain::create as create_domain;
 pub(super) use identity::alter as alter_identity;
 pub(super) use materialized::refresh;
 pub(super) use relation::alter as alter_relation;
 pub(super) use view::alter as alter_view;
 
 pub(super) use rights::{default_privileges, owned};
-pub(super) use table::new_column;
 pub(super) use table_action::run as table_action;
+pub(super) use upgrade::bind_former_definitions;
 
 use super::Session;
 use super::parse::{LikeTable, SequenceCommand, TableOption, fold};
@@ -230,11 +234,11 @@ pub(super) async fn run(session: &mut Session, statement: &Statement) -> Result<
         Statement::DropTrigger(drop) => trigger::drop(session, drop).await?,
         Statement::AlterFunction(alter) => function::alter(session, alter).await?,
         Statement::DropFunction(drop) => {
-            function::drop(session, &drop.func_desc, drop.if_exists, false).await?;
+            function::drop(session, &drop.func_desc, drop.if_exists, drop.drop_behavior, false).await?;
             "DROP FUNCTION"
         }
-        Statement::DropProcedure { if_exists, proc_desc, .. } => {
-            function::drop(session, proc_desc, *if_exists, true).await?;
+        Statement::DropProcedure { if_exists, proc_desc, drop_behavior } => {
+            function::drop(session, proc_desc, *if_exists, *drop_behavior, true).await?;
             "DROP PROCEDURE"
         }
         Statement::AlterType(alter) => enumeration::alter(session, alter).await?,

@@ -6,8 +6,8 @@ use crate::sql::session::Session;
 use crate::sql::session::dispatch::done;
 use crate::sql::session::parse::DefaultPrivileges;
 use catalog::{
-    CatalogChange, CatalogState, DefaultGrant, DomainDef, EnumDef, FunctionDef, Grant, Grantee, Privilege, Relation,
-    Right,
+    CatalogChange, CatalogState, DefaultGrant, DomainDef, EnumDef, FunctionDef, Grant, Grantee, Object, Privilege,
+    Relation, Right,
 };
 use engine::security::PolicyDef;
 use proto::{Error, Result, SqlState};
@@ -188,12 +188,25 @@ fn changes_of_owner(catalog: &CatalogState, database: &str, role: &str, to: &str
 /// What the role owns in this database, and what it was granted there.
 async fn drop_owned(session: &mut Session, role: &str, cascade: bool) -> Result<()> {
     let database = session.database.clone();
+    let before = session.catalog().await;
+    for own in before.functions(&database).filter(|own| own.owner == role && own.row_types().next().is_some()) {
+        if cascade {
+            super::dependents::drop_dependents(session, Object::Routine(own.oid)).await?;
+        }
+        session.change(CatalogChange::DropFunction(own.oid)).await?;
+    }
     // One may take others with it.
     while let Some((kind, name)) = first_owned(&*session.catalog().await, &database, role) {
         match kind {
             Some(kind) => drop::relation(session, kind, &name, true, cascade).await?,
             None => sequence::drop(session, &name, true, cascade).await?,
         }
+    }
+    let catalog = session.catalog().await;
+    let functions = catalog.functions(&database).filter(|own| own.owner == role).map(|own| Object::Routine(own.oid));
+    let enums = catalog.enums(&database).filter(|own| own.owner == role).map(|own| Object::Type(own.ty.oid));
+    for object in functions.chain(enums).filter(|_| cascade).collect::<Vec<_>>() {
+        super::dependents::drop_dependents(session, object).await?;
     }
     let (schemas, changes) = left_behind(&*session.catalog().await, &database, role)?;
     for change in changes {
@@ -231,10 +244,10 @@ fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Ve
     let (found, own) = (catalog.database(database)?, Grantee::Role(role.to_owned()));
     let functions = catalog.functions(database).filter(|function| function.owner == role);
     let enums = catalog.enums(database).filter(|own| own.owner == role);
-    let mut changes = functions.map(|function| CatalogChange::DropFunction(function.oid)).collect::<Vec<_>>();
-    changes.extend(enums.map(|own| CatalogChange::DropEnum(own.ty.oid)));
     let domains = catalog.domains(database).filter(|own| own.owner == role);
-    changes.extend(domains.map(|own| CatalogChange::DropDomain(own.oid)));
+    let mut changes = domains.map(|own| CatalogChange::DropDomain(own.oid)).collect::<Vec<_>>();
+    changes.extend(functions.map(|function| CatalogChange::DropFunction(function.oid)));
+    changes.extend(enums.map(|own| CatalogChange::DropEnum(own.ty.oid)));
     for object in catalog.granted(database).filter(|object| catalog.owner_of(*object) != Some(role)) {
         let granted = catalog.grants(object).0.iter().filter(|grant| grant.grantee == own);
         let whole = granted.map(|grant| Grant { is_grantable: false, ..grant.clone() });

@@ -4,17 +4,16 @@ use super::columns::checked_name;
 use super::names::free_name;
 use super::relation;
 use super::table::{column_of, owned};
-use super::{no_relation, object_name, skip_or};
+use super::{dependents, no_relation, skip_or};
 use crate::sql::session::Session;
 use crate::sql::session::parse::{SequenceChange, SequenceCommand, SequenceSetting, qualified_name};
 use crate::sql::session::temporary;
-use catalog::{CatalogChange, CatalogState, ColumnAlteration, Relation, SequenceDef, SequencePosition};
+use catalog::{CatalogChange, CatalogState, Object, Relation, SequenceDef, SequencePosition};
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::Notice;
 use sqlparser::ast::{DataType, Expr, GeneratedAs, SequenceOptions, UnaryOperator, Value as Literal};
 use std::sync::Arc;
-use syntax::print;
 
 /// What `serial` in the place of a type stands for.
 pub fn serial_type(ast: &DataType) -> Option<PgType> {
@@ -75,7 +74,7 @@ pub fn of_table(
             );
             return Err(Error::new(SqlState::SYNTAX_ERROR, text));
         }
-        of_table.default = Some(sequence.default());
+        of_table.default = Some(sequence.default(&of_table.ty)?);
         of_table.nullable = false;
         if let Some(identity) = identity {
             of_table.source = ColumnSource::Identity { always: identity == GeneratedAs::Always };
@@ -386,16 +385,7 @@ pub async fn drop(
         return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
     }
     if cascade {
-        let default = sequence.default();
-        for table in catalog.tables() {
-            for column in table.columns.iter().filter(|column| column.default.as_deref() == Some(&*default)) {
-                let notice =
-                    format!("drop cascades to default value for column {} of table {}", column.name, table.name);
-                session.notice(Notice::notice(notice));
-                let alteration = ColumnAlteration { default: Some(None), ..ColumnAlteration::default() };
-                session.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await?;
-            }
-        }
+        dependents::drop_dependents(session, Object::Relation(sequence.id)).await?;
     }
     session.change(CatalogChange::DropSequence(sequence.id)).await
 }
@@ -408,47 +398,4 @@ pub async fn restart_of(session: &mut Session, table: TableId) -> Result<()> {
         session.cluster().clone().set_number(&sequence, position).await?;
     }
     Ok(())
-}
-
-/// A default as it is kept: what takes numbers from a sequence names it by its oid, so that it may be renamed.
-/// `None`: as it was written.
-pub fn bound_default(session: &Session, catalog: &CatalogState, default: &Expr, ty: &PgType) -> Result<Option<String>> {
-    super::checks::check_of_one_row(default, "DEFAULT expression")?;
-    let Some(name) = sequence_named(default) else {
-        let mut bound = default.clone();
-        super::time_constants::bind_value(&mut bound, ty, &session.times()?);
-        return Ok((bound != *default).then(|| print(&bound)));
-    };
-    let name = qualified_name(&name)?;
-    match session.find(catalog, &name) {
-        // The table might outlive it.
-        Some(Relation::Sequence(sequence)) if temporary::is_temporary(&sequence.schema) => {
-            Err(Error::unsupported("a default that takes numbers from a temporary sequence"))
-        }
-        Some(Relation::Sequence(sequence)) => Ok(Some(sequence.default())),
-        Some(_) => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a sequence", name.1))),
-        None => Err(no_relation(&name)),
-    }
-}
-
-/// `nextval('name')`, with or without a cast of the name.
-fn sequence_named(expr: &Expr) -> Option<String> {
-    use sqlparser::ast::{FunctionArg, FunctionArgExpr, FunctionArguments};
-    let Expr::Function(call) = expr else { return None };
-    if object_name(&call.name).1 != "nextval" {
-        return None;
-    }
-    let FunctionArguments::List(list) = &call.args else { return None };
-    let [FunctionArg::Unnamed(FunctionArgExpr::Expr(argument))] = &list.args[..] else { return None };
-    let mut argument = argument;
-    while let Expr::Cast { expr, .. } | Expr::Nested(expr) = argument {
-        argument = expr;
-    }
-    match argument {
-        Expr::Value(value) => match &value.value {
-            Literal::SingleQuotedString(text) => Some(text.clone()),
-            _ => None,
-        },
-        _ => None,
-    }
 }

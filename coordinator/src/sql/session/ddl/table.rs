@@ -1,6 +1,6 @@
 //! CREATE and TRUNCATE TABLE.
 
-use super::columns::{checked_name, column, numbered, unserved};
+use super::columns::{bind_values, checked_name, column, numbered, unserved};
 use super::table_action::not_partitioned;
 use super::{check_exist, checks, foreign_keys, keys, no_relation, not_changeable, object_name, sequence, skip_or};
 use crate::sql::session::Session;
@@ -8,9 +8,9 @@ use crate::sql::session::dispatch::{done, rows_of_any};
 use crate::sql::session::parse::{Copied, LikeTable, TableOption};
 use crate::sql::session::query;
 use crate::sql::session::temporary;
-use crate::sql::session::write::{RowCoercion, parsed_expr};
+use crate::sql::session::write::RowCoercion;
 use crate::sql::timescale::{Host, NewHypertable, with_host};
-use catalog::{CatalogChange, CatalogState, Privilege, Relation, SequenceDef};
+use catalog::{CatalogChange, Privilege, Relation, SequenceDef};
 use engine::{CheckDef, ColumnDef, ColumnSource, PgType, TableDef};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
@@ -47,7 +47,10 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
     }
     let mut filling = None;
     let columns = match &create.query {
-        None => create.columns.iter().enumerate().map(|(n, ast)| column(ast, id_at(n))).collect::<Result<Vec<_>>>()?,
+        None => {
+            let declared = create.columns.iter().enumerate().map(|(n, ast)| column(session, &catalog, ast, id_at(n)));
+            declared.collect::<Result<Vec<_>>>()?
+        }
         Some(query) => {
             let query = Statement::Query(query.clone());
             let output = if create.with_data.as_ref().is_none_or(|with| with.data) {
@@ -66,7 +69,7 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
     for (n, ast) in create.columns.iter().enumerate() {
         wanted.extend(keys::of_column(ast)?);
         numbers.extend(numbered(ast, id_at(n))?);
-        conditions.extend(checks::of_column(ast));
+        conditions.extend(checks::of_column(session, &catalog, ast, id_at(n))?);
         references.extend(foreign_keys::of_column(ast));
     }
     for constraint in &create.constraints {
@@ -78,14 +81,15 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
     }
     let next_column = id_at(columns.len());
     let mut table = TableDef { next_column, columns, ..new_table(session, schema, name) };
-    bind_defaults(session, &catalog, &mut table)?;
-    super::time_constants::bind_generated(&mut table, &session.times()?)?;
+    if create.query.is_none() {
+        bind_values(session, &mut table, &create.columns).await?;
+    }
     keys::of_table(session, &catalog, &mut table, wanted)?;
     let sequences = sequence::of_table(session, &catalog, &mut table, numbers)?;
     for condition in conditions {
         checks::add(session, &mut table, condition).await?;
     }
-    checks::check_computed(session, &table).await?;
+
     let mut known = table.clone();
     for wanted in &references {
         let key = foreign_keys::resolved(session, &known, wanted).await?;
@@ -116,18 +120,6 @@ async fn add(session: &mut Session, table: &TableDef, sequences: Vec<SequenceDef
     session.change(CatalogChange::CreateTable(table.clone())).await?;
     for sequence in sequences {
         session.change(CatalogChange::CreateSequence(sequence)).await?;
-    }
-    Ok(())
-}
-
-/// Sequences that defaults name are found now.
-fn bind_defaults(session: &Session, catalog: &CatalogState, table: &mut TableDef) -> Result<()> {
-    for column in &mut table.columns {
-        if let Some(text) = &column.default
-            && let Some(bound) = sequence::bound_default(session, catalog, &parsed_expr(text)?, &column.ty)?
-        {
-            column.default = Some(bound);
-        }
     }
     Ok(())
 }
@@ -167,20 +159,18 @@ pub async fn create_like(session: &mut Session, like: &LikeTable) -> Result<&'st
     let copies = |option: Copied| like.copied.contains(&option);
     let mut table = new_table(session, schema, name);
     let mut numbers = Vec::new();
+    let copy_of = |id| id_at(source.columns.iter().position(|column| column.id == id).expect("it is one of them"));
     for (n, column) in source.columns.iter().enumerate() {
         let mut copy = ColumnDef { id: id_at(n), missing: None, ..column.clone() };
         let is_identity = matches!(column.source, ColumnSource::Identity { .. });
-        let keeps_source = match &column.source {
-            ColumnSource::Given => true,
-            ColumnSource::Identity { .. } => false,
-            ColumnSource::Computed(_) => copies(Copied::Generated),
+        copy.source = match &column.source {
+            ColumnSource::Computed(value) if copies(Copied::Generated) => ColumnSource::Computed(value.moved(copy_of)?),
+            _ => ColumnSource::Given,
         };
         if is_identity && copies(Copied::Identity) {
             numbers.extend(sequence::copied(&catalog, &source, column, copy.id));
         }
-        if !keeps_source {
-            copy.source = ColumnSource::Given;
-        }
+
         if is_identity || !copies(Copied::Defaults) {
             copy.default = None;
         }
@@ -189,11 +179,17 @@ pub async fn create_like(session: &mut Session, like: &LikeTable) -> Result<&'st
     }
     table.next_column = id_at(table.columns.len());
     if copies(Copied::Constraints) {
-        table.checks = source.checks.iter().map(|check| CheckDef { oid: session.new_oid(), ..check.clone() }).collect();
+        for CheckDef { name, condition, .. } in &source.checks {
+            table.checks.push(CheckDef {
+                oid: session.new_oid(),
+                name: name.clone(),
+                condition: condition.moved(copy_of)?,
+            });
+        }
     }
     if copies(Copied::Indexes) {
         keys::of_table(session, &catalog, &mut table, keys::of_other(&source))?;
-        super::computed_key::copy(session, &source, &mut table).await?;
+        super::computed_key::copy(session, &catalog, &source, &mut table, &copy_of).await?;
     }
     let sequences = sequence::of_table(session, &catalog, &mut table, numbers)?;
     add(session, &table, sequences).await?;

@@ -1,12 +1,13 @@
 //! CREATE and DROP TRIGGER.
 
 use super::columns::checked_name;
+use super::definition::{bind, of_table};
 use super::function::{found, missing};
-use super::table::owned;
+use super::table::{column_of, owned};
 use super::{object_name, skip_or};
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
-use crate::sql::session::write::{Event, Writing, check_trigger, target_columns};
+use binder::Definition;
 use catalog::CatalogChange;
 use engine::TriggerDef;
 use proto::{Error, Result, SqlState};
@@ -14,8 +15,6 @@ use sqlparser::ast::{
     CreateTrigger, DataType, DropTrigger, Expr, FunctionDesc, OperateFunctionArg, TriggerEvent, TriggerObject,
     TriggerObjectKind, TriggerPeriod,
 };
-use std::sync::Arc;
-use syntax::print;
 
 pub async fn create(session: &mut Session, create: &CreateTrigger) -> Result<&'static str> {
     session.check_writable("CREATE TRIGGER")?;
@@ -55,7 +54,9 @@ pub async fn create(session: &mut Session, create: &CreateTrigger) -> Result<&'s
     }
     let condition = match &create.condition {
         None => None,
-        Some(Expr::Nested(condition)) => Some(condition),
+        Some(Expr::Nested(condition)) => {
+            Some(bind(session, of_table(&table), condition, Definition::TriggerCondition).await?)
+        }
         Some(_) => return Err(Error::new(SqlState::SYNTAX_ERROR, "the condition of a trigger stands in parentheses")),
     };
     let mut trigger = TriggerDef {
@@ -69,32 +70,36 @@ pub async fn create(session: &mut Session, create: &CreateTrigger) -> Result<&'s
         each_statement,
         columns: Vec::new(),
         arguments,
-        condition: condition.map(print),
+        condition,
     };
-    let mut events = Vec::new();
     for event in &create.events {
-        events.push(match event {
-            TriggerEvent::Insert => Event::INSERT,
-            TriggerEvent::Delete => Event::DELETE,
+        match event {
+            TriggerEvent::Insert => trigger.on_insert = true,
+            TriggerEvent::Delete => trigger.on_delete = true,
             TriggerEvent::Update(columns) => {
-                let names = columns.iter().map(fold).collect::<Vec<_>>();
-                if !names.is_empty() {
-                    trigger.columns = target_columns(&table, names)?.into_iter().map(|column| column.id).collect();
+                trigger.on_update = true;
+                for name in columns.iter().map(fold) {
+                    let id = column_of(&table, &name)?.id;
+                    if trigger.columns.contains(&id) {
+                        let text = format!("column \"{name}\" specified more than once");
+                        return Err(Error::new(SqlState::DUPLICATE_COLUMN, text));
+                    }
+                    trigger.columns.push(id);
                 }
-                Event { writing: Writing::Update, set: trigger.columns.clone() }
             }
             TriggerEvent::Truncate => return Err(Error::unsupported("triggers for TRUNCATE")),
-        });
+        }
     }
-    let fires = |writing: Writing| events.iter().any(|event| event.writing == writing);
-    trigger.on_insert = fires(Writing::Insert);
-    trigger.on_update = fires(Writing::Update);
-    trigger.on_delete = fires(Writing::Delete);
     if each_statement && trigger.condition.is_some() {
         return Err(Error::unsupported("WHEN of a trigger FOR EACH STATEMENT"));
     }
-    for event in &events {
-        Box::pin(check_trigger(session, &table, event, (trigger.clone(), Arc::clone(&function)))).await?;
+    for read in trigger.condition.iter().flat_map(|condition| condition.columns()) {
+        let text = match read.old {
+            true if trigger.on_insert => "INSERT trigger's WHEN condition cannot reference OLD values",
+            false if trigger.on_delete => "DELETE trigger's WHEN condition cannot reference NEW values",
+            _ => continue,
+        };
+        return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, text));
     }
     session.change(CatalogChange::AddTrigger { table: table.id, trigger }).await?;
     Ok("CREATE TRIGGER")

@@ -7,15 +7,14 @@ use super::words::Words;
 use crate::sql::session::setting_statements::list_value;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-use syntax::marks::VARIADIC;
+use syntax::marks::{CONFLICT_EXPRESSION, CONFLICT_PREDICATE, VARIADIC};
 use syntax::print_token;
-
-/// Before the text of an expression, and of the predicate, among the names behind `ON CONFLICT`.
-pub const CONFLICT_EXPRESSION: &str = "\0expression ";
-pub const CONFLICT_PREDICATE: &str = "\0predicate ";
 
 /// `None` for a statement that has none of them.
 pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
+    if let Some(moved) = super::check_option::as_option(tokens) {
+        return rewritten(&moved.iter().collect::<Vec<_>>()).or(Some(moved));
+    }
     let begins = |words: &[&str]| Words { tokens, next: 0 }.take_all(words);
     let defines =
         |kind| [&["CREATE", kind][..], &["CREATE", "OR", "REPLACE", kind], &["ALTER", kind]].into_iter().any(begins);

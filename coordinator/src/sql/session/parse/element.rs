@@ -1,13 +1,11 @@
-//! `SET a[1] = x`, which sqlparser does not read, becomes `SET a = element_put(x, 1)`. What that is depends on the column's type:
-//! `write::element` knows.
+//! `SET a[1] = x`, which sqlparser does not read, becomes a call of [`SET_ELEMENT`] with the arguments `x` and `1`.
+//! What that means depends on the column's type, which the binder knows.
 
 use super::spelling::keyword_of;
+use binder::SET_ELEMENT;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::ops::Range;
-
-/// A function that only this makes: the value, and the subscript of the element that gets it.
-pub const PUT: &str = "element_put";
 
 /// `None`: nothing is to be changed.
 pub(super) fn rewritten(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
@@ -77,7 +75,7 @@ fn item(tokens: &[TokenWithSpan], at: usize) -> Option<(Vec<TokenWithSpan>, usiz
     let value = place + 1..end_of_value(tokens, place + 1);
     let token = |token: Token| TokenWithSpan::new(token, tokens[at].span);
     let mut written =
-        vec![tokens[at].clone(), token(Token::Eq), token(Token::make_word(PUT, None)), token(Token::LParen)];
+        vec![tokens[at].clone(), token(Token::Eq), token(Token::make_word(SET_ELEMENT, None)), token(Token::LParen)];
     written.extend_from_slice(&tokens[value.clone()]);
     for subscript in subscripts {
         written.push(token(Token::Comma));

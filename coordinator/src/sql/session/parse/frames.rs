@@ -5,8 +5,7 @@ use super::fold;
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
-use syntax::marks::{exclusion_name, exclusion_of};
-use syntax::print_token;
+use syntax::marks::exclusion_name;
 
 /// The exclusions, by the numbers that `syntax::marks` gives them.
 const CURRENT_ROW: u8 = 1;
@@ -103,43 +102,6 @@ pub(super) fn is_word(word: &Word, wanted: &str) -> bool {
     word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted)
 }
 
-/// A stored query as its author may read it: each EXCLUDE and VARIADIC in its place again.
-pub fn shown_frames(sql: &str) -> String {
-    let sql = &sql.replace(&format!("\"{}\" =>", syntax::marks::VARIADIC), "VARIADIC");
-    if ![CURRENT_ROW, GROUP, TIES].into_iter().any(|exclusion| sql.contains(&exclusion_name("", exclusion))) {
-        return sql.to_owned();
-    }
-    let Ok(tokens) = syntax::bare_tokens(sql) else { return sql.to_owned() };
-    let (mut shown, mut open) = (String::new(), Vec::new());
-    let mut tokens = tokens.into_iter().peekable();
-    while let Some(token) = tokens.next() {
-        match &token {
-            Token::LParen => open.push(None),
-            Token::RParen => {
-                let words = open.pop().flatten().map(|exclusion| match exclusion {
-                    CURRENT_ROW => " EXCLUDE CURRENT ROW",
-                    GROUP => " EXCLUDE GROUP",
-                    _ => " EXCLUDE TIES",
-                });
-                shown.push_str(words.unwrap_or_default());
-            }
-            Token::Word(word) if word.quote_style.is_some() => {
-                if let (Some((name, exclusion)), Some(window)) = (exclusion_of(&word.value), open.last_mut()) {
-                    *window = Some(exclusion);
-                    match name {
-                        "" => drop(tokens.next_if(|next| matches!(next, Token::Whitespace(_)))),
-                        name => shown.push_str(&print_token(&Token::make_word(name, Some('"')))),
-                    }
-                    continue;
-                }
-            }
-            _ => {}
-        }
-        shown.push_str(&print_token(&token));
-    }
-    shown
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::{Command, parse};
@@ -149,12 +111,6 @@ mod tests {
             Command::Sql(statement) => statement.to_string(),
             other => panic!("{other:?}"),
         }
-    }
-
-    #[test]
-    fn a_stored_exclusion_is_shown_in_its_place() {
-        let sql = "SELECT sum(a) OVER (w ROWS 1 PRECEDING EXCLUDE TIES), count(*) OVER (ORDER BY (a) ROWS 1 PRECEDING EXCLUDE CURRENT ROW)";
-        assert_eq!(super::shown_frames(&read(sql)), sql.replace("(w ", "(\"w\" "));
     }
 
     #[test]

@@ -8,6 +8,7 @@
 //! constants.
 
 mod backup;
+mod check_option;
 mod clauses;
 mod comment;
 mod cost;
@@ -23,6 +24,7 @@ mod materialized;
 mod merge;
 mod options;
 mod overriding;
+mod placeholders;
 mod plpgsql;
 mod plpgsql_errors;
 mod position;
@@ -40,14 +42,12 @@ mod values;
 mod words;
 
 pub use backup::BackupCommand;
-pub use clauses::{CONFLICT_EXPRESSION, CONFLICT_PREDICATE, deferrable};
+pub use clauses::deferrable;
 pub use comment::Commented;
 pub use database::DatabaseOption;
-pub use element::PUT;
-pub use frames::shown_frames;
 pub use grant::{Granted, Granting, Objects};
 pub use like::{Copied, LikeTable};
-pub use overriding::Overriding;
+pub use placeholders::with_placeholders;
 pub use relation::{RelationChange, RelationKind, ViewChange, is_on};
 pub use rights::DefaultPrivileges;
 pub use secret::without_passwords;
@@ -65,6 +65,7 @@ use sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, Owner, Statement}
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
+use std::sync::Arc;
 use syntax::{SQL_BYTES_MAX, adapted};
 
 /// To the column that is an identity.
@@ -248,11 +249,13 @@ pub struct Parsed {
     pub only: Vec<RelationName>,
     /// The memory that working on it takes, if it is part of a long text.
     pub memory_bytes: Option<usize>,
+    /// Those of the routine that it belongs to. They are its parameters.
+    pub variables: Arc<binder::Variables>,
 }
 
 impl Parsed {
     pub fn new(command: Command, text: String, offset: u32, only: Vec<RelationName>) -> Parsed {
-        Parsed { command, text, offset, start: None, only, memory_bytes: None }
+        Parsed { command, text, offset, start: None, only, memory_bytes: None, variables: Arc::default() }
     }
 
     /// To be held while it is prepared or runs. A statement that only waits holds nothing, or a pool of idle connections would

@@ -3,30 +3,9 @@
 
 use super::frames::is_word;
 use proto::{Error, Result};
-use sqlparser::ast::{Ident, Insert, SetExpr, Statement};
+use sqlparser::ast::{SetExpr, Statement};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-
-/// What becomes of values for identity columns.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Overriding {
-    /// They are stored, also where the column is always generated.
-    System,
-    /// The columns make their own.
-    User,
-}
-
-const SYSTEM: &str = "OVERRIDING SYSTEM VALUE";
-const USER: &str = "OVERRIDING USER VALUE";
-
-impl Overriding {
-    pub fn of(insert: &Insert) -> Option<Overriding> {
-        match insert.after_columns.first()?.value.as_str() {
-            SYSTEM => Some(Overriding::System),
-            USER => Some(Overriding::User),
-            _ => None,
-        }
-    }
-}
+use syntax::marks::Overriding;
 
 /// The clause that begins here, and how many tokens it has.
 pub(super) fn clause(tokens: &[TokenWithSpan]) -> Option<(Overriding, usize)> {
@@ -64,6 +43,6 @@ pub(super) fn keep(statement: &mut Statement, tokens: &[TokenWithSpan]) -> Resul
         _ => None,
     };
     let insert = insert.ok_or_else(|| Error::unsupported("OVERRIDING in a MERGE or in a part of WITH"))?;
-    insert.after_columns = vec![Ident::new(if of == Overriding::System { SYSTEM } else { USER })];
+    of.mark(insert);
     Ok(())
 }

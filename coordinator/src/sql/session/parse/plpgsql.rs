@@ -1,7 +1,7 @@
 //! The grammar of PL/pgSQL: blocks, conditions, loops and SQL. `plpgsql_errors` has RAISE and ASSERT.
 
 use super::plpgsql_errors::failure;
-use super::procedure::{Block, Declaration, Query, Step};
+use super::procedure::{Block, Declaration, Name, Query, Step};
 use super::words::Words;
 use super::{position, slice, syntax};
 use proto::{Error, Result, SqlState};
@@ -52,19 +52,21 @@ impl<'a> Parser<'a> {
         self.words.name().ok_or_else(|| self.unexpected())
     }
 
-    /// `a, r.b`.
-    fn variables(&mut self) -> Result<Vec<String>> {
-        let mut variables = Vec::new();
-        loop {
-            let mut variable = self.name()?;
-            if self.words.take_token(&Token::Period) {
-                variable = format!("{variable}.{}", self.name()?);
-            }
-            variables.push(variable);
-            if !self.words.take_token(&Token::Comma) {
-                return Ok(variables);
-            }
+    /// `a` or `r.b`.
+    fn variable(&mut self) -> Result<Name> {
+        let mut parts = vec![self.name()?];
+        while self.words.take_token(&Token::Period) {
+            parts.push(self.name()?);
         }
+        Ok(parts)
+    }
+
+    fn variables(&mut self) -> Result<Vec<Name>> {
+        let mut variables = vec![self.variable()?];
+        while self.words.take_token(&Token::Comma) {
+            variables.push(self.variable()?);
+        }
+        Ok(variables)
     }
 
     pub fn is(&self, word: &str) -> bool {
@@ -122,7 +124,7 @@ impl<'a> Parser<'a> {
     fn block(&mut self) -> Result<Block> {
         self.descend()?;
         let label = self.label.take();
-        let mut block = Block::default();
+        let mut block = Block { label: label.clone(), ..Block::default() };
         if self.words.take("DECLARE") {
             while !self.is("BEGIN") {
                 let name = self.name()?;
@@ -208,10 +210,10 @@ impl<'a> Parser<'a> {
             () if self.words.take("IF") => return self.condition().map(Some),
             () if self.words.take("CASE") => return self.case().map(Some),
             () if self.words.take("FOREACH") => {
-                let variable = self.name()?;
+                let into = self.variables()?;
                 self.expect(&["IN", "ARRAY"])?;
                 let query = Query::Sql(format!("SELECT unnest({})", self.until(&["LOOP"])?));
-                return Ok(Some(Step::ForRows { variable, query, body: self.body()? }));
+                return Ok(Some(Step::ForRows { into, query, body: self.body()? }));
             }
             () if self.words.take("ASSERT") => Some(self.assertion()?),
             () if self.is("LOOP") => return Ok(Some(Step::While { condition: "true".to_owned(), body: self.body()? })),
@@ -265,7 +267,7 @@ impl<'a> Parser<'a> {
             () if self.words.take_all(&["GET", "STACKED", "DIAGNOSTICS"]) => {
                 let mut items = Vec::new();
                 loop {
-                    let variable = self.name()?;
+                    let variable = self.variable()?;
                     let _ = self.words.take_token(&Token::Eq) || self.words.take_token(&Token::Assignment);
                     items.push((variable, self.name()?));
                     if !self.words.take_token(&Token::Comma) {
@@ -276,7 +278,7 @@ impl<'a> Parser<'a> {
             () if self.words.take_all(&["GET", "DIAGNOSTICS"])
                 || self.words.take_all(&["GET", "CURRENT", "DIAGNOSTICS"]) =>
             {
-                let variable = self.name()?;
+                let variable = self.variable()?;
                 let _ = self.words.take_token(&Token::Eq) || self.words.take_token(&Token::Assignment);
                 self.expect(&["ROW_COUNT"])?;
                 Some(Step::RowCount(variable))
@@ -330,6 +332,7 @@ impl<'a> Parser<'a> {
         self.depth -= 1;
         let declared = value.map(|value| Declaration { name, ty: String::new(), value: Some(value), not_null: false });
         Ok(Step::Block(Block {
+            label: None,
             declared: declared.into_iter().collect(),
             body: vec![Step::If(branches)],
             handlers: Vec::new(),
@@ -337,12 +340,12 @@ impl<'a> Parser<'a> {
     }
 
     fn rows_or_range(&mut self) -> Result<Step> {
-        let variable = self.name()?;
+        let into = self.variables()?;
         self.expect(&["IN"])?;
         if self.words.take("EXECUTE") {
             let text = self.until(&["USING", "LOOP"])?;
             let using = if self.words.take("USING") { self.list()? } else { Vec::new() };
-            return Ok(Step::ForRows { variable, query: Query::Text(text, using), body: self.body()? });
+            return Ok(Step::ForRows { into, query: Query::Text(text, using), body: self.body()? });
         }
         let reverse = self.words.take("REVERSE");
         let (start, text) = (self.words.next, self.until(&["LOOP"])?);
@@ -352,11 +355,14 @@ impl<'a> Parser<'a> {
             if !is_query.iter().any(|word| (Words { ..first }).take(word)) {
                 return Err(Error::unsupported("this FOR in a DO block"));
             }
-            return Ok(Step::ForRows { variable, query: Query::Sql(text), body: self.body()? });
+            return Ok(Step::ForRows { into, query: Query::Sql(text), body: self.body()? });
         };
         let (high, by) = match high.to_lowercase().rfind(" by ") {
             Some(at) => (high[..at].to_owned(), high[at + 4..].to_owned()),
             None => (high, "1".to_owned()),
+        };
+        let Ok([variable]) = <[String; 1]>::try_from(into.concat()) else {
+            return Err(Error::new(SqlState::SYNTAX_ERROR, "integer FOR loop must have only one target variable"));
         };
         Ok(Step::ForRange { variable, reverse, bounds: [low, high], by, body: self.body()? })
     }
@@ -386,10 +392,7 @@ impl<'a> Parser<'a> {
 
     fn assignment_or_sql(&mut self) -> Result<Step> {
         let start = self.words.next;
-        if let Some(mut variable) = self.words.name() {
-            if self.words.take_token(&Token::Period) {
-                variable = format!("{variable}.{}", self.words.name().unwrap_or_default());
-            }
+        if let Ok(variable) = self.variable() {
             let (target, mut subscript) = (self.written(start, self.words.next), None);
             if self.words.take_token(&Token::LBracket) {
                 let first = self.words.next;

@@ -2,8 +2,40 @@
 
 pub use super::plpgsql::parse_block;
 
+use super::{Command, parse};
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Expr, SelectItem, SetExpr, Statement};
+
+/// A variable, with the label of its block before it or a field after it.
+pub type Name = Vec<String>;
+
+/// Reads an expression of a block. As in PostgreSQL, it is whatever a query may select.
+///
+/// # Errors
+/// `42601` for anything else.
+pub fn parse_expression(text: &str) -> Result<Expr> {
+    let statements = parse(&format!("SELECT ({text})")).map_err(|error| Error { position: None, ..error })?;
+    if let Some(Command::Sql(Statement::Query(query))) = statements.into_iter().next().map(|parsed| parsed.command)
+        && let SetExpr::Select(select) = *query.body
+        && let Ok([SelectItem::UnnamedExpr(expr)]) = <[SelectItem; 1]>::try_from(select.projection)
+        && select.from.is_empty()
+    {
+        return Ok(expr);
+    }
+    Err(Error::new(SqlState::SYNTAX_ERROR, format!("syntax error in the expression \"{text}\"")))
+}
+
+/// Reads the name of a type, as the NULL of that type.
+///
+/// # Errors
+/// `42601` for anything else.
+pub fn parse_typed_null(ty: &str) -> Result<Expr> {
+    parse_expression(&format!("CAST(NULL AS {ty})"))
+}
+
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Block {
+    pub label: Option<String>,
     pub declared: Vec<Declaration>,
     pub body: Vec<Step>,
     /// What EXCEPTION does: names of conditions, and the statements for them.
@@ -22,9 +54,8 @@ pub struct Declaration {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Step {
     Block(Block),
-    /// To a variable, or to `record.field`.
     Assign {
-        variable: String,
+        variable: Name,
         value: String,
     },
     /// Conditions with what they guard; the last may be `true`.
@@ -42,7 +73,7 @@ pub enum Step {
     },
     /// Over the rows of a query, or of a text that is one.
     ForRows {
-        variable: String,
+        into: Vec<Name>,
         query: Query,
         body: Vec<Step>,
     },
@@ -59,7 +90,7 @@ pub enum Step {
     ReturnNext(Option<String>),
     ReturnQuery(Query),
     /// Variables, and what each is told of the error that was caught.
-    Caught(Vec<(String, String)>),
+    Caught(Vec<(Name, String)>),
     Raise {
         level: String,
         format: String,
@@ -72,10 +103,10 @@ pub enum Step {
     RaiseAgain,
     Run {
         query: Query,
-        into: Vec<String>,
+        into: Vec<Name>,
         strict: bool,
     },
-    RowCount(String),
+    RowCount(Name),
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -88,7 +119,6 @@ pub enum Query {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::SqlState;
 
     #[test]
     fn a_block_becomes_its_statements() {
@@ -109,7 +139,7 @@ mod tests {
         let Step::ForRange { bounds, body, .. } = &block.body[1] else { panic!("{block:?}") };
         assert_eq!((bounds, body.len()), (&["1".to_owned(), "3".to_owned()], 2));
         let query = Query::Sql("SELECT count(*) FROM t".into());
-        assert_eq!(block.body[2], Step::Run { query, into: vec!["n".into()], strict: false });
+        assert_eq!(block.body[2], Step::Run { query, into: vec![vec!["n".into()]], strict: false });
         assert_eq!(block.handlers[0].0, ["duplicate_table", "unique_violation"]);
         assert_eq!(parse_block("BEGIN COMMIT; END").unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
         assert_eq!(parse_block("BEGIN IF true THEN").unwrap_err().code, SqlState::SYNTAX_ERROR);

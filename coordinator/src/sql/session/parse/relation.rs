@@ -23,8 +23,8 @@ pub enum RelationChange {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ViewChange {
-    /// `SET (…)` and `RESET (…)`: names, and whether they are on.
-    Options(Vec<(String, bool)>),
+    /// `SET (…)` and `RESET (…)`: names, and their values unless they are reset.
+    Options(Vec<(String, Option<String>)>),
     RenameColumn(String, String),
 }
 
@@ -39,11 +39,11 @@ fn view_change(words: &mut Words<'_>) -> Option<ViewChange> {
     let options = words.list(|words| {
         let name = words.name()?;
         if !words.take_token(&Token::Eq) {
-            return Some((name, sets));
+            return Some((name, sets.then(|| "true".to_owned())));
         }
         let value = words.peek()?.to_string();
         words.next += 1;
-        Some((name, is_on(&value)))
+        Some((name, Some(value)))
     })?;
     words.take_token(&Token::RParen).then_some(ViewChange::Options(options))
 }

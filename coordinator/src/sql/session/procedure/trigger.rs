@@ -1,63 +1,204 @@
-//! A trigger's function at work: a block that is told of a row, and returns one.
+//! The function of one trigger, compiled for its table and its event, with its WHEN condition.
 
-use super::records::ARGUMENTS;
-use super::sql::{Returns, Variable};
-use super::{null, run_block, scope};
+use super::body::{Body, Output};
+use super::operations::records;
+use super::run::Run;
+use super::values::{Epoch, Scope};
+use super::{compile, pure};
 use crate::sql::session::Session;
-use crate::sql::session::parse::procedure::Block;
-use crate::sql::session::write::Writing;
+use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::datatypes::DataType;
+use catalog::FunctionDef;
+use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
+use engine::routine::{Computation, Expression, Frame, Routine, held_as, null};
+use engine::semantics::to_error;
 use engine::{PgType, TableDef, TriggerDef};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result};
+use std::sync::Arc;
+use tree::program::field;
+use tree::signatures::Place;
+use tree::{Expr, ExprKind, StoredColumn, Test};
 
-/// What a function is told of.
-pub struct Firing<'a> {
-    pub trigger: &'a TriggerDef,
-    pub table: &'a TableDef,
-    pub writing: Writing,
-    /// Values of the table's columns; `None`: there is no such row.
-    pub old: Option<Vec<ScalarValue>>,
-    pub new: Option<Vec<ScalarValue>>,
+#[derive(Clone)]
+pub struct TriggerBody {
+    body: Arc<Body>,
+    /// The type of NEW and OLD, which are the first two slots.
+    row: PgType,
+    /// The values of the slots after them.
+    constants: Vec<ScalarValue>,
+    condition: Option<Arc<Expression>>,
+    /// The whole function, if neither it nor the condition needs the session.
+    routine: Option<Arc<Routine>>,
+    epoch: Arc<Epoch>,
+    reads_clock: bool,
 }
 
-/// The row that the function returns; `None` for NULL.
-///
-/// # Errors
-/// Of its statements; `2F005` when it returns nothing.
-pub async fn fire(session: &mut Session, body: &Block, firing: Firing<'_>) -> Result<Option<Vec<ScalarValue>>> {
-    let Firing { trigger, table, writing, old, new } = firing;
-    let mut scope = scope(session, Returns::Row);
-    let record = |name: &str, row: Option<Vec<ScalarValue>>| -> Result<Variable> {
-        let mut row = row.map(Vec::into_iter);
-        let field = |column: &engine::ColumnDef| {
-            let value = row.as_mut().and_then(Iterator::next);
-            let value = value.map_or_else(|| null(&column.ty), Ok)?;
-            Ok(Variable::new(&column.name, column.ty.clone(), value))
+fn row_type(table: &TableDef) -> PgType {
+    PgType::Composite(table.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect())
+}
+
+impl TriggerBody {
+    /// `command` is the value of TG_OP.
+    ///
+    /// # Errors
+    /// Of the function's syntax, and of the condition.
+    pub async fn new(
+        session: &mut Session,
+        table: &TableDef,
+        trigger: &TriggerDef,
+        def: &FunctionDef,
+        command: &str,
+    ) -> Result<TriggerBody> {
+        let (row, special) = (row_type(table), special_variables(table, trigger, command));
+        let inputs = ["new", "old"].map(|name| (name, row.clone())).into_iter();
+        let inputs = inputs.chain(special.iter().map(|(name, ty, _)| (*name, ty.clone()))).collect();
+        let body = Arc::new(compile::trigger(def, inputs, &row)?);
+        let column = |column: StoredColumn| {
+            let position = table.columns.iter().position(|own| own.id == column.id);
+            let record = Expr::new(row.clone(), ExprKind::Parameter(usize::from(column.old)));
+            position.and_then(|position| field(&record, position)).expect("a trigger is dropped with its columns")
         };
-        let fields = Some(table.columns.iter().map(field).collect::<Result<_>>()?);
-        Ok(Variable { fields, ..Variable::new(name, PgType::Text, ScalarValue::Utf8(None)) })
-    };
-    scope.variables.push(record("old", old)?);
-    scope.variables.push(record("new", new)?);
+        let condition = trigger.condition.as_ref().filter(|_| !trigger.each_statement);
+        let mut condition = condition.map(|stored| stored.over(&column)).transpose()?;
+        let may_batch = !trigger.each_statement && !trigger.after && !def.has_environment();
+        let (scope, epoch) = (Scope::of(session).await?, Epoch::of(session).await);
+        let program = session.server.engine.bind(&scope.context, |environment| {
+            condition.iter_mut().try_for_each(|condition| binder::inline_expression(condition, environment))?;
+            let mut program = may_batch.then(|| pure::bound(def, &body, environment)).flatten();
+            // A call that may not be made is refused only when it is reached, which the session sees to.
+            let mut expressions = program.iter_mut().flat_map(|(program, _)| &mut program.expressions);
+            let is_inlined = expressions.all(|expr| binder::inline_expression(expr, environment).is_ok());
+            Ok(program.filter(|_| is_inlined))
+        })?;
+        let program = program.filter(|(program, _)| !program.expressions.iter().chain(&condition).any(calls_session));
+        let condition = condition.map(|condition| Expression::new(&condition.is(Test::True, false), &scope.around));
+        Ok(TriggerBody {
+            body,
+            row,
+            constants: special.into_iter().map(|(_, _, value)| value).collect(),
+            condition: condition.transpose()?.map(Arc::new),
+            reads_clock: program.as_ref().is_some_and(|(_, reads_clock)| *reads_clock),
+            routine: program.map(|(program, _)| Arc::new(Routine::new(Arc::new(program)))),
+            epoch,
+        })
+    }
+
+    /// Whether it still means what it was bound to.
+    pub async fn is_current(&self, session: &mut Session) -> bool {
+        !self.reads_clock && self.epoch.is_like(&*Epoch::of(session).await)
+    }
+
+    pub fn needs_session(&self) -> bool {
+        self.routine.is_none()
+    }
+
+    /// Rows of the table as values of NEW or OLD.
+    ///
+    /// # Errors
+    /// None for rows that have the table's columns.
+    pub fn records(&self, rows: Option<&RecordBatch>) -> Result<ColumnarValue> {
+        let (Some(rows), PgType::Composite(fields)) = (rows, &self.row) else {
+            return Ok(ColumnarValue::Scalar(null(&self.row)));
+        };
+        let columns = rows.columns().iter().zip(fields).map(|(values, (_, ty))| held_as(values, ty));
+        Ok(ColumnarValue::Array(Arc::new(records(&self.row, columns.collect::<Result<_>>()?, rows.num_rows())?)))
+    }
+
+    /// The rows for which WHEN is true; `None` without a condition. `rows` are NEW and OLD.
+    ///
+    /// # Errors
+    /// Those of the condition.
+    pub async fn selected(
+        &self,
+        session: &mut Session,
+        rows: &[ColumnarValue; 2],
+        count: usize,
+    ) -> Result<Option<BooleanArray>> {
+        let Some(condition) = &self.condition else { return Ok(None) };
+        let scope = Scope::of(session).await?;
+        match condition.calls_session() {
+            true => truths(scope.served(session, condition, &self.frame(rows, count)?).await?, count).map(Some),
+            false => self.selected_in(&scope, rows, count),
+        }
+    }
+
+    fn selected_in(&self, scope: &Scope, rows: &[ColumnarValue; 2], count: usize) -> Result<Option<BooleanArray>> {
+        let Some(condition) = &self.condition else { return Ok(None) };
+        truths(Computation::new(Arc::clone(condition)).value(&self.frame(rows, count)?, &scope.around)?, count)
+            .map(Some)
+    }
+
+    fn frame(&self, rows: &[ColumnarValue; 2], count: usize) -> Result<Frame> {
+        Frame::new(rows.to_vec(), &[self.row.clone(), self.row.clone()], count)
+    }
+
+    /// Runs it for all rows at once. It gives the records that the function returns, and the rows that WHEN selected.
+    ///
+    /// # Errors
+    /// Those of the function; `0A000` if it [needs the session](Self::needs_session).
+    pub fn run_batch(
+        &self,
+        scope: &Scope,
+        rows: &[ColumnarValue; 2],
+        count: usize,
+    ) -> Result<(ArrayRef, Option<BooleanArray>)> {
+        let routine = self.routine.as_ref().ok_or_else(|| Error::unsupported("this trigger here"))?;
+        let selected = self.selected_in(scope, rows, count)?;
+        let inputs = rows.iter().cloned().chain(self.constants.iter().cloned().map(ColumnarValue::Scalar));
+        Ok((routine.run(inputs.collect(), count, selected.as_ref(), &scope.around)?, selected))
+    }
+
+    /// Runs it for one of the rows, and gives the record that it returns.
+    ///
+    /// # Errors
+    /// Those of the function; `2F005` when it returns nothing.
+    pub async fn run(&self, session: &mut Session, rows: &[ColumnarValue; 2], row: usize) -> Result<ArrayRef> {
+        let records = rows.iter().map(|records| match records {
+            ColumnarValue::Array(records) => ScalarValue::Struct(Arc::new(records.as_struct().slice(row, 1))),
+            ColumnarValue::Scalar(record) => record.clone(),
+        });
+        let inputs = records.chain(self.constants.iter().cloned()).collect();
+        let run = Run::new(&self.body, inputs)?.finish(session).await?;
+        let Output::Slots(slots) = &self.body.output else {
+            return Err(Error::internal("a trigger returns one record"));
+        };
+        held_as(&run.frame.value(slots[0])?.to_array().map_err(to_error)?, &self.row)
+    }
+}
+
+fn special_variables(
+    table: &TableDef,
+    trigger: &TriggerDef,
+    command: &str,
+) -> Vec<(&'static str, PgType, ScalarValue)> {
     let texts = [
         ("tg_name", &*trigger.name),
         ("tg_when", if trigger.after { "AFTER" } else { "BEFORE" }),
         ("tg_level", if trigger.each_statement { "STATEMENT" } else { "ROW" }),
-        ("tg_op", writing.command()),
+        ("tg_op", command),
         ("tg_table_name", &table.name),
         ("tg_relname", &table.name),
         ("tg_table_schema", &table.schema),
     ];
-    let text = |(name, text): (&str, &str)| Variable::new(name, PgType::Text, ScalarValue::from(text));
-    scope.variables.extend(texts.map(text));
-    scope.variables.push(Variable::new("tg_relid", PgType::Int8, ScalarValue::from(i64::from(table.id.0))));
-    let count = trigger.arguments.len() as i32;
-    scope.variables.push(Variable::new("tg_nargs", PgType::Int4, ScalarValue::from(count)));
     let arguments = trigger.arguments.iter().map(|argument| ScalarValue::from(argument.as_str()));
     let arguments = ScalarValue::List(ScalarValue::new_list_from_iter(arguments, &DataType::Utf8, true));
-    scope.variables.push(Variable::new(ARGUMENTS, PgType::Array(Box::new(PgType::Text)), arguments));
-    run_block(session, &mut scope, body).await?;
-    let missing = || Error::new(SqlState::new("2F005"), "control reached end of trigger procedure without RETURN");
-    scope.row.ok_or_else(missing)
+    let others = [
+        ("tg_relid", PgType::Oid, ScalarValue::from(table.id.0)),
+        ("tg_nargs", PgType::Int4, ScalarValue::from(trigger.arguments.len() as i32)),
+        ("tg_argv", PgType::Array(Box::new(PgType::Text)), arguments),
+    ];
+    texts.into_iter().map(|(name, text)| (name, PgType::Text, ScalarValue::from(text))).chain(others).collect()
+}
+
+fn calls_session(expr: &Expr) -> bool {
+    let mut found = false;
+    expr.visit(&mut |part| {
+        found |= matches!(&part.kind, ExprKind::Call(call) if call.function.place == Place::Session)
+    });
+    found
+}
+
+fn truths(value: ColumnarValue, count: usize) -> Result<BooleanArray> {
+    Ok(value.into_array(count).map_err(to_error)?.as_boolean().clone())
 }

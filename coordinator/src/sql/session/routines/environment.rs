@@ -6,12 +6,13 @@ use super::RUNNING_MAX;
 use crate::sql::session::Session;
 use crate::sql::session::settings::{Variables, check_settable};
 use catalog::FunctionDef;
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId};
 
 /// What the caller had.
 pub struct Caller {
     /// `None`: it had not set it.
     settings: Vec<(String, Option<String>)>,
+    written: Option<TableId>,
     was_definer: bool,
 }
 
@@ -84,7 +85,7 @@ impl Session {
         let was_definer = self.functions.is_definer;
         self.functions.is_definer |= def.is_definer;
         self.functions.depth += 1;
-        Ok(Caller { settings, was_definer })
+        Ok(Caller { settings, written: self.functions.written.take(), was_definer })
     }
 
     /// # Errors
@@ -92,6 +93,7 @@ impl Session {
     pub(in crate::sql::session) fn leave_function(&mut self, caller: Caller) -> Result<()> {
         self.functions.depth = self.functions.depth.saturating_sub(1);
         self.functions.is_definer = caller.was_definer;
+        self.functions.written = caller.written;
         caller.settings.into_iter().rev().try_for_each(|(name, value)| match value {
             Some(value) => self.variables.set(&name, &value),
             None => self.variables.reset(&name),

@@ -1,319 +1,151 @@
-//! Functions and procedures that are no query: their statements run before the one that calls them.
+//! Runs one call of a routine that was not inlined.
 
-use super::arguments::{find, given, typed_arguments};
-use super::calls::relation_of;
-use super::constant_calls;
+use super::{declared, executable};
 use crate::sql::session::Session;
-use crate::sql::session::ddl::object_name;
-use crate::sql::session::dispatch::done;
-use crate::sql::session::parse::{Command, Parsed, parse};
-use crate::sql::session::procedure;
-use crate::sql::session::write::{parsed_query, quoted};
-use catalog::{CatalogState, FunctionDef};
-use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::resources::roomy_future;
+use crate::sql::session::parse::parse;
+use crate::sql::session::procedure::{self, Answer, Statement};
+use arrow::array::{Array, ArrayRef, AsArray, StringArray, StructArray, new_empty_array, new_null_array};
+use arrow::datatypes::DataType;
+use catalog::FunctionDef;
+use datafusion::common::ScalarValue;
+use engine::routine::held_as;
+use engine::semantics::to_error;
+use engine::{PgType, Surroundings};
 use proto::{Error, Result, SqlState};
-use service::Outcome;
-use sqlparser::ast::{
-    BinaryOperator, Expr, Function, FunctionArg, FunctionArguments, Ident, ObjectName, SelectItem, SetExpr, Statement,
-    TableAlias, TableFactor, Value, VisitorMut,
-};
-use std::ops::ControlFlow;
 use std::sync::Arc;
-use syntax::print;
-use syntax::walk::{visit_expressions, visit_mut};
 
-/// Values with their types, for `$1 …`.
-pub type Parameters = Vec<(PgType, ScalarValue)>;
+/// Bodies whose statements a session keeps. With more it begins anew.
+const KEPT_MAX: usize = 1000;
 
-impl Session {
-    /// Runs what a SELECT without relations calls, and what needs no rows in any other statement. The values become further parameters of the statement.
-    ///
-    /// # Errors
-    /// Of the functions.
-    pub(super) async fn run_functions(
-        &mut self,
-        catalog: &Arc<CatalogState>,
-        statement: &mut Statement,
-        params: &mut Parameters,
-    ) -> Result<()> {
-        self.run_selected(catalog, statement, params).await?;
-        for call in constant_calls::take(self, catalog, statement, params) {
-            self.run_into(&call, params).await?;
-        }
-        Ok(())
-    }
-
-    async fn run_into(&mut self, call: &Call, params: &mut Parameters) -> Result<()> {
-        let value = self.call(&call.def, &call.args, params).await?;
-        let ty = call.def.columns.first().map_or(PgType::Text, |(_, ty)| ty.clone());
-        // As in PostgreSQL, `void` is NULL from SQL, and an empty text from PL/pgSQL.
-        let void = || ScalarValue::Utf8((call.def.language != "sql").then(String::new));
-        params.push((ty, value.unwrap_or_else(void)));
-        Ok(())
-    }
-
-    async fn run_selected(
-        &mut self,
-        catalog: &Arc<CatalogState>,
-        statement: &mut Statement,
-        params: &mut Parameters,
-    ) -> Result<()> {
-        let Statement::Query(query) = statement else { return Ok(()) };
-        let SetExpr::Select(select) = query.body.as_mut() else { return Ok(()) };
-        for from in &mut select.from {
-            self.run_relation(catalog, &mut from.relation, params).await?;
-            for join in &mut from.joins {
-                self.run_relation(catalog, &mut join.relation, params).await?;
-            }
-        }
-        if !select.from.is_empty() || select.selection.is_some() || query.with.is_some() {
-            return Ok(());
-        }
-        for at in 0..select.projection.len() {
-            let (earlier, rest) = select.projection.split_at_mut(at);
-            let item = &mut rest[0];
-            let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item else { continue };
-            let name = called(self, catalog, innermost(expr)).map(|def| def.name.clone());
-            // Else one would run that is not asked for its value.
-            while let Some(call) = first_call(self, catalog, expr).filter(|_| !is_conditional(expr)) {
-                if earlier.iter().any(calls_set_config) {
-                    self.run_items(earlier, params).await?;
-                }
-                self.run_into(&call, params).await?;
-                let place = Expr::value(Value::Placeholder(format!("${}", params.len())));
-                let _ = visit_mut(expr, &mut Exchange { from: &call.expr, to: &place });
-            }
-            if let (SelectItem::UnnamedExpr(expr), Some(name)) = (&*item, name) {
-                *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: Ident::with_quote('"', name) };
-            }
-        }
-        Ok(())
-    }
-
-    /// Evaluates items of a select list now, so that a function to their right sees the settings that they change. Their
-    /// values become parameters.
-    async fn run_items(&mut self, items: &mut [SelectItem], params: &mut Parameters) -> Result<()> {
-        let mut query = parsed_query("SELECT 1")?;
-        if let SetExpr::Select(select) = query.body.as_mut() {
-            select.projection = items.to_vec();
-        }
-        let (text, command) = (print(&query), Command::Sql(Statement::Query(Box::new(query))));
-        let parsed = Parsed::new(command, text, 0, Vec::new());
-        let answer = Box::pin(procedure::execute(self, parsed, params.clone())).await?;
-        if answer.rows() != 1 {
-            return Err(Error::unsupported("set_config beside a set-returning function and a user-defined one"));
-        }
-        for ((item, column), value) in items.iter_mut().zip(&answer.columns).zip(answer.row(0)?) {
-            params.push((column.ty.clone(), value));
-            let expr = Expr::value(Value::Placeholder(format!("${}", params.len())));
-            *item = SelectItem::ExprWithAlias { expr, alias: Ident::with_quote('"', column.name.clone()) };
-        }
-        Ok(())
-    }
-
-    /// Runs a function in FROM: its rows become a relation beside the query.
-    async fn run_relation(
-        &mut self,
-        catalog: &Arc<CatalogState>,
-        factor: &mut TableFactor,
-        params: &Parameters,
-    ) -> Result<()> {
-        let Some((name, args, alias)) = called_relation(factor) else { return Ok(()) };
-        let found = find(self, catalog, &name, args.len())?.filter(|def| !def.is_query() && !def.is_procedure);
-        let Some(def) = found.filter(|def| !def.is_trigger) else { return Ok(()) };
-        if def.strict {
-            return Err(Error::unsupported("a STRICT function in FROM"));
-        }
-        let values = match def.arguments.is_empty() {
-            true => Vec::new(),
-            false => self.values_of(&def, &args, params).await?,
-        };
-        let caller = self.enter_function(&def)?;
-        let rows = roomy_future(Box::pin(procedure::call_rows(self, &def, values))).await;
-        self.leave_function(caller)?;
-        let relation = self.parts.add_rows(rows?);
-        *factor = relation_of(&def, &quoted(&relation), alias)?;
-        Ok(())
-    }
-
-    async fn call(
-        &mut self,
-        def: &FunctionDef,
-        args: &[FunctionArg],
-        params: &Parameters,
-    ) -> Result<Option<ScalarValue>> {
-        if def.is_trigger {
-            return Err(Error::new(
-                SqlState::FEATURE_NOT_SUPPORTED,
-                "trigger functions can only be called as triggers",
-            ));
-        }
-        let values = match def.arguments.is_empty() {
-            true => Vec::new(),
-            false => self.values_of(def, args, params).await?,
-        };
-        if def.strict && values.iter().any(ScalarValue::is_null) {
-            return def.columns.first().map(|(_, ty)| procedure::null(ty)).transpose();
-        }
-        if def.returns_set || def.columns.len() > 1 {
-            return Err(Error::unsupported("a function that returns rows outside of FROM"));
-        }
-        let caller = self.enter_function(def)?;
-        let returned = match def.has_out {
-            true => {
-                let rows = roomy_future(Box::pin(procedure::call_rows(self, def, values))).await;
-                rows.and_then(|rows| {
-                    let value = ScalarValue::try_from_array(rows.column(0), 0);
-                    value.map(Some).map_err(|error| Error::internal(error.to_string()))
-                })
-            }
-            false => roomy_future(Box::pin(procedure::call(self, def, values))).await,
-        };
-        self.leave_function(caller)?;
-        returned.map_err(|error| match def.language.as_str() {
-            "plpgsql" => error.context(format!("PL/pgSQL function {}", def.signature())),
-            _ => error,
-        })
-    }
-
-    async fn values_of(
-        &mut self,
-        def: &FunctionDef,
-        args: &[FunctionArg],
-        params: &Parameters,
-    ) -> Result<Vec<ScalarValue>> {
-        let items = typed_arguments(def, args)?.into_iter().enumerate().map(|(at, value)| {
-            // What another function returns is cast here, or it would not stand alone.
-            let value = match (given(&value), &value) {
-                (Expr::Function(_), Expr::Function(Function { args: FunctionArguments::List(list), .. })) => {
-                    print(&list.args[1])
-                }
-                _ => print(&value),
-            };
-            format!("{value} AS {}", quoted(&format!("a{at}")))
-        });
-        let sql = format!("SELECT {}", items.collect::<Vec<_>>().join(", "));
-        let [parsed] =
-            <[Parsed; 1]>::try_from(parse(&sql)?).map_err(|_| Error::internal("a SELECT is one statement"))?;
-        Box::pin(procedure::execute(self, parsed, params.clone())).await?.row(0)
-    }
-}
-
-/// CALL of a procedure that a user has made; `None`: there is none of that name.
+/// The arguments have the types of the routine's parameters. Returns an array for each of `wanted`, which is the type of the
+/// routine's value, or those of its first columns.
 ///
 /// # Errors
-/// Of its statements.
-pub async fn call(session: &mut Session, call: &Function) -> Result<Option<Outcome>> {
+/// Those of its statements; `42501` without the right to execute it; `54001` for too many routines within each other.
+pub async fn run(
+    session: &mut Session,
+    oid: u32,
+    arguments: Vec<ScalarValue>,
+    wanted: &[PgType],
+) -> Result<Vec<ArrayRef>> {
     let catalog = session.catalog().await;
-    let args = match &call.args {
-        FunctionArguments::List(list) => &list.args[..],
-        _ => &[],
+    let def = executable(&catalog, session.current_user(), oid)?;
+    if def.strict && arguments.iter().any(ScalarValue::is_null) {
+        return Ok(wanted.iter().map(|ty| new_null_array(&ty.arrow(), usize::from(!def.returns_set))).collect());
+    }
+    let dimensions = |ty: &DataType| std::iter::successors(Some(ty), element_type).count();
+    if arguments
+        .iter()
+        .zip(&def.arguments)
+        .any(|(value, own)| dimensions(&value.data_type()) != dimensions(&own.ty.arrow()))
+    {
+        return Err(Error::unsupported(format!("an array with other dimensions than function {} declares", def.name)));
+    }
+    let (written, outer_count) = (session.functions.written, session.functions.incomplete.len());
+    let caller = session.enter_function(&def)?;
+    session.functions.incomplete.extend(written.filter(|_| def.volatility == 'v'));
+    // A volatile routine sees its own writes, which the parts of a WITH do not.
+    let parts = (def.volatility == 'v').then(|| std::mem::take(&mut session.parts));
+    let returned = match def.language.as_str() {
+        "sql" => Box::pin(statements(session, &def, arguments)).await,
+        _ => Box::pin(procedure::call(session, &def, arguments)).await.map(Some),
     };
-    let Some(def) = find(session, &catalog, &call.name, args.len())? else { return Ok(None) };
-    if !def.is_procedure {
-        let error = Error::new(SqlState::WRONG_OBJECT_TYPE, format!("{} is not a procedure", def.signature()));
-        return Err(error.hint("To call a function, use SELECT."));
+    if let Some(parts) = parts {
+        session.parts = parts;
     }
-    session.call(&def, args, &Vec::new()).await?;
-    done("CALL").map(Some)
-}
-
-/// The name and arguments of a function in FROM.
-fn called_relation(factor: &TableFactor) -> Option<(ObjectName, Vec<FunctionArg>, Option<TableAlias>)> {
-    match factor {
-        TableFactor::Table { name, args: Some(args), alias, with_ordinality: false, .. } => {
-            Some((name.clone(), args.args.clone(), alias.clone()))
-        }
-        TableFactor::Function { name, args, alias, with_ordinality: false, .. } => {
-            Some((name.clone(), args.clone(), alias.clone()))
-        }
-        _ => None,
+    session.functions.incomplete.truncate(outer_count);
+    session.leave_function(caller)?;
+    match returned? {
+        Some(columns) => shaped(&def, columns, wanted),
+        None => Ok(wanted.iter().map(|ty| new_null_array(&ty.arrow(), usize::from(!def.returns_set))).collect()),
     }
 }
 
-/// Below casts.
-pub(super) fn innermost(mut expr: &Expr) -> &Expr {
-    while let Expr::Nested(inner) | Expr::Cast { expr: inner, .. } = expr {
-        expr = inner;
-    }
-    expr
+fn element_type<'a>(ty: &&'a DataType) -> Option<&'a DataType> {
+    if let DataType::List(element) = *ty { Some(element.data_type()) } else { None }
 }
 
-/// The function that is to run for this expression.
-pub(super) fn called(session: &Session, catalog: &CatalogState, expr: &Expr) -> Option<Arc<FunctionDef>> {
-    let Expr::Function(Function { name, args: FunctionArguments::List(list), over: None, .. }) = expr else {
-        return None;
-    };
-    let found = find(session, catalog, name, list.args.len()).ok()??;
-    (!found.is_query() && !found.is_procedure).then_some(found)
-}
-
-pub(super) struct Call {
-    pub def: Arc<FunctionDef>,
-    pub args: Vec<FunctionArg>,
-    pub expr: Expr,
-}
-
-/// The first without others in its arguments.
-fn first_call(session: &Session, catalog: &CatalogState, expr: &Expr) -> Option<Call> {
-    let mut found = Vec::new();
-    let _ = visit_expressions(expr, |part| {
-        if let (Some(def), Expr::Function(Function { args: FunctionArguments::List(list), .. })) =
-            (called(session, catalog, part), part)
-        {
-            found.push(Call { def, args: list.args.clone(), expr: part.clone() });
-        }
-        ControlFlow::<()>::Continue(())
-    });
-    found.into_iter().find(|call| {
-        let mut calls = 0;
-        let _ = visit_expressions(&call.expr, |part| {
-            calls += usize::from(called(session, catalog, part).is_some());
-            ControlFlow::<()>::Continue(())
-        });
-        calls == 1
-    })
-}
-
-fn calls_set_config(item: &SelectItem) -> bool {
-    let (SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. }) = item else { return false };
-    let found = visit_expressions(expr, |part| match part {
-        Expr::Function(call) if object_name(&call.name).1 == "set_config" => ControlFlow::Break(()),
-        _ => ControlFlow::Continue(()),
-    });
-    found.is_break()
-}
-
-/// Whether a part of it may not be evaluated.
-fn is_conditional(expr: &Expr) -> bool {
-    let found = visit_expressions(expr, |part| {
-        let is_one = match part {
-            Expr::Case { .. } | Expr::Subquery(_) | Expr::Exists { .. } | Expr::InSubquery { .. } => true,
-            Expr::BinaryOp { op, .. } => matches!(op, BinaryOperator::And | BinaryOperator::Or),
-            Expr::Function(call) => call.name.to_string().eq_ignore_ascii_case("coalesce"),
-            _ => false,
+/// The columns that a body in SQL returns; `None` where it has no row, or returns nothing.
+async fn statements(
+    session: &mut Session,
+    def: &Arc<FunctionDef>,
+    arguments: Vec<ScalarValue>,
+) -> Result<Option<Vec<ArrayRef>>> {
+    let (body, variables) = (kept_body(session, def)?, Arc::new(declared(def).variables()));
+    let mut last = None;
+    for (statement, number) in body.iter().zip(1..) {
+        let context = |error: Error| {
+            error.without_location().context(format!("SQL function \"{}\" statement {number}", def.name))
         };
-        if is_one { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    });
-    found.is_break()
+        last = Some(statement.run(session, &variables, arguments.clone()).await.map_err(context)?);
+    }
+    if def.columns.is_empty() {
+        return Ok(None);
+    }
+    let Some(answer) = last.filter(|answer| !answer.columns.is_empty()) else {
+        return Err(mismatch(def, "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING."));
+    };
+    let columns = converted(def, &answer, &Surroundings::alone(&session.settings()))?;
+    let first = |values: ArrayRef| if def.returns_set { values } else { values.slice(0, 1) };
+    Ok((answer.rows_count > 0).then(|| columns.into_iter().map(first).collect()))
 }
 
-/// Puts a value in the place of the first such call; another one like it runs by itself.
-struct Exchange<'a> {
-    from: &'a Expr,
-    to: &'a Expr,
+fn kept_body(session: &mut Session, def: &Arc<FunctionDef>) -> Result<Arc<[Statement]>> {
+    let bodies = &mut session.functions.bodies;
+    if let Some((_, body)) = bodies.get(&def.oid).filter(|(known, _)| known == def) {
+        return Ok(Arc::clone(body));
+    }
+    if bodies.len() >= KEPT_MAX {
+        bodies.clear();
+    }
+    let body = parse(&def.body).map_err(Error::without_location)?.into_iter().map(Statement::new).collect::<Arc<[_]>>();
+    bodies.insert(def.oid, (Arc::clone(def), Arc::clone(&body)));
+    Ok(body)
 }
 
-impl VisitorMut for Exchange<'_> {
-    type Break = ();
+/// One column that is a row may stand for all the columns of the result.
+fn converted(def: &FunctionDef, answer: &Answer, surroundings: &Surroundings) -> Result<Vec<ArrayRef>> {
+    if let [only] = &answer.columns[..]
+        && matches!(&only.ty, PgType::Composite(fields) if def.returns_row() && fields.len() == def.columns.len())
+    {
+        return Ok(answer.column(0, &def.result(), surroundings)?.as_struct().flatten().1);
+    }
+    if answer.columns.len() != def.columns.len() {
+        let amount = if answer.columns.len() < def.columns.len() { "few" } else { "many" };
+        return Err(mismatch(def, &format!("Final statement returns too {amount} columns.")));
+    }
+    def.columns.iter().enumerate().map(|(position, (_, ty))| answer.column(position, ty, surroundings)).collect()
+}
 
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        if expr == self.from {
-            *expr = self.to.clone();
-            return ControlFlow::Break(());
+fn mismatch(def: &FunctionDef, detail: &str) -> Error {
+    let message = format!("return type mismatch in function declared to return {}", def.result());
+    Error::new(SqlState::new("42P13"), message).detail(detail.to_owned())
+}
+
+/// A stored call may want fewer columns than a table's row has now.
+fn shaped(def: &FunctionDef, columns: Vec<ArrayRef>, wanted: &[PgType]) -> Result<Vec<ArrayRef>> {
+    let has_types = |types: &[&PgType]| {
+        types.len() <= def.columns.len() && types.iter().zip(&def.columns).all(|(ty, (_, own))| ty.same_as(own))
+    };
+    match wanted {
+        // As in PostgreSQL, `void` is an empty text from PL/pgSQL.
+        [void] if def.columns.is_empty() && def.returns_set => Ok(vec![new_empty_array(&void.arrow())]),
+        [void] if def.columns.is_empty() => {
+            Ok(vec![held_as(&(Arc::new(StringArray::from(vec![""])) as ArrayRef), void)?])
         }
-        ControlFlow::Continue(())
+        _ if has_types(&wanted.iter().collect::<Vec<_>>()) => {
+            columns.iter().zip(wanted).map(|(values, ty)| held_as(values, ty)).collect()
+        }
+        [row @ PgType::Composite(fields)] if has_types(&fields.iter().map(|(_, ty)| ty).collect::<Vec<_>>()) => {
+            let DataType::Struct(own) = row.arrow() else { return Err(Error::internal("a row is not a struct")) };
+            let values =
+                columns.iter().zip(fields).map(|(values, (_, ty))| held_as(values, ty)).collect::<Result<_>>()?;
+            let rows = StructArray::try_new_with_length(own, values, None, columns[0].len());
+            Ok(vec![Arc::new(rows.map_err(|error| to_error(error.into()))?)])
+        }
+        _ => Err(Error::new(
+            SqlState::DATATYPE_MISMATCH,
+            "function return row and query-specified return row do not match",
+        )),
     }
 }

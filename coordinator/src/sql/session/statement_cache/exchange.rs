@@ -6,7 +6,7 @@ use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::functions::scalar_value::parse_scalar;
 use sqlparser::ast::{
-    BinaryOperator, Expr, Insert, Select, SetExpr, Statement, UnaryOperator, Value, ValueWithSpan, VisitorMut,
+    BinaryOperator, Expr, Insert, Select, SetExpr, Statement, UnaryOperator, Value, ValueWithSpan, Visitor,
 };
 use sqlparser::tokenizer::Location;
 use std::ops::ControlFlow;
@@ -29,7 +29,7 @@ pub(super) struct Exchanged {
     /// Among the constants of the text.
     pub place: usize,
     /// A minus stands before it.
-    negative: bool,
+    pub negative: bool,
     purpose: Purpose,
 }
 
@@ -44,18 +44,18 @@ enum Purpose {
     Computed,
 }
 
-/// Puts parameters in the place of constants. Those are `$1` and so on.
-pub(super) fn exchange(statement: &mut Statement, constants: &[Constant]) -> Vec<Exchanged> {
+/// The constants that `$1` and so on are to stand for.
+pub(super) fn exchange(statement: &Statement, constants: &[Constant]) -> Vec<Exchanged> {
     let mut exchange = Exchange { constants, exchanged: Vec::new() };
     match statement {
         Statement::Update(update) => {
-            update.assignments.iter_mut().for_each(|assignment| exchange.assigned(&mut assignment.value));
-            update.selection.iter_mut().for_each(|condition| exchange.condition(condition));
+            update.assignments.iter().for_each(|assignment| exchange.assigned(&assignment.value));
+            update.selection.iter().for_each(|condition| exchange.condition(condition));
         }
-        Statement::Delete(delete) => delete.selection.iter_mut().for_each(|condition| exchange.condition(condition)),
+        Statement::Delete(delete) => delete.selection.iter().for_each(|condition| exchange.condition(condition)),
         Statement::Insert(insert) => exchange.rows(insert),
         Statement::Query(_) => {
-            let _: ControlFlow<()> = walk::visit_mut(statement, &mut exchange);
+            let _: ControlFlow<()> = walk::visit(statement, &mut exchange);
         }
         _ => {}
     }
@@ -94,6 +94,7 @@ impl Exchanged {
             (
                 false,
                 PgType::Text
+                | PgType::Varchar(None)
                 | PgType::Bool
                 | PgType::Int2
                 | PgType::Int4
@@ -124,11 +125,11 @@ struct Exchange<'a> {
     exchanged: Vec<Exchanged>,
 }
 
-impl VisitorMut for Exchange<'_> {
+impl Visitor for Exchange<'_> {
     type Break = ();
 
-    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
-        if let Some(condition) = &mut select.selection {
+    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<()> {
+        if let Some(condition) = &select.selection {
             self.condition(condition);
         }
         ControlFlow::Continue(())
@@ -136,16 +137,16 @@ impl VisitorMut for Exchange<'_> {
 }
 
 impl Exchange<'_> {
-    fn rows(&mut self, insert: &mut Insert) {
-        if let Some(SetExpr::Values(values)) = insert.source.as_mut().map(|query| &mut *query.body)
+    fn rows(&mut self, insert: &Insert) {
+        if let Some(SetExpr::Values(values)) = insert.source.as_ref().map(|query| &*query.body)
             && values.rows.len() <= ROWS_MAX
         {
-            let cells = values.rows.iter_mut().flat_map(|row| &mut row.content);
+            let cells = values.rows.iter().flat_map(|row| &row.content);
             cells.for_each(|cell| self.constant(cell, Purpose::Assigned));
         }
     }
 
-    fn assigned(&mut self, value: &mut Expr) {
+    fn assigned(&mut self, value: &Expr) {
         use BinaryOperator::{Minus, Multiply, Plus};
         match value {
             Expr::BinaryOp { left, op: Plus | Minus | Multiply, right } if is_column(left) => {
@@ -155,7 +156,7 @@ impl Exchange<'_> {
         }
     }
 
-    fn condition(&mut self, expr: &mut Expr) {
+    fn condition(&mut self, expr: &Expr) {
         use BinaryOperator::{And, Eq, Gt, GtEq, Lt, LtEq, NotEq, Or};
         match expr {
             Expr::Nested(inner) => self.condition(inner),
@@ -175,14 +176,14 @@ impl Exchange<'_> {
                 self.constant(high, Purpose::Compared);
             }
             Expr::InList { expr, list, .. } if is_column(expr) => {
-                list.iter_mut().for_each(|value| self.constant(value, Purpose::Compared))
+                list.iter().for_each(|value| self.constant(value, Purpose::Compared))
             }
             _ => {}
         }
     }
 
-    fn constant(&mut self, expr: &mut Expr, purpose: Purpose) {
-        let (value, negative) = match &*expr {
+    fn constant(&mut self, expr: &Expr, purpose: Purpose) {
+        let (value, negative) = match expr {
             Expr::Value(value) => (value, false),
             Expr::UnaryOp { op: UnaryOperator::Minus, expr } => match &**expr {
                 Expr::Value(value @ ValueWithSpan { value: Value::Number(..), .. }) => (value, true),
@@ -190,14 +191,13 @@ impl Exchange<'_> {
             },
             _ => return,
         };
-        if !matches!(value.value, Value::SingleQuotedString(_) | Value::Number(..)) {
-            return;
-        }
-        if let Some(place) = self.constants.iter().position(|constant| constant.at == value.span.start) {
-            let span = value.span;
+        let (Value::SingleQuotedString(text) | Value::Number(text, _)) = &value.value else { return };
+        // The parser may have joined several tokens into this one, or have copied it.
+        let is_it = |constant: &Constant| constant.at == value.span.start && constant.text == *text;
+        if let Some(place) = self.constants.iter().position(is_it)
+            && self.exchanged.iter().all(|other| other.place != place)
+        {
             self.exchanged.push(Exchanged { place, negative, purpose });
-            let value = Value::Placeholder(format!("${}", self.exchanged.len()));
-            *expr = Expr::Value(ValueWithSpan { value, span });
         }
     }
 }

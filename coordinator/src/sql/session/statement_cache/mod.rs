@@ -9,7 +9,7 @@
 mod exchange;
 
 use super::Session;
-use super::parse::{Command, Parsed};
+use super::parse::{Command, Parsed, with_placeholders};
 use super::query::{self, QueryPlan};
 use super::write::{self, WritePlan};
 use catalog::CatalogState;
@@ -18,7 +18,7 @@ use engine::PgType;
 use exchange::{Constant, Exchanged, exchange};
 use lru::LruCache;
 use parking_lot::Mutex;
-use proto::{Error, Result};
+use proto::{Error, Result, SqlState};
 use service::OutputColumn;
 use sqlparser::ast::Statement;
 use sqlparser::tokenizer::Token;
@@ -33,6 +33,9 @@ const SHAPES_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero")
 const VARIANTS_MAX: usize = 4;
 /// Longer texts are parsed.
 const TEXT_BYTES_MAX: usize = 16 << 10;
+
+/// The errors of a statement that means something else with parameters, as `day + 1` does, or that has no plan to share.
+const REFUSALS: [&str; 5] = ["42725", "42804", "42P08", "42P18", "0A000"];
 
 /// What all sessions know of shapes.
 pub(super) struct StatementCache(Mutex<LruCache<String, Known>>);
@@ -95,7 +98,8 @@ pub struct CacheKey {
     key: String,
     constants: Vec<Constant>,
     shapes: Vec<Arc<Shape>>,
-    worth_learning: bool,
+    /// Its text, if it is worth learning a shape from.
+    sql: Option<String>,
     /// It has parameters of its own.
     parameterised: bool,
     /// Characters before it in the query string.
@@ -154,7 +158,8 @@ pub(super) fn look_up(session: &Session, sql: &str) -> Option<CacheKey> {
     };
     drop(known);
     let offset = (sql.chars().count() - sql.trim_start().chars().count()) as u32;
-    Some(CacheKey { key, constants, shapes, worth_learning, parameterised, offset })
+    let sql = (worth_learning && (shapes.is_empty() || parameterised)).then(|| sql.to_owned());
+    Some(CacheKey { key, constants, shapes, sql, parameterised, offset })
 }
 
 fn may_have_plan(sql: &str) -> bool {
@@ -173,7 +178,7 @@ impl Shape {
         }
         let valid = match &self.plan {
             SharedPlan::Query(plan) => query::is_current(session, &catalog, plan).await,
-            SharedPlan::Write(plan) => write::is_current(session, &catalog, &self.parsed, plan).await,
+            SharedPlan::Write(plan) => write::is_current(session, plan).await,
         };
         if valid {
             *self.valid_under.lock() = Arc::downgrade(&catalog);
@@ -229,10 +234,11 @@ impl CacheKey {
         parsed: &Parsed,
         declared: &[Option<PgType>],
     ) -> Option<Arc<Shape>> {
-        if !self.worth_learning {
-            return None;
-        }
-        let learned = self.learned(session, parsed, declared).await.ok()?;
+        let learned = match self.learned(session, self.sql.as_deref()?, parsed, declared).await {
+            Ok(learned) => learned,
+            Err(error) if REFUSALS.into_iter().any(|code| error.code == SqlState::new(code)) => None,
+            Err(_) => return None,
+        };
         let mut known = session.server.shapes.0.lock();
         let Some(shape) = learned.map(Arc::new) else {
             if !matches!(known.get(&self.key), Some(Known::Learned(_))) {
@@ -259,12 +265,15 @@ impl CacheKey {
     async fn learned(
         &self,
         session: &mut Session,
+        sql: &str,
         parsed: &Parsed,
         declared: &[Option<PgType>],
     ) -> Result<Option<Shape>> {
         let Command::Sql(statement) = &parsed.command else { return Ok(None) };
-        let mut statement = statement.clone();
-        let exchanged = if self.parameterised { Vec::new() } else { exchange(&mut statement, &self.constants) };
+        let exchanged = if self.parameterised { Vec::new() } else { exchange(statement, &self.constants) };
+        let replaced = exchanged.iter().map(|it| (self.constants[it.place].at, it.negative)).collect::<Vec<_>>();
+        let general = if replaced.is_empty() { Some(parsed.clone()) } else { with_placeholders(sql, &replaced) };
+        let Some(Parsed { command: Command::Sql(statement), .. }) = general else { return Ok(None) };
         let catalog = session.catalog().await;
         let Some(plan) = shared_plan(session, &statement, declared).await? else { return Ok(None) };
         let types = plan.params();
@@ -299,8 +308,8 @@ async fn shared_plan(
     declared: &[Option<PgType>],
 ) -> Result<Option<SharedPlan>> {
     // WITH … DELETE reads like a query.
-    if let Some(writing) = write::Write::of(statement)? {
-        let plan = write::prepare(session, &writing, declared).await?.shared();
+    if write::writes(statement) {
+        let plan = write::prepare(session, statement, declared).await?.shared();
         return Ok(plan.map(|plan| SharedPlan::Write(Arc::new(plan))));
     }
     let Statement::Query(query) = statement else { return Ok(None) };

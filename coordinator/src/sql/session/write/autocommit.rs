@@ -38,7 +38,11 @@ impl Session {
     /// At its start.
     pub(super) async fn begin_alone(&mut self, plan: &WritePlan) {
         // Rows that were shown cannot be taken back.
-        if self.autocommit.stage == Stage::Announced && plan.returning().is_none() && !plan.has_followers() {
+        if self.autocommit.stage == Stage::Announced
+            && plan.returning.is_none()
+            && !plan.has_followers()
+            && !plan.calls_session
+        {
             self.autocommit.stage = Stage::Untried;
             self.transaction().lock().await.set_last_statement();
         }

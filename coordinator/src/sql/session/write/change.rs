@@ -1,35 +1,31 @@
 //! UPDATE and DELETE: a query over the table and the relations of FROM or USING yields `chunk, part, row` of each row that
 //! is meant, for UPDATE then the row as it is to be, and what RETURNING needs beside.
 
-use super::assign::{RowCoercion, check_types, parsed_expr, parsed_query, quoted};
+use super::assign::RowCoercion;
 use super::computed::{RowRules, begin};
-use super::constants::is_constant;
 use super::foreign_keys::{referred_columns, take_away};
-use super::new_row::NewRow;
-use super::returning::{FromColumn, Returning};
+use super::new_row::{NewRow, updated};
 use super::row_checks::RowChecks;
 use super::row_key::RowKey;
-use super::set::{Assigned, assigned, sets_key};
 use super::target::{Target, Writing};
 use super::triggers::Event;
 use super::{Done, Kept};
 use crate::sql::session::Session;
 use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::LocalRelations;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
+use binder::BoundWrite;
 use cluster::ingest::{Addresses, Met};
 use cluster::txn::Transaction;
 use datafusion::scalar::ScalarValue;
 use engine::plan::{PlanNode, Title};
 use engine::security::PolicyCommand;
-use engine::{ColumnDef, ColumnSource, PgType};
+use engine::{ColumnDef, ColumnSource, TableDef};
 use futures::StreamExt;
-use proto::{ColumnId, Error, Result, SqlState};
-use sqlparser::ast::{
-    Delete, Expr, FromTable, Ident, SelectItem, SetExpr, Statement, TableWithJoins, Update, UpdateTableFromKind, With,
-};
+use proto::{ColumnId, Error, Result};
+use std::sync::Arc;
+use tree::{Builder, Change, Column, Expr};
 
 /// Columns of an address, in front of all others.
 const ADDRESS: usize = 3;
@@ -54,14 +50,10 @@ pub struct ChangePlan {
     event: Event,
     /// Of DELETE: the row as it was, for RETURNING.
     new: NewRow,
-    pub returning: Option<Returning>,
+    has_returning: bool,
 }
 
 impl ChangePlan {
-    pub fn params(&self) -> Vec<PgType> {
-        self.returning.as_ref().map_or_else(|| self.query.params(), Returning::params)
-    }
-
     pub fn query(&self) -> &QueryPlan {
         &self.query
     }
@@ -84,11 +76,7 @@ impl ChangePlan {
 
     /// For other sessions too.
     pub fn shared(self) -> Option<ChangePlan> {
-        let returning = self.returning.map(Returning::shared);
-        if matches!(returning, Some(None)) {
-            return None;
-        }
-        Some(ChangePlan { query: self.query.shared()?, returning: returning.flatten(), ..self })
+        Some(ChangePlan { query: self.query.shared()?, ..self })
     }
 
     /// For EXPLAIN.
@@ -112,238 +100,63 @@ impl ChangePlan {
     }
 }
 
-/// The relations beside the target, and which rows are meant.
-pub(super) struct Scope<'a> {
-    pub with: Option<&'a With>,
-    pub from: &'a [TableWithJoins],
-    pub selection: Option<&'a Expr>,
-}
-
-impl Scope<'_> {
-    /// `SELECT <items> FROM <target>, <from> WHERE <selection>`.
-    fn query(&self, target: &Target, items: Vec<Expr>) -> Result<Statement> {
-        let mut query = parsed_query("SELECT 1")?;
-        query.with = self.with.cloned();
-        if let SetExpr::Select(select) = &mut *query.body {
-            let named = |(n, expr)| SelectItem::ExprWithAlias { expr, alias: Ident::with_quote('"', format!("c{n}")) };
-            select.projection = items.into_iter().enumerate().map(named).collect();
-            select.from = target.in_from_clause()?;
-            select.from.extend(self.from.iter().cloned());
-            select.selection = self.selection.cloned();
-        }
-        Ok(Statement::Query(Box::new(query)))
-    }
-
-    /// Notes what the statement reads of the target, and looks at its rights.
-    async fn check_reads(
-        &self,
-        session: &mut Session,
-        target: &mut Target,
-        returning: Option<&[SelectItem]>,
-    ) -> Result<()> {
-        self.selection.into_iter().for_each(|condition| target.note_read_by(condition));
-        target.note_read_by(self.from);
-        target.note_shown(returning.unwrap_or_default());
-        target.check_rights(session).await
-    }
-
-    /// What the relations beside the target have.
-    pub async fn columns(
-        &self,
-        session: &mut Session,
-        own: &LocalRelations,
-        declared: &[Option<PgType>],
-    ) -> Result<Vec<FromColumn>> {
-        if self.from.is_empty() {
-            return Ok(Vec::new());
-        }
-        let mut query = parsed_query("SELECT *")?;
-        query.with = self.with.cloned();
-        if let SetExpr::Select(select) = &mut *query.body {
-            select.from = self.from.to_vec();
-        }
-        let plan = query::prepare_with(session, &Statement::Query(Box::new(query)), declared, own).await?;
-        let QueryPlan::Engine { prepared, .. } = plan else { return Ok(Vec::new()) };
-        let column = |column: &engine::plan::OutputColumn| FromColumn {
-            relation: column.relation.clone(),
-            name: column.name.clone(),
-            ty: column.ty.clone(),
-        };
-        Ok(prepared.columns().iter().map(column).collect())
-    }
-}
-
-fn column_expr(column: &FromColumn) -> Result<Expr> {
-    match &column.relation {
-        Some(relation) => parsed_expr(&format!("{}.{}", quoted(relation), quoted(&column.name))),
-        None => parsed_expr(&quoted(&column.name)),
-    }
-}
-
-pub(super) fn columns(target: &Target, ids: &[ColumnId]) -> Result<Vec<Expr>> {
-    let columns = ids.iter().filter_map(|id| target.table.column_by_id(*id));
-    columns.map(|column| parsed_expr(&target.column(&column.name))).collect()
-}
-
-/// A row's address and, in a hypertable, its time.
-fn located(target: &Target) -> Result<Vec<Expr>> {
-    let time = target.table.hypertable.as_ref().map(|hypertable| hypertable.time_column);
-    Ok([address(target)?, columns(target, time.as_slice())?].concat())
-}
-
-pub(super) fn address(target: &Target) -> Result<Vec<Expr>> {
-    engine::plan::target::ADDRESS.iter().map(|(name, _)| parsed_expr(&target.column(name))).collect()
-}
-
 /// # Errors
-/// What PostgreSQL reports when it analyses an UPDATE.
-pub(super) async fn update(
+/// Of planning its query, and of the policies.
+pub(super) async fn prepare(
     session: &mut Session,
-    update: &Update,
-    with: Option<&With>,
-    declared: &[Option<PgType>],
+    bound: &BoundWrite,
+    change: &Change,
+    target: Target,
 ) -> Result<ChangePlan> {
-    if update.or.is_some() || !update.order_by.is_empty() || update.limit.is_some() || update.output.is_some() {
-        return Err(Error::new(SqlState::SYNTAX_ERROR, "ORDER BY, LIMIT and OUTPUT are not part of UPDATE"));
-    }
-    let from: &[TableWithJoins] = match &update.from {
-        None => &[],
-        Some(UpdateTableFromKind::AfterSet(from)) => from,
-        Some(UpdateTableFromKind::BeforeSet(_)) => {
-            return Err(Error::new(SqlState::SYNTAX_ERROR, "FROM comes after SET"));
-        }
+    let (table, row) = (&target.table, &bound.write.target.columns);
+    let set = change.set.as_deref().unwrap_or_default();
+    let event = match change.set {
+        Some(_) => Event { writing: Writing::Update, set: set.iter().map(|(column, _)| *column).collect() },
+        None => Event::DELETE,
     };
-    let mut target = Target::of(session, &update.table, Writing::Update).await?;
-    let scope = Scope { with, from, selection: update.selection.as_ref() };
-    let mut declared = declared.to_vec();
-    let assigned = assigned(&target, &update.assignments, &mut declared)?;
-    target.note_written(Writing::Update, assigned.iter().map(|assigned| &assigned.column));
-    assigned.iter().for_each(|assigned| target.note_read_by(&assigned.value));
-    scope.check_reads(session, &mut target, update.returning.as_deref()).await?;
-    let own = target.own(session).await?;
-    let computed = assigned.iter().filter(|assigned| !is_constant(&assigned.value, &assigned.column.ty, &declared));
-    let computed = computed.collect::<Vec<_>>();
-    if !computed.is_empty() {
-        check_assigned(session, &scope, &target, &computed, &own, &declared).await?;
-    }
-    let event = Event { writing: Writing::Update, set: assigned.iter().map(|assigned| assigned.column.id).collect() };
-    let changes_any = target.table.triggers.iter().any(|trigger| !trigger.after && event.fires(trigger));
-    let sets_key = changes_any || sets_key(&target.table, &assigned);
-    let (new, read) = NewRow::of(&target, &assigned, &declared)?;
-    let catalog = session.catalog().await;
-    let mut referred = referred_columns(&catalog, &target.table);
-    let is_computed =
-        |column: &ColumnDef| referred.contains(&column.id) && matches!(column.source, ColumnSource::Computed(_));
-    if !changes_any
-        && !target.table.columns.iter().any(is_computed)
-        && !assigned.iter().any(|assigned| referred.contains(&assigned.column.id))
+    let is_update = event.writing == Writing::Update;
+    let changes_any = is_update && table.triggers.iter().any(|trigger| !trigger.after && event.fires(trigger));
+    let sets_key = changes_any || table.keys.iter().any(|key| event.set.iter().any(|column| key.reads(*column)));
+    let has_old = table.triggers.iter().any(|trigger| event.fires(trigger));
+    let mut referred = referred_columns(&*session.catalog().await, table);
+    let may_change =
+        |column: &ColumnDef| event.set.contains(&column.id) || matches!(column.source, ColumnSource::Computed(_));
+    if is_update
+        && !changes_any
+        && !table.columns.iter().any(|column| referred.contains(&column.id) && may_change(column))
     {
         referred.clear();
     }
-    let items = [located(&target)?, columns(&target, &referred)?, old(&target, &event)?, read].concat();
-    let parts = Parts { event, target, own, items, new, sets_key, referred };
-    plan(session, parts, &scope, update.returning.as_deref(), &declared).await
-}
 
-/// # Errors
-/// `42804` for a value of a type its column cannot take.
-async fn check_assigned(
-    session: &mut Session,
-    scope: &Scope<'_>,
-    target: &Target,
-    assigned: &[&Assigned],
-    own: &LocalRelations,
-    declared: &[Option<PgType>],
-) -> Result<()> {
-    let columns = assigned.iter().map(|assigned| assigned.column.clone()).collect::<Vec<ColumnDef>>();
-    let values = assigned.iter().map(|assigned| assigned.value.clone()).collect();
-    let plan = query::prepare_with(session, &scope.query(target, values)?, declared, own).await?;
-    check_types(&columns, &plan)
-}
-
-/// # Errors
-/// What PostgreSQL reports when it analyses a DELETE.
-pub(super) async fn delete(
-    session: &mut Session,
-    delete: &Delete,
-    with: Option<&With>,
-    declared: &[Option<PgType>],
-) -> Result<ChangePlan> {
-    let (FromTable::WithFromKeyword(from) | FromTable::WithoutKeyword(from)) = &delete.from;
-    let [item] = &from[..] else { return Err(Error::new(SqlState::SYNTAX_ERROR, "DELETE changes one table")) };
-    if !delete.order_by.is_empty() || delete.limit.is_some() || delete.output.is_some() || !delete.tables.is_empty() {
-        return Err(Error::new(SqlState::SYNTAX_ERROR, "ORDER BY, LIMIT and OUTPUT are not part of DELETE"));
-    }
-    let mut target = Target::of(session, item, Writing::Delete).await?;
-    let using = delete.using.as_deref().unwrap_or_default();
-    let scope = Scope { with, from: using, selection: delete.selection.as_ref() };
-    scope.check_reads(session, &mut target, delete.returning.as_deref()).await?;
+    let mut values = bound.write.target.address.iter().map(Column::read).collect::<Vec<_>>();
+    values.extend(columns(table, row, table.hypertable.as_ref().map(|hypertable| hypertable.time_column).as_slice()));
+    values.extend(columns(table, row, &referred));
+    values.extend(row.iter().filter(|_| has_old).map(Column::read));
+    let (returning, (new, read)) = (bound.write.returning.as_ref(), NewRow::of(updated(table, row, set)));
+    values.extend(read.into_iter().filter(|_| is_update || returning.is_some()));
+    values.extend(returning.iter().flat_map(|returning| &returning.carried).map(Column::read));
+    let select =
+        Builder::after(&bound.write.target.address).select(values, Some(change.from.clone()), change.filter.clone());
     let own = target.own(session).await?;
-    let (new, read) = NewRow::of(&target, &[], &[])?;
-    let catalog = session.catalog().await;
-    let referred = referred_columns(&catalog, &target.table);
-    let mut items = [located(&target)?, columns(&target, &referred)?, old(&target, &Event::DELETE)?].concat();
-    if delete.returning.is_some() {
-        items.extend(read);
-    }
-    let parts = Parts { event: Event::DELETE, target, own, items, new, sets_key: false, referred };
-    plan(session, parts, &scope, delete.returning.as_deref(), declared).await
-}
-
-/// The whole row, if a trigger wants to know what it was.
-fn old(target: &Target, event: &Event) -> Result<Vec<Expr>> {
-    let table = &target.table;
-    match table.triggers.iter().any(|trigger| event.fires(trigger)) {
-        true => table.columns.iter().map(|column| parsed_expr(&target.column(&column.name))).collect(),
-        false => Ok(Vec::new()),
-    }
-}
-
-struct Parts {
-    event: Event,
-    target: Target,
-    own: LocalRelations,
-    items: Vec<Expr>,
-    new: NewRow,
-    sets_key: bool,
-    referred: Vec<ColumnId>,
-}
-
-async fn plan(
-    session: &mut Session,
-    parts: Parts,
-    scope: &Scope<'_>,
-    returning: Option<&[SelectItem]>,
-    declared: &[Option<PgType>],
-) -> Result<ChangePlan> {
-    let Parts { event, target, own, mut items, new, sets_key, referred } = parts;
-    let has_old = target.table.triggers.iter().any(|trigger| event.fires(trigger));
-    let from = match returning {
-        Some(_) => scope.columns(session, &own, declared).await?,
-        None => Vec::new(),
-    };
-    for column in &from {
-        items.push(column_expr(column)?);
-    }
-    let query = query::prepare_with(session, &scope.query(&target, items)?, declared, &own).await?;
-    let declared = query.params().into_iter().map(Some).collect::<Vec<_>>();
-    let returning = match returning {
-        Some(items) => Some(Returning::prepare(session, (items, scope.with), &target, &from, &declared).await?),
-        None => None,
-    };
     Ok(ChangePlan {
         writing: event.writing,
-        row_key: scope.selection.filter(|_| scope.from.is_empty()).and_then(|condition| RowKey::of(&target, condition)),
-        target,
-        query,
-        joined: !scope.from.is_empty(),
+        query: query::prepare_bindable(session, Arc::new(bound.query(select)), &own).await?,
+        row_key: change.filter.as_ref().filter(|_| !change.is_joined).and_then(|filter| RowKey::of(table, row, filter)),
+        joined: change.is_joined,
         sets_key,
         referred,
         has_old,
         event,
         new,
-        returning,
+        has_returning: returning.is_some(),
+        target,
     })
+}
+
+/// These columns of the table, whose `row` is given.
+pub(super) fn columns(table: &TableDef, row: &[Column], ids: &[ColumnId]) -> Vec<Expr> {
+    let position = |id: &ColumnId| table.columns.iter().position(|column| column.id == *id);
+    ids.iter().filter_map(position).map(|at| row[at].read()).collect()
 }
 
 /// Rows to be removed and, for UPDATE, their successors.
@@ -363,14 +176,13 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
     let own = plan.target.own(session).await?;
     let context = session.times()?;
     let constants = plan.new.constants(table, params, &context)?;
-    let params = &params[..plan.query.params().len()];
     let checks = match plan.writing {
         Writing::Update => RowChecks::of(session, &plan.target, PolicyCommand::Update, Clause::Check).await?,
         Writing::Insert | Writing::Delete | Writing::Merge => RowChecks::default(),
     };
     let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
     let coercion = RowCoercion::new(table, context);
-    let mut kept = Kept::new(session, plan.returning.is_some());
+    let mut kept = Kept::new(session, plan.has_returning);
     if rules.as_ref().is_some_and(|rules| rules.triggers().runs_before_rows()) {
         // What they write is not to be met here.
         let mut batches = Vec::new();
@@ -414,7 +226,7 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
             rules.written(old.as_ref(), new.as_ref(), false)?;
         }
         if let Some(new) = &new {
-            checks.check(new).await?;
+            checks.check(session, new).await?;
         }
         rows += addresses.len() as u64;
         if !plan.referred.is_empty() {
@@ -426,7 +238,7 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
                 .collect::<Vec<_>>();
             take_away(session, table, &old, new.as_ref()).await?;
         }
-        if plan.returning.is_some() {
+        if plan.has_returning {
             let read = read(plan, &batch)?;
             kept.keep(&match &new {
                 None => read,

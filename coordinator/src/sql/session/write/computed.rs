@@ -1,150 +1,19 @@
-//! What is computed for each row before it is stored: defaults of its own, generated columns, `CHECK` constraints. The engine
-//! computes them over the rows themselves, batch by batch. Triggers stand before them.
+//! What happens to each row before it is stored: triggers, then generated columns, then `CHECK` constraints. Rows go through
+//! them batch by batch.
 
-use super::assign::{RowCoercion, parsed_expr, parsed_query, quoted, stored_type};
-use super::conflict::{NUMBER, numbered, numbers};
+use super::assign::RowCoercion;
+use super::expressions::RowExpressions;
 use super::foreign_keys::PendingKeys;
-use super::triggers::{Event, Fired, Left, Triggers, beside_old};
-use crate::sql::pgcatalog;
+use super::triggers::{Event, Fired, Left, Triggers};
 use crate::sql::session::Session;
-use crate::sql::session::query;
 use crate::sql::session::server::Shared;
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array};
-use arrow::compute::{concat_batches, take_record_batch};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use catalog::FunctionDef;
-use engine::functions::sequences::Sequences;
-use engine::plan::target::INCOMING;
-use engine::plan::{Prepared, QueryContext, Relation, Relations};
-use engine::{ColumnDef, ColumnSource, PgType, TableDef, TriggerDef};
-use futures::StreamExt;
+use engine::{ColumnDef, ColumnSource, TableDef, TriggerDef};
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{Expr, Ident, SelectItem, SetExpr, Statement};
 use std::sync::Arc;
 use types::TimeContext;
-
-/// Expressions over rows that are not stored yet.
-pub(in crate::sql::session) struct RowExpressions {
-    server: Arc<Shared>,
-    prepared: Arc<Prepared>,
-    context: QueryContext,
-    /// What sub-queries among them read.
-    others: Option<Arc<dyn Relations>>,
-}
-
-/// The rows in question, and mostly nothing else to be read.
-struct Incoming {
-    rows: RecordBatch,
-    others: Option<Arc<dyn Relations>>,
-    sequences: Option<Arc<dyn Sequences>>,
-}
-
-impl Relations for Incoming {
-    fn relation(&self, schema: Option<&str>, name: &str) -> Option<Relation> {
-        match schema.is_none() && name == INCOMING {
-            true => Some(Relation::Rows(self.rows.clone())),
-            false => self.others.as_ref()?.relation(schema, name),
-        }
-    }
-
-    fn sequences(&self) -> Option<Arc<dyn Sequences>> {
-        self.sequences.clone()
-    }
-}
-
-impl RowExpressions {
-    /// # Errors
-    /// Of names and types.
-    pub async fn prepare(session: &mut Session, table: &TableDef, items: Vec<Expr>) -> Result<RowExpressions> {
-        RowExpressions::beside_old(session, table, items, false).await
-    }
-
-    /// `has_old`: the rows have further columns, what they were.
-    ///
-    /// # Errors
-    /// Of names and types.
-    pub async fn beside_old(
-        session: &mut Session,
-        table: &TableDef,
-        items: Vec<Expr>,
-        has_old: bool,
-    ) -> Result<RowExpressions> {
-        RowExpressions::planned(session, table, items, has_old, None).await
-    }
-
-    /// With sub-queries, for the current statement only.
-    ///
-    /// # Errors
-    /// Also of the rights to read what they name.
-    pub async fn with_queries(session: &mut Session, table: &TableDef, items: Vec<Expr>) -> Result<RowExpressions> {
-        let catalog = session.catalog().await;
-        let (_, others) = query::context(session, &catalog, &Vec::new()).await?;
-        let expressions = RowExpressions::planned(session, table, items, false, Some(others.clone())).await?;
-        others.check_readable(session.current_user()).map(|()| expressions)
-    }
-
-    async fn planned(
-        session: &mut Session,
-        table: &TableDef,
-        items: Vec<Expr>,
-        has_old: bool,
-        others: Option<Arc<dyn Relations>>,
-    ) -> Result<RowExpressions> {
-        let sql = format!("SELECT {} FROM {} AS {}", quoted(NUMBER), quoted(INCOMING), quoted(&table.name));
-        let mut query = parsed_query(&sql)?;
-        if let SetExpr::Select(select) = &mut *query.body {
-            let named = |(n, expr)| SelectItem::ExprWithAlias { expr, alias: Ident::with_quote('"', format!("c{n}")) };
-            select.projection.extend(items.into_iter().enumerate().map(named));
-        }
-        let mut statement = Statement::Query(Box::new(query));
-        let (system, context) = query::surroundings(session).await?;
-        pgcatalog::fold_constant_calls(&mut statement, &system)?;
-        let sequences = context.relations.sequences();
-        let empty = RecordBatch::new_empty(table.schema());
-        let rows = numbered(&beside_old(&empty, has_old.then_some(&empty))?)?;
-        let context =
-            QueryContext { relations: Arc::new(Incoming { rows, others: others.clone(), sequences }), ..context };
-        let prepared = Arc::new(session.server.engine.prepare(&statement, &[], &context)?);
-        Ok(RowExpressions { server: session.server.clone(), prepared, context, others })
-    }
-
-    /// The same for a later statement of the session.
-    pub async fn again(&self, session: &mut Session) -> Result<RowExpressions> {
-        let (_, context) = query::surroundings(session).await?;
-        Ok(RowExpressions { server: self.server.clone(), prepared: Arc::clone(&self.prepared), context, others: None })
-    }
-
-    /// The type of an expression, by its place.
-    pub fn type_of(&self, place: usize) -> &PgType {
-        &self.prepared.columns()[place + 1].ty
-    }
-
-    /// Their values, a column for each, in the order of the rows.
-    ///
-    /// # Errors
-    /// Of evaluating them.
-    pub async fn values(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
-        let sequences = self.context.relations.sequences();
-        let incoming = Arc::new(Incoming { rows: numbered(rows)?, others: self.others.clone(), sequences });
-        // A query of its own: the one that was prepared has looked its rows up, and there were none.
-        let context = QueryContext { relations: incoming, query: self.server.next_query(), ..self.context.clone() };
-        let result = self.server.engine.run(&self.prepared, &[], &context).await?;
-        let (mut stream, mut batches) = (result.stream, Vec::new());
-        while let Some(batch) = stream.next().await {
-            batches.push(batch?);
-        }
-        let internal = |error: arrow::error::ArrowError| Error::internal(error.to_string());
-        let first = batches.first().ok_or_else(|| Error::internal("rows came back without their values"))?;
-        let mut all = concat_batches(&first.schema(), &batches).map_err(internal)?;
-        let places = numbers(&all)?.values().to_vec();
-        if !places.is_sorted() {
-            let mut order = (0..places.len() as u32).collect::<Vec<_>>();
-            order.sort_unstable_by_key(|row| places[*row as usize]);
-            all = take_record_batch(&all, &UInt32Array::from(order)).map_err(internal)?;
-        }
-        Ok(all.columns()[1..].to_vec())
-    }
-}
 
 /// Of tables and events, whose rules a session keeps.
 const KEPT_MAX: usize = 8;
@@ -179,13 +48,11 @@ impl RowRules {
     ) -> Result<Option<Arc<RowRules>>> {
         let is_replica = || session.variables.raw("session_replication_role") == "replica";
         let event = event.filter(|_| table.triggers.is_empty() || !is_replica());
-        let is_computed = |column: &ColumnDef| matches!(column.source, ColumnSource::Computed(_));
-        let fires = |trigger: &&TriggerDef| event.is_some_and(|event| event.fires(trigger));
-        let fired = table.triggers.iter().filter(fires).collect::<Vec<_>>();
-        let is_plain = table.checks.is_empty() && table.foreign_keys.is_empty() && fired.is_empty();
-        if is_plain && !table.columns.iter().any(is_computed) {
+        if !RowRules::exist(table, event) {
             return Ok(None);
         }
+        let fired = table.triggers.iter().filter(|trigger| event.is_some_and(|event| event.fires(trigger)));
+        let fired = fired.collect::<Vec<_>>();
         let functions = match fired.is_empty() {
             true => Vec::new(),
             false => {
@@ -203,11 +70,11 @@ impl RowRules {
         };
         let known = session.rules.iter().find(|known| is_same(known)).cloned();
         let rules = match known {
-            Some(known) if known.context == context => return Ok(Some(known)),
-            Some(known) => known.again(session, context).await?,
+            Some(known) if known.context == context && known.has_only_keys() => return Ok(Some(known)),
+            Some(known) => Box::pin(known.again(session, context)).await?,
             None => {
                 let fired = fired.into_iter().cloned().zip(functions).collect();
-                RowRules::prepare(session, table, (event, fired), context).await?
+                Box::pin(RowRules::prepare(session, table, (event, fired), context)).await?
             }
         };
         let rules = Arc::new(rules);
@@ -215,6 +82,14 @@ impl RowRules {
         session.rules.truncate(KEPT_MAX - 1);
         session.rules.insert(0, Arc::clone(&rules));
         Ok(Some(rules))
+    }
+
+    /// Whether anything is to be done with the table's rows besides storing them.
+    pub(super) fn exist(table: &TableDef, event: Option<&Event>) -> bool {
+        let is_computed = |column: &ColumnDef| matches!(column.source, ColumnSource::Computed(_));
+        let fires = |trigger: &TriggerDef| event.is_some_and(|event| event.fires(trigger));
+        let has_constraints = !table.checks.is_empty() || !table.foreign_keys.is_empty();
+        has_constraints || table.triggers.iter().any(fires) || table.columns.iter().any(is_computed)
     }
 
     async fn prepare(
@@ -227,18 +102,17 @@ impl RowRules {
         for (place, column) in table.columns.iter().enumerate() {
             if let ColumnSource::Computed(expression) = &column.source {
                 places.push(place);
-                items.push(parsed_expr(&format!("CAST(({expression}) AS {})", stored_type(&column.ty)))?);
+                items.push(expression);
             }
         }
         let computed = match items.is_empty() {
             true => None,
-            false => Some((places, RowExpressions::prepare(session, table, items).await?)),
+            false => Some((places, RowExpressions::of_table(session, table, &items).await?)),
         };
-        let conditions = table.checks.iter().map(|check| parsed_expr(&format!("({})", check.condition)));
-        let conditions = conditions.collect::<Result<Vec<_>>>()?;
+        let conditions = table.checks.iter().map(|check| &check.condition).collect::<Vec<_>>();
         let checks = match conditions.is_empty() {
             true => None,
-            false => Some(RowExpressions::prepare(session, table, conditions).await?),
+            false => Some(RowExpressions::of_table(session, table, &conditions).await?),
         };
         let triggers = match event {
             Some(event) => Box::pin(Triggers::prepare(session, table, event, &fired)).await?,
@@ -281,6 +155,11 @@ impl RowRules {
             fired: Arc::clone(&self.fired),
             server: Arc::clone(&self.server),
         })
+    }
+
+    /// Then nothing in it belongs to one statement.
+    fn has_only_keys(&self) -> bool {
+        self.computed.is_none() && self.checks.is_none() && self.functions.is_empty()
     }
 
     pub(super) fn triggers(&self) -> &Triggers {
@@ -326,58 +205,57 @@ impl RowRules {
     /// Rows as triggers leave them, with what is computed of them. `new`: what they become; `None` for DELETE.
     ///
     /// # Errors
-    /// As `applied`.
+    /// As `completed`.
     pub(super) async fn left(
         &self,
         session: &mut Session,
         old: Option<&RecordBatch>,
         new: Option<RecordBatch>,
     ) -> Result<Left> {
-        let (is_delete, coercion) = (new.is_none(), RowCoercion::new(&self.table, self.context));
+        let is_delete = new.is_none();
         let is_empty = |rows: &RecordBatch| rows.num_rows() == 0;
         if let Some(rows) = new.as_ref().or(old).filter(|rows| is_empty(rows)) {
             return Ok(Left { rows: rows.clone(), places: None });
         }
-        let left = self.triggers.before(session, old, new, &coercion).await?;
+        let left = self.triggers.before(session, old, new).await?;
         match is_delete {
             true => Ok(left),
-            false => Ok(Left { rows: self.completed(left.rows).await?, ..left }),
+            false => Ok(Left { rows: self.completed(session, left.rows).await?, ..left }),
         }
     }
 
-    /// Whole rows of the table, with what is computed of them.
+    /// As `left` for the rows of a COPY, which come without a session.
+    ///
+    /// # Errors
+    /// As `completed`; `0A000` for a function that needs the session.
+    pub fn applied(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        let mut rows = self.triggers.applied(rows)?;
+        if let Some((places, expressions)) = &self.computed {
+            rows = self.coercion().replaced(&rows, places, &expressions.values_alone(&rows)?)?;
+        }
+        if let Some(checks) = &self.checks {
+            self.check(&checks.values_alone(&rows)?)?;
+        }
+        Ok(rows)
+    }
+
+    /// Whole rows of the table, with their generated columns.
     ///
     /// # Errors
     /// `23514` for the first row that a constraint does not let in; of evaluating an expression.
-    pub async fn applied(&self, rows: RecordBatch) -> Result<RecordBatch> {
-        if rows.num_rows() == 0 {
-            return Ok(rows);
+    pub async fn completed(&self, session: &mut Session, mut rows: RecordBatch) -> Result<RecordBatch> {
+        if let Some((places, expressions)) = &self.computed {
+            let values = expressions.values(session, &rows).await?;
+            rows = self.coercion().replaced(&rows, places, &values)?;
         }
-        let rows = self.triggers.applied(rows, &RowCoercion::new(&self.table, self.context)).await?;
-        self.completed(rows).await
-    }
-
-    async fn completed(&self, rows: RecordBatch) -> Result<RecordBatch> {
-        // Triggers may have left none.
-        if rows.num_rows() == 0 {
-            return Ok(rows);
-        }
-        let rows = match &self.computed {
-            None => rows,
-            Some((places, expressions)) => {
-                let coercion = RowCoercion::new(&self.table, self.context);
-                let mut columns = rows.columns().to_vec();
-                for (place, values) in places.iter().zip(expressions.values(&rows).await?) {
-                    columns[*place] = coercion.column(*place, &values)?;
-                }
-                let whole = RecordBatch::try_new(rows.schema(), columns);
-                whole.map_err(|error| Error::internal(error.to_string()))?
-            }
-        };
         if let Some(checks) = &self.checks {
-            self.check(&checks.values(&rows).await?)?;
+            self.check(&checks.values(session, &rows).await?)?;
         }
         Ok(rows)
+    }
+
+    fn coercion(&self) -> RowCoercion<'_> {
+        RowCoercion::new(&self.table, self.context)
     }
 
     /// Notes what rows refer to that are stored now, and the triggers behind them. `at_commit`: nobody looks before.
@@ -441,28 +319,4 @@ pub(super) async fn inserted(
 /// As [`RowRules::written`] for new rows, where a table may have none.
 pub(super) fn refer(rules: Option<&Arc<RowRules>>, rows: &RecordBatch) -> Result<()> {
     rules.map_or(Ok(()), |rules| rules.written(None, Some(rows), false))
-}
-
-/// As [`RowRules::applied`], where a table may have none.
-pub(in crate::sql::session) async fn applied(rules: Option<&Arc<RowRules>>, rows: RecordBatch) -> Result<RecordBatch> {
-    match rules {
-        Some(rules) => rules.applied(rows).await,
-        None => Ok(rows),
-    }
-}
-
-/// # Errors
-/// `428C9` for a value that is given to a column which makes its own.
-pub(super) fn check_given(column: &ColumnDef) -> Result<()> {
-    let (detail, hint) = match &column.source {
-        ColumnSource::Given | ColumnSource::Identity { always: false } => return Ok(()),
-        ColumnSource::Identity { always: true } => (
-            format!("Column \"{}\" is an identity column defined as GENERATED ALWAYS.", column.name),
-            Some("Use OVERRIDING SYSTEM VALUE to override."),
-        ),
-        ColumnSource::Computed(_) => (format!("Column \"{}\" is a generated column.", column.name), None),
-    };
-    let text = format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
-    let error = Error::new(SqlState::new("428C9"), text).detail(detail);
-    Err(hint.into_iter().fold(error, Error::hint))
 }

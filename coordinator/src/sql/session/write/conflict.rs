@@ -5,12 +5,12 @@
 //! A concurrent transaction that adds an equal key in between is found by the nodes when the rows are staged; the
 //! statement then runs again (see `write::run`).
 
-use super::arbiters::arbiters;
-use super::assign::{RowCoercion, parsed_expr, parsed_query, quoted};
+use super::assign::RowCoercion;
 use super::computed::{RowRules, begin, refer};
+use super::conflict_join::{Sides, only_if};
+use super::expressions::{incoming, internal, numbered, numbers};
 use super::foreign_keys::take_away;
 use super::row_checks::RowChecks;
-use super::set::{assigned, new_row, sets_key};
 use super::target::{Target, Writing};
 use super::triggers::Event;
 use super::{Done, Kept};
@@ -18,25 +18,23 @@ use crate::sql::session::Session;
 use crate::sql::session::policies::Clause;
 use crate::sql::session::query::{self, QueryPlan};
 use crate::sql::session::relations::LocalRelations;
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch, UInt32Array};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, take_record_batch};
-use arrow::datatypes::{FieldRef, Int64Type, Schema};
 use arrow::row::{OwnedRow, RowConverter, SortField};
+use binder::BoundWrite;
 use cluster::ingest;
 use cluster::ingest::Addresses;
 use datafusion::scalar::ScalarValue;
-use engine::plan::target::{INCOMING, Narrowing};
+use engine::plan::target::Narrowing;
 use engine::plan::{PlanNode, Relation, Value};
 use engine::security::PolicyCommand;
-use engine::{ColumnSource, KeyDef, PgType, TableDef};
+use engine::{ColumnSource, Evaluator, KeyDef, TableDef};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState};
-use sqlparser::ast::{Expr, Ident, OnConflict, OnConflictAction, Query, SelectItem, SetExpr, Statement, With};
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
+use tree::{Column, Expr, Volatility};
 
-/// The incoming row's number, a column that SQL cannot name.
-pub(in crate::sql::session) const NUMBER: &str = "\0n";
 /// So many different values of a column are looked for one by one; of more, their range.
 const VALUES_FEW: usize = 16;
 /// Of DO UPDATE's query: number, address, whether WHERE holds; then the row as it is to be and, for triggers and foreign keys, as it is.
@@ -45,8 +43,9 @@ const ROW_FROM: usize = 5;
 pub struct Conflict {
     /// Each with the query that finds the rows it meets.
     arbiters: Vec<(KeyDef, QueryPlan)>,
-    /// Of DO UPDATE under row security: the query that evaluates WHERE and finds the rows as they are. The arbiter's query
-    /// then computes SET only for rows that the policies have let pass, because its errors can show their values.
+    /// The query that evaluates WHERE and finds the rows as they are. The arbiter's query then computes SET only for the rows
+    /// that have passed. Under row security its errors could show other rows' values; and a WHERE that is volatile or has a
+    /// sub-query is not to be repeated for each column.
     screen: Option<QueryPlan>,
     /// The table with the columns that its computed keys store.
     keyed: Arc<TableDef>,
@@ -58,70 +57,46 @@ pub struct Conflict {
 
 impl Conflict {
     /// # Errors
-    /// `42P10` when no key is meant, and what PostgreSQL reports for SET and WHERE.
+    /// Of planning its queries.
     pub async fn prepare(
         session: &mut Session,
-        target: &mut Target,
-        (on, with): (&OnConflict, Option<&With>),
-        declared: &[Option<PgType>],
+        bound: &BoundWrite,
+        conflict: &tree::Conflict,
+        target: &Target,
     ) -> Result<Conflict> {
-        let keys = arbiters(&target.table, on.conflict_target.as_ref())?;
-        let keyed = with_key_columns(&target.table);
-        let own = own(session, target, &keyed, empty_rows(&keyed), Vec::new()).await;
-        let mut declared = declared.to_vec();
-        let mut items = vec![parsed_expr(&format!("excluded.{}", quoted(NUMBER)))?];
-        let mut event = Event { writing: Writing::Update, set: Vec::new() };
-        let (updates, sets_key) = match &on.action {
-            OnConflictAction::DoNothing => (false, false),
-            OnConflictAction::DoUpdate(_) if on.conflict_target.is_none() => {
-                let text = "ON CONFLICT DO UPDATE requires inference specification or constraint name";
-                return Err(Error::new(SqlState::SYNTAX_ERROR, text).hint("For example, ON CONFLICT (column_name)."));
+        let (table, update) = (&target.table, conflict.update.as_ref());
+        let keyed = with_key_columns(table);
+        let own = own(session, target, &keyed, numbered(&RecordBatch::new_empty(keyed.schema()))?, Vec::new()).await;
+        let mut sides = Sides::new(bound, &keyed, update.map_or(&[], |update| &update.excluded));
+        let set = update.iter().flat_map(|update| &update.set).map(|(id, _)| *id).collect::<Vec<_>>();
+        let sets_key = table.keys.iter().any(|key| set.iter().any(|id| key.reads(*id)));
+        let event = Event { writing: Writing::Update, set };
+        let (mut values, mut screened) = (vec![sides.number.read()], None);
+        if let Some(update) = update {
+            values.extend(bound.write.target.address.iter().map(Column::read));
+            let old = bound.write.target.columns.iter().map(Column::read).collect::<Vec<_>>();
+            let mut condition = update.condition.clone();
+            let is_costly = |it: &Expr| !Evaluator::serves(it) || it.volatility() == Volatility::Volatile;
+            if table.security.is_enabled || condition.as_ref().is_some_and(is_costly) {
+                let condition = condition.take().unwrap_or_else(|| Expr::boolean(true));
+                screened = Some([&values[..], &[condition], &old].concat());
             }
-            OnConflictAction::DoUpdate(_) if keys.len() > 1 => {
-                return Err(Error::unsupported("ON CONFLICT DO UPDATE that means several partial unique indexes"));
+            values.push(condition.clone().unwrap_or_else(|| Expr::boolean(true)));
+            for (column, old) in table.columns.iter().zip(&old) {
+                let value = update.set.iter().find(|(id, _)| *id == column.id);
+                values.push(value.map_or_else(|| old.clone(), |(_, value)| only_if(condition.as_ref(), value)));
             }
-            OnConflictAction::DoUpdate(update) => {
-                let assigned = assigned(target, &update.assignments, &mut declared)?;
-                target.note_written(Writing::Update, assigned.iter().map(|assigned| &assigned.column));
-                assigned.iter().for_each(|assigned| target.note_read_by(&assigned.value));
-                target.note_read_by(&update.selection);
-                for (name, _) in engine::plan::target::ADDRESS {
-                    items.push(parsed_expr(&target.column(name))?);
-                }
-                items.push(update.selection.clone().map_or_else(|| parsed_expr("TRUE"), Ok)?);
-                items.extend(new_row(target, &assigned)?);
-                event.set = assigned.iter().map(|assigned| assigned.column.id).collect();
-                if needs_old(&target.table, &event) {
-                    items.extend(new_row(target, &[])?);
-                }
-                (true, sets_key(&target.table, &assigned))
+            values.extend(old.into_iter().filter(|_| needs_old(table, &event)));
+        }
+        let (mut arbiters, mut screen) = (Vec::new(), None);
+        for key in table.keys.iter().filter(|key| conflict.arbiters.contains(&key.oid)) {
+            if let Some(values) = screened.take() {
+                screen = Some(query::prepare_bindable(session, Arc::new(sides.join(key, values)?), &own).await?);
             }
-        };
-        if on.conflict_target.is_some() {
-            let read = target.table.columns.iter().map(|column| column.id);
-            target.note_read(read.filter(|id| keys.iter().any(|key| key.reads(*id))).collect::<Vec<_>>());
+            let query = Arc::new(sides.join(key, values.clone())?);
+            arbiters.push((key.clone(), query::prepare_bindable(session, query, &own).await?));
         }
-        target.check_rights(session).await?;
-        let mut arbiters = Vec::with_capacity(keys.len());
-        for key in keys {
-            let query =
-                query::prepare_with(session, &join(target, &keyed, &key, items.clone(), with)?, &declared, &own)
-                    .await?;
-            declared = query.params().into_iter().map(Some).collect();
-            check_condition(&query)?;
-            arbiters.push((key, query));
-        }
-        let mut screen = None;
-        // The whole query has given each parameter its type. It is now split in two.
-        if let Some((key, query)) = arbiters.first_mut().filter(|_| updates && target.table.security.is_enabled) {
-            let mut old = items[..ROW_FROM].to_vec();
-            old.extend(new_row(target, &[])?);
-            items[ROW_FROM - 1] = parsed_expr("TRUE")?;
-            let (old, new) = (join(target, &keyed, key, old, with)?, join(target, &keyed, key, items, with)?);
-            screen = Some(query::prepare_with(session, &old, &declared, &own).await?);
-            *query = query::prepare_with(session, &new, &declared, &own).await?;
-        }
-        Ok(Conflict { arbiters, screen, keyed, updates, sets_key, event })
+        Ok(Conflict { arbiters, screen, keyed, updates: update.is_some(), sets_key, event })
     }
 
     pub fn queries(&self) -> impl Iterator<Item = &QueryPlan> {
@@ -136,11 +111,6 @@ impl Conflict {
             None => None,
         };
         Some(Conflict { arbiters: arbiters.collect::<Option<_>>()?, screen, ..self })
-    }
-
-    /// `None`: no more than the source has.
-    pub fn params(&self) -> Option<Vec<PgType>> {
-        self.arbiters.last().map(|(_, query)| query.params())
     }
 
     /// Whether this looked for rows of the key. A row that DO UPDATE gave another key may violate it all the same.
@@ -247,7 +217,7 @@ impl Conflict {
             }
             let old = filter_record_batch(&batch.project(&old_columns).map_err(internal)?, applies);
             let old = coercion.fit(&old.map_err(internal)?)?;
-            checks.check(&old).await?;
+            checks.check(session, &old).await?;
         }
         Ok(skipped)
     }
@@ -344,7 +314,7 @@ impl Conflict {
             let columns = table.columns.iter().map(|column| column.id).zip(old.columns().iter().cloned());
             take_away(session, table, &columns.collect::<Vec<_>>(), Some(&new)).await?;
         }
-        RowChecks::of(session, target, PolicyCommand::Update, Clause::Check).await?.check(&new).await?;
+        RowChecks::of(session, target, PolicyCommand::Update, Clause::Check).await?.check(session, &new).await?;
         let inserted = places.iter().copied().filter(|place| *place < first).collect::<UInt32Array>();
         let all = super::concat(&coercion.schema(), &[under(&coercion, rows)?, new])?;
         Ok(Written { removed: Some(removed), inserted: taken(rows, &inserted)?, rows: taken(&all, &places.into())? })
@@ -361,26 +331,11 @@ fn needs_old(table: &TableDef, event: &Event) -> bool {
     (may_change_key && !table.referenced_by.is_empty()) || table.triggers.iter().any(|trigger| event.fires(trigger))
 }
 
-/// What WHERE says is a boolean.
-fn check_condition(query: &QueryPlan) -> Result<()> {
-    match query.columns().get(ROW_FROM - 1) {
-        Some(condition) if condition.ty != PgType::Bool => {
-            let text = format!("argument of WHERE must be type boolean, not type {}", condition.ty);
-            Err(Error::new(SqlState::DATATYPE_MISMATCH, text))
-        }
-        _ => Ok(()),
-    }
-}
-
 struct Written {
     removed: Option<Addresses>,
     rows: RecordBatch,
     /// Those of them that were not there.
     inserted: RecordBatch,
-}
-
-pub(super) fn internal(error: arrow::error::ArrowError) -> Error {
-    Error::internal(error.to_string())
 }
 
 fn taken(rows: &RecordBatch, indices: &UInt32Array) -> Result<RecordBatch> {
@@ -400,51 +355,18 @@ fn with_key_columns(table: &Arc<TableDef>) -> Arc<TableDef> {
     Arc::new(TableDef { columns: [table.columns.clone(), stored].concat(), ..TableDef::clone(table) })
 }
 
-/// `SELECT <items> FROM <incoming> AS excluded JOIN <target> ON <keys are equal>`.
-fn join(target: &Target, keyed: &TableDef, key: &KeyDef, items: Vec<Expr>, with: Option<&With>) -> Result<Statement> {
-    let names = key.columns.iter().filter_map(|id| keyed.column_by_id(*id)).map(|column| &column.name);
-    let equal = names.map(|name| format!("excluded.{} = {}", quoted(name), target.column(name)));
-    let equal = equal.collect::<Vec<_>>().join(" AND ");
-    let sql = format!("SELECT 1 FROM {} AS excluded JOIN {} ON {equal}", quoted(INCOMING), target.in_from());
-    let mut query = Query { with: with.cloned(), ..parsed_query(&sql)? };
-    if let SetExpr::Select(select) = &mut *query.body {
-        let named = |(n, expr)| SelectItem::ExprWithAlias { expr, alias: Ident::with_quote('"', format!("c{n}")) };
-        select.projection = items.into_iter().enumerate().map(named).collect();
-    }
-    Ok(Statement::Query(Box::new(query)))
-}
-
 async fn own(
     session: &mut Session,
     target: &Target,
     keyed: &Arc<TableDef>,
-    incoming: RecordBatch,
+    rows: RecordBatch,
     only: Vec<Narrowing>,
 ) -> LocalRelations {
     let (name, mut relation) = target.relation(&*session.catalog().await, only);
     if let Relation::Target { def, .. } = &mut relation {
         *def = Arc::clone(keyed);
     }
-    vec![(name, relation), ((None, INCOMING.to_owned()), Relation::Rows(incoming))]
-}
-
-pub(super) fn empty_rows(table: &TableDef) -> RecordBatch {
-    numbered(&RecordBatch::new_empty(table.schema())).expect("a number for each of no rows")
-}
-
-/// The rows with their numbers behind them.
-pub(super) fn numbered(rows: &RecordBatch) -> Result<RecordBatch> {
-    let nullable = |field: &FieldRef| field.as_ref().clone().with_nullable(true);
-    let mut fields = rows.schema().fields().iter().map(nullable).collect::<Vec<_>>();
-    fields.push(PgType::Int8.field(NUMBER, false));
-    let mut columns = rows.columns().to_vec();
-    columns.push(Arc::new(Int64Array::from_iter_values(0..rows.num_rows() as i64)));
-    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(internal)
-}
-
-pub(super) fn numbers(found: &RecordBatch) -> Result<&Int64Array> {
-    let numbers = found.column(0).as_primitive_opt::<Int64Type>();
-    numbers.ok_or_else(|| Error::internal("a conflicting row came without its number"))
+    [vec![(name, relation)], incoming(rows)].concat()
 }
 
 fn columns(table: &TableDef, rows: &RecordBatch, key: &KeyDef) -> Vec<(String, ArrayRef)> {
@@ -467,7 +389,7 @@ async fn found(
     let of_key = columns(keyed, rows, key);
     let only = of_key.iter().filter_map(|(name, values)| Narrowing::to(name, values, VALUES_FEW)).collect();
     let own = own(session, target, keyed, rows.clone(), only).await;
-    let (_, mut stream) = query::rows_with(session, query, &params[..query.params().len()], &own).await?;
+    let (_, mut stream) = query::rows_with(session, query, params, &own).await?;
     let mut found = Vec::new();
     while let Some(batch) = stream.next().await {
         found.push(batch?);

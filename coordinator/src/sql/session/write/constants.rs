@@ -7,24 +7,32 @@
 //! Taken: quoted literals, NULL, DEFAULT, numbers for columns of numbers (and whole ones for text), booleans for
 //! booleans, `now()` for timestamps, parameters; each of these also behind a cast to the column's own type.
 
-use super::assign::{is_default, parsed_expr};
-use crate::sql::session::ddl::column_type;
+use super::target::Target;
+use crate::sql::session::Session;
+use crate::sql::session::ddl::object_name;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
+use binder::{bare_values, builtin_type, column_positions, is_default};
+use catalog::{CatalogState, Relation};
 use datafusion::scalar::ScalarValue;
-use engine::functions::scalar_value::append_scalar;
-use engine::semantics::assigned;
-use engine::{ColumnDef, PgType, TableDef};
+use engine::functions::scalar_value::{append_scalar, parse_scalar};
+use engine::semantics::{assigned, to_error};
+use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{Error, Result};
 use sqlparser::ast::{
-    CastKind, DataType, Expr, Function, FunctionArguments, Insert, ObjectNamePart, Query, SetExpr, UnaryOperator,
+    CastKind, DataType, Expr, Function, FunctionArguments, Insert, ObjectNamePart, TableObject, UnaryOperator,
     Value as Literal,
 };
+use std::sync::Arc;
+use syntax::marks::Overriding;
+use tree::{Coercion, Constant, ExprKind};
 use types::numeric::Numeric;
 use types::{ColumnBuilder, DecimalLimits, TimeContext, parse_decimal, parse_float4, parse_float8};
 
 /// How the rows of one statement become rows of its table.
 pub struct Constants {
+    /// Of the table, as the statement spells it.
+    pub name: (Option<String>, String),
     params: Vec<PgType>,
     columns: Vec<Source>,
     /// Columns in the order in which their values are read: the statement's, then the table's.
@@ -35,8 +43,8 @@ pub struct Constants {
 struct Source {
     /// In the statement's rows; `None` when it does not name the column.
     position: Option<usize>,
-    /// What DEFAULT means, where it is needed.
-    default: Option<Expr>,
+    /// What DEFAULT means.
+    default: Cell<'static>,
 }
 
 /// What one place in VALUES says, as far as it can be said before the parameters are known.
@@ -53,23 +61,35 @@ enum Cell<'a> {
 }
 
 impl Constants {
-    /// `None`: it takes a query. `targets` are the columns that the rows fill, `declared` the types of the parameters
-    /// as far as the columns and the client decide them.
+    /// `None`: it is left to the binder, which also words all mistakes. `declared` are the client's types of the parameters.
     pub fn of(
+        session: &Session,
+        catalog: &CatalogState,
         insert: &Insert,
-        table: &TableDef,
-        targets: &[ColumnDef],
         declared: &[Option<PgType>],
-    ) -> Option<Constants> {
-        let params = declared.iter().cloned().collect::<Option<Vec<_>>>()?;
-        let mut columns = Vec::with_capacity(table.columns.len());
-        for column in &table.columns {
-            let position = targets.iter().position(|target| target.id == column.id);
-            columns.push(source(column, position, insert, &params)?);
+    ) -> Option<(Target, Constants)> {
+        let is_plain = insert.on.is_none()
+            && insert.returning.is_none()
+            && !(insert.overwrite || insert.replace_into || insert.ignore);
+        let (TableObject::TableName(name), true) = (&insert.table, is_plain) else { return None };
+        let name = Some(name).filter(|name| name.0.len() <= 2).map(object_name)?;
+        let Some(Relation::Table(table)) = session.find(catalog, &name) else { return None };
+        let all = table.columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>();
+        let named = insert.columns.iter().map(|name| object_name(name).1).collect::<Vec<_>>();
+        let mut given = column_positions(&table.name, &all, &named).ok()?;
+        let width = rows(insert)?.next()?.len();
+        let fits = (named.len()..=given.len()).contains(&width) && rows(insert)?.all(|row| row.len() == width);
+        if !fits || table.query.is_some() || Overriding::of(insert) == Some(Overriding::User) {
+            return None;
         }
+        given.truncate(width);
+        let mut params = declared.to_vec();
+        let source = |(place, column)| source(column, given.iter().position(|at| *at == place), insert, &mut params);
+        let columns = table.columns.iter().enumerate().map(source).collect::<Option<Vec<_>>>()?;
         let mut order = (0..columns.len()).collect::<Vec<_>>();
         order.sort_by_key(|place| columns[*place].position.unwrap_or(usize::MAX));
-        Some(Constants { params, columns, order })
+        let target = Target::inserting(Arc::clone(table), given.iter().map(|at| &table.columns[*at]));
+        Some((target, Constants { name, params: params.into_iter().collect::<Option<_>>()?, columns, order }))
     }
 
     pub fn params(&self) -> &[PgType] {
@@ -86,15 +106,9 @@ impl Constants {
             for &place in &self.order {
                 let (source, column) = (&self.columns[place], &table.columns[place]);
                 let expr = source.position.map_or(Some(Cell::Default), |position| cell(&row[position], &column.ty));
-                let value = match expr {
-                    Some(Cell::Default) => match &source.default {
-                        Some(default) => cell(default, &column.ty),
-                        None => Some(Cell::Null),
-                    },
-                    other => other,
-                };
-                let value = value.ok_or_else(|| Error::internal("a constant that was none before"))?;
-                into.append_cell(place, &column.ty, &value, params)?;
+                let value = expr.ok_or_else(|| Error::internal("a constant that was none before"))?;
+                let value = if matches!(value, Cell::Default) { &source.default } else { &value };
+                into.append_cell(place, &column.ty, value, params)?;
             }
             into.count += 1;
         }
@@ -112,73 +126,67 @@ fn rows(insert: &Insert) -> Option<impl ExactSizeIterator<Item = &[Expr]>> {
     const NO_CELLS: &[Expr] = &[];
     let values = match insert.source.as_deref() {
         None => None,
-        Some(query) => match &*query.body {
-            SetExpr::Values(values) if is_bare(query) && !values.rows.is_empty() => Some(&values.rows),
-            _ => return None,
-        },
+        Some(query) => Some(&bare_values(query)?.rows),
     };
     let count = values.map_or(1, Vec::len);
     Some((0..count).map(move |n| values.map_or(NO_CELLS, |rows| &rows[n].content)))
 }
 
-/// Nothing but its body.
-fn is_bare(query: &Query) -> bool {
-    let Query {
-        with,
-        body: _,
-        order_by,
-        limit_clause,
-        fetch,
-        locks,
-        for_clause,
-        settings,
-        format_clause,
-        pipe_operators,
-    } = query;
-    with.is_none()
-        && order_by.is_none()
-        && limit_clause.is_none()
-        && fetch.is_none()
-        && locks.is_empty()
-        && for_clause.is_none()
-        && settings.is_none()
-        && format_clause.is_none()
-        && pipe_operators.is_empty()
-}
-
-fn source(column: &ColumnDef, position: Option<usize>, insert: &Insert, params: &[PgType]) -> Option<Source> {
+/// A parameter without a type gets that of the column.
+fn source(
+    column: &ColumnDef,
+    position: Option<usize>,
+    insert: &Insert,
+    params: &mut Vec<Option<PgType>>,
+) -> Option<Source> {
     if !is_taken(&column.ty) {
         return None;
     }
-    let is_single = rows(insert)?.len() == 1;
+    let takes_values = match column.source {
+        ColumnSource::Given | ColumnSource::Identity { always: false } => true,
+        ColumnSource::Identity { always: true } => Overriding::of(insert).is_some(),
+        ColumnSource::Computed(_) => false,
+    };
     let mut uses_default = position.is_none();
     if let Some(position) = position {
         for row in rows(insert)? {
             match cell(row.get(position)?, &column.ty)? {
-                Cell::Param(number) if !takes_param(&column.ty, params.get(number)?, is_single) => return None,
                 Cell::Default => uses_default = true,
+                _ if !takes_values => return None,
+                Cell::Param(number) => {
+                    params.resize(params.len().max(number + 1), None);
+                    takes_param(&column.ty, params[number].get_or_insert_with(|| column.ty.clone())).then_some(())?;
+                }
                 _ => {}
             }
         }
     }
     let default = match &column.default {
-        Some(default) if uses_default => {
-            let default = parsed_expr(default).ok()?;
-            match cell(&default, &column.ty)? {
-                Cell::Null | Cell::Text(_) | Cell::Value(_) | Cell::Now => Some(default),
-                Cell::Default | Cell::Param(_) => return None,
-            }
-        }
-        _ => None,
+        Some(default) if uses_default => default_cell(default.expr().ok()?, &column.ty)?,
+        _ => Cell::Null,
     };
     Some(Source { position, default })
+}
+
+fn default_cell(default: &tree::Expr, ty: &PgType) -> Option<Cell<'static>> {
+    let inner = without_assignment(default);
+    let is_now = matches!(&inner.kind, ExprKind::Call(call) if call.function.implementation == "now");
+    if is_now && matches!(ty.unlimited(), PgType::Timestamptz | PgType::Timestamp) {
+        return Some(Cell::Now);
+    }
+    // A date becomes a time in the zone of each session.
+    if !is_value(default) || (matches!(ty.unlimited(), PgType::Timestamptz) && !inner.ty.same_as(ty)) {
+        return None;
+    }
+    let value = ScalarValue::try_from_array(&value(default, ty, &[], &TimeContext::UTC).ok()?, 0).ok()?;
+    Some(if value.is_null() { Cell::Null } else { Cell::Value(value) })
 }
 
 /// Types whose text is read the same way wherever it stands.
 fn is_taken(ty: &PgType) -> bool {
     match ty.unlimited() {
         PgType::Array(element) => is_taken(element),
-        ty if ty.is_wide() => false,
+        ty if ty.is_wide() || ty.is_object() => false,
         PgType::Bool | PgType::Bytea => true,
         ty if ty.has_own_text() => true,
         PgType::Date | PgType::Time | PgType::Timestamp | PgType::Timestamptz | PgType::Interval => true,
@@ -198,16 +206,16 @@ fn is_string(ty: &PgType) -> bool {
     matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_))
 }
 
-/// Whether a parameter's value can be brought to the column alone: in a query, rows of VALUES agree on one type first.
-fn takes_param(column: &PgType, param: &PgType, is_single: bool) -> bool {
+/// Whether a parameter's value can be brought to the column without a query.
+fn takes_param(column: &PgType, param: &PgType) -> bool {
     let column = column.unlimited();
     let is_float = |ty: &PgType| matches!(ty, PgType::Float4 | PgType::Float8);
     match (param, column) {
         (param, column) if param == column => true,
         (PgType::Text | PgType::Varchar(_), column) => is_string(column),
         (param, column) if is_integer(param) => is_number(column),
-        (param, column) if is_float(param) => is_single && is_number(column),
-        (PgType::Timestamp | PgType::Date, PgType::Timestamp | PgType::Timestamptz) => is_single,
+        (param, column) if is_float(param) => is_number(column),
+        (PgType::Timestamp | PgType::Date, PgType::Timestamp | PgType::Timestamptz) => true,
         _ => false,
     }
 }
@@ -262,7 +270,7 @@ fn text(literal: &Literal) -> Option<Cell<'_>> {
 /// A cast to another type may change the value on its way, and one to `varchar(n)` cuts it.
 fn is_own_type(ast: &DataType, ty: &PgType) -> bool {
     let has_length = ast.to_string().contains('(') && !matches!(ty, PgType::Numeric(_));
-    !has_length && !matches!(ty, PgType::Varchar(_) | PgType::Bpchar(_)) && column_type(ast).is_ok_and(|of| of == *ty)
+    !has_length && !matches!(ty, PgType::Varchar(_) | PgType::Bpchar(_)) && builtin_type(ast).is_ok_and(|of| of == *ty)
 }
 
 fn is_now(call: &Function) -> bool {
@@ -283,7 +291,7 @@ fn is_now(call: &Function) -> bool {
 }
 
 fn param(id: &str) -> Option<Cell<'static>> {
-    let number = id.strip_prefix('$')?.parse::<usize>().ok()?;
+    let number = usize::from(id.strip_prefix('$')?.parse::<u16>().ok()?);
     number.checked_sub(1).map(Cell::Param)
 }
 
@@ -416,25 +424,37 @@ fn append(
     Ok(false)
 }
 
-/// Whether an UPDATE can set a column of the type to this without asking its query.
-pub fn is_constant(expr: &Expr, ty: &PgType, declared: &[Option<PgType>]) -> bool {
-    match is_taken(ty).then(|| cell(expr, ty)).flatten() {
-        None | Some(Cell::Default) => false,
-        Some(Cell::Param(number)) => {
-            matches!(declared.get(number), Some(Some(param)) if takes_param(ty, param, true))
-        }
-        Some(Cell::Null | Cell::Text(_) | Cell::Value(_) | Cell::Now) => true,
+fn without_assignment(expr: &tree::Expr) -> &tree::Expr {
+    match &expr.kind {
+        ExprKind::Cast(inner, Coercion::Assignment | Coercion::Implicit) => inner,
+        _ => expr,
     }
 }
 
-/// What [`is_constant`] is, as a column of one row.
+/// Whether it is a constant or a parameter that [`value`] can bring to the expression's type.
+pub fn is_value(expr: &tree::Expr) -> bool {
+    let inner = without_assignment(expr);
+    let is_numeric = matches!(inner.ty, PgType::Numeric(_)) && !inner.ty.is_wide() && is_number(&expr.ty);
+    let fits = inner.ty == expr.ty || is_numeric || takes_param(&expr.ty, &inner.ty);
+    matches!(inner.kind, ExprKind::Constant(_) | ExprKind::Parameter(_)) && is_taken(&expr.ty) && fits
+}
+
+/// What [`is_value`] accepts, as a column of one row.
 ///
 /// # Errors
 /// Of a value that does not fit.
-pub fn constant(expr: &Expr, ty: &PgType, params: &[ScalarValue], context: &TimeContext) -> Result<ArrayRef> {
-    let cell = cell(expr, ty).ok_or_else(|| Error::internal("a constant that was none before"))?;
+pub fn value(expr: &tree::Expr, ty: &PgType, params: &[ScalarValue], context: &TimeContext) -> Result<ArrayRef> {
+    let inner = without_assignment(expr);
+    let given = match &inner.kind {
+        ExprKind::Constant(Constant::Null) => ScalarValue::try_from(ty.arrow()).map_err(to_error)?,
+        ExprKind::Constant(Constant::Bool(value)) => ScalarValue::from(*value),
+        ExprKind::Constant(Constant::Integer(value)) => ScalarValue::from(*value),
+        ExprKind::Constant(Constant::Text(text)) => parse_scalar(&inner.ty, text, &TimeContext::UTC)?,
+        ExprKind::Parameter(at) if *at < params.len() => params[*at].clone(),
+        _ => return Err(Error::internal("a constant that was none before")),
+    };
     let mut builder = ColumnBuilder::new(ty, *context, 1);
-    append(&mut builder, ty, &cell, params, context)?;
+    append(&mut builder, ty, &Cell::Param(0), &[given], context)?;
     Ok(builder.finish())
 }
 

@@ -1,18 +1,17 @@
 //! Foreign keys at work. While a statement writes it is noted which keys its rows refer to, and which keys of its table went;
-//! at its end, or at the commit, each is looked for with one query.
+//! at its end, or at the commit, each is looked for with one query (`key_lookups`).
 //!
 //! Who writes to a table holds a lock on it till the transaction ends. Who takes keys away waits for all of them, and both
 //! look at what is committed by then: so neither misses the other. A transaction whose snapshot is older looks again when
 //! it commits.
 
-use super::assign::{parsed_query, quoted};
-use super::referring_rows::change_referring;
+use super::expressions::internal;
+use super::key_lookups::{KeyRows, Lookups};
+use super::referring_rows::{Change, change_referring};
 use super::timing::Timing;
 use crate::sql::session::Session;
 use crate::sql::session::block::Isolation;
 use crate::sql::session::privileges::may_see_values;
-use crate::sql::session::query;
-use crate::sql::session::relations::LocalRelations;
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::kernels::cmp::distinct;
 use arrow::compute::{cast, concat_batches, filter, filter_record_batch, or};
@@ -21,20 +20,14 @@ use arrow::error::ArrowError;
 use arrow::row::{OwnedRow, RowConverter, SortField};
 use catalog::CatalogState;
 use cluster::txn::locks::Mode;
-use engine::plan::Relation;
-use engine::plan::target::INCOMING;
-use engine::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};
-use futures::StreamExt;
+use engine::{ForeignKeyDef, ReferenceAction, TableDef};
 use parking_lot::Mutex;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
-use sqlparser::ast::Statement;
 use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Different keys that one statement may refer to, of one foreign key.
 const KEYS_MAX: usize = 1_000_000;
-/// The table that is looked into, as the queries name it.
-const OTHER: &str = "\0other";
 
 /// What happened to a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +55,8 @@ impl KeyEvent {
 pub(in crate::sql::session) struct PendingKeys {
     keys: Vec<Keys>,
     pub(super) timing: Timing,
+    /// They outlast transactions.
+    pub(super) lookups: Lookups,
 }
 
 /// Different keys of one foreign key.
@@ -76,10 +71,6 @@ struct Keys {
     seen: HashSet<OwnedRow>,
     /// With columns `c0 …`.
     batches: Vec<RecordBatch>,
-}
-
-pub(super) fn internal(error: ArrowError) -> Error {
-    Error::internal(error.to_string())
 }
 
 impl PendingKeys {
@@ -114,7 +105,7 @@ impl PendingKeys {
 
     /// Those that are due at the end of the statement.
     pub(super) fn take_noted(&mut self) -> PendingKeys {
-        PendingKeys { keys: self.take(false), timing: Timing::default() }
+        PendingKeys { keys: self.take(false), ..PendingKeys::default() }
     }
 
     pub(super) fn put_back(&mut self, keys: PendingKeys) {
@@ -134,7 +125,7 @@ impl PendingKeys {
     }
 
     pub fn clear(&mut self) {
-        *self = PendingKeys::default();
+        (self.keys, self.timing) = Default::default();
     }
 
     fn take(&mut self, at_commit: bool) -> Vec<Keys> {
@@ -269,148 +260,85 @@ pub(in crate::sql::session) async fn check_pending(session: &mut Session, at_com
 }
 
 /// Tables as they are to this transaction; `None` when one went meanwhile.
-async fn tables(session: &mut Session, keys: &Keys) -> Option<(Arc<CatalogState>, Arc<TableDef>, Arc<TableDef>)> {
+async fn tables(session: &mut Session, keys: &Keys) -> Option<(Arc<TableDef>, Arc<TableDef>)> {
     let catalog = session.catalog().await;
     let (referring, referenced) =
         (catalog.table_by_id(keys.table)?.clone(), catalog.table_by_id(keys.key.references)?.clone());
     let is_there = referring.foreign_keys.iter().any(|key| key.oid == keys.key.oid);
-    is_there.then_some((catalog, referring, referenced))
-}
-
-/// Those of the keys that the table has, or has not, in these columns.
-async fn found(
-    session: &mut Session,
-    catalog: &CatalogState,
-    table: &Arc<TableDef>,
-    columns: &[ColumnId],
-    keys: &RecordBatch,
-    exists: bool,
-) -> Result<Option<RecordBatch>> {
-    let not = if exists { "" } else { "NOT " };
-    let sql = format!(
-        "SELECT n.* FROM {} AS n WHERE {not}EXISTS (SELECT 1 FROM {} AS r WHERE {})",
-        quoted(INCOMING),
-        quoted(OTHER),
-        equal(table, columns)
-    );
-    let chunks = Arc::new(catalog.chunks(table.id).iter().cloned().collect());
-    let other = Relation::Table { def: Arc::clone(table), chunks };
-    let own =
-        vec![((None, INCOMING.to_owned()), incoming_keys(table, columns, keys)?), ((None, OTHER.to_owned()), other)];
-    let batches = rows_of(session, &sql, &own).await?;
-    let Some(first) = batches.first() else { return Ok(None) };
-    let all = concat_batches(&first.schema(), &batches).map_err(internal)?;
-    Ok((all.num_rows() > 0).then_some(all))
-}
-
-/// Keys as a relation to be compared with these columns. Arrow's type alone would not tell a `uuid` or an enum from a text.
-pub(super) fn incoming_keys(table: &TableDef, columns: &[ColumnId], keys: &RecordBatch) -> Result<Relation> {
-    let schema = keys.schema();
-    let fields = schema.fields().iter().zip(columns).map(|(field, id)| match table.column_by_id(*id) {
-        Some(column) if column.ty.arrow() == *field.data_type() => column.ty.field(field.name(), true),
-        _ => field.as_ref().clone(),
-    });
-    let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
-    RecordBatch::try_new(schema, keys.columns().to_vec()).map(Relation::Rows).map_err(internal)
-}
-
-/// `r.id = n.c0 AND …`.
-pub(super) fn equal(table: &TableDef, columns: &[ColumnId]) -> String {
-    let columns = columns.iter().filter_map(|id| table.column_by_id(*id)).enumerate();
-    let pairs = columns.map(|(n, column): (usize, &ColumnDef)| format!("r.{} = n.c{n}", quoted(&column.name)));
-    pairs.collect::<Vec<_>>().join(" AND ")
-}
-
-pub(super) async fn rows_of(session: &mut Session, sql: &str, own: &LocalRelations) -> Result<Vec<RecordBatch>> {
-    let statement = Statement::Query(Box::new(parsed_query(sql)?));
-    let plan = query::prepare_with(session, &statement, &[], own).await?;
-    let (_, mut stream) = query::rows_with(session, &plan, &[], own).await?;
-    let mut batches = Vec::new();
-    while let Some(batch) = stream.next().await {
-        batches.push(batch?);
-    }
-    Ok(batches)
+    is_there.then_some((referring, referenced))
 }
 
 async fn check_referred(session: &mut Session, keys: &Keys, rows: &RecordBatch) -> Result<()> {
     session.refresh().await?;
-    let Some((catalog, referring, referenced)) = tables(session, keys).await else { return Ok(()) };
+    let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
     let (key, name) = (&keys.key, &referring.name);
-    let missing = found(session, &catalog, &referenced, &key.referenced, rows, false).await?;
-    let Some(missing) = missing else { return Ok(()) };
+    let referred = KeyRows::of(session, &referring, &key.columns, rows)?;
+    let Some(missing) = referred.missing_in(session, &referenced, &key.referenced).await? else { return Ok(()) };
     // The rows may be others by now.
-    let Some(missing) = found(session, &catalog, &referring, &key.columns, &missing, true).await? else {
-        return Ok(());
-    };
+    let Some(missing) = missing.present_in(session, &referring, &key.columns).await? else { return Ok(()) };
     let text = format!("insert or update on table \"{name}\" violates foreign key constraint \"{}\"", key.name);
     let key_name = key.name.clone();
-    let key = shown_key(session, &referring, &key.columns, &missing).await?;
+    let key = shown_key(session, &referring, &missing).await?;
     let detail = format!("{key} is not present in table \"{}\".", referenced.name);
     let error = Error::new(SqlState::FOREIGN_KEY_VIOLATION, text).detail(detail).constraint(&key_name);
     Err(error.of_table(&referring.schema, name, None))
 }
 
 /// `Key (a, b)=(1, 2)`, of the first of these keys; only `Key` for a role that may not see the values.
-async fn shown_key(
-    session: &mut Session,
-    table: &TableDef,
-    columns: &[ColumnId],
-    keys: &RecordBatch,
-) -> Result<String> {
-    use arrow::array::AsArray;
-    let catalog = session.catalog().await;
-    if !may_see_values(&catalog, session.current_user(), table, columns) {
+async fn shown_key(session: &mut Session, table: &TableDef, keys: &KeyRows) -> Result<String> {
+    let (catalog, ids) = (session.catalog().await, keys.columns.iter().map(|column| column.id).collect::<Vec<_>>());
+    if !may_see_values(&catalog, session.current_user(), table, &ids) {
         return Ok("Key".to_owned());
     }
-    let texts = (0..keys.num_columns()).map(|n| format!("n.c{n}::text")).collect::<Vec<_>>().join(", ");
-    let sql = format!("SELECT {texts} FROM {} AS n LIMIT 1", quoted(INCOMING));
-    let own = vec![((None, INCOMING.to_owned()), incoming_keys(table, columns, &keys.slice(0, 1))?)];
-    let batches = rows_of(session, &sql, &own).await?;
-    let first = batches.iter().find(|batch| batch.num_rows() > 0);
-    let values = first.into_iter().flat_map(|batch| batch.columns());
-    let values = values.map(|column| column.as_string::<i32>().value(0).to_owned()).collect::<Vec<_>>();
-    let names = columns.iter().filter_map(|id| table.column_by_id(*id)).map(|column| column.name.clone());
-    Ok(format!("Key ({})=({})", names.collect::<Vec<_>>().join(", "), values.join(", ")))
+    let (formatter, mut values) = (session.times()?.formatter(), Vec::new());
+    for (column, array) in keys.columns.iter().zip(keys.rows.columns()) {
+        let mut text = Vec::new();
+        formatter.format(array, 0, &column.ty, &mut text)?;
+        values.push(String::from_utf8_lossy(&text).into_owned());
+    }
+    let names = keys.columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>();
+    Ok(format!("Key ({})=({})", names.join(", "), values.join(", ")))
 }
 
 /// What becomes of rows that refer to keys which are gone.
 async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch) -> Result<()> {
-    let Some((_, referring, referenced)) = tables(session, keys).await else { return Ok(()) };
+    let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
     session.lock_table(&referring, Mode::ShareRowExclusive, true).await?;
     session.refresh().await?;
-    let (catalog, key) = (session.catalog().await, &keys.key);
+    let key = &keys.key;
+    let taken = KeyRows::of(session, &referenced, &key.referenced, rows)?;
     // An action is due whoever has the key now. A check, and the second look at the commit, are content with another row.
     let gone = match keys.event.acts(key) && !keys.deferred {
-        true => Some(rows.clone()),
-        false => found(session, &catalog, &referenced, &key.referenced, rows, false).await?,
+        true => Some(taken.clone()),
+        false => taken.missing_in(session, &referenced, &key.referenced).await?,
     };
     let Some(mut gone) = gone else { return Ok(()) };
     let action = if keys.event == KeyEvent::Deleted { key.on_delete } else { key.on_update };
     match action {
         ReferenceAction::NoAction | ReferenceAction::Restrict => {}
         ReferenceAction::Cascade if keys.event == KeyEvent::Deleted => {
-            return change_referring(session, &referring, key, &gone, None).await;
+            return change_referring(session, &referring, key, &gone, Change::Remove).await;
         }
         ReferenceAction::Cascade => {
-            let left = found(session, &catalog, &referring, &key.columns, &gone, true).await?;
+            let left = gone.present_in(session, &referring, &key.columns).await?;
             let refusal = || Error::unsupported("ON UPDATE CASCADE of a key that rows refer to");
             return left.map_or(Ok(()), |_| Err(refusal()));
         }
-        ReferenceAction::SetNull => return change_referring(session, &referring, key, &gone, Some("NULL")).await,
+        ReferenceAction::SetNull => return change_referring(session, &referring, key, &gone, Change::SetNull).await,
         ReferenceAction::SetDefault => {
-            change_referring(session, &referring, key, &gone, Some("DEFAULT")).await?;
+            change_referring(session, &referring, key, &gone, Change::SetDefault).await?;
             // The default may be one of the keys that went.
             session.transaction().lock().await.flush().await?;
             session.refresh().await?;
-            match found(session, &catalog, &referenced, &key.referenced, rows, false).await? {
+            match taken.missing_in(session, &referenced, &key.referenced).await? {
                 Some(missing) => gone = missing,
                 None => return Ok(()),
             }
         }
     }
-    let Some(left) = found(session, &catalog, &referring, &key.columns, &gone, true).await? else { return Ok(()) };
+    let Some(left) = gone.present_in(session, &referring, &key.columns).await? else { return Ok(()) };
     let (name, other) = (&referenced.name, &referring.name);
-    let shown = shown_key(session, &referenced, &key.referenced, &left).await?;
+    let shown = shown_key(session, &referenced, &left).await?;
     let constraint = format!("violates foreign key constraint \"{}\" on table \"{other}\"", key.name);
     let text = format!("update or delete on table \"{name}\" {constraint}");
     let detail = format!("{shown} is still referenced from table \"{other}\".");

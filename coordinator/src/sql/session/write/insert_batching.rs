@@ -9,7 +9,7 @@ use super::computed::RowRules;
 use super::constants::Rows;
 use super::rerun::Start;
 use super::triggers::Event;
-use super::{WritePlan, inserted, is_unchanged};
+use super::{Action, inserted, is_current};
 use crate::sql::session::Session;
 use crate::sql::session::dispatch::Plan;
 use crate::sql::session::parse::Command;
@@ -45,16 +45,16 @@ pub struct Group {
 /// Of the values. Rows before them are still to be written.
 pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[ScalarValue]) -> Result<Option<Gathered>> {
     let Some(body) = &prepared.body else { return Ok(None) };
-    let Some(Plan::Write(plan)) = body.downcast_ref::<Plan>() else { return Ok(None) };
-    let WritePlan::Insert(plan) = plan.as_ref() else { return Ok(None) };
+    let Some(Plan::Write(whole)) = body.downcast_ref::<Plan>() else { return Ok(None) };
+    let Action::Insert(plan) = &whole.action else { return Ok(None) };
     let Some(constants) = plan.constants() else { return Ok(None) };
     let parsed = parsed_of(&prepared.statement);
     let Some(Command::Sql(statement)) = parsed.as_ref().map(|parsed| &parsed.command) else { return Ok(None) };
-    let insert = inserted(statement)?;
+    let Some(insert) = inserted(statement) else { return Ok(None) };
     // What is computed of rows is computed for each statement.
     if super::constants::rows_count(insert) != 1
         || plan.target.table.security.is_enabled
-        || RowRules::of(session, &plan.target.table, Some(&Event::INSERT)).await?.is_some()
+        || RowRules::exist(&plan.target.table, Some(&Event::INSERT))
     {
         return Ok(None);
     }
@@ -70,13 +70,15 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
     if session.group.is_none() {
         plan.target.check_rights(session).await?;
         session.lock_for_rows(table, Mode::RowExclusive).await?;
+        if !is_current(session, whole).await {
+            return Ok(None);
+        }
     }
     let catalog = session.catalog().await;
     let context = session.times()?;
     match &session.group {
         Some(group) if !Arc::ptr_eq(&group.plan, body) => return Ok(None),
         Some(group) if !Arc::ptr_eq(&group.catalog, &catalog) || group.context != context => return Ok(None),
-        None if !is_unchanged(&catalog, table) => return Ok(None),
         _ => {}
     }
     let group = session.group.get_or_insert_with(|| Group {

@@ -1,16 +1,14 @@
 //! The new rows of an UPDATE. What its query reads comes with the rows; what is the same for all of them is put in
 //! afterwards, so that the query stays the same from one execution to the next.
 
-use super::assign::{RowCoercion, parsed_expr, stored_type};
-use super::constants::{constant, is_constant};
-use super::set::Assigned;
-use super::target::Target;
+use super::assign::RowCoercion;
+use super::constants::{is_value, value};
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take;
 use datafusion::scalar::ScalarValue;
-use engine::{ColumnDef, PgType, TableDef};
-use proto::{Error, Result};
-use sqlparser::ast::Expr;
+use engine::TableDef;
+use proto::{ColumnId, Error, Result};
+use tree::{Column, Expr};
 use types::TimeContext;
 
 /// Where each column of the table gets its new value from.
@@ -29,25 +27,25 @@ enum Source {
 /// The constants of one run, each as a column of one row.
 pub struct Constants(Vec<Option<ArrayRef>>);
 
+/// The value of each column of the table after `set`. `old` is the row as it is.
+pub fn updated(table: &TableDef, old: &[Column], set: &[(ColumnId, Expr)]) -> Vec<Expr> {
+    let given = |id: ColumnId| set.iter().find(|(column, _)| *column == id).map(|(_, value)| value.clone());
+    table.columns.iter().zip(old).map(|(column, old)| given(column.id).unwrap_or_else(|| old.read())).collect()
+}
+
 impl NewRow {
-    /// With the expressions that the query is to read, cast to the types of their columns.
-    pub fn of(target: &Target, assigned: &[Assigned], declared: &[Option<PgType>]) -> Result<(NewRow, Vec<Expr>)> {
-        let (mut columns, mut items) = (Vec::new(), Vec::new());
-        for column in &target.table.columns {
-            let value =
-                assigned.iter().find(|assigned| assigned.column.id == column.id).map(|assigned| &assigned.value);
-            columns.push(match value {
-                Some(value) if is_constant(value, &column.ty, declared) => Source::Constant(Box::new(value.clone())),
-                value => {
-                    items.push(match value {
-                        Some(value) => cast_to(column, value)?,
-                        None => parsed_expr(&target.column(&column.name))?,
-                    });
-                    Source::Read(items.len() - 1)
-                }
-            });
+    /// With those of the `values` that the query is to read.
+    pub fn of(values: Vec<Expr>) -> (NewRow, Vec<Expr>) {
+        let (mut columns, mut read) = (Vec::new(), Vec::new());
+        for expr in values {
+            if is_value(&expr) {
+                columns.push(Source::Constant(Box::new(expr)));
+            } else {
+                columns.push(Source::Read(read.len()));
+                read.push(expr);
+            }
         }
-        Ok((NewRow { columns, read: items.len() }, items))
+        (NewRow { columns, read: read.len() }, read)
     }
 
     pub fn read(&self) -> usize {
@@ -59,7 +57,7 @@ impl NewRow {
     pub fn constants(&self, table: &TableDef, params: &[ScalarValue], context: &TimeContext) -> Result<Constants> {
         let values = self.columns.iter().zip(&table.columns).map(|(source, column)| match source {
             Source::Read(_) => Ok(None),
-            Source::Constant(expr) => constant(expr, &column.ty, params, context).map(Some),
+            Source::Constant(expr) => value(expr, &column.ty, params, context).map(Some),
         });
         Ok(Constants(values.collect::<Result<_>>()?))
     }
@@ -75,12 +73,4 @@ impl NewRow {
         });
         RecordBatch::try_new(coercion.schema(), columns.collect::<Result<_>>()?).map_err(internal)
     }
-}
-
-pub fn cast_to(column: &ColumnDef, value: &Expr) -> Result<Expr> {
-    let mut cast = parsed_expr(&format!("CAST(NULL AS {})", stored_type(&column.ty)))?;
-    if let Expr::Cast { expr, .. } = &mut cast {
-        **expr = value.clone();
-    }
-    Ok(cast)
 }

@@ -1,18 +1,27 @@
 //! What CASCADE, SET NULL and SET DEFAULT do to the rows that refer to keys which are gone. `foreign_keys` decides when.
 
-use super::assign::{RowCoercion, quoted};
+use super::assign::RowCoercion;
 use super::computed::{RowRules, begin};
-use super::foreign_keys::{columns_of, equal, incoming_keys, internal, referred_columns, rows_of, take_away};
-use super::target::{Target, Writing};
+use super::expressions::{RowExpressions, internal};
+use super::foreign_keys::{columns_of, referred_columns, take_away};
+use super::key_lookups::KeyRows;
+use super::target::Writing;
 use super::triggers::Event;
 use crate::sql::session::Session;
-use arrow::array::{ArrayRef, RecordBatch};
-use arrow::compute::{take, take_record_batch};
+use arrow::array::{RecordBatch, new_null_array};
+use arrow::compute::take_record_batch;
 use cluster::ingest::Addresses;
-use engine::plan::target::INCOMING;
-use engine::{ColumnDef, ForeignKeyDef, TableDef};
+use engine::plan::target::ADDRESS;
+use engine::{ForeignKeyDef, TableDef};
 use proto::{ColumnId, Result};
 use std::sync::Arc;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Change {
+    Remove,
+    SetNull,
+    SetDefault,
+}
 
 /// Removes the rows that refer to these keys, or gives them other values there. The table's defaults, checks and BEFORE
 /// triggers run as its owner. Its AFTER triggers fire later, as the caller.
@@ -20,11 +29,11 @@ pub(super) async fn change_referring(
     session: &mut Session,
     table: &Arc<TableDef>,
     key: &ForeignKeyDef,
-    gone: &RecordBatch,
-    value: Option<&str>,
+    gone: &KeyRows,
+    change: Change,
 ) -> Result<()> {
     let invoker = session.enter_owner(&table.owner).await?;
-    let changed = Box::pin(change_rows(session, table, key, gone, value)).await;
+    let changed = Box::pin(change_rows(session, table, key, gone, change)).await;
     session.leave_owner(invoker);
     changed
 }
@@ -33,80 +42,62 @@ async fn change_rows(
     session: &mut Session,
     table: &Arc<TableDef>,
     key: &ForeignKeyDef,
-    gone: &RecordBatch,
-    value: Option<&str>,
+    gone: &KeyRows,
+    change: Change,
 ) -> Result<()> {
-    let target = Target::of_system(Arc::clone(table), "r");
-    let address = engine::plan::target::ADDRESS.iter().map(|(name, _)| target.column(name));
-    let item = |column: &ColumnDef| match value {
-        Some(value) if key.columns.contains(&column.id) => {
-            let value = if value == "DEFAULT" { column.default.as_deref().unwrap_or("NULL") } else { value };
-            format!("CAST(({value}) AS {})", super::assign::stored_type(&column.ty))
-        }
-        _ => target.column(&column.name),
+    let event = match change {
+        Change::Remove => Event::DELETE,
+        Change::SetNull | Change::SetDefault => Event { writing: Writing::Update, set: key.columns.clone() },
     };
-    let event = match value {
-        None => Event::DELETE,
-        Some(_) => Event { writing: Writing::Update, set: key.columns.clone() },
-    };
-    let is_told = table.triggers.iter().any(|trigger| event.fires(trigger));
-    let old = table.columns.iter().filter(|_| value.is_some() && is_told).map(|column| target.column(&column.name));
-    let items = address.chain(table.columns.iter().map(item)).chain(old).enumerate();
-    let items = items.map(|(n, item)| format!("{item} AS c{n}"));
-    let items = items.collect::<Vec<_>>().join(", ");
-    let sql = format!(
-        "SELECT {items} FROM {} AS n JOIN {} ON {}",
-        quoted(INCOMING),
-        target.in_from(),
-        equal(table, &key.columns)
-    );
-    let catalog = session.catalog().await;
-    let gone = incoming_keys(table, &key.columns, gone)?;
-    let own = vec![((None, INCOMING.to_owned()), gone), target.relation(&catalog, Vec::new())];
-    let referred = referred_columns(&catalog, table);
+    let referred = referred_columns(&*session.catalog().await, table);
     let rules = RowRules::of(session, table, Some(&event)).await?;
     begin(session, rules.as_ref()).await?;
-    let shape_context = session.times()?;
-    for batch in rows_of(session, &sql, &own).await? {
-        if batch.num_rows() == 0 {
-            continue;
-        }
+    let coercion = RowCoercion::new(table, session.times()?);
+    let places = (ADDRESS.len()..ADDRESS.len() + table.columns.len()).collect::<Vec<_>>();
+    for batch in gone.rows_in(session, table, &key.columns).await? {
         let mut addresses = Addresses::of(&batch)?;
-        let (coercion, width) = (RowCoercion::new(table, shape_context), table.columns.len());
-        let part = |from: usize| {
-            let columns = batch.project(&(from..from + width).collect::<Vec<_>>()).map_err(internal)?;
-            coercion.fit(&columns)
+        let mut old = coercion.fit(&batch.project(&places).map_err(internal)?)?;
+        let mut new = match change {
+            Change::Remove => None,
+            _ => Some(without_key(session, table, &key.columns, &old, change).await?),
         };
-        let mut rows = part(addresses_width())?;
-        let taken = columns_of(table, &rows, &referred)?;
-        let mut taken = referred.iter().copied().zip(taken).collect::<Vec<_>>();
         if let Some(rules) = &rules {
-            let mut old = match value {
-                None => Some(rows.clone()),
-                Some(_) if is_told => Some(part(addresses_width() + width)?),
-                Some(_) => None,
-            };
-            let left = rules.left(session, old.as_ref(), value.map(|_| rows)).await?;
-            rows = left.rows;
+            let left = rules.left(session, Some(&old), new).await?;
+            new = (change != Change::Remove).then_some(left.rows);
             if let Some(places) = left.places {
                 addresses = addresses.chosen(&places)?;
-                let kept = |rows: &RecordBatch| take_record_batch(rows, &places).map_err(internal);
-                old = old.as_ref().map(kept).transpose()?;
-                let kept = |(id, keys): (ColumnId, ArrayRef)| Ok((id, take(&keys, &places, None).map_err(internal)?));
-                taken = taken.into_iter().map(kept).collect::<Result<_>>()?;
+                old = take_record_batch(&old, &places).map_err(internal)?;
             }
-            rules.written(old.as_ref(), value.map(|_| &rows), false)?;
+            rules.written(Some(&old), new.as_ref(), false)?;
         }
         let transaction = session.transaction();
-        match value {
+        match &new {
             None => transaction.lock().await.remove(table, &addresses).await?,
-            Some(_) => transaction.lock().await.replace(table, &addresses, vec![rows.clone()]).await?,
+            Some(new) => transaction.lock().await.replace(table, &addresses, vec![new.clone()]).await?,
         };
-        take_away(session, table, &taken, value.map(|_| &rows)).await?;
+        let taken = referred.iter().copied().zip(columns_of(table, &old, &referred)?).collect::<Vec<_>>();
+        take_away(session, table, &taken, new.as_ref()).await?;
     }
     Ok(())
 }
 
-fn addresses_width() -> usize {
-    engine::plan::target::ADDRESS.len()
+/// The rows with NULL or the default in these columns.
+async fn without_key(
+    session: &mut Session,
+    table: &TableDef,
+    key: &[ColumnId],
+    rows: &RecordBatch,
+    change: Change,
+) -> Result<RecordBatch> {
+    let (mut places, mut values) = (Vec::new(), Vec::new());
+    for (place, column) in table.columns.iter().enumerate().filter(|(_, column)| key.contains(&column.id)) {
+        places.push(place);
+        match column.default.as_ref().filter(|_| change == Change::SetDefault) {
+            Some(default) => {
+                values.extend(RowExpressions::of_table(session, table, &[default]).await?.values(session, rows).await?);
+            }
+            None => values.push(new_null_array(&column.ty.arrow(), rows.num_rows())),
+        }
+    }
+    RowCoercion::new(table, session.times()?).replaced(rows, &places, &values)
 }

@@ -1,18 +1,69 @@
-//! Whether a plan to write is still good, and a new one when its table has changed.
+//! Whether a plan to write is still good, and a new one when its table or something that it names has changed.
 
-use super::{Write, WritePlan, prepare};
-use crate::sql::session::parse::{Command, Parsed};
-use crate::sql::session::relations::find;
+use super::{WritePlan, prepare_in};
+use crate::sql::session::relations::LocalRelations;
 use crate::sql::session::{Session, query};
-use catalog::{CatalogState, Relation};
+use binder::Environment;
+use catalog::CatalogState;
 use cluster::txn::locks::Mode;
 use engine::TableDef;
+use engine::plan::Dependencies;
+use engine::resources::interrupt::stop_if_interrupted;
+use engine::semantics::Reading;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::Statement;
-use std::sync::Arc;
 
 /// Each time somebody else has changed the table, or put another in its place.
 const RENEWALS_MAX: usize = 100;
+
+/// What the meaning of something that was bound rests on.
+#[derive(Clone)]
+pub(in crate::sql::session) struct Basis {
+    dependencies: Dependencies,
+    /// How its constants were read, if that matters.
+    reading: Option<Reading>,
+    /// The time that `'now'` or `'today'` meant.
+    now_us: Option<i64>,
+}
+
+impl Basis {
+    /// The flags are the binder's.
+    pub fn with_time(self, session: &Session, reads_zone: bool, reads_clock: bool) -> Basis {
+        let settings = session.settings();
+        Basis {
+            reading: reads_zone.then(|| Reading::of(&settings)),
+            now_us: reads_clock.then_some(settings.now_us),
+            ..self
+        }
+    }
+
+    /// Whether the binder would give the session's current statement the same result.
+    ///
+    /// # Errors
+    /// Of rows still on their way to the nodes.
+    pub async fn holds(&self, session: &mut Session) -> Result<bool> {
+        let catalog = session.catalog().await;
+        let (context, _) = query::context(session, &catalog, &LocalRelations::default()).await?;
+        let has_zone = self.reading.as_ref().is_none_or(|reading| *reading == Reading::of(&context.settings));
+        let has_time = self.now_us.is_none_or(|now_us| now_us == context.settings.now_us);
+        Ok(has_zone && has_time && self.dependencies.hold(&context))
+    }
+}
+
+/// Calls the binder with the session's catalog.
+///
+/// # Errors
+/// Those of `bind`.
+pub(in crate::sql::session) async fn bound<T: Send>(
+    session: &mut Session,
+    bind: impl FnOnce(&Environment) -> Result<T> + Send,
+) -> Result<(T, Basis)> {
+    let catalog = session.catalog().await;
+    let (context, _) = query::context(session, &catalog, &LocalRelations::default()).await?;
+    let bound = session.server.engine.bind_noting(&context, bind);
+    stop_if_interrupted().await;
+    bound.map(|(bound, dependencies)| (bound, Basis { dependencies, reading: None, now_us: None }))
+}
 
 /// Locks the statement's table. `renewed`, or else `prepared`, is then a plan for the table as it is.
 ///
@@ -24,16 +75,18 @@ pub(super) async fn renew(
     prepared: &WritePlan,
     renewed: &mut Option<WritePlan>,
 ) -> Result<()> {
-    for _ in 0..RENEWALS_MAX {
-        let table = renewed.as_ref().unwrap_or(prepared).table();
-        session.lock_for_rows(table, Mode::RowExclusive).await?;
-        if is_unchanged(&*session.catalog().await, table) {
+    for attempt in 0..RENEWALS_MAX {
+        let plan = renewed.as_ref().unwrap_or(prepared);
+        session.lock_for_rows(plan.table(), Mode::RowExclusive).await?;
+        let is_good = match attempt {
+            0 => is_current(session, plan).await,
+            _ => is_unchanged(&*session.catalog().await, plan.table()),
+        };
+        if is_good {
             return Ok(());
         }
-        let write =
-            Write::of(statement)?.ok_or_else(|| Error::internal("a plan to write of a statement that does not"))?;
         let declared = prepared.params().into_iter().map(Some).collect::<Vec<_>>();
-        let plan = Box::pin(prepare(session, &write, &declared)).await?;
+        let plan = Box::pin(prepare_in(session, statement, &declared, &prepared.variables)).await?;
         if plan.columns() != prepared.columns() {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
         }
@@ -42,27 +95,17 @@ pub(super) async fn renew(
     Err(cluster::txn::redefined(&prepared.table().name))
 }
 
-/// Whether the statement's names mean to this session what they meant when its plan was made.
-pub(in crate::sql::session) async fn is_current(
-    session: &mut Session,
-    catalog: &Arc<CatalogState>,
-    statement: &Parsed,
-    plan: &WritePlan,
-) -> bool {
-    let Command::Sql(statement) = &statement.command else { return false };
-    let Ok(Some(name)) = Write::of(statement).map(|write| write.and_then(|write| write.table_name())) else {
-        return false;
-    };
-    let path = session.search_path();
-    let found = find(catalog, &session.database, &path, name.0.as_deref(), &name.1);
-    if !matches!(found, Some(Relation::Table(table)) if table.id == plan.table().id) {
+/// Whether the statement means to this session what it meant when its plan was made.
+pub(in crate::sql::session) async fn is_current(session: &mut Session, plan: &WritePlan) -> bool {
+    let catalog = session.catalog().await;
+    if !is_unchanged(&catalog, plan.table()) {
         return false;
     }
-    let mut current = is_unchanged(catalog, plan.table());
-    for query in plan.queries() {
-        current = current && query::is_current(session, catalog, query).await;
+    match (&plan.basis, plan.constants()) {
+        (Some(basis), _) => Box::pin(basis.holds(session)).await.unwrap_or(false),
+        (None, Some(constants)) => session.find(&catalog, &constants.name).is_some_and(|it| it.id() == plan.table().id),
+        (None, None) => true,
     }
-    current
 }
 
 /// Whether a plan for the table as it was is good for it as it is.

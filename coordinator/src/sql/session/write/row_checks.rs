@@ -1,64 +1,92 @@
-//! Row-level policies held against the rows that a statement writes. One that a policy does not let pass fails the statement.
+//! What the rows that a statement writes must pass: row-level policies, and the conditions of views WITH CHECK OPTION. A row that
+//! does not pass fails the statement.
 
-use super::computed::RowExpressions;
+use super::expressions::{RowExpressions, row_of};
 use super::target::Target;
-use crate::sql::session::policies::{Clause, Policies};
-use crate::sql::session::{Session, System};
+use crate::sql::session::policies::Clause;
+use crate::sql::session::{Session, query};
 use arrow::array::{AsArray, RecordBatch};
 use engine::security::PolicyCommand;
 use proto::{Error, Result, SqlState};
+use tree::{Builder, StoredColumn};
 
-/// Nothing, for a role that is under no policies.
+/// Conditions, each with the error for a row that does not pass it.
 #[derive(Default)]
-pub(super) struct RowChecks(Option<(RowExpressions, Vec<Error>)>);
+pub(super) struct RowChecks(Vec<(RowExpressions, Vec<Error>)>);
 
 impl RowChecks {
-    /// For new rows with `Clause::Check`, for those that they replace with `Clause::Using`. What the statement reads of them it
-    /// must be allowed to see.
+    /// For new rows with `Clause::Check`, for those that they replace with `Clause::Using`. A statement that reads them must
+    /// also be allowed to see them.
     ///
     /// # Errors
-    /// Of the policies' conditions.
+    /// Of the conditions.
     pub async fn of(
         session: &mut Session,
         target: &Target,
         command: PolicyCommand,
         clause: Clause,
     ) -> Result<RowChecks> {
-        if !target.table.security.is_enabled {
-            return Ok(RowChecks::default());
+        let mut checks = RowChecks::default();
+        if target.table.security.is_enabled {
+            Box::pin(checks.add_policies(session, target, command, clause)).await?;
         }
-        let catalog = session.catalog().await;
-        let Some(role) = target.role(session, &catalog) else { return Ok(RowChecks::default()) };
-        let system = System::new(session, catalog.clone());
-        let Some(policies) = Policies::of(&catalog, &target.table, &role, &system)? else {
-            return Ok(RowChecks::default());
-        };
-        let mut conditions = policies.conditions(command, clause)?;
+        if clause == Clause::Check && !target.checks.is_empty() {
+            Box::pin(checks.add_views(session, target)).await?;
+        }
+        Ok(checks)
+    }
+
+    async fn add_policies(
+        &mut self,
+        session: &mut Session,
+        target: &Target,
+        command: PolicyCommand,
+        clause: Clause,
+    ) -> Result<()> {
+        let (catalog, table) = (session.catalog().await, &target.table);
+        let Some(policies) = target.policies(session, &catalog)? else { return Ok(()) };
+        let mut conditions = policies.conditions(command, clause);
         if target.is_read() {
-            conditions.extend(policies.conditions(PolicyCommand::Select, Clause::Using)?);
+            conditions.extend(policies.conditions(PolicyCommand::Select, Clause::Using));
         }
-        let (items, errors) = conditions
-            .into_iter()
-            .map(|condition| {
-                let policy = condition.policy.map_or_else(String::new, |name| format!(" \"{name}\""));
-                let part = if clause == Clause::Using { " (USING expression)" } else { "" };
-                let text = format!(
-                    "new row violates row-level security policy{policy}{part} for table \"{}\"",
-                    target.table.name
-                );
-                (condition.expr, Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text))
-            })
-            .unzip();
-        Ok(RowChecks(Some((Box::pin(RowExpressions::with_queries(session, &target.table, items)).await?, errors))))
+        let violated = |policy: Option<&str>| {
+            let policy = policy.map_or_else(String::new, |name| format!(" \"{name}\""));
+            let part = if clause == Clause::Using { " (USING expression)" } else { "" };
+            let text = format!("new row violates row-level security policy{policy}{part} for table \"{}\"", table.name);
+            Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text)
+        };
+        let (groups, errors): (Vec<_>, Vec<_>) = conditions.into_iter().map(|it| (it.any, violated(it.policy))).unzip();
+
+        let row = row_of(table, &mut Builder::default());
+        let column = |stored: StoredColumn| {
+            let at = table.columns.iter().position(|column| column.id == stored.id);
+            row[at.expect("a policy reads the columns of its table")].read()
+        };
+        let (context, _) = query::context(session, &catalog, &Vec::new()).await?;
+        let bind =
+            |environment: &binder::Environment| binder::bind_policies(&groups, target.reader(), &column, environment);
+        let exprs = session.server.engine.bind(&context, bind)?;
+        self.0.push((RowExpressions::new(session, &exprs, &row).await?, errors));
+        Ok(())
+    }
+
+    async fn add_views(&mut self, session: &mut Session, target: &Target) -> Result<()> {
+        let violated =
+            |view| Error::new(SqlState::new("44000"), format!("new row violates check option for view \"{view}\""));
+        let (exprs, errors): (Vec<_>, Vec<_>) =
+            target.checks.iter().map(|(view, condition)| (condition.clone(), violated(view))).unzip();
+        self.0.push((RowExpressions::new(session, &exprs, &target.columns).await?, errors));
+        Ok(())
     }
 
     /// # Errors
-    /// `42501`.
-    pub async fn check(&self, rows: &RecordBatch) -> Result<()> {
-        let Some((expressions, errors)) = self.0.as_ref().filter(|_| rows.num_rows() > 0) else { return Ok(()) };
-        for (outcome, error) in Box::pin(expressions.values(rows)).await?.iter().zip(errors) {
-            if outcome.as_boolean_opt().is_none_or(|passed| passed.true_count() < rows.num_rows()) {
-                return Err(error.clone());
+    /// `42501` for a policy, `44000` for a view.
+    pub async fn check(&self, session: &mut Session, rows: &RecordBatch) -> Result<()> {
+        for (conditions, errors) in self.0.iter().filter(|_| rows.num_rows() > 0) {
+            for (outcome, error) in Box::pin(conditions.values(session, rows)).await?.iter().zip(errors) {
+                if outcome.as_boolean_opt().is_none_or(|passed| passed.true_count() < rows.num_rows()) {
+                    return Err(error.clone());
+                }
             }
         }
         Ok(())

@@ -1,14 +1,13 @@
 //! `WHERE id = $1`: the one row that an UPDATE or DELETE names by a unique key, and the statement's turn in the queue at it.
 
-use super::target::Target;
 use crate::sql::session::Session;
 use crate::sql::session::block::Isolation;
-use crate::sql::session::parse::fold;
 use cluster::txn::locks::{RowName, RowTurn};
 use datafusion::scalar::ScalarValue;
+use engine::TableDef;
 use proto::{Result, TableId};
-use sqlparser::ast::{BinaryOperator, Expr, Value};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use tree::{Column, Comparison, Constant, Expr, ExprKind};
 
 /// Equal values that are written differently have different queues, which costs time only.
 pub(super) struct RowKey {
@@ -23,26 +22,23 @@ enum KeyValue {
 }
 
 impl RowKey {
-    /// `None` unless the condition is the equality of each column of a key to a constant, and nothing else.
-    pub fn of(target: &Target, condition: &Expr) -> Option<RowKey> {
-        let (mut parts, mut equalities) = (vec![condition], Vec::new());
-        while let Some(part) = parts.pop() {
-            match part {
-                Expr::Nested(inner) => parts.push(inner),
-                Expr::BinaryOp { left, op: BinaryOperator::And, right } => parts.extend([&**left, &**right]),
-                Expr::BinaryOp { left, op: BinaryOperator::Eq, right } => {
-                    equalities.push(
-                        column_name(left).zip(constant(right)).or_else(|| column_name(right).zip(constant(left)))?,
-                    );
-                }
-                _ => return None,
-            }
-        }
-        let table = &target.table;
-        let value = |id: &_| {
-            let name = &table.column_by_id(*id)?.name;
-            equalities.iter().find(|(column, _)| column == name).map(|(_, value)| value.clone())
+    /// `None` unless the condition is the equality of each column of a key to a constant, and nothing else. It reads the
+    /// table's columns as `row`.
+    pub fn of(table: &TableDef, row: &[Column], condition: &Expr) -> Option<RowKey> {
+        let column = |expr: &Expr| {
+            let id = without_casts(expr).as_column()?;
+            row.iter().position(|column| column.id == id).map(|at| table.columns[at].id)
         };
+        let equality = |part: &Expr| match &part.kind {
+            ExprKind::Compare { left, op: Comparison::Eq, right } => {
+                column(left).zip(constant(right)).or_else(|| column(right).zip(constant(left)))
+            }
+            _ => None,
+        };
+        let parts =
+            if let ExprKind::And(parts) = &condition.kind { &parts[..] } else { std::slice::from_ref(condition) };
+        let equalities = parts.iter().map(equality).collect::<Option<Vec<_>>>()?;
+        let value = |id: &_| equalities.iter().find(|(column, _)| column == id).map(|(_, value)| value.clone());
         let mut keys = table.keys.iter().filter(|key| key.columns.len() == equalities.len());
         let values = keys.find_map(|key| key.columns.iter().map(value).collect())?;
         Some(RowKey { table: table.id, values })
@@ -76,24 +72,15 @@ impl RowKey {
     }
 }
 
-fn column_name(expr: &Expr) -> Option<String> {
-    match expr {
-        Expr::Identifier(name) => Some(fold(name)),
-        Expr::CompoundIdentifier(names) => names.last().map(fold),
-        _ => None,
-    }
+fn without_casts(expr: &Expr) -> &Expr {
+    if let ExprKind::Cast(value, _) = &expr.kind { without_casts(value) } else { expr }
 }
 
 fn constant(expr: &Expr) -> Option<KeyValue> {
-    match expr {
-        Expr::Nested(inner) | Expr::Cast { expr: inner, .. } => constant(inner),
-        Expr::Value(value) => match &value.value {
-            Value::Placeholder(name) => {
-                Some(KeyValue::Param(name.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1)?))
-            }
-            Value::Number(text, _) | Value::SingleQuotedString(text) => Some(KeyValue::Text(text.clone())),
-            _ => None,
-        },
+    match &without_casts(expr).kind {
+        ExprKind::Parameter(at) => Some(KeyValue::Param(*at)),
+        ExprKind::Constant(Constant::Integer(value)) => Some(KeyValue::Text(value.to_string())),
+        ExprKind::Constant(Constant::Text(text)) => Some(KeyValue::Text(text.clone())),
         _ => None,
     }
 }

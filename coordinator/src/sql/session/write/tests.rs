@@ -2,7 +2,7 @@
 //! errors must be the same.
 
 use super::insert::{Way, values_both_ways};
-use super::{Write, WritePlan, prepare_by};
+use super::plan::{Action, prepare_by};
 use crate::sql::session::parse::{Command, parse};
 use crate::sql::session::{Session, SqlServer, SqlServerOptions};
 use arrow::array::{AsArray, RecordBatch};
@@ -99,25 +99,23 @@ type Params<'a> = &'a [(Option<PgType>, Option<&'a str>)];
 
 async fn made(session: &mut Session, sql: &str, params: Params<'_>, way: Way) -> (bool, Made) {
     let statement = parsed(sql);
-    let write = Write::of(&statement).unwrap().unwrap();
     let variables = session.variables.clone();
     session.block.enter(&variables, StoppedClock.now_us());
     let declared = params.iter().map(|(ty, _)| ty.clone()).collect::<Vec<_>>();
-    let plan = match prepare_by(session, &write, &declared, way).await {
-        Ok(WritePlan::Insert(plan)) => plan,
-        Ok(WritePlan::Change(_) | WritePlan::Merge(_)) => panic!("{sql}"),
+    let (types, plan) = match prepare_by(session, &statement, &declared, &Arc::default(), way).await {
+        Ok(plan) => (plan.params(), plan.action),
         Err(error) => return (false, Err(error)),
     };
-    let is_direct = plan.query().is_none();
-    let types = plan.params();
+    let Action::Insert(plan) = plan else { panic!("{sql}") };
+    let is_direct = plan.constants().is_some();
     let context = session.times().unwrap();
     let values = types.iter().zip(params).map(|(ty, (_, text))| match text {
         Some(text) => parse_scalar(ty, text, &context),
         None => ScalarValue::try_from(ty.arrow()).map_err(|error| Error::internal(error.to_string())),
     });
     let values = values.collect::<Result<Vec<_>>>().unwrap();
-    let rows = values_both_ways(session, super::inserted(&statement).unwrap(), &plan, &values).await;
-    (is_direct, rows.map(|rows| (types, rows)))
+    let rows = values_both_ways(session, super::inserted(&statement), &plan, &values).await;
+    (is_direct, rows.map(|rows| (types.iter().map(PgType::without_modifiers).collect(), rows)))
 }
 
 /// What keeps a query from rows that PostgreSQL takes: it finds one type for each column of VALUES, where PostgreSQL

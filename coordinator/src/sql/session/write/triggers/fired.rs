@@ -1,6 +1,6 @@
 //! AFTER triggers, from the moment their rows are written until the statement is done.
 
-use super::function::row;
+use super::function::{Changed, is_selected};
 use crate::sql::session::Session;
 use crate::sql::session::write::computed::RowRules;
 use arrow::array::RecordBatch;
@@ -69,22 +69,23 @@ pub async fn run_fired(session: &mut Session) -> Result<bool> {
     let Fired { rows, statements, .. } = std::mem::take(&mut *session.fired.lock());
     let any = !rows.is_empty() || !statements.is_empty();
     for Rows { rules, old, new, .. } in &rows {
-        let (old, new) = (old.as_ref(), new.as_ref());
-        let functions = &rules.triggers().after;
-        let mut meant = Vec::with_capacity(functions.len());
+        let (rows, functions) = (Changed { old: old.as_ref(), new: new.as_ref() }, &rules.triggers().after);
+        let Some(first) = functions.first().filter(|_| rows.count() > 0) else { continue };
+        let (records, mut selected) = (first.records(rows)?, Vec::with_capacity(functions.len()));
         for function in functions {
-            meant.push(function.is_meant(old, new).await?);
+            selected.push(function.body.selected(session, &records, rows.count()).await?);
         }
-        for at in 0..new.or(old).map_or(0, RecordBatch::num_rows) {
-            for (function, _) in functions.iter().zip(&meant).filter(|(_, meant)| meant[at]) {
-                let (old, new) = (old.map(|old| row(old, at)).transpose()?, new.map(|new| row(new, at)).transpose()?);
-                function.run(session, old, new).await?;
+        for row in 0..rows.count() {
+            for (function, selected) in functions.iter().zip(&selected) {
+                if is_selected(selected.as_ref(), row) {
+                    function.run(session, &records, row).await?;
+                }
             }
         }
     }
     for rules in statements {
         for function in &rules.triggers().end {
-            function.run(session, None, None).await?;
+            function.run_once(session).await?;
         }
     }
     Ok(any)

@@ -1,29 +1,24 @@
-//! Triggers. Functions that only change or refuse NEW become expressions over whole batches (`effects`); all others run row by
-//! row (`function`): BEFORE triggers while the rows are on their way, AFTER triggers when the statement is done (`fired`).
+//! Triggers. BEFORE triggers run while the rows are on their way: over whole batches if their function needs no session, and else
+//! row by row (`function`). AFTER triggers run when the statement is done (`fired`).
 //!
 //! Invariants
 //! - Triggers of one kind fire in the order of their names, each for a whole batch before the next one.
 //! - What a function does is not part of the statement that fires it: the statement's keys and parts are put aside meanwhile
 //!   (`RowFunction::run`).
 
-mod effects;
 mod fired;
 mod function;
-mod old_row;
 
 pub use fired::{Fired, run_fired};
-pub(super) use old_row::beside_old;
 
-use super::assign::RowCoercion;
 use super::target::Writing;
 use crate::sql::session::Session;
-use crate::sql::session::parse::procedure::parse_block;
-use arrow::array::{RecordBatch, UInt32Array};
-use arrow::compute::take_record_batch;
+use crate::sql::session::procedure::Scope;
+use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
+use arrow::compute::{take, take_record_batch};
 use catalog::FunctionDef;
-use effects::Effect;
 use engine::{TableDef, TriggerDef};
-use function::RowFunction;
+use function::{Changed, RowFunction, as_rows, internal};
 use proto::{ColumnId, Error, Result};
 use std::sync::Arc;
 
@@ -52,31 +47,15 @@ impl Event {
     }
 }
 
-enum Before {
-    Effect(Effect),
-    Function(RowFunction),
-}
-
 /// The triggers that an event fires.
 #[derive(Default)]
 pub(super) struct Triggers {
     begin: Vec<RowFunction>,
-    before: Vec<Before>,
+    before: Vec<RowFunction>,
     after: Vec<RowFunction>,
     end: Vec<RowFunction>,
-}
-
-/// Whether the table can have the trigger. What its function does with rows is found out when it runs.
-///
-/// # Errors
-/// Of its condition.
-pub async fn check(
-    session: &mut Session,
-    table: &Arc<TableDef>,
-    event: &Event,
-    trigger: (TriggerDef, Arc<FunctionDef>),
-) -> Result<()> {
-    Triggers::prepare(session, table, event, &[trigger]).await.map(drop)
+    /// The statement's, if a function runs over batches.
+    scope: Option<Scope>,
 }
 
 /// What BEFORE triggers leave of rows.
@@ -86,9 +65,29 @@ pub(super) struct Left {
     pub places: Option<UInt32Array>,
 }
 
+impl Left {
+    /// Takes over the records that a trigger has returned, and drops the rows for which it returned NULL, from `old` too.
+    fn replace(&mut self, mut records: ArrayRef, old: &mut Option<RecordBatch>, is_delete: bool) -> Result<()> {
+        if let Some(nulls) = records.nulls().filter(|nulls| nulls.null_count() > 0) {
+            let kept = nulls.valid_indices().map(|row| row as u32).collect::<UInt32Array>();
+            records = take(&records, &kept, None).map_err(internal)?;
+            *old = old.as_ref().map(|old| take_record_batch(old, &kept)).transpose().map_err(internal)?;
+            self.places = Some(match &self.places {
+                None => kept,
+                Some(before) => kept.values().iter().map(|row| before.value(*row as usize)).collect(),
+            });
+        }
+        self.rows = match old {
+            Some(old) if is_delete => old.clone(),
+            _ => as_rows(&records, &self.rows)?,
+        };
+        Ok(())
+    }
+}
+
 impl Triggers {
     /// # Errors
-    /// Of names and types in conditions.
+    /// Of the syntax of functions, and of conditions.
     pub async fn prepare(
         session: &mut Session,
         table: &Arc<TableDef>,
@@ -97,44 +96,34 @@ impl Triggers {
     ) -> Result<Triggers> {
         let mut triggers = Triggers::default();
         for (trigger, function) in fired {
-            let body = Arc::new(parse_block(&function.body)?);
-            let of_row = !trigger.each_statement && !trigger.after;
-            if of_row && event.writing != Writing::Delete && !function.has_environment() {
-                let what = (&*body, trigger.condition.as_deref());
-                // Else it does more, or something is wrong with it that may never be reached.
-                if let Ok(effect) = Effect::prepare(session, table, what, event.writing).await {
-                    triggers.before.push(Before::Effect(effect));
-                    continue;
-                }
-            }
-            let function = RowFunction::prepare(session, table, (trigger, function, body), event.writing).await?;
+            let function = RowFunction::prepare(session, table, trigger, function, event.writing).await?;
             match (trigger.each_statement, trigger.after) {
-                (false, false) => triggers.before.push(Before::Function(function)),
+                (false, false) => triggers.before.push(function),
                 (false, true) => triggers.after.push(function),
                 (true, false) => triggers.begin.push(function),
                 (true, true) => triggers.end.push(function),
             }
         }
-        Ok(triggers)
+        triggers.with_scope(session).await
     }
 
     /// The same for a later statement of the session.
     pub async fn again(&self, session: &mut Session) -> Result<Triggers> {
         let mut triggers = Triggers::default();
-        for before in &self.before {
-            triggers.before.push(match before {
-                Before::Effect(effect) => Before::Effect(effect.again(session).await?),
-                Before::Function(function) => Before::Function(function.again(session).await?),
-            });
-        }
-        let others =
-            [(&self.begin, &mut triggers.begin), (&self.after, &mut triggers.after), (&self.end, &mut triggers.end)];
-        for (from, to) in others {
+        let Triggers { begin, before, after, end, .. } = &mut triggers;
+        for (from, to) in [(&self.begin, begin), (&self.before, before), (&self.after, after), (&self.end, end)] {
             for function in from {
                 to.push(function.again(session).await?);
             }
         }
-        Ok(triggers)
+        triggers.with_scope(session).await
+    }
+
+    async fn with_scope(mut self, session: &mut Session) -> Result<Triggers> {
+        if self.before.iter().any(|function| !function.body.needs_session()) {
+            self.scope = Some(Scope::of(session).await?);
+        }
+        Ok(self)
     }
 
     pub fn has_after(&self) -> bool {
@@ -149,33 +138,36 @@ impl Triggers {
     /// Of triggers BEFORE the statement.
     pub async fn begin(&self, session: &mut Session) -> Result<()> {
         for function in &self.begin {
-            function.run(session, None, None).await?;
+            function.run_once(session).await?;
         }
         Ok(())
     }
 
     /// Whether statements run while rows are on their way.
     pub fn runs_before_rows(&self) -> bool {
-        self.before.iter().any(|before| matches!(before, Before::Function(_)))
+        self.before.iter().any(|function| function.body.needs_session())
     }
 
     /// Whether each row must be stored before the triggers of the next one run.
     pub fn see_earlier_rows(&self) -> bool {
-        self.before.iter().any(|before| matches!(before, Before::Function(function) if function.sees_earlier_rows()))
+        self.before.iter().any(RowFunction::sees_earlier_rows)
     }
 
-    /// What they make of rows without a session at hand.
+    /// What they make of new rows, without a session at hand. They may leave rows out.
     ///
     /// # Errors
-    /// Of the functions; `0A000` for one that runs statements.
-    pub async fn applied(&self, mut rows: RecordBatch, coercion: &RowCoercion<'_>) -> Result<RecordBatch> {
-        for before in &self.before {
-            rows = match before {
-                Before::Effect(effect) => effect.on(rows, None, coercion).await?,
-                Before::Function(_) => return Err(Error::unsupported("this trigger here")),
-            };
+    /// Of the functions; `0A000` for one that needs the session.
+    pub fn applied(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        let mut left = Left { rows, places: None };
+        for function in &self.before {
+            if left.rows.num_rows() == 0 {
+                break;
+            }
+            let scope = self.scope.as_ref().ok_or_else(|| Error::unsupported("this trigger here"))?;
+            let records = function.on_batch(scope, Changed { old: None, new: Some(&left.rows) })?;
+            left.replace(records, &mut None, false)?;
         }
-        Ok(rows)
+        Ok(left.rows)
     }
 
     /// Runs the BEFORE triggers of rows. `new`: what they become; `None` for DELETE.
@@ -187,37 +179,20 @@ impl Triggers {
         session: &mut Session,
         old: Option<&RecordBatch>,
         new: Option<RecordBatch>,
-        coercion: &RowCoercion<'_>,
     ) -> Result<Left> {
-        let is_delete = new.is_none();
-        let mut old = old.cloned();
+        let (is_delete, mut old) = (new.is_none(), old.cloned());
         let rows = new.or_else(|| old.clone()).ok_or_else(|| Error::internal("a trigger without a row"))?;
         let mut left = Left { rows, places: None };
-        for before in &self.before {
-            let places = match before {
-                Before::Effect(effect) => {
-                    left.rows = effect.on(left.rows, old.as_ref(), coercion).await?;
-                    continue;
-                }
-                Before::Function(function) if is_delete => {
-                    function.on_each(session, old.as_ref(), None, coercion).await?.places
-                }
-                Before::Function(function) => {
-                    let changed = function.on_each(session, old.as_ref(), Some(&left.rows), coercion).await?;
-                    left.rows = changed.rows;
-                    changed.places
-                }
+        for function in &self.before {
+            if left.rows.num_rows() == 0 {
+                break;
+            }
+            let rows = Changed { old: old.as_ref(), new: (!is_delete).then_some(&left.rows) };
+            let records = match &self.scope {
+                Some(scope) if !function.body.needs_session() => function.on_batch(scope, rows)?,
+                _ => function.on_each(session, rows).await?,
             };
-            let Some(places) = places else { continue };
-            let taken = |rows: &RecordBatch| {
-                take_record_batch(rows, &places).map_err(|error| Error::internal(error.to_string()))
-            };
-            old = old.as_ref().map(taken).transpose()?;
-            left.rows = taken(&left.rows)?;
-            left.places = Some(match left.places {
-                None => places,
-                Some(before) => places.values().iter().map(|place| before.value(*place as usize)).collect(),
-            });
+            left.replace(records, &mut old, is_delete)?;
         }
         session.fired.lock().has_unstored_rows = true;
         Ok(left)

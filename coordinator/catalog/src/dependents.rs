@@ -1,0 +1,152 @@
+//! What depends on an object, so that it either keeps the object from being dropped, or goes with it.
+
+use super::change::{CatalogChange, ColumnAlteration};
+use super::domains::DomainDef;
+use super::errors;
+use super::expressions::{Part, expressions};
+use super::state::{CatalogState, Relation};
+use engine::TableDef;
+use proto::{ColumnId, Result, TableId};
+use tree::{Dependencies, Stored};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Object {
+    /// A table, a view or a sequence.
+    Relation(TableId),
+    Column(TableId, ColumnId),
+    /// An enum.
+    Type(u32),
+    Routine(u32),
+}
+
+/// A part of a table or of a domain, or a function.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Dependent {
+    /// As PostgreSQL's messages name it.
+    pub described: String,
+    /// It goes with the object even without CASCADE, as a check does with its column.
+    pub is_automatic: bool,
+    pub removal: CatalogChange,
+}
+
+impl Object {
+    pub fn is_among(self, dependencies: &Dependencies) -> bool {
+        match self {
+            Object::Relation(id) => dependencies.has_relation(id),
+            Object::Column(table, column) => dependencies.has_column(table, column),
+            Object::Type(oid) => dependencies.types.contains(&oid),
+            Object::Routine(oid) => dependencies.routines.contains(&oid),
+        }
+    }
+
+    /// Whether an expression of this table uses it.
+    pub fn is_used_by(self, table: &TableDef, stored: &Stored) -> bool {
+        self.is_among(stored.dependencies())
+            || matches!(self, Object::Column(of, column) if of == table.id && stored.names(column))
+    }
+}
+
+impl CatalogState {
+    /// The parts of tables and of domains that use the object. A relation's own parts are not among them.
+    pub fn dependent_parts(&self, object: Object) -> Vec<Dependent> {
+        let tables = self.tables.values().filter(|table| object != Object::Relation(table.id));
+        let parts = tables.flat_map(|table| parts_using(table, object).into_iter().map(move |part| (table, part)));
+        let parts = parts.map(|(table, part)| Dependent {
+            described: part.described(table),
+            is_automatic: matches!(
+                (object, part),
+                (Object::Column(..), Part::Check(_) | Part::Index(_) | Part::Key(_))
+            ),
+            removal: removal(table, part),
+        });
+        let domains = self.domains.values().filter_map(|domain| of_domain(domain, object));
+        parts.chain(domains).chain(self.functions_of_rows(object)).collect()
+    }
+
+    /// The functions that take or return rows of a relation. None of them keeps a temporary one beyond its session.
+    fn functions_of_rows(&self, object: Object) -> Vec<Dependent> {
+        let Object::Relation(id) = object else { return Vec::new() };
+        if self.relation_by_id(id).is_none_or(|relation| relation.place().1.starts_with("pg_temp_")) {
+            return Vec::new();
+        }
+        let dependent = |def: &std::sync::Arc<super::FunctionDef>| Dependent {
+            described: format!("{} {}", def.kind(), def.signature()),
+            is_automatic: false,
+            removal: CatalogChange::DropFunction(def.oid),
+        };
+        self.functions.values().filter(|def| def.row_types().any(|own| own == id)).map(dependent).collect()
+    }
+
+    /// The other views and materialized views that use the object.
+    pub fn dependent_views(&self, object: Object) -> Vec<Relation<'_>> {
+        let views = self.views.values().map(|view| (Relation::View(view), &view.query));
+        let materialized = self.tables.values().filter_map(|it| Some((Relation::Table(it), &it.query.as_ref()?.query)));
+        let using = views.chain(materialized).filter(|(_, query)| object.is_among(query.dependencies()));
+        using.map(|(view, _)| view).filter(|view| object != Object::Relation(view.id())).collect()
+    }
+
+    /// `what` is the object as messages name it, and `others` are dependents of further kinds.
+    ///
+    /// # Errors
+    /// `2BP01` when something depends on it.
+    pub fn check_unused(&self, object: Object, what: &str, others: Vec<String>) -> Result<()> {
+        let parts = self.dependent_parts(object).into_iter().filter(|part| !part.is_automatic);
+        let views = self.dependent_views(object).into_iter().map(|view| format!("{} {}", view.kind(), view.name()));
+        let all = views.chain(others).chain(parts.map(|part| part.described));
+        let lines = all.map(|dependent| format!("{dependent} depends on {what}")).collect::<Vec<_>>();
+        if lines.is_empty() {
+            return Ok(());
+        }
+        Err(errors::still_needed(what, lines.join("\n"))
+            .hint("Use DROP ... CASCADE to drop the dependent objects too."))
+    }
+}
+
+fn parts_using(table: &TableDef, object: Object) -> Vec<Part> {
+    let using = expressions(table).into_iter().filter(|(_, stored)| object.is_used_by(table, stored));
+    let mut parts = using.map(|(part, _)| part).collect::<Vec<_>>();
+    parts.dedup();
+    for trigger in &table.triggers {
+        let uses = match object {
+            Object::Routine(oid) => trigger.function == oid,
+            Object::Column(of, column) => of == table.id && trigger.columns.contains(&column),
+            Object::Relation(_) | Object::Type(_) => false,
+        };
+        if uses && !parts.contains(&Part::Trigger(trigger.oid)) {
+            parts.push(Part::Trigger(trigger.oid));
+        }
+    }
+    parts
+}
+
+fn removal(table: &TableDef, part: Part) -> CatalogChange {
+    let (name, table) = (part.name(table).to_owned(), table.id);
+    match part {
+        Part::Default(column) => {
+            let alteration = ColumnAlteration { default: Some(None), ..ColumnAlteration::default() };
+            CatalogChange::AlterColumn { table, column, alteration }
+        }
+        Part::Generated(column) => CatalogChange::DropColumn { table, column },
+        Part::Check(_) => CatalogChange::DropCheck { table, check: name },
+        Part::Index(_) => CatalogChange::DropIndex { table, index: name },
+        Part::Key(_) => CatalogChange::DropKey { table, key: name },
+        Part::Trigger(_) => CatalogChange::DropTrigger { table, trigger: name },
+        Part::Policy(policy) => CatalogChange::DropPolicy { table, policy },
+    }
+}
+
+/// The first of its checks that uses the object, or else the whole domain if its default does.
+fn of_domain(domain: &DomainDef, object: Object) -> Option<Dependent> {
+    let uses = |stored: &Stored| object.is_among(stored.dependencies());
+    let (described, removal) = match domain.checks.iter().position(|check| uses(&check.condition)) {
+        Some(at) => {
+            let mut without = domain.clone();
+            (format!("constraint {}", without.checks.remove(at).name), CatalogChange::PutDomain(without))
+        }
+        None if domain.default.iter().any(uses) => {
+            (format!("type {}", domain.name), CatalogChange::DropDomain(domain.oid))
+        }
+        None => return None,
+    };
+    Some(Dependent { described, is_automatic: false, removal })
+}

@@ -1,0 +1,300 @@
+//! Definitions as SQL: `pg_get_indexdef`, `pg_get_viewdef` and their kin.
+
+use super::Eval;
+use crate::sql::pgcatalog::relations::{Index, Parameter, indexes, oids, parameters, view_definition};
+use crate::sql::pgcatalog::schema::column_of;
+use crate::sql::pgcatalog::{Catalogs, ListedFunction, Value, quote_ident};
+use catalog::FunctionDef;
+use engine::{CheckDef, ColumnDef, IndexItem, PgType, ReferenceAction, TableDef};
+use proto::{ColumnId, Result};
+use std::sync::Arc;
+
+pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
+    ("pg_get_expr", |catalogs, args| {
+        let pretty =
+            args.get(2).filter(|pretty| pretty.is_true()).and_then(|_| prettified(catalogs, &args[0], &args[1]));
+        Ok(pretty.map_or_else(|| args[0].clone(), Value::text))
+    }),
+    ("pg_get_indexdef", |catalogs, args| {
+        let column = args.get(1).and_then(Value::as_int).unwrap_or(0);
+        let pretty = args.get(2).is_some_and(Value::is_true);
+        Ok(index_definition(catalogs, &args[0], column, pretty))
+    }),
+    ("pg_get_constraintdef", |catalogs, args| {
+        let pretty = args.get(1).is_some_and(Value::is_true);
+        Ok(constraint_definition(catalogs, &args[0], pretty))
+    }),
+    ("pg_get_viewdef", |catalogs, args| {
+        let oid = args[0].as_int().map_or_else(|| catalogs.object_oid(&PgType::Regclass, args[0].as_str()), Ok)?;
+        // A width at which to wrap lines implies `pretty`.
+        let pretty = args[1] != Value::Bool(false);
+        Ok(u32::try_from(oid).map_or(Value::Null, |oid| view_definition(catalogs.system(), oid, pretty)))
+    }),
+    ("pg_get_triggerdef", |catalogs, args| {
+        let pretty = args.get(1).is_some_and(Value::is_true);
+        if let Some(text) = own_trigger(catalogs, &args[0], pretty) {
+            return Ok(Value::text(text));
+        }
+        let Some(table) = catalogs.lookup_value("pg_trigger", "oid", &args[0], "tgrelid") else {
+            return Ok(Value::Null);
+        };
+        let table = relation_name(catalogs, &table, pretty);
+        Ok(Value::text(format!(
+            "CREATE TRIGGER ts_insert_blocker BEFORE INSERT ON {table} FOR EACH ROW EXECUTE FUNCTION \
+             _timescaledb_functions.insert_blocker()"
+        )))
+    }),
+    ("pg_get_function_result", |catalogs, args| {
+        if let Some(own) = own(catalogs, &args[0]) {
+            return Ok(if own.is_procedure { Value::Null } else { Value::text(result_of(catalogs, &own)) });
+        }
+        if let Some(function) = listed(catalogs, &args[0]) {
+            return Ok(if function.kind == 'p' { Value::Null } else { Value::text(function.result) });
+        }
+        let result = catalogs.lookup_value("pg_proc", "oid", &args[0], "prorettype").and_then(|oid| oid.as_int());
+        Ok(result.map_or(Value::Null, |oid| catalogs.type_name(oid, -1)))
+    }),
+    ("pg_get_function_arguments", |catalogs, args| function_arguments(catalogs, &args[0], true)),
+    ("pg_get_function_identity_arguments", |catalogs, args| function_arguments(catalogs, &args[0], false)),
+    ("pg_get_functiondef", |catalogs, args| {
+        let Some(own) = own(catalogs, &args[0]) else {
+            return Ok(Value::Null);
+        };
+        let (schema, name) = (quote_ident(&own.schema), quote_ident(&own.name));
+        let arguments = function_arguments(catalogs, &args[0], true)?;
+        let volatility =
+            [('i', " IMMUTABLE"), ('s', " STABLE")].into_iter().find(|(letter, _)| *letter == own.volatility);
+        let (strict, definer) =
+            (if own.strict { " STRICT" } else { "" }, if own.is_definer { " SECURITY DEFINER" } else { "" });
+        let options = [volatility.map_or("", |(_, word)| word), strict, definer].concat();
+        let mut options = if options.is_empty() { options } else { options + "\n" };
+        for (name, value) in &own.settings {
+            let values = match name.as_str() {
+                "search_path" => value.split(", ").map(|schema| schema.trim_matches('"')).collect(),
+                _ => vec![value.as_str()],
+            };
+            let values = values.iter().map(|value| format!("'{}'", value.replace('\'', "''"))).collect::<Vec<_>>();
+            options.extend([" SET ", &quote_ident(name), " TO ", &values.join(", "), "\n"]);
+        }
+        let quote = if own.is_procedure {
+            "$procedure$"
+        } else if own.body.contains("$function$") {
+            "$function_body$"
+        } else {
+            "$function$"
+        };
+        let kind = if own.is_procedure { "PROCEDURE" } else { "FUNCTION" };
+        let head = format!("CREATE OR REPLACE {kind} {schema}.{name}({})\n", arguments.as_str());
+        let returns =
+            if own.is_procedure { String::new() } else { format!(" RETURNS {}\n", result_of(catalogs, &own)) };
+        let returns = format!("{returns} LANGUAGE {}\n{options}", own.language);
+        Ok(Value::text(format!("{head}{returns}AS {quote}{}{quote}\n", own.body)))
+    }),
+    ("pg_get_function_sqlbody", |_, _| Ok(Value::Null)),
+    ("pg_get_ruledef", |_, _| Ok(Value::Null)),
+    ("pg_get_partkeydef", |_, _| Ok(Value::Null)),
+    ("pg_get_partition_constraintdef", |_, _| Ok(Value::Null)),
+    ("pg_get_statisticsobjdef_columns", |_, _| Ok(Value::Null)),
+    ("pg_get_statisticsobjdef", |_, _| Ok(Value::Null)),
+];
+
+/// The catalogs hold an expression as the text that is not pretty. This finds it among those of its table, and prints it again.
+fn prettified(catalogs: &Catalogs, text: &Value, relation: &Value) -> Option<String> {
+    let system = catalogs.system();
+    let table = system.tables().into_iter().find(|table| Some(table.id.0.into()) == relation.as_int())?;
+    let indexes = indexes(&table);
+    let named = indexes.iter().filter_map(|index| index.named.as_ref());
+    let mut expressions = (table.columns.iter().filter_map(ColumnDef::expression))
+        .chain(table.checks.iter().map(|check| &check.condition))
+        .chain(table.security.policies.iter().flat_map(|policy| policy.conditions()))
+        .chain(named.flat_map(|index| index.items.iter().filter_map(IndexItem::expression).chain(&index.condition)));
+    let found =
+        expressions.find(|expression| system.expression_text(expression, Some(&table), false) == text.as_str())?;
+    Some(system.expression_text(found, Some(&table), true))
+}
+
+/// The condition of a table's or a domain's CHECK.
+fn check_condition(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String> {
+    let system = catalogs.system();
+    let text = |checks: &[CheckDef], table: Option<&TableDef>| {
+        let check = checks.iter().find(|check| Some(check.oid.into()) == oid.as_int())?;
+        Some(system.expression_text(&check.condition, table, pretty))
+    };
+    let of_table = system.tables().iter().find_map(|table| text(&table.checks, Some(table)));
+    of_table.or_else(|| system.domains().iter().find_map(|domain| text(&domain.checks, None)))
+}
+
+fn relation_name(catalogs: &Catalogs, oid: &Value, only_if_needed: bool) -> String {
+    let regclass = engine::PgType::Regclass;
+    let name = catalogs.object_name(&regclass, oid.as_int().unwrap_or(0));
+    if only_if_needed || name.contains('.') {
+        return name;
+    }
+    let schema = catalogs.lookup_value("pg_class", "oid", oid, "relnamespace");
+    let schema = schema.and_then(|schema| catalogs.lookup_value("pg_namespace", "oid", &schema, "nspname"));
+    schema.map_or(name.clone(), |schema| format!("{}.{name}", quote_ident(schema.as_str())))
+}
+
+fn index_definition(catalogs: &Catalogs, oid: &Value, column: i64, pretty: bool) -> Value {
+    let is_it = |index: &Index| Some(i64::from(index.oid)) == oid.as_int();
+    let of = |table: Arc<TableDef>| indexes(&table).into_iter().find(is_it).map(|index| (table, index));
+    let Some((table, index)) = catalogs.system().tables().into_iter().find_map(of) else {
+        return Value::Null;
+    };
+    match usize::try_from(column) {
+        Ok(at) if at > 0 => {
+            Value::text(index.item(catalogs.system(), &table, at - 1, false, pretty).unwrap_or_default())
+        }
+        _ => Value::text(index.definition(
+            catalogs.system(),
+            &table,
+            &relation_name(catalogs, &Value::Int(table.id.0.into()), pretty),
+            pretty,
+        )),
+    }
+}
+
+/// `FOREIGN KEY (a) REFERENCES t(id) ON DELETE CASCADE`.
+fn foreign_key_definition(catalogs: &Catalogs, oid: &Value) -> Option<String> {
+    let tables = catalogs.system().tables();
+    let of = |table: &Arc<TableDef>| {
+        let key = table.foreign_keys.iter().find(|key| Some(i64::from(key.oid)) == oid.as_int())?;
+        Some((Arc::clone(table), key.clone()))
+    };
+    let (table, key) = tables.iter().find_map(of)?;
+    let other = tables.iter().find(|other| other.id == key.references)?;
+    let names = |of: &TableDef, ids: &[ColumnId]| {
+        let names = ids.iter().filter_map(|id| of.column_by_id(*id)).map(|column| quote_ident(&column.name));
+        names.collect::<Vec<_>>().join(", ")
+    };
+    let action = |event: &str, action: ReferenceAction| match action {
+        ReferenceAction::NoAction => String::new(),
+        ReferenceAction::Restrict => format!(" ON {event} RESTRICT"),
+        ReferenceAction::Cascade => format!(" ON {event} CASCADE"),
+        ReferenceAction::SetNull => format!(" ON {event} SET NULL"),
+        ReferenceAction::SetDefault => format!(" ON {event} SET DEFAULT"),
+    };
+    let relation = relation_name(catalogs, &Value::Int(other.id.0.into()), true);
+    let actions = action("UPDATE", key.on_update) + &action("DELETE", key.on_delete);
+    let deferred = if key.deferred {
+        " DEFERRABLE INITIALLY DEFERRED"
+    } else if key.deferrable {
+        " DEFERRABLE"
+    } else {
+        ""
+    };
+    let (own, others) = (names(&table, &key.columns), names(other, &key.referenced));
+    Some(format!("FOREIGN KEY ({own}) REFERENCES {relation}({others}){actions}{deferred}"))
+}
+
+/// `PRIMARY KEY (a, b)`.
+fn constraint_definition(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Value {
+    let Some(row) = catalogs.lookup("pg_constraint", "oid", oid).into_iter().next() else {
+        return Value::Null;
+    };
+    let of = |name| row[column_of("pg_constraint", name)].clone();
+    if of("contype").as_str() == "f" {
+        return foreign_key_definition(catalogs, oid).map_or(Value::Null, Value::text);
+    }
+    if of("contype").as_str() == "c" {
+        return Value::opt_text(check_condition(catalogs, oid, pretty).map(|condition| format!("CHECK ({condition})")));
+    }
+    let kind = if of("contype").as_str() == "p" { "PRIMARY KEY" } else { "UNIQUE" };
+    let index = of("conindid");
+    let columns = (1..=of("conkey").elements().len() as i64).map(|at| index_definition(catalogs, &index, at, false));
+    let columns = columns.map(|column| column.as_str().to_owned()).collect::<Vec<_>>();
+    Value::text(format!("{kind} ({})", columns.join(", ")))
+}
+
+fn listed(catalogs: &Catalogs, oid: &Value) -> Option<ListedFunction> {
+    let position = oids::function_position(oid.as_int()?)?;
+    catalogs.system().functions().into_iter().nth(position)
+}
+
+fn own(catalogs: &Catalogs, oid: &Value) -> Option<Arc<FunctionDef>> {
+    catalogs.system().routines().into_iter().find(|own| Some(i64::from(own.oid)) == oid.as_int())
+}
+
+fn own_trigger(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String> {
+    let tables = catalogs.system().tables();
+    let all = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table, trigger)));
+    let (table, trigger) = all.into_iter().find(|(_, trigger)| Some(i64::from(trigger.oid)) == oid.as_int())?;
+    let function = catalogs.system().routines().into_iter().find(|own| own.oid == trigger.function)?;
+    let of = table.columns.iter().filter(|column| trigger.columns.contains(&column.id));
+    let of = of.map(|column| quote_ident(&column.name)).collect::<Vec<_>>().join(", ");
+    let update = if of.is_empty() { "UPDATE".to_owned() } else { format!("UPDATE OF {of}") };
+    let events = [(trigger.on_insert, "INSERT"), (trigger.on_delete, "DELETE"), (trigger.on_update, update.as_str())];
+    let events = events.into_iter().filter(|(fires, _)| *fires).map(|(_, event)| event).collect::<Vec<_>>();
+    let time = if trigger.after { "AFTER" } else { "BEFORE" };
+    let each = if trigger.each_statement { "STATEMENT" } else { "ROW" };
+    let when = trigger.condition.as_ref().map_or_else(String::new, |condition| {
+        format!(" WHEN ({})", catalogs.system().trigger_condition_text(condition, table, pretty))
+    });
+    let in_path = catalogs.system().search_path().contains(&function.schema);
+    let schema = if in_path { String::new() } else { format!("{}.", quote_ident(&function.schema)) };
+    let (name, events) = (quote_ident(&trigger.name), events.join(" OR "));
+    let arguments = trigger.arguments.iter().map(|argument| format!("'{}'", argument.replace('\'', "''")));
+    let arguments = arguments.collect::<Vec<_>>().join(", ");
+    let function = format!("{schema}{}({arguments})", quote_ident(&function.name));
+    let table = relation_name(catalogs, &Value::Int(table.id.0.into()), pretty);
+    Some(format!("CREATE TRIGGER {name} {time} {events} ON {table} FOR EACH {each}{when} EXECUTE FUNCTION {function}"))
+}
+
+/// A type of the user's own is qualified where the search path does not find it.
+fn type_text(catalogs: &Catalogs, ty: &PgType, oid: u32) -> String {
+    if PgType::from_oid(oid).is_some() { ty.to_string() } else { catalogs.object_name(&PgType::Regtype, oid.into()) }
+}
+
+fn declaration(catalogs: &Catalogs, parameter: &Parameter) -> String {
+    let ty = type_text(catalogs, parameter.ty, parameter.type_oid);
+    if parameter.name.is_empty() { ty } else { format!("{} {ty}", quote_ident(parameter.name)) }
+}
+
+fn result_of(catalogs: &Catalogs, own: &FunctionDef) -> String {
+    let ty = match (own.row_of, &own.columns[..]) {
+        _ if own.names_columns => {
+            let columns = parameters(own).into_iter().filter(|parameter| parameter.mode == 't');
+            let columns = columns.map(|column| declaration(catalogs, &column)).collect::<Vec<_>>();
+            return format!("TABLE({})", columns.join(", "));
+        }
+        (Some(relation), _) => catalogs.object_name(&PgType::Regclass, relation.0.into()),
+        (None, []) => if own.is_trigger { "trigger" } else { "void" }.to_owned(),
+        (None, [(_, ty)]) => type_text(catalogs, ty, ty.oid()),
+        (None, _) => "record".to_owned(),
+    };
+    if own.returns_set { format!("SETOF {ty}") } else { ty }
+}
+
+fn function_arguments(catalogs: &Catalogs, oid: &Value, with_defaults: bool) -> Result<Value> {
+    if let Some(own) = own(catalogs, oid) {
+        let arguments = parameters(&own).into_iter().filter(|parameter| parameter.mode != 't').map(|parameter| {
+            let mode = match parameter.mode {
+                'o' => "OUT ",
+                'b' => "INOUT ",
+                'v' => "VARIADIC ",
+                _ if own.is_procedure => "IN ",
+                _ => "",
+            };
+            let default = parameter.default.filter(|_| with_defaults).map(|text| format!(" DEFAULT {text}"));
+            format!("{mode}{}{}", declaration(catalogs, &parameter), default.unwrap_or_default())
+        });
+        return Ok(Value::text(arguments.collect::<Vec<_>>().join(", ")));
+    }
+    if let Some(function) = listed(catalogs, oid) {
+        return Ok(Value::text(function.argument_list(with_defaults)));
+    }
+    let Some(row) = catalogs.lookup("pg_proc", "oid", oid).into_iter().next() else {
+        return Ok(Value::Null);
+    };
+    let names = row[column_of("pg_proc", "proargnames")].elements().to_vec();
+    let types = row[column_of("pg_proc", "proargtypes")].elements().to_vec();
+    let text = types.iter().enumerate().map(|(at, ty)| {
+        let ty = catalogs.type_name(ty.as_int().unwrap_or(0), -1);
+        match names.get(at).map(Value::as_str).filter(|name| !name.is_empty()) {
+            Some(name) => format!("{} {}", quote_ident(name), ty.as_str()),
+            None => ty.as_str().to_owned(),
+        }
+    });
+    let text: Vec<String> = text.collect();
+    Ok(Value::text(text.join(", ")))
+}

@@ -1,0 +1,85 @@
+//! A relation of the catalogs as the engine scans it.
+
+use super::catalogs::{Catalogs, Part};
+use super::relations;
+use super::schema::{self, PG_CATALOG, RelationDef, SYSTEM_COLUMNS};
+use super::value::{KeyValue, Value};
+use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::datatypes::SchemaRef;
+use datafusion::common::ScalarValue;
+use engine::plan::{CatalogTable, Key, Relation};
+use proto::{Error, Result, SqlState};
+use std::sync::Arc;
+
+/// `None` when the system has no such relation. A bare name is looked for in `pg_catalog`.
+pub(crate) fn relation(schema: Option<&str>, name: &str, catalogs: &Arc<Catalogs>) -> Option<Relation> {
+    let def = schema::find(schema, name)?;
+    Some(Relation::Catalog(Arc::new(Table { def, catalogs: Arc::clone(catalogs) })))
+}
+
+struct Table {
+    def: &'static RelationDef,
+    catalogs: Arc<Catalogs>,
+}
+
+impl CatalogTable for Table {
+    fn schema(&self) -> SchemaRef {
+        self.def.arrow_schema()
+    }
+
+    fn system_columns_count(&self) -> usize {
+        self.def.system_columns().len()
+    }
+
+    /// The scan of one that the reader may not read must stay, because it is the scan that fails.
+    fn is_always_empty(&self) -> bool {
+        relations::maker(self.def).is_none() && relations::constant_maker(self.def).is_none() && self.is_readable()
+    }
+
+    fn rows(&self, columns: &[usize], keys: &[Key]) -> Result<Vec<RecordBatch>> {
+        if !self.is_readable() {
+            let kind = if self.def.kind == 'v' { "view" } else { "table" };
+            let message = format!("permission denied for {kind} {}", self.def.name);
+            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
+        }
+        let keys = keys.iter().filter_map(|key| {
+            let values = key.values.iter().map(key_value).collect::<Option<_>>()?;
+            Some((self.def.columns.get(key.column)?.name.as_str(), values))
+        });
+        let misfit = |error| Error::internal(format!("the rows of {} do not fit its columns: {error}", self.def.name));
+        let schema = Arc::new(self.schema().project(columns).map_err(misfit)?);
+        let batch = |part: Arc<Part>| {
+            let arrays = columns.iter().map(|column| self.array(&part, *column)).collect::<Result<_>>()?;
+            let options = RecordBatchOptions::new().with_row_count(Some(part.rows.len()));
+            RecordBatch::try_new_with_options(Arc::clone(&schema), arrays, &options).map_err(misfit)
+        };
+        self.catalogs.parts(self.def, keys.collect()).filter(|part| !part.rows.is_empty()).map(batch).collect()
+    }
+}
+
+impl Table {
+    fn is_readable(&self) -> bool {
+        self.def.schema != PG_CATALOG || self.catalogs.system().may_read(&self.def.name)
+    }
+
+    fn array(&self, part: &Part, column: usize) -> Result<ArrayRef> {
+        let Some(position) = column.checked_sub(self.def.columns.len()) else {
+            return part.array(self.def, column);
+        };
+        let (name, ty) = &SYSTEM_COLUMNS[position];
+        let value = match *name {
+            "tableoid" => Value::Int(self.def.oid.into()),
+            "xmin" => Value::Int(1),
+            "xmax" => Value::Int(0),
+            _ => Value::text("(0,1)"),
+        };
+        super::column(std::iter::repeat_n(&value, part.rows.len()), ty)
+    }
+}
+
+fn key_value(value: &ScalarValue) -> Option<KeyValue> {
+    match value {
+        ScalarValue::UInt32(Some(oid)) => Some(KeyValue::Int((*oid).into())),
+        text => Some(KeyValue::Text(text.try_as_str()??.into())),
+    }
+}

@@ -1,0 +1,132 @@
+//! Stored definitions as a session shows them: with today's names, qualified where its search path needs that.
+
+use super::relations::find;
+use crate::sql::pgcatalog::relation_exists;
+use catalog::{CatalogState, ColumnNames, Relation};
+use engine::{PgType, TableDef};
+use proto::TableId;
+use tree::Stored;
+use tree::print::{self, NamedRelation, Names, Owner, quote_ident};
+use types::Enumeration;
+
+/// As `pg_get_expr`. Without a table, it is an expression of a domain.
+pub(super) fn expression_text(
+    catalog: &CatalogState,
+    database: &str,
+    path: &[String],
+    expr: &Stored,
+    table: Option<&TableDef>,
+    pretty: bool,
+) -> String {
+    let columns = table.map(column_names).unwrap_or_default();
+    let owner = table.map_or(Owner::Domain, |table| Owner::Table { name: &table.name, columns: &columns });
+    print::expression(expr, owner, &PathNames { catalog, database, path }, pretty)
+}
+
+pub(super) fn trigger_condition_text(
+    catalog: &CatalogState,
+    database: &str,
+    path: &[String],
+    expr: &Stored,
+    table: &TableDef,
+    pretty: bool,
+) -> String {
+    let owner = Owner::Trigger { columns: &column_names(table) };
+    print::expression(expr, owner, &PathNames { catalog, database, path }, pretty)
+}
+
+/// The query of a view, a materialized view or a continuous aggregate.
+pub(super) fn query_text(
+    catalog: &CatalogState,
+    database: &str,
+    path: &[String],
+    relation: TableId,
+    pretty: bool,
+) -> Option<String> {
+    let (query, columns) = match catalog.relation_by_id(relation)? {
+        Relation::View(view) => (&view.query, &view.columns),
+        Relation::Table(table) => (&table.query.as_ref()?.query, &table.columns),
+        Relation::Sequence(_) => return None,
+    };
+    let Ok(stored) = query.bound() else { return Some(Enumeration::shown(&query.unbound()?.sql).into_owned()) };
+    // The columns of a materialized view are renamed as those of any table.
+    let names = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>();
+    Some(print::query(stored, &names, &PathNames { catalog, database, path }, pretty))
+}
+
+fn column_names(table: &TableDef) -> ColumnNames {
+    table.columns.iter().map(|column| (column.id, column.name.clone())).collect()
+}
+
+struct PathNames<'a> {
+    catalog: &'a CatalogState,
+    database: &'a str,
+    path: &'a [String],
+}
+
+impl PathNames<'_> {
+    /// `has` tells whether a schema has an object of this kind and name.
+    fn qualified(&self, schema: &str, name: &str, has: impl Fn(&str) -> bool) -> String {
+        let is_first = self.path.iter().find(|other| has(other)).is_some_and(|first| first == schema);
+        in_schema(schema, name, is_first)
+    }
+
+    fn type_name(&self, oid: u32) -> Option<String> {
+        let Some(own) = self.catalog.enums(self.database).find(|own| oid == own.ty.oid || oid == own.ty.array_oid)
+        else {
+            return PgType::from_oid(oid).map(|ty| ty.to_string());
+        };
+        let (name, brackets) = (&own.ty.name, if oid == own.ty.oid { "" } else { "[]" });
+        let has = |schema: &str| {
+            self.catalog.find_enum(self.database, schema, name).is_some()
+                || self.catalog.find_domain(self.database, schema, name).is_some()
+        };
+        Some(self.qualified(&own.schema, name, has) + brackets)
+    }
+
+    /// With `with_arguments`, as a `regprocedure`.
+    fn function_name(&self, oid: u32, with_arguments: bool) -> Option<String> {
+        let function = self.catalog.function(oid)?;
+        let has = |schema: &str| {
+            self.catalog.functions(self.database).any(|other| other.schema == schema && other.name == function.name)
+        };
+        let is_built_in = !tree::signatures::functions(&function.name).is_empty();
+        let name = self.qualified(&function.schema, &function.name, |schema| !is_built_in && has(schema));
+        let types = function.arguments.iter().filter_map(|argument| self.type_name(argument.ty.oid()));
+        Some(if with_arguments { format!("{name}({})", types.collect::<Vec<_>>().join(",")) } else { name })
+    }
+}
+
+impl Names for PathNames<'_> {
+    fn relation(&self, id: TableId) -> Option<NamedRelation> {
+        let found = self.catalog.relation_by_id(id)?;
+        let (_, schema, name) = found.place();
+        let is_visible = !relation_exists(None, name)
+            && find(self.catalog, self.database, self.path, None, name).is_some_and(|other| other.id() == id);
+        Some(NamedRelation {
+            sql: in_schema(schema, name, is_visible),
+            name: name.to_owned(),
+            columns: found.column_names(),
+        })
+    }
+
+    fn object(&self, ty: &PgType, oid: u32) -> Option<String> {
+        match ty {
+            PgType::Regclass => {
+                let system = || crate::sql::pgcatalog::system_relation_name(oid);
+                self.relation(TableId(oid)).map(|relation| relation.sql).or_else(system)
+            }
+            PgType::Regtype => self.type_name(oid),
+            PgType::Regproc | PgType::Regprocedure => self.function_name(oid, *ty == PgType::Regprocedure),
+            PgType::Regnamespace => {
+                let mut schemas = self.catalog.database(self.database).ok()?.schemas.iter();
+                schemas.find(|(_, schema)| schema.oid == oid).map(|(name, _)| quote_ident(name))
+            }
+            _ => self.catalog.roles().find(|role| role.oid == oid).map(|role| quote_ident(&role.name)),
+        }
+    }
+}
+
+fn in_schema(schema: &str, name: &str, is_visible: bool) -> String {
+    if is_visible { quote_ident(name) } else { format!("{}.{}", quote_ident(schema), quote_ident(name)) }
+}

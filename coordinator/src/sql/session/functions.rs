@@ -1,0 +1,97 @@
+//! PostgreSQL's functions that change the session, stop another one, or wait: settings, notifications, sleep and advisory locks.
+
+use super::{Session, setting_statements};
+use crate::sql::pgcatalog::{Row, Value};
+use crate::sql::timescale::{Arguments, interval_us, void};
+use cluster::txn::locks::{AdvisoryKey, Mode, Object, Term, Wanted};
+use proto::{Error, Result, SqlState};
+use service::Notice;
+use std::time::Duration;
+
+/// `None` for any other function.
+///
+/// # Errors
+/// The function's own.
+pub(super) async fn call(session: &mut Session, args: &Arguments) -> Result<Option<Vec<Row>>> {
+    let row = match args.function.implementation {
+        "set_config" => set_config(session, args).await?,
+        "pg_reload_conf" => reload(session).await?,
+        "pg_sleep" | "pg_sleep_for" => {
+            let seconds = match &args.given[0].value {
+                Value::Interval(duration) => interval_us(duration) as f64 / 1e6,
+                seconds => seconds.as_float().unwrap_or_default(),
+            };
+            tokio::time::sleep(Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX)).await;
+            void()
+        }
+        "pg_cancel_backend" => vec![Value::Bool(session.cancels().cancel_backend(target(session, args)?))],
+        "pg_terminate_backend" => vec![Value::Bool(session.cancels().terminate_backend(target(session, args)?))],
+        "pg_notify" => {
+            session.notify(args.text("channel").unwrap_or_default(), args.text("payload").unwrap_or_default())?;
+            void()
+        }
+        "pg_listening_channels" => {
+            return Ok(Some(session.channels().into_iter().map(|name| vec![Value::text(name)]).collect()));
+        }
+        "advisory_lock" => advisory_lock(session, args).await?,
+        _ => return Ok(None),
+    };
+    Ok(Some(vec![row]))
+}
+
+/// As SET, with its checks. NULL resets the setting.
+async fn set_config(session: &mut Session, args: &Arguments) -> Result<Row> {
+    let name = args.text("setting_name").unwrap_or_default().to_lowercase();
+    let value = args.text("new_value").map(str::to_owned);
+    setting_statements::assign(session, &name, value, args.bool("is_local", false)).await?;
+    // A custom setting that was reset has no value to show.
+    Ok(vec![Value::text(session.shown(&name).unwrap_or_default())])
+}
+
+/// PostgreSQL says `true` whatever is in the files, and the log has the rest. Here the client learns it, too.
+async fn reload(session: &mut Session) -> Result<Row> {
+    if !session.is_superuser().await {
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied for function pg_reload_conf"));
+    }
+    for error in session.configuration().reload().err().into_iter().flatten() {
+        session.notice(Notice::warning(SqlState::new("F0000"), error));
+    }
+    Ok(vec![Value::Bool(true)])
+}
+
+/// The process that the call names, if the session's role may stop it.
+fn target(session: &Session, args: &Arguments) -> Result<i32> {
+    let pid = i32::try_from(args.int("pid")?.unwrap_or_default()).unwrap_or_default();
+    let message = "must be a member of the role whose process is being terminated";
+    if session.may_stop(pid) { Ok(pid) } else { Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message)) }
+}
+
+/// `pg_advisory_lock` and its family. Their names say what each does.
+async fn advisory_lock(session: &mut Session, args: &Arguments) -> Result<Row> {
+    let (name, owner, locks) = (args.function.name, session.lock_owner(), session.cluster().locks().clone());
+    let key = match args.given.iter().filter_map(|key| key.value.as_int()).collect::<Vec<_>>()[..] {
+        [whole] => AdvisoryKey::Whole(whole),
+        [first, second] => AdvisoryKey::Pair(first as i32, second as i32),
+        _ => {
+            locks.release_session(owner);
+            return Ok(void());
+        }
+    };
+    let object = Object::Advisory { database: session.database.clone(), key };
+    let mode = if name.ends_with("_shared") { Mode::Share } else { Mode::Exclusive };
+    let term = if name.contains("_xact_") { session.transaction_term().await } else { Term::Session };
+    if name.starts_with("pg_advisory_unlock") {
+        let was_held = locks.release(owner, &object, mode, term);
+        if !was_held {
+            let text = format!("you don't own a lock of type {}", mode.name());
+            session.notice(Notice::warning(SqlState::new("01000"), text));
+        }
+        return Ok(vec![Value::Bool(was_held)]);
+    }
+    let wanted = Wanted { owner, object, mode, term };
+    if name.starts_with("pg_try") {
+        return Ok(vec![Value::Bool(locks.try_acquire(&wanted)?)]);
+    }
+    locks.acquire(wanted, session.lock_timeout()).await?;
+    Ok(void())
+}

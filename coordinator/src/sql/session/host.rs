@@ -1,0 +1,186 @@
+//! The session's side of `engine::host`: it answers the calls of one statement's plans.
+//!
+//! A `coordinator` function is answered on the thread that asks. A `session` function or a routine is sent to the session's task,
+//! which waits for such calls in [`served`].
+
+use super::relations::StatementRelations;
+use super::{Session, System, functions, routines};
+use crate::sql::pgcatalog::{self, Catalogs, Row, SystemCatalog, Value};
+use crate::sql::timescale::{self, Afterwards, Argument, Arguments};
+use arrow::array::{Array, ArrayRef};
+use arrow::compute::concat;
+use datafusion::scalar::ScalarValue;
+use engine::PgType;
+use engine::host::{Answer, Callee, Host, HostCall, WAITING_MAX, wait};
+use engine::resources::roomy_future;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use proto::{Error, Result, SqlState};
+use std::pin::pin;
+use std::sync::Arc;
+use tokio::sync::{mpsc, oneshot};
+use tree::signatures::{Kind, Place};
+use tree::{Builtin, Volatility};
+
+type Request = (HostCall, oneshot::Sender<Result<Answer>>);
+
+pub(crate) struct StatementHost {
+    pub system: Arc<System>,
+    pub catalogs: Arc<Catalogs>,
+    /// To the session's task. It is closed unless that listens.
+    requests: Mutex<Option<mpsc::Sender<Request>>>,
+}
+
+impl StatementHost {
+    pub fn new(system: System) -> Arc<StatementHost> {
+        let system = Arc::new(system);
+        let catalogs = Arc::new(Catalogs::new(system.clone()));
+        Arc::new(StatementHost { system, catalogs, requests: Mutex::default() })
+    }
+
+    fn answer(&self, function: Builtin, call: &HostCall) -> Result<Answer> {
+        if let ([result], Kind::Scalar, true) = (&call.columns[..], function.kind, pgcatalog::answers(function)) {
+            let arguments = call.arguments.iter().map(|(values, _)| Arc::clone(values)).collect::<Vec<_>>();
+            let values = pgcatalog::call(function, &arguments, call.rows_count, result, &self.catalogs)?;
+            return Ok(Answer { columns: vec![values], counts: vec![1; call.rows_count] });
+        }
+        let results = argument_rows(call)?.into_iter().map(|arguments| {
+            let value = match function.implementation {
+                "current_user" => Value::text(self.system.current_user()),
+                "current_database" => Value::text(self.system.current_database()),
+                "current_setting" => {
+                    self.setting(arguments[0].as_str(), arguments.get(1).is_some_and(Value::is_true))?
+                }
+                _ => return pgcatalog::call_rows(function, &arguments, &self.catalogs),
+            };
+            Ok(vec![vec![value]])
+        });
+        answer_of(&results.collect::<Result<Vec<_>>>()?, &call.columns)
+    }
+
+    fn setting(&self, name: &str, may_be_missing: bool) -> Result<Value> {
+        let value = self.system.setting(&name.to_ascii_lowercase());
+        if value.is_none() && !may_be_missing {
+            let message = format!("unrecognized configuration parameter \"{name}\"");
+            return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
+        }
+        Ok(Value::opt_text(value))
+    }
+}
+
+impl Host for StatementHost {
+    fn call(&self, call: HostCall) -> Result<Answer> {
+        match call.callee {
+            Callee::Builtin(function) if function.place != Place::Session => self.answer(function, &call),
+            _ => wait(|reply| {
+                let sent = self.requests.lock().as_ref().is_some_and(|session| session.try_send((call, reply)).is_ok());
+                if sent {
+                    Ok(())
+                } else {
+                    Err(Error::unsupported("a function that has effects or runs SQL in this place"))
+                }
+            }),
+        }
+    }
+}
+
+/// Runs `work`, which is a part of a statement, and answers meanwhile the calls that it makes of the relations' host.
+///
+/// # Errors
+/// Those of `work`, which gets those of the calls.
+pub(super) async fn served<T>(
+    session: &mut Session,
+    relations: &StatementRelations,
+    work: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    let (done, afterwards) = answering(session, relations, work).await?;
+    afterwards.finish(session, false).await?;
+    Ok(done)
+}
+
+/// As [`served`], but the caller finishes what the calls have left for the end of the statement.
+pub(super) async fn answering<T>(
+    session: &mut Session,
+    relations: &StatementRelations,
+    work: impl Future<Output = Result<T>>,
+) -> Result<(T, Afterwards)> {
+    let (sender, mut requests) = mpsc::channel(WAITING_MAX);
+    *relations.host.requests.lock() = Some(sender);
+    let (mut work, mut afterwards, mut is_checked) = (pin!(work), Afterwards::default(), false);
+    loop {
+        let (call, reply) = tokio::select! {
+            biased;
+            done = &mut work => return Ok((done?, afterwards)),
+            Some(request) = requests.recv() => request,
+        };
+        // No function may see a row that the role may not read. The plan has named all its relations by now.
+        if !std::mem::replace(&mut is_checked, true) {
+            relations.check_readable(session.current_user())?;
+        }
+        // The statement ends at the first error, so no later call has an effect.
+        let answer = answer(session, &relations.host, call, &mut afterwards).await?;
+        drop(reply.send(Ok(answer)));
+    }
+}
+
+/// The future is boxed because a routine may come here again.
+fn answer<'a>(
+    session: &'a mut Session,
+    host: &'a StatementHost,
+    call: HostCall,
+    afterwards: &'a mut Afterwards,
+) -> BoxFuture<'a, Result<Answer>> {
+    Box::pin(async move {
+        let function = match call.callee {
+            Callee::Builtin(function) => function,
+            Callee::Routine(oid) => {
+                let answer = roomy_future(Box::pin(routine(session, oid, &call))).await;
+                host.system.reread_settings(session);
+                return answer;
+            }
+        };
+        let mut results = Vec::with_capacity(call.rows_count);
+        for values in argument_rows(&call)? {
+            let given = values.into_iter().zip(&call.arguments);
+            let given = given.map(|(value, (_, ty))| Argument { value, ty: ty.clone() }).collect();
+            let arguments = Arguments { function, given };
+            results.push(match functions::call(session, &arguments).await? {
+                Some(rows) => rows,
+                None => timescale::call(session, &host.system, afterwards, &arguments)?,
+            });
+        }
+        if function.volatility == Volatility::Volatile {
+            host.system.reread_settings(session);
+        }
+        answer_of(&results, &call.columns)
+    })
+}
+
+async fn routine(session: &mut Session, oid: u32, call: &HostCall) -> Result<Answer> {
+    // The statement is no longer the only one of its transaction.
+    session.forget_alone();
+    let mut results: Vec<Vec<ArrayRef>> = Vec::with_capacity(call.rows_count);
+    for row in 0..call.rows_count {
+        let arguments = call.arguments.iter().map(|(values, _)| ScalarValue::try_from_array(values, row));
+        let arguments = arguments.collect::<datafusion::common::Result<_>>().map_err(engine::semantics::to_error)?;
+        results.push(routines::run(session, oid, arguments, &call.columns).await?);
+    }
+    let column = |position: usize| {
+        let parts = results.iter().map(|columns| columns[position].as_ref()).collect::<Vec<&dyn Array>>();
+        concat(&parts).map_err(|error| engine::semantics::to_error(error.into()))
+    };
+    let columns = (0..call.columns.len()).map(column).collect::<Result<_>>()?;
+    Ok(Answer { columns, counts: results.iter().map(|columns| columns.first().map_or(0, |it| it.len())).collect() })
+}
+
+fn argument_rows(call: &HostCall) -> Result<Vec<Row>> {
+    let columns = call.arguments.iter().map(|(values, _)| pgcatalog::values(values)).collect::<Result<Vec<_>>>()?;
+    Ok((0..call.rows_count).map(|row| columns.iter().map(|column| column[row].clone()).collect()).collect())
+}
+
+/// `results` has the rows of each call.
+fn answer_of(results: &[Vec<Row>], types: &[PgType]) -> Result<Answer> {
+    let column = |(position, ty)| pgcatalog::column(results.iter().flatten().map(|row: &Row| &row[position]), ty);
+    let columns = types.iter().enumerate().map(column).collect::<Result<_>>()?;
+    Ok(Answer { columns, counts: results.iter().map(Vec::len).collect() })
+}

@@ -1,0 +1,69 @@
+//! What the binder asks a session about, besides the columns of relations, which the engine knows.
+
+use super::relations::StatementRelations;
+use super::routines;
+use crate::sql::pgcatalog::SystemCatalog;
+use catalog::Relation;
+use engine::PgType;
+use proto::{ColumnId, Result};
+use std::sync::Arc;
+use tree::{RelationName, StoredRelation};
+use types::Enumeration;
+
+/// `last_value`, `log_cnt` and `is_called`.
+const SEQUENCE_COLUMNS_COUNT: u32 = 3;
+
+impl binder::Catalog for StatementRelations {
+    fn relation(&self, _: &RelationName) -> Result<Option<binder::Relation>> {
+        Ok(None)
+    }
+
+    fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {
+        super::user_types::find(&self.catalog, &self.database, &self.search_path, schema, name)
+    }
+
+    fn enumeration(&self, oid: u32) -> Option<Enumeration> {
+        self.catalog.enums(&self.database).map(|own| &own.ty).find(|own| own.oid == oid).cloned()
+    }
+
+    fn routines(&self, schema: Option<&str>, name: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {
+        routines::named(self, &self.host.system.current_user(), schema, name)
+    }
+
+    fn routine(&self, oid: u32) -> Result<Arc<binder::Routine>> {
+        let def = routines::executable(&self.catalog, &self.host.system.current_user(), oid)?;
+        Ok(Arc::new(routines::declared(&def)))
+    }
+
+    fn routine_body(&self, oid: u32, environment: &binder::Environment) -> Result<binder::RoutineBody> {
+        routines::body(&self.catalog, oid, environment)
+    }
+
+    fn stored_relation(&self, name: &RelationName) -> Option<StoredRelation> {
+        let found = self.find(name)?;
+        let columns = match found {
+            Relation::Sequence(_) => (1..=SEQUENCE_COLUMNS_COUNT).map(ColumnId).collect(),
+            Relation::Table(_) | Relation::View(_) => found.column_names().into_iter().map(|(id, _)| id).collect(),
+        };
+        Some(StoredRelation::Id { id: found.id(), columns })
+    }
+
+    fn object(&self, ty: &PgType, name: &str) -> Result<u32> {
+        self.host.catalogs.object_oid(ty, name).map(|oid| oid as u32)
+    }
+
+    fn view(&self, id: proto::TableId) -> Result<binder::View> {
+        let Some(Relation::View(view)) = self.catalog.relation_by_id(id) else {
+            return Err(proto::Error::new(proto::SqlState::UNDEFINED_TABLE, "the view no longer exists"));
+        };
+        Ok(binder::View {
+            query: view.query.bound()?.clone(),
+            is_barrier: view.is_barrier,
+            check_option: view.check_option,
+        })
+    }
+
+    fn writable(&self, name: &RelationName) -> Result<Option<binder::Writable>> {
+        super::write::writable(&self.catalog, &self.database, &self.search_path, name)
+    }
+}

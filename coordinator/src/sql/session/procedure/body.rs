@@ -1,0 +1,143 @@
+//! A compiled body.
+
+use super::site::Site;
+use super::statement::Statement;
+use binder::{Conflict, Variable, Variables};
+use engine::PgType;
+use proto::Result;
+use std::sync::OnceLock;
+use tree::program::{Raise, Step};
+
+#[derive(Default)]
+pub(super) struct Body {
+    /// The arguments come first, so `$1` is the first slot.
+    pub slots: Vec<Slot>,
+    /// The arguments and the OUT variables, which `$1 …` name.
+    pub numbered_count: usize,
+    pub steps: Vec<Step>,
+    /// The expressions of the steps.
+    pub sites: Vec<Site>,
+    pub operations: Vec<Operation>,
+    /// The types of the function's result.
+    pub columns: Vec<PgType>,
+    /// Where the result is at the end, and at a RETURN NEXT without a value.
+    pub output: Output,
+    /// The slots of FOUND, ROW_COUNT and TG_ARGV.
+    pub found: usize,
+    pub row_count: usize,
+    pub trigger_arguments: Option<usize>,
+}
+
+pub(super) struct Slot {
+    /// It is empty for an intermediate value.
+    pub name: String,
+    /// The name of its function, or the label of its block.
+    pub qualifier: Option<String>,
+    /// Its type at the start. A declaration gives a variable its own when it is executed.
+    pub ty: PgType,
+    /// It is declared as `record`, and takes the type of each value.
+    pub is_record: bool,
+    pub not_null: bool,
+    /// The variables that are visible beside it.
+    pub outer: Visible,
+}
+
+/// The innermost variable that is visible at some place. Its [`Slot::outer`] leads to the others.
+pub(super) type Visible = Option<usize>;
+
+#[derive(Clone)]
+pub(super) enum Output {
+    /// One for each column.
+    Slots(Vec<usize>),
+    /// A record with a field for each column.
+    Row(usize),
+}
+
+impl Default for Output {
+    fn default() -> Output {
+        Output::Slots(Vec::new())
+    }
+}
+
+/// What a [`Step::Session`] does. `row` is a slot that gets a row of the result as a record; other numbers named `open` or
+/// `guard` are operations.
+pub(super) enum Operation {
+    Run {
+        sql: Sql,
+        row: Option<usize>,
+        strict: bool,
+    },
+    /// Runs the query of a FOR loop.
+    Open(Sql),
+    /// The head of that loop. After the last row it jumps to `end`.
+    Fetch {
+        open: usize,
+        row: usize,
+        has_run: usize,
+        end: usize,
+    },
+    ReturnNext(Output),
+    ReturnQuery(Sql),
+    Notice {
+        level: String,
+        raise: Raise,
+    },
+    /// Begins a block that has EXCEPTION.
+    Guard(Guard),
+    /// Ends the innermost such block, and keeps what it did.
+    Release,
+    RaiseAgain {
+        guard: usize,
+    },
+    /// Puts an item of GET STACKED DIAGNOSTICS into a slot.
+    Diagnose {
+        guard: usize,
+        item: String,
+        slot: usize,
+    },
+}
+
+#[derive(Default)]
+pub(super) struct Guard {
+    /// Names of conditions, and the step at which their handler begins.
+    pub handlers: Vec<(Vec<String>, usize)>,
+    /// The slots of SQLSTATE and SQLERRM.
+    pub code: usize,
+    pub message: usize,
+}
+
+pub(super) enum Sql {
+    /// It is parsed when it is first reached.
+    Written { text: String, visible: Visible, statement: OnceLock<Result<Box<Statement>>> },
+    /// Of EXECUTE: the slots of its text and of its parameters.
+    Computed { text: usize, using: Vec<usize> },
+}
+
+impl Body {
+    /// The innermost comes first.
+    pub fn visible(&self, visible: Visible) -> impl Iterator<Item = usize> {
+        std::iter::successors(visible, |slot| self.slots[*slot].outer)
+    }
+
+    /// The variable `name`, or `qualifier.name`.
+    pub fn find(&self, visible: Visible, qualifier: Option<&String>, name: &str) -> Option<usize> {
+        let is_it = |slot: &Slot| slot.name == name && qualifier.is_none_or(|it| slot.qualifier.as_ref() == Some(it));
+        self.visible(visible).find(|slot| is_it(&self.slots[*slot]))
+    }
+
+    /// The slots as the binder sees them. `ty` gives the type of one that is visible; the others are nameless booleans.
+    pub fn variables(&self, visible: Visible, ty: impl Fn(usize) -> PgType) -> Variables {
+        let hidden = Variable { qualifier: None, name: String::new(), ty: PgType::Bool };
+        let mut all = vec![hidden; visible.map_or(0, |innermost| innermost + 1)];
+        for slot in self.visible(visible) {
+            let Slot { name, qualifier, .. } = &self.slots[slot];
+            all[slot] = Variable { qualifier: qualifier.clone(), name: name.clone(), ty: ty(slot) };
+        }
+        Variables {
+            all,
+            conflict: Conflict::Error,
+            zero_based: self.trigger_arguments,
+            numbered_count: Some(self.numbered_count),
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! The state of compiling one body, and the pieces that `compile` builds statements from: slots, targets, sites and jumps.
+
+use super::body::{Body, Operation, Slot, Visible};
+use super::site::{Site, Source, Wanted};
+use crate::sql::session::parse::procedure::Name;
+use engine::PgType;
+use proto::{Error, Result, SqlState};
+use tree::Expr;
+use tree::program::{Step, Target};
+
+/// The target of a jump that is filled in later.
+pub(super) const LATER: usize = usize::MAX;
+
+pub(super) struct Compiler {
+    pub body: Body,
+    pub visible: Visible,
+    /// The label of the block, or the name of the function, that new variables belong to.
+    pub qualifier: Option<String>,
+    pub returns: Returns,
+    /// The constructs around the current place that a jump must leave properly, the innermost last.
+    pub around: Vec<Around>,
+    /// The guard of the handler that the current place is in.
+    pub handled: Option<usize>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Returns {
+    Void,
+    Value,
+    /// The values of the OUT arguments.
+    Variables,
+    Set,
+}
+
+pub(super) enum Around {
+    Guard,
+    Loop {
+        head: usize,
+        /// The jumps of its EXITs.
+        exits: Vec<usize>,
+        /// The slot whose value FOUND gets at its end.
+        has_run: Option<usize>,
+    },
+}
+
+impl Compiler {
+    pub fn targets(&self, names: &[Name]) -> Result<Vec<Target>> {
+        names.iter().map(|name| self.target(name)).collect()
+    }
+
+    pub fn target(&self, name: &Name) -> Result<Target> {
+        let find = |qualifier, name: &String| self.body.find(self.visible, qualifier, name);
+        let field = |slot, field: &String| Target { slot, field: Some(field.clone()), if_null: None };
+        let target = match &name[..] {
+            [name] => find(None, name).map(|slot| self.whole(slot)),
+            [first, second] => match find(None, first) {
+                Some(slot) => Some(field(slot, second)),
+                None => find(Some(first), second).map(|slot| self.whole(slot)),
+            },
+            [label, record, name] => find(Some(label), record).map(|slot| field(slot, name)),
+            _ => None,
+        };
+        target.ok_or_else(|| {
+            Error::new(SqlState::SYNTAX_ERROR, format!("\"{}\" is not a known variable", name.join(".")))
+        })
+    }
+
+    pub fn whole(&self, slot: usize) -> Target {
+        let Slot { name, not_null, .. } = &self.body.slots[slot];
+        let if_null =
+            not_null.then(|| format!("null value cannot be assigned to variable \"{name}\" declared NOT NULL"));
+        Target { slot, field: None, if_null }
+    }
+
+    pub fn named(&self, name: &str, ty: PgType) -> Slot {
+        let (name, qualifier) = (name.to_owned(), self.qualifier.clone());
+        Slot { name, qualifier, ty, is_record: false, not_null: false, outer: self.visible }
+    }
+
+    /// A slot for an intermediate value.
+    pub fn slot(&mut self, ty: PgType) -> usize {
+        self.body.slots.push(self.named("", ty));
+        self.body.slots.len() - 1
+    }
+
+    pub fn variable(&mut self, name: &str, ty: PgType) -> usize {
+        self.body.slots.push(self.named(name, ty));
+        *self.visible.insert(self.body.slots.len() - 1)
+    }
+
+    /// A slot that is set to false here.
+    pub fn flag(&mut self) -> usize {
+        let slot = self.slot(PgType::Bool);
+        self.set(slot, Source::Constant(Expr::boolean(false)));
+        slot
+    }
+
+    /// A slot that is set to the text of a value here.
+    pub fn text(&mut self, source: Source, if_null: Option<&str>) -> usize {
+        let slot = self.slot(PgType::Text);
+        self.assign_as(Target { slot, field: None, if_null: if_null.map(str::to_owned) }, source, Wanted::Text);
+        slot
+    }
+
+    pub fn set(&mut self, slot: usize, source: Source) {
+        self.assign(Target::slot(slot), source);
+    }
+
+    pub fn assign(&mut self, target: Target, source: Source) {
+        let takes_type = target.field.is_none() && self.body.slots[target.slot].is_record;
+        let wanted = if takes_type { Wanted::Own } else { Wanted::Target(target.slot, target.field.clone()) };
+        self.assign_as(target, source, wanted);
+    }
+
+    pub fn assign_as(&mut self, target: Target, source: Source, wanted: Wanted) {
+        let value = self.site(source, wanted);
+        self.push(Step::Assign { target, value });
+    }
+
+    /// `None` if the condition is the `true` that the parser puts where none is written.
+    pub fn jump_unless(&mut self, condition: &str) -> Option<usize> {
+        let condition =
+            (condition != "true").then(|| self.site(Source::Text(condition.to_owned()), Wanted::Condition))?;
+        Some(self.push(Step::JumpUnless { condition, to: LATER }))
+    }
+
+    /// Lets these steps jump to the one that is compiled next.
+    pub fn land(&mut self, jumps: impl IntoIterator<Item = usize>) {
+        let here = self.body.steps.len();
+        for jump in jumps {
+            match &mut self.body.steps[jump] {
+                Step::Jump(to) | Step::JumpUnless { to, .. } | Step::Count { end: to, .. } => *to = here,
+                Step::Session(number) if let Operation::Fetch { end, .. } = &mut self.body.operations[*number] => {
+                    *end = here
+                }
+                step => unreachable!("{step:?} does not jump"),
+            }
+        }
+    }
+
+    pub fn site(&mut self, source: Source, wanted: Wanted) -> usize {
+        self.body.sites.push(Site::new(source, wanted, self.visible));
+        self.body.sites.len() - 1
+    }
+
+    /// Its number among the operations.
+    pub fn operation(&mut self, operation: Operation) -> usize {
+        self.push(Step::Session(self.body.operations.len()));
+        self.body.operations.push(operation);
+        self.body.operations.len() - 1
+    }
+
+    pub fn fail(&mut self, error: Error) {
+        self.push(failure(error));
+    }
+
+    pub fn push(&mut self, step: Step) -> usize {
+        self.body.steps.push(step);
+        self.body.steps.len() - 1
+    }
+}
+
+pub(super) fn failure(error: Error) -> Step {
+    Step::Fail { code: error.code.as_str().to_owned(), message: error.message, hint: error.hint }
+}

@@ -1,0 +1,114 @@
+//! Executes a body for one row, on its session.
+
+use super::body::Body;
+use super::operations::Cursor;
+use super::rows::Rows;
+use super::values::Sites;
+use crate::sql::session::Session;
+use datafusion::logical_expr::ColumnarValue;
+use datafusion::scalar::ScalarValue;
+use engine::PgType;
+use engine::routine::{Flow, Frame};
+use futures::future::BoxFuture;
+use proto::{Error, Result};
+use std::collections::HashMap;
+use tree::program::Step;
+
+/// A statement can be cancelled only while it waits, so a loop yields after this much work. A direct step counts 1.
+const WORK_PER_YIELD: usize = 4096;
+const WORK_OF_OTHER_STEP: usize = 128;
+
+pub(super) struct Run<'a> {
+    pub body: &'a Body,
+    pub frame: Frame,
+    /// Those that the slots have now.
+    pub types: Vec<PgType>,
+    pub sites: Sites,
+    /// The guards that are open, each with its savepoint, the innermost last.
+    pub guards: Vec<(usize, usize)>,
+    /// The error that each guard has caught most recently.
+    pub caught: HashMap<usize, Error>,
+    /// The rows that are left for each FOR loop, by the operation that opened it.
+    pub cursors: HashMap<usize, Cursor>,
+    /// What it has returned so far.
+    pub rows: Rows,
+}
+
+impl<'a> Run<'a> {
+    /// # Errors
+    /// For an input that is not of its slot's type.
+    pub fn new(body: &'a Body, inputs: Vec<ScalarValue>) -> Result<Run<'a>> {
+        let types = body.slots.iter().map(|slot| slot.ty.clone()).collect::<Vec<_>>();
+        let frame = Frame::new(inputs.into_iter().map(ColumnarValue::Scalar).collect(), &types, 1)?;
+        let (guards, caught, cursors, rows) = Default::default();
+        Ok(Run { body, frame, types, sites: Sites::new(body), guards, caught, cursors, rows })
+    }
+
+    /// The future is boxed because a statement of the body may come here again.
+    ///
+    /// # Errors
+    /// Those that the body does not catch.
+    pub fn finish<'s>(mut self, session: &'s mut Session) -> BoxFuture<'s, Result<Run<'a>>>
+    where
+        'a: 's,
+    {
+        Box::pin(async move {
+            // None of its statements is the only one of the transaction.
+            session.forget_alone();
+            let depth = session.procedures_depth;
+            session.procedures_depth += 1;
+            let ended = loop {
+                let Err(error) = self.steps(session).await else { break Ok(self) };
+                if let Err(error) = self.catch(session, error).await {
+                    break Err(error);
+                }
+                tokio::task::yield_now().await;
+            };
+            session.procedures_depth = depth;
+            ended
+        })
+    }
+
+    async fn steps(&mut self, session: &mut Session) -> Result<()> {
+        let (body, mut work) = (self.body, 0);
+        loop {
+            let (step, mut value) = (&body.steps[self.frame.at], None);
+            if let Some(site) = step.expression() {
+                value = self.sites.direct_value(site, &self.frame);
+                if value.is_none() {
+                    value = Some(self.value(session, site).await?);
+                    work += WORK_OF_OTHER_STEP;
+                }
+            }
+            let retyped = match step {
+                Step::Assign { target, value: site } if body.sites[*site].sets_type() => self
+                    .sites
+                    .ty(*site)
+                    .filter(|ty| **ty != self.types[target.slot])
+                    .map(|ty| (target.slot, ty.clone())),
+                _ => None,
+            };
+            match self.frame.step(step, value)? {
+                Flow::Next => retyped.into_iter().for_each(|(slot, ty)| self.retype(slot, ty)),
+                Flow::Session(operation) => {
+                    self.operate(session, operation).await?;
+                    work += WORK_OF_OTHER_STEP;
+                }
+                Flow::End => return Ok(()),
+                Flow::Split(_) => return Err(Error::internal("one row took two branches")),
+            }
+            work += 1;
+            if work >= WORK_PER_YIELD {
+                work = 0;
+                tokio::task::yield_now().await;
+            }
+        }
+    }
+
+    pub fn retype(&mut self, slot: usize, ty: PgType) {
+        if self.types[slot] != ty {
+            self.types[slot] = ty;
+            self.sites.recheck();
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! An SQL statement within a routine: it is prepared once with the variables as its parameters, and its rows are read to their end.
+
+use super::values::Epoch;
+use crate::sql::session::Session;
+use crate::sql::session::dispatch::{self, Typed};
+use crate::sql::session::parse::{Command, Parsed};
+use arrow::array::{ArrayRef, RecordBatch, new_empty_array};
+use arrow::compute::concat;
+use binder::{BoundQuery, Environment, Variables, bind_query};
+use datafusion::logical_expr::ColumnarValue;
+use datafusion::scalar::ScalarValue;
+use engine::plan::{Bindable, Memory};
+use engine::routine::{Computation, Expression, Frame, held_as};
+use engine::semantics::to_error;
+use engine::{PgType, Surroundings};
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use proto::{Error, Result};
+use service::{Outcome, OutputColumn, Prepared, Statement as Text};
+use sqlparser::ast;
+use std::sync::Arc;
+use tree::program::assigned;
+use tree::{Expr, ExprKind};
+
+pub struct Statement {
+    parsed: Parsed,
+    known: Mutex<Option<Arc<Known>>>,
+}
+
+struct Known {
+    epoch: Arc<Epoch>,
+    /// With its variables.
+    parsed: Parsed,
+    typed: Typed,
+}
+
+/// A query of a routine, for the engine. Its rows keep their types.
+pub struct InRoutine {
+    pub query: ast::Query,
+    pub variables: Arc<Variables>,
+}
+
+impl Bindable for InRoutine {
+    fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
+        bind_query(&self.query, &[], &Environment { variables: &self.variables, ..*environment })
+    }
+}
+
+/// The rows of a statement.
+pub struct Answer {
+    pub columns: Vec<OutputColumn>,
+    pub batches: Vec<RecordBatch>,
+    /// How many rows it returned, including those that were not kept.
+    pub rows_count: usize,
+    /// How many rows it returned or changed, as its command tag tells.
+    pub touched: u64,
+    pub(super) memory: Memory,
+}
+
+impl Statement {
+    pub fn new(parsed: Parsed) -> Statement {
+        Statement { parsed, known: Mutex::default() }
+    }
+
+    pub(super) fn command(&self) -> &Command {
+        &self.parsed.command
+    }
+
+    /// `values` are those of the variables.
+    ///
+    /// # Errors
+    /// Those of the statement; `0A000` for one that a routine cannot run.
+    pub async fn run(
+        &self,
+        session: &mut Session,
+        variables: &Arc<Variables>,
+        values: Vec<ScalarValue>,
+    ) -> Result<Answer> {
+        self.run_keeping(session, variables, values, usize::MAX).await
+    }
+
+    /// It keeps the first `kept_count` rows, and the rest of their batches.
+    pub(super) fn run_keeping<'a>(
+        &'a self,
+        session: &'a mut Session,
+        variables: &'a Arc<Variables>,
+        values: Vec<ScalarValue>,
+        kept_count: usize,
+    ) -> BoxFuture<'a, Result<Answer>> {
+        Box::pin(async move {
+            let _memory = self.parsed.reserve(&session.server.engine)?;
+            begin(session, &self.parsed).await?;
+            let epoch = Epoch::of(session).await;
+            let known = self.known.lock().clone();
+            let known = match known.filter(|known| known.epoch.is_like(&epoch) && known.parsed.variables == *variables)
+            {
+                Some(known) => known,
+                None => {
+                    let mut parsed = self.parsed.clone();
+                    // What PREPARE prepares outlives the routine, and has parameters of its own.
+                    if !matches!(parsed.command, Command::Sql(ast::Statement::Prepare { .. })) {
+                        parsed.variables = Arc::clone(variables);
+                    }
+                    let declared = variables.all.iter().map(|variable| Some(variable.ty.clone())).collect::<Vec<_>>();
+                    let typed = Box::pin(dispatch::prepare(session, &parsed, &declared)).await;
+                    let known = Arc::new(Known { epoch, typed: typed.map_err(Error::without_location)?, parsed });
+                    *self.known.lock() = Some(Arc::clone(&known));
+                    known
+                }
+            };
+            answer(session, &known.parsed, &known.typed, values, kept_count).await
+        })
+    }
+}
+
+/// Runs a statement once, within the current one.
+///
+/// # Errors
+/// As [`Statement::run`].
+pub async fn execute(session: &mut Session, parsed: Parsed, params: Vec<(PgType, ScalarValue)>) -> Result<Answer> {
+    let (types, values): (Vec<_>, Vec<_>) = params.into_iter().unzip();
+    Statement::new(parsed).run(session, &nameless(types), values).await
+}
+
+/// The parameters `$1 …` of these types.
+pub(super) fn nameless(types: Vec<PgType>) -> Arc<Variables> {
+    let numbered_count = Some(types.len());
+    let all = types.into_iter().map(|ty| binder::Variable { qualifier: None, name: String::new(), ty }).collect();
+    Arc::new(Variables { all, numbered_count, ..Variables::default() })
+}
+
+async fn begin(session: &mut Session, parsed: &Parsed) -> Result<()> {
+    use ast::Statement::{Commit, ReleaseSavepoint, Rollback, Savepoint, StartTransaction};
+    if let Command::Do { .. }
+    | Command::Copy { .. }
+    | Command::Sql(
+        StartTransaction { .. } | Commit { .. } | Rollback { .. } | Savepoint { .. } | ReleaseSavepoint { .. },
+    ) = &parsed.command
+    {
+        return Err(refused());
+    }
+    session.audit_nested(parsed);
+    session.refresh().await
+}
+
+async fn answer(
+    session: &mut Session,
+    parsed: &Parsed,
+    typed: &Typed,
+    values: Vec<ScalarValue>,
+    kept_count: usize,
+) -> Result<Answer> {
+    let prepared = Prepared {
+        statement: Text { text: parsed.text.as_str().into(), interruptible: true, body: None },
+        params: typed.params.clone().into(),
+        columns: typed.columns.clone().map(Arc::from),
+        made_us: session.server.clock.now_us(),
+        body: None,
+    };
+    let depth = session.procedures_depth;
+    session.procedures_depth += 1;
+    let outcome = Box::pin(dispatch::execute(session, parsed, Some(&typed.plan), &prepared, values)).await;
+    session.procedures_depth = depth;
+    let memory = session.server.engine.memory("rows of a DO block");
+    let mut answer = Answer { columns: Vec::new(), batches: Vec::new(), rows_count: 0, touched: 0, memory };
+    let tag = match outcome.map_err(|error| session.block.hidden_keys.conceal(error).without_location())? {
+        Outcome::Rows { columns, mut stream, tag } => {
+            answer.columns = columns.to_vec();
+            while let Some(batch) = stream.next().await {
+                let batch = batch?;
+                let is_kept = answer.rows_count < kept_count && batch.num_rows() > 0;
+                answer.rows_count += batch.num_rows();
+                if is_kept {
+                    answer.memory.grow(batch.get_array_memory_size())?;
+                    answer.batches.push(batch);
+                }
+            }
+            tag.with_count(answer.rows_count as u64)
+        }
+        Outcome::Done { tag } => tag,
+        _ => return Err(refused()),
+    };
+    answer.touched = tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0);
+    Ok(answer)
+}
+
+fn refused() -> Error {
+    Error::unsupported("this statement in a DO block")
+}
+
+impl Answer {
+    /// The type of a column's values. A statement without variables gives objects by their names, as it would to a client.
+    pub(super) fn ty(&self, position: usize) -> PgType {
+        let ty = &self.columns[position].ty;
+        let held = self.batches.first().map(|batch| batch.column(position).data_type());
+        match held.filter(|held| ty.innermost().0.is_object() && **held != ty.arrow()) {
+            Some(held) => PgType::from_arrow(held).unwrap_or(PgType::Text),
+            None if *ty == PgType::Unknown => PgType::Text,
+            None => ty.clone(),
+        }
+    }
+
+    /// A column of all rows, converted as by an assignment to a variable of the type `ty`.
+    ///
+    /// # Errors
+    /// For a value that does not fit.
+    pub fn column(&self, position: usize, ty: &PgType, around: &Surroundings) -> Result<ArrayRef> {
+        let own = self.ty(position);
+        let parts =
+            self.batches.iter().map(|batch| held_as(batch.column(position), &own)).collect::<Result<Vec<_>>>()?;
+        if parts.is_empty() {
+            return Ok(new_empty_array(&ty.arrow()));
+        }
+        let values =
+            concat(&parts.iter().map(AsRef::as_ref).collect::<Vec<_>>()).map_err(|error| to_error(error.into()))?;
+        if own == *ty {
+            return Ok(values);
+        }
+        let rows_count = values.len();
+        let frame = Frame::new(vec![ColumnarValue::Array(values)], std::slice::from_ref(&own), rows_count)?;
+        let conversion = Expression::new(&assigned(Expr::new(own, ExprKind::Parameter(0)), ty), around)?;
+        let converted = Computation::new(Arc::new(conversion)).value(&frame, around)?;
+        held_as(&converted.into_array(rows_count).map_err(to_error)?, ty)
+    }
+}

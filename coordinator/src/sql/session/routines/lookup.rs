@@ -1,0 +1,129 @@
+//! What the binder learns about routines, and who may call them.
+
+use crate::sql::pgcatalog;
+use crate::sql::session::parse::{Command, Parsed, parse};
+use crate::sql::session::relations::StatementRelations;
+use crate::sql::session::{Session, procedure, temporary, write};
+use binder::{Environment, Routine, RoutineBody, RoutineKind, RoutineParameter};
+use catalog::{CatalogState, FunctionDef, Privilege, Right, Securable};
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{Query, Statement};
+use std::sync::Arc;
+use tree::Volatility;
+
+/// As [`binder::Catalog::routines`]. A schema of the search path that the role may not use is passed over.
+pub fn named(
+    relations: &StatementRelations,
+    role: &str,
+    schema: Option<&str>,
+    name: &str,
+) -> Result<Vec<(usize, Arc<Routine>)>> {
+    let StatementRelations { catalog, database, search_path, .. } = relations;
+    let path = temporary::functions_path(search_path, schema);
+    if let (Some(schema), [own]) = (schema, &path[..])
+        && !pgcatalog::is_system_schema(schema)
+        && !temporary::is_named(Some(schema))
+        && !catalog.database(database)?.schemas.contains_key(*own)
+    {
+        return Err(Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")));
+    }
+    let mut found = Vec::new();
+    for (rank, own) in path.into_iter().enumerate() {
+        for def in catalog.functions_named(database, own, name) {
+            match check_usage(catalog, role, def) {
+                Ok(()) => found.push((rank, Arc::new(declared(&catalog.current_function(def))))),
+                Err(error) if schema.is_some() => return Err(error),
+                Err(_) => {}
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// The routine as it is now.
+///
+/// # Errors
+/// `42501` unless the role may execute it.
+pub fn executable(catalog: &CatalogState, role: &str, oid: u32) -> Result<Arc<FunctionDef>> {
+    let (def, function) = (existing(catalog, oid)?, Securable::Function(oid));
+    if catalog.may_on(role, function, Privilege::Execute, None) { Ok(def) } else { Err(catalog.denied(function)) }
+}
+
+fn existing(catalog: &CatalogState, oid: u32) -> Result<Arc<FunctionDef>> {
+    let missing = || Error::new(SqlState::UNDEFINED_FUNCTION, format!("function with OID {oid} does not exist"));
+    catalog.function(oid).map(|def| catalog.current_function(def)).ok_or_else(missing)
+}
+
+fn check_usage(catalog: &CatalogState, role: &str, def: &FunctionDef) -> Result<()> {
+    match catalog.may_in_schema(role, &def.database, &def.schema, Right::Usage) {
+        true => Ok(()),
+        false => {
+            Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied for schema {}", def.schema)))
+        }
+    }
+}
+
+pub fn declared(def: &FunctionDef) -> Routine {
+    let parameters = def.arguments.iter().map(|own| RoutineParameter {
+        name: own.name.clone(),
+        ty: own.ty.clone(),
+        default: own.default.clone(),
+    });
+    let has_names = def.returns_row() || def.names_columns || def.has_out;
+    Routine {
+        oid: def.oid,
+        name: def.name.clone(),
+        kind: match (def.is_procedure, def.is_trigger) {
+            (true, _) => RoutineKind::Procedure,
+            (_, true) => RoutineKind::Trigger,
+            _ => RoutineKind::Function,
+        },
+        parameters: parameters.collect(),
+        is_variadic: def.is_variadic,
+        result: def.result(),
+        columns: if has_names { def.columns.clone() } else { Vec::new() },
+        returns_set: def.returns_set,
+        volatility: match def.volatility {
+            'i' => Volatility::Immutable,
+            's' => Volatility::Stable,
+            _ => Volatility::Volatile,
+        },
+        strict: def.strict,
+        source: (!def.has_environment()).then(|| def.body.clone()),
+    }
+}
+
+/// As [`binder::Catalog::routine_body`].
+pub fn body(catalog: &CatalogState, oid: u32, environment: &Environment) -> Result<RoutineBody> {
+    let def = existing(catalog, oid)?;
+    let body = match def.language.as_str() {
+        _ if def.has_environment() => None,
+        "sql" => query_of(&def)?.map(RoutineBody::Query),
+        _ => procedure::program(&def, environment).map(RoutineBody::Program),
+    };
+    Ok(body.unwrap_or(RoutineBody::Statements))
+}
+
+/// The body of a function in SQL, if that is one query that only reads and whose rows it returns.
+///
+/// # Errors
+/// Of its syntax.
+pub fn query_of(def: &FunctionDef) -> Result<Option<Box<Query>>> {
+    let parsed = <[Parsed; 1]>::try_from(parse(&def.body).map_err(Error::without_location)?);
+    let Ok([Parsed { command: Command::Sql(statement), only, .. }]) = parsed else { return Ok(None) };
+    let only_reads =
+        !def.columns.is_empty() && only.is_empty() && !write::writes(&statement) && !binder::writes_in_with(&statement);
+    Ok(match statement {
+        Statement::Query(query) if only_reads && query.locks.is_empty() => Some(query),
+        _ => None,
+    })
+}
+
+impl Session {
+    /// # Errors
+    /// `42501` without the right to use its schema and to execute it.
+    pub(in crate::sql::session) fn check_callable(&self, catalog: &CatalogState, def: &FunctionDef) -> Result<()> {
+        check_usage(catalog, self.current_user(), def)?;
+        executable(catalog, self.current_user(), def.oid).map(drop)
+    }
+}

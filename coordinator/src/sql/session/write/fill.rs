@@ -1,0 +1,46 @@
+//! Gives each row of a table its value in a column that was just added.
+
+use super::change;
+use super::expressions::row_of;
+use super::target::Target;
+use crate::sql::session::Session;
+use crate::sql::session::table_rewrite::value_for;
+use binder::BoundWrite;
+use cluster::txn::locks::Mode;
+use engine::plan::target::ADDRESS;
+use engine::{ColumnDef, PgType, TableDef};
+use proto::{ColumnId, Error, Result};
+use std::sync::Arc;
+use tree::{Action, Builder, Change, Write};
+
+impl Session {
+    /// The value is the column's default, or what is computed for it. No privilege or policy applies.
+    ///
+    /// # Errors
+    /// As of an UPDATE.
+    pub(crate) async fn fill_column(&mut self, table: &TableDef, column: ColumnId) -> Result<()> {
+        self.lock_for_rows(table, Mode::RowExclusive).await?;
+        let table =
+            self.catalog().await.table_by_id(table.id).cloned().ok_or_else(|| cluster::txn::redefined(&table.name))?;
+        let stored = table.column_by_id(column).and_then(ColumnDef::expression);
+        let stored = stored.ok_or_else(|| Error::internal("a column without an expression is not filled"))?;
+        let mut builder = Builder::default();
+        let (columns, address) =
+            (row_of(&table, &mut builder), ADDRESS.map(|(name, _)| builder.column(name, PgType::Int8)));
+        let set = Some(vec![(column, value_for(stored, &table, &columns)?)]);
+        let (views, needs, checks) = Default::default();
+        let target =
+            tree::Target { table: table.id, alias: table.name.clone(), views, columns, address, needs, checks };
+        let update = Change { from: target.source(), filter: None, is_joined: false, set };
+        let write =
+            Write { with: Vec::new(), target, action: Action::Change(Box::new(update.clone())), returning: None };
+        let (parameters, origins, warnings) = Default::default();
+        let bound = BoundWrite { write, parameters, origins, warnings, reads_clock: false, reads_zone: false };
+
+        let target = Target::of_system(Arc::clone(&table), &table.name);
+        target.check_rights(self).await?;
+        let plan = change::prepare(self, &bound, &update, target).await?;
+        change::run(self, &plan, &[]).await?;
+        super::run_deferred_checks(self, false).await
+    }
+}

@@ -1,0 +1,104 @@
+//! What the binder asks about stored objects.
+
+use crate::{Environment, Routine, RoutineBody};
+use proto::{Error, Result};
+use std::sync::Arc;
+use tree::RelationName;
+use types::PgType;
+
+/// One snapshot of the catalog, as one session sees it.
+pub trait Catalog {
+    /// # Errors
+    /// When the relation exists and cannot be read.
+    fn relation(&self, name: &RelationName) -> Result<Option<Relation>>;
+
+    /// A user-defined type. It is asked for before the built-in ones. A domain is its base type.
+    ///
+    /// # Errors
+    /// `0A000` for a domain with constraints, which only a column can have.
+    fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>>;
+
+    /// What a definition stores for a relation, with all its columns in the order of [`Catalog::relation`]. `None` leaves it
+    /// stored under the name that was written.
+    fn stored_relation(&self, _: &RelationName) -> Option<tree::StoredRelation> {
+        None
+    }
+
+    /// An enum with the name and the labels that it has now.
+    fn enumeration(&self, _oid: u32) -> Option<types::Enumeration> {
+        None
+    }
+
+    /// The oid of the object that a literal of `regclass`, or of another object identifier type `ty`, names.
+    ///
+    /// # Errors
+    /// When there is no such object.
+    fn object(&self, ty: &PgType, name: &str) -> Result<u32> {
+        let kind = if *ty == PgType::Regtype { "type" } else { "object" };
+        Err(Error::new(proto::SqlState::UNDEFINED_OBJECT, format!("{kind} \"{name}\" does not exist")))
+    }
+
+    /// The table or view that a statement writes to.
+    ///
+    /// # Errors
+    /// When the relation exists and cannot be written.
+    fn writable(&self, _: &RelationName) -> Result<Option<crate::Writable>> {
+        Ok(None)
+    }
+
+    /// The routines that a name may mean, each with the position of its schema in the search path.
+    ///
+    /// # Errors
+    /// When the schema does not exist, or may not be used.
+    fn routines(&self, _schema: Option<&str>, _name: &str) -> Result<Vec<(usize, Arc<Routine>)>> {
+        Ok(Vec::new())
+    }
+
+    /// A routine that is about to be executed.
+    ///
+    /// # Errors
+    /// `42501` without the right to do that.
+    fn routine(&self, oid: u32) -> Result<Arc<Routine>> {
+        Err(Error::new(proto::SqlState::UNDEFINED_FUNCTION, format!("function with OID {oid} does not exist")))
+    }
+
+    /// What it is depends only on what [`Catalog::routine`] tells, and on what is looked up in `environment`.
+    ///
+    /// # Errors
+    /// Those of reading the body.
+    fn routine_body(&self, _oid: u32, _environment: &Environment) -> Result<RoutineBody> {
+        Ok(RoutineBody::Statements)
+    }
+
+    /// A view that [`Catalog::writable`] has found.
+    ///
+    /// # Errors
+    /// When its definition cannot be read.
+    fn view(&self, _: proto::TableId) -> Result<crate::View> {
+        Err(Error::internal("this catalog has no views"))
+    }
+
+    /// # Errors
+    /// When the statement is no longer wanted.
+    fn check_interrupt(&self) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// A table or a view.
+#[derive(Debug, Clone)]
+pub struct Relation {
+    /// Where it was found, if that is known.
+    pub schema: Option<String>,
+    pub columns: Vec<RelationColumn>,
+    /// Positions in `columns`.
+    pub primary_key: Vec<usize>,
+}
+
+#[derive(Debug, Clone)]
+pub struct RelationColumn {
+    pub name: String,
+    pub ty: PgType,
+    /// It can be named, but is not part of `*` or of the whole row.
+    pub hidden: bool,
+}

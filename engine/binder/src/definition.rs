@@ -1,0 +1,163 @@
+//! The expressions of definitions. Each is bound once, over the columns of its table, and becomes a [`Stored`].
+
+use crate::errors::{self, type_name};
+use crate::scope::{Clause, Level, NamedColumn, NamedRelation, Namespace, Role};
+use crate::{Binder, Environment, Variables};
+use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast;
+use std::rc::Rc;
+use tree::{Expr, ExprKind, Stored, StoredColumn};
+use types::PgType;
+
+/// Where an expression stands. Those with a column are converted to its type.
+#[derive(Debug, Clone, Copy)]
+pub enum Definition<'a> {
+    Default {
+        column: &'a str,
+        ty: &'a PgType,
+    },
+    Generated {
+        column: &'a str,
+        ty: &'a PgType,
+    },
+    /// The USING of `ALTER COLUMN … TYPE`.
+    Transform {
+        column: &'a str,
+        ty: &'a PgType,
+    },
+    Check,
+    IndexExpression,
+    IndexPredicate,
+    /// It reads the rows OLD and NEW.
+    TriggerCondition,
+    Policy,
+}
+
+/// The table that a definition belongs to. It need not be in the catalog yet. A domain is a table without a name, whose one
+/// column is `value`.
+#[derive(Debug, Clone, Default)]
+pub struct DefinedTable<'a> {
+    pub schema: &'a str,
+    pub name: &'a str,
+    pub columns: Vec<(ColumnId, &'a str, &'a PgType)>,
+}
+
+impl Definition<'_> {
+    /// How PostgreSQL's messages name one such expression, and several.
+    pub fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Definition::Default { .. } => ("DEFAULT expression", "DEFAULT expressions"),
+            Definition::Generated { .. } => ("column generation expression", "column generation expressions"),
+            Definition::Transform { .. } => ("transform expression", "transform expressions"),
+            Definition::Check => ("check constraint", "check constraints"),
+            Definition::IndexExpression => ("index expression", "index expressions"),
+            Definition::IndexPredicate => ("index predicate", "index predicates"),
+            Definition::TriggerCondition => ("trigger WHEN condition", "trigger WHEN conditions"),
+            Definition::Policy => ("policy expression", "policy expressions"),
+        }
+    }
+}
+
+/// # Errors
+/// Those of names and types; PostgreSQL's refusals of aggregates, window functions, set-returning functions, sub-queries and
+/// parameters, and of columns in a default.
+pub fn bind_definition(
+    written: &ast::Expr,
+    definition: Definition,
+    table: &DefinedTable,
+    environment: &Environment,
+) -> Result<Stored> {
+    let environment = Environment { variables: Variables::NONE, ..*environment };
+    let mut binder = Binder::new(&environment, &[]);
+    let level = Level { clause: Clause::Definition(definition.names().1), ..Level::default() };
+    let mut columns = Vec::new();
+    let bound = binder.in_level(level, |binder| {
+        let rows: &[_] = match definition {
+            Definition::TriggerCondition => &[("old", true), ("new", false)],
+            _ => &[(table.name, false)],
+        };
+        for (name, old) in rows {
+            let row = binder.defined_row(table, name);
+            binder.level().namespace.extend(row)?;
+            columns.extend(table.columns.iter().map(|(id, ..)| StoredColumn { id: *id, old: *old }));
+        }
+        let value = binder.expression(written)?;
+        binder.defined_value(value, definition).map_err(|error| binder.located(error, written))
+    });
+    let is_default = matches!(definition, Definition::Default { .. });
+    let column_in_default = || errors::not_allowed("cannot use column reference in DEFAULT expression");
+    let names_column = |error: &Error| is_default && error.code == SqlState::UNDEFINED_COLUMN;
+    let mut expr = bound.map_err(|error| if names_column(&error) { column_in_default() } else { error })?;
+    if !binder.parameters.is_empty() {
+        let message = format!("there is no parameter ${}", binder.parameters.len());
+        return Err(Error::new(SqlState::UNDEFINED_PARAMETER, message));
+    }
+
+    binder.store_expression(&mut expr)?;
+    // The table's columns were the first that the binder made.
+    expr.rewrite::<Error>(&mut |part| {
+        if let Some(at) = part.as_column().map(|column| column.0 as usize).filter(|at| *at < columns.len()) {
+            part.kind = ExprKind::Parameter(at);
+        }
+        Ok(true)
+    })?;
+    let stored = Stored::new(expr, &columns)?;
+    if stored.has_subquery() && !matches!(definition, Definition::Policy) {
+        return Err(errors::not_allowed(format!("cannot use subquery in {}", definition.names().0)));
+    }
+    if is_default && !stored.columns().is_empty() {
+        return Err(column_in_default());
+    }
+    Ok(stored)
+}
+
+impl Binder<'_> {
+    /// The table's columns under the name of a row.
+    fn defined_row(&mut self, table: &DefinedTable, name: &str) -> Namespace {
+        let columns = table.columns.iter().map(|(_, name, ty)| {
+            let value = self.new_column(*name, (*ty).clone(), Role::Input).read();
+            Rc::new(NamedColumn::new((*name).to_owned(), value))
+        });
+        Namespace::of(NamedRelation {
+            schema: Some(table.schema.to_owned()),
+            name: name.to_owned(),
+            takes_schema: true,
+            columns: columns.collect(),
+            ..NamedRelation::default()
+        })
+    }
+
+    /// `value` in the type that its place takes.
+    fn defined_value(&mut self, value: Expr, definition: Definition) -> Result<Expr> {
+        let clause = match definition {
+            Definition::Default { column, ty } | Definition::Generated { column, ty } => {
+                return self.assign(value, ty, |given| {
+                    let (ty, given) = (type_name(ty), type_name(given));
+                    errors::mismatch(format!(
+                        "column \"{column}\" is of type {ty} but default expression is of type {given}"
+                    ))
+                    .hint("You will need to rewrite or cast the expression.")
+                });
+            }
+            // As an extension, any cast will do.
+            Definition::Transform { column, ty } => {
+                let is_assignable = |from: &PgType| {
+                    let context = tree::signatures::cast_context(from, ty);
+                    *from == PgType::Unknown || context.is_none_or(|context| context != tree::Coercion::Explicit)
+                };
+                let value = if is_assignable(&value.ty) { value } else { self.cast(value, &ty.without_modifiers())? };
+                return self.assign(value, ty, |_| {
+                    let of = format!("result of USING clause for column \"{column}\"");
+                    errors::mismatch(format!("{of} cannot be cast automatically to type {}", type_name(ty)))
+                        .hint("You might need to add an explicit cast.")
+                });
+            }
+            Definition::IndexExpression => return self.typed(value),
+            Definition::Check => "CHECK",
+            Definition::IndexPredicate => "WHERE",
+            Definition::TriggerCondition => "WHEN",
+            Definition::Policy => "POLICY",
+        };
+        self.argument_of(clause, value, &PgType::Bool)
+    }
+}

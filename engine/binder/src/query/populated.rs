@@ -1,0 +1,70 @@
+//! `json_populate_recordset(NULL::readings, $1)` in FROM is `json_to_recordset($1)` with the columns of that table or view.
+
+use super::from::Item;
+use crate::expr::Called;
+use crate::names::{bare, parts};
+use crate::scope::Role;
+use crate::{Binder, Writable, errors};
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{self, DataType, FunctionArg, FunctionArgExpr, TableAlias};
+use tree::{RelationName, Rows, StoredRelation};
+use types::PgType;
+
+impl Binder<'_> {
+    /// `None` for a call of another function.
+    pub(super) fn populated_source(
+        &mut self,
+        name: &str,
+        arguments: &[FunctionArg],
+        ordinality: bool,
+        alias: Option<&TableAlias>,
+    ) -> Result<Option<Item>> {
+        let (Some((kind @ ("json" | "jsonb"), many @ ("" | "set"))), [base, _]) =
+            (name.split_once("_populate_record"), arguments)
+        else {
+            return Ok(None);
+        };
+        let ty = null_type(base).ok_or_else(|| Error::unsupported(format!("{name} of anything but NULL::table")))?;
+        let (function, json) = (format!("{kind}_to_record{many}"), &arguments[1..]);
+        if parts(ty) == ["record"] {
+            return self.function_source(&vec![ast::Ident::new(function)].into(), json, ordinality, alias).map(Some);
+        }
+        if alias.is_some_and(|alias| alias.columns.iter().any(|column| column.data_type.is_some())) {
+            let message = "a column definition list is redundant for a function returning a named composite type";
+            return Err(errors::syntax(message));
+        }
+        // A cast would cut what is too long. The column that it is stored in refuses it.
+        let uncut = |(name, ty)| {
+            (name, if matches!(ty, PgType::Varchar(_) | PgType::Bpchar(_)) { PgType::Varchar(None) } else { ty })
+        };
+        let defined = self.row_type(ty)?.into_iter().map(uncut).collect();
+        let given = self.arguments(&function, json)?;
+        let Called::Function(bound) = self.call(&function, given)? else { unreachable!("it is no form of SQL") };
+        let set = self.set_call(bound.call, &bound.ty, defined, Role::Output);
+        let mut columns = set.columns.clone();
+        columns.extend(ordinality.then(|| self.new_column("ordinality", PgType::Int8, Role::Output)));
+        self.source_of_query(name, Rows::Functions { calls: vec![set], ordinality }, &columns, alias).map(Some)
+    }
+
+    /// The columns of a relation. This takes no privilege, and does not count as reading a table.
+    fn row_type(&self, written: &ast::ObjectName) -> Result<Vec<(String, PgType)>> {
+        let (catalog, (schema, own)) = (self.environment.catalog, self.qualified(parts(written))?);
+        let name = RelationName::written(schema.as_deref(), &own);
+        if let Ok(Some(Writable::Table(table))) = catalog.writable(&name) {
+            return Ok(table.columns.into_iter().map(|column| (column.name, column.ty)).collect());
+        }
+        let relation = match catalog.stored_relation(&name) {
+            Some(StoredRelation::Id { id, .. }) => catalog.relation(&RelationName::unchecked(id))?,
+            _ => None,
+        };
+        let missing = || Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{own}\" does not exist"));
+        Ok(relation.ok_or_else(missing)?.columns.into_iter().map(|column| (column.name, column.ty)).collect())
+    }
+}
+
+/// The name in `NULL::name`.
+fn null_type(argument: &FunctionArg) -> Option<&ast::ObjectName> {
+    let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = argument else { return None };
+    let ast::Expr::Cast { expr, data_type: DataType::Custom(name, _), .. } = bare(value) else { return None };
+    matches!(bare(expr), ast::Expr::Value(null) if null.value == ast::Value::Null).then_some(name)
+}

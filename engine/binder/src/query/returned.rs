@@ -1,0 +1,46 @@
+//! The query whose rows a function in SQL returns.
+
+use super::selection;
+use crate::errors::type_name;
+use crate::expr::fields_of;
+use crate::scope::Level;
+use crate::{Binder, Routine};
+use proto::{Error, Result, SqlState};
+use sqlparser::ast;
+use tree::signatures::cast_context;
+use tree::{Coercion, FromItem, Query, Select};
+use types::PgType;
+
+impl Binder<'_> {
+    /// Its columns are converted as by an assignment. One column that is a row may stand for all of them.
+    pub(crate) fn returned(&mut self, written: &ast::Query, routine: &Routine) -> Result<Query> {
+        let (mut query, types) = (self.open_query(written)?, routine.column_types());
+        let is_row = |ty: &PgType| matches!(ty, PgType::Composite(_));
+        if matches!(&query.columns[..], [only] if is_row(&only.ty))
+            && is_row(&routine.result)
+            && !matches!(&types[..], [only] if is_row(only))
+        {
+            query = self.in_level(Level::default(), |binder| {
+                let source = binder.derived(query);
+                let fields = fields_of(source.columns[0].read()).into_iter();
+                let outputs = fields.map(|field| binder.computed("field", field)).collect();
+                Ok(selection(Select { from: Some(FromItem::Source(Box::new(source))), outputs, ..Select::default() }))
+            })?;
+        }
+        let mismatch = |detail: String| {
+            let message = format!("return type mismatch in function declared to return {}", type_name(&routine.result));
+            Error::new(SqlState::new("42P13"), message).detail(detail)
+        };
+        if query.columns.len() != types.len() {
+            let amount = if query.columns.len() < types.len() { "few" } else { "many" };
+            return Err(mismatch(format!("Final statement returns too {amount} columns.")));
+        }
+        for (column, ty) in query.columns.iter().zip(&types) {
+            let is_assignable = cast_context(&column.ty, ty).is_some_and(|context| context <= Coercion::Assignment);
+            if column.ty != PgType::Unknown && !column.ty.same_as(ty) && !is_assignable {
+                return Err(mismatch(format!("Actual return type is {}.", type_name(&column.ty))));
+            }
+        }
+        self.with_types(query, &types)
+    }
+}

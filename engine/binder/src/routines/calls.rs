@@ -1,0 +1,195 @@
+//! Calls of routines: which one a name and its arguments mean, and the value of each parameter.
+
+use super::{Routine, RoutineKind, RoutineParameter};
+use crate::errors::{self, no_function};
+use crate::expr::{
+    BoundCall, Called, FUNCTION_SCHEMAS, Given, described, is_special, signature_arguments, type_called,
+    written_arguments,
+};
+use crate::names::parts;
+use crate::scope::{Clause, Level};
+use crate::{Binder, BoundQuery, Environment, Variables, bind_expression};
+use proto::{Error, Result, SqlState};
+use sqlparser::ast;
+use std::sync::Arc;
+use tree::signatures::{CallForm, Chosen, Overload, Passed, Unresolved, functions, resolve_call};
+use tree::{Body, Call, Expr, ExprKind, Function, Query, Select, Volatility};
+use types::PgType;
+
+/// A routine, and what is passed for its parameters.
+type Choice = (Arc<Routine>, Vec<(Passed, PgType)>);
+
+/// The procedure that a CALL means, by its oid, and the query of one row that has its arguments. For a built-in one there is
+/// no oid, and the query makes the call.
+///
+/// # Errors
+/// When there is no such procedure, and those of the arguments.
+pub fn bind_procedure_call(
+    call: &ast::Function,
+    parameters: &[Option<PgType>],
+    environment: &Environment,
+) -> Result<(Option<u32>, BoundQuery)> {
+    let mut binder = Binder::new(environment, parameters);
+    let bound = binder.in_level(Level { clause: Clause::Function, ..Level::default() }, |binder| {
+        let name = binder.function_name(&call.name)?;
+        let given = binder.arguments(&name, written_arguments(&call.args))?;
+        match binder.chosen_routine(&call.name, &given)? {
+            Some((routine, passed)) if routine.kind == RoutineKind::Procedure => {
+                Ok(Some((routine.oid, binder.selected_values(&routine, &passed, given)?)))
+            }
+            Some(_) => {
+                let error = errors::wrong_object(format!("{} is not a procedure", described(&name, &given)));
+                Err(error.hint("To call a function, use SELECT."))
+            }
+            None if functions(&name).is_empty() => {
+                let message = format!("procedure {} does not exist", described(&name, &given));
+                Err(Error::new(SqlState::UNDEFINED_FUNCTION, message).hint("No procedure matches the given name and argument types. You might need to add explicit type casts."))
+            }
+            None => Ok(None),
+        }
+    })?;
+    let (oid, query) = match bound {
+        Some((oid, query)) => (Some(oid), query),
+        None => (None, binder.selected(&ast::Expr::Function(call.clone()), |binder, value| binder.typed(value))?),
+    };
+    Ok((oid, binder.finish(query, parameters.len())?))
+}
+
+/// As [`bind_procedure_call`], for a user's function or procedure that is given parameters of these types.
+///
+/// # Errors
+/// When there is none.
+pub fn bind_call_with(
+    schema: &str,
+    name: &str,
+    types: &[PgType],
+    environment: &Environment,
+) -> Result<(u32, BoundQuery)> {
+    let mut binder = Binder::new(environment, &types.iter().cloned().map(Some).collect::<Vec<_>>());
+    let given = types.iter().enumerate().map(|(at, ty)| Given::unnamed(Expr::new(ty.clone(), ExprKind::Parameter(at))));
+    let (given, written) = (given.collect::<Vec<_>>(), [schema, name].map(|part| ast::Ident::with_quote('"', part)));
+    let missing =
+        || Error::new(SqlState::UNDEFINED_FUNCTION, format!("function or procedure {schema}.{name} not found"));
+    let chosen = binder.chosen_routine(&written.to_vec().into(), &given)?;
+    let (routine, passed) = chosen.filter(|(routine, _)| routine.kind != RoutineKind::Trigger).ok_or_else(missing)?;
+    let query = binder.in_level(Level::default(), |binder| binder.selected_values(&routine, &passed, given))?;
+    Ok((routine.oid, binder.finish(query, types.len())?))
+}
+
+/// The default of a parameter, as the query that selects it. It sees nothing of the statement that calls the routine.
+///
+/// # Errors
+/// Those of the expression; `0A000` unless it is a plain one.
+pub fn bind_default(parameter: &RoutineParameter, environment: &Environment) -> Result<BoundQuery> {
+    let text = parameter.default.as_deref().unwrap_or("NULL");
+    let written = syntax::parser(text).and_then(|mut parser| parser.parse_expr());
+    let written = written.map_err(|error| errors::syntax(error.to_string()))?;
+    let environment = Environment { variables: Variables::NONE, ..*environment };
+    let bound = bind_expression(&written, Some(&parameter.ty), &environment).map_err(Error::without_location)?;
+    match bound.as_expression() {
+        Some(_) if bound.parameters.is_empty() => Ok(bound),
+        _ => Err(errors::not_allowed("cannot use subquery in DEFAULT expression")),
+    }
+}
+
+fn is_variadic(given: &[Given]) -> bool {
+    given.last().is_some_and(|last| last.name.as_deref() == Some(syntax::marks::VARIADIC))
+}
+
+impl Binder<'_> {
+    /// A call that a statement has written. `name` is what [`Binder::function_name`] makes of `written`.
+    pub(crate) fn written_call(&mut self, written: &ast::ObjectName, name: &str, given: Vec<Given>) -> Result<Called> {
+        let Some((routine, passed)) = self.chosen_routine(written, &given)? else { return self.call(name, given) };
+        match routine.kind {
+            RoutineKind::Function => {}
+            RoutineKind::Procedure => {
+                let error = errors::wrong_object(format!("{} is a procedure", described(name, &given)));
+                return Err(error.hint("To call a procedure, use CALL."));
+            }
+            RoutineKind::Trigger => {
+                return Err(errors::not_allowed("trigger functions can only be called as triggers"));
+            }
+        }
+        let args = self.passed_values(&routine, &passed, given)?;
+        self.unrepeatable_count += usize::from(routine.volatility == Volatility::Volatile);
+        let call = Call { function: named(&routine, None), args, variadic: routine.is_variadic };
+        Ok(Called::Function(BoundCall { call, ty: routine.result.clone(), columns: routine.columns.clone() }))
+    }
+
+    /// `None` if a built-in function fits better, or nothing fits.
+    pub(crate) fn chosen_routine(&self, written: &ast::ObjectName, given: &[Given]) -> Result<Option<Choice>> {
+        let (schema, name) = self.qualified(parts(written))?;
+        let has_builtins = schema.as_deref().is_some_and(|schema| FUNCTION_SCHEMAS.contains(&schema));
+        let found = match self.environment.catalog.routines(schema.as_deref(), &name) {
+            Err(error) if has_builtins && error.code == SqlState::INVALID_SCHEMA_NAME => return Ok(None),
+            found => found?,
+        };
+        if found.is_empty() {
+            return Ok(None);
+        }
+        let overload = |(rank, own): &(usize, Arc<Routine>)| {
+            let parameters = own.parameters.iter().map(|it| (it.name.as_str(), &it.ty, it.default.is_some()));
+            Overload::new(parameters, own.is_variadic, *rank)
+        };
+        let builtins = if schema.is_none() { functions(&name) } else { &[] };
+        let form = CallForm { variadic: is_variadic(given), ..CallForm::default() };
+        let overloads = found.iter().map(overload).collect::<Vec<_>>();
+        let (position, passed) = match resolve_call(builtins, &overloads, &signature_arguments(given), form) {
+            Ok(Chosen::Routine(position, passed)) => (position, passed),
+            Err(why @ Unresolved::Ambiguous) => return Err(no_function(&described(&name, given), why)),
+            Ok(Chosen::Builtin(_)) | Err(_) => return Ok(None),
+        };
+        // The forms of SQL come first, but `text(x)` is a cast only if no function takes exactly that argument.
+        let is_exact = matches!((given, &passed[..]), ([only], [(_, ty), ..]) if only.value.ty.same_as(ty));
+        let is_form = schema.is_none() && is_special(&name, given) && !(is_exact && type_called(&name).is_some());
+        Ok((!is_form).then(|| (Arc::clone(&found[position].1), passed)))
+    }
+
+    fn selected_values(&mut self, routine: &Routine, passed: &[(Passed, PgType)], given: Vec<Given>) -> Result<Query> {
+        let values = self.passed_values(routine, passed, given)?;
+        let outputs = values.into_iter().map(|value| self.computed("argument", value)).collect::<Vec<_>>();
+        let columns = outputs.iter().map(|output| output.column.clone()).collect();
+        Ok(Query::new(Body::Select(Box::new(Select { outputs, ..Select::default() })), columns))
+    }
+
+    /// One value for each parameter: defaults are filled in, and variadic arguments are one array.
+    fn passed_values(
+        &mut self,
+        routine: &Routine,
+        passed: &[(Passed, PgType)],
+        given: Vec<Given>,
+    ) -> Result<Vec<Expr>> {
+        let is_spread = routine.is_variadic && !is_variadic(&given);
+        let mut given = given.into_iter().map(|given| Some(given.value)).collect::<Vec<_>>();
+        let mut values = Vec::with_capacity(passed.len());
+        for (position, (source, ty)) in passed.iter().enumerate() {
+            values.push(match source {
+                Passed::Given(at) => self.convert(given[*at].take().expect("an argument is passed once"), ty)?,
+                Passed::Default(_) => {
+                    let bound = bind_default(&routine.parameters[position], self.environment)?;
+                    self.reads_clock |= bound.reads_clock;
+                    self.reads_zone |= bound.reads_zone;
+                    bound.as_expression().expect("a default is an expression").clone()
+                }
+            });
+        }
+        if let (true, Some(last), Some((Passed::Given(_), _))) = (is_spread, routine.parameters.last(), passed.last()) {
+            let elements = values.split_off(routine.parameters.len() - 1);
+            values.push(Expr::new(last.ty.clone(), ExprKind::Array(elements)));
+        }
+        Ok(values)
+    }
+}
+
+/// The routine as a call names it.
+pub(super) fn named(routine: &Routine, program: Option<Arc<tree::Program>>) -> Function {
+    let Routine { oid, volatility, strict, returns_set, .. } = *routine;
+    Function::Routine(Arc::new(tree::Routine {
+        oid,
+        name: routine.name.clone(),
+        volatility,
+        strict,
+        returns_set,
+        program,
+    }))
+}

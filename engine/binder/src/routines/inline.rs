@@ -1,0 +1,339 @@
+//! Puts the bodies of routines in the places of their calls, so that they run on the nodes and their conditions exclude chunks.
+//!
+//! A call ends in one of three ways:
+//! - Its body takes its place. That is an expression, a sub-query of which the first row counts, or a query in FROM.
+//! - It gets a [`Program`], which any node can run: a body in PL/pgSQL without SQL, or an expression whose arguments must not be
+//!   computed twice.
+//! - It stays as it is, and the session runs the routine. This is always right, and it is the way out of recursion, of bodies
+//!   that grow too large, and of anything whose effects depend on how often or when it is computed.
+//!
+//! Every routine is looked up here, which checks the right to execute it and makes the plan depend on its definition.
+
+use super::calls::named;
+use super::substitute::{Facts, Ids, first_value, guarded_rows, guarded_value, substitute, uses};
+use super::{Routine, RoutineBody, bind_body};
+use crate::coerce::with_dimensions;
+use crate::{BoundQuery, Environment};
+use proto::{Error, Result, TableId};
+use std::borrow::Cow;
+use std::rc::Rc;
+use std::sync::Arc;
+use tree::program::{Step, Target};
+use tree::{Body, Call, Expr, ExprKind, Program, Query, Rows, Source, StoredRelation, Volatility};
+
+/// Bodies within bodies. The session runs those that are deeper.
+const DEPTH_MAX: usize = 16;
+/// The parts of a body, with those of the bodies within it.
+const BODY_PARTS_MAX: usize = 2000;
+/// The parts of an argument that is computed wherever the body reads it.
+const REPEATED_PARTS_MAX: usize = 24;
+
+/// The query as it is to be lowered.
+///
+/// # Errors
+/// `42501` without the right to execute one of its routines; those of binding their bodies; `0A000` if a volatile one
+/// reads [`BoundQuery::written`].
+pub fn inline<'a>(bound: &'a BoundQuery, environment: &Environment) -> Result<Cow<'a, BoundQuery>> {
+    if !Facts::of_query(&bound.query).calls_routine {
+        return Ok(Cow::Borrowed(bound));
+    }
+    let attempt = |queries| {
+        let (mut inliner, mut inlined) = (Inliner::new(environment, Ids::after(&bound.query), queries), bound.clone());
+        inliner.written = bound.written;
+        inliner.query(&mut inlined.query)?;
+        inlined.reads_clock |= inliner.reads_clock;
+        Ok::<_, Error>(inlined)
+    };
+    let inlined = attempt(Queries::All)?;
+    Ok(Cow::Owned(if Facts::of_query(&inlined.query).has_effects { attempt(Queries::NotVolatile)? } else { inlined }))
+}
+
+/// As [`inline`], for an expression without sub-queries. It gets none.
+///
+/// # Errors
+/// As [`inline`].
+pub fn inline_expression(expr: &mut Expr, environment: &Environment) -> Result<()> {
+    Inliner::new(environment, Ids::default(), Queries::None).expression(expr)
+}
+
+/// The functions whose bodies may become sub-queries.
+#[derive(Clone, Copy, PartialEq)]
+enum Queries {
+    All,
+    /// A volatile function must see what other calls of the statement have written.
+    NotVolatile,
+    None,
+}
+
+struct Inliner<'a> {
+    environment: &'a Environment<'a>,
+    ids: Ids,
+    queries: Queries,
+    written: Option<TableId>,
+    /// The routines whose bodies are being inlined, the innermost last.
+    open: Vec<u32>,
+    known: Vec<Rc<Template>>,
+    reads_clock: bool,
+}
+
+/// A routine with its body, in which all calls are inlined already.
+struct Template {
+    routine: Arc<Routine>,
+    form: Form,
+    parts_count: usize,
+}
+
+enum Form {
+    Query(Box<Query>),
+    Program(Arc<Program>),
+    Session,
+}
+
+impl<'a> Inliner<'a> {
+    fn new(environment: &'a Environment<'a>, ids: Ids, queries: Queries) -> Inliner<'a> {
+        Inliner { environment, ids, queries, written: None, open: Vec::new(), known: Vec::new(), reads_clock: false }
+    }
+
+    fn query(&mut self, query: &mut Query) -> Result<()> {
+        query.expressions_mut().into_iter().try_for_each(|expr| self.expression(expr))?;
+        self.set_calls(query)
+    }
+
+    /// Arguments come before their calls, and no part is looked at twice.
+    fn expression(&mut self, expr: &mut Expr) -> Result<()> {
+        expr.children_mut().into_iter().try_for_each(|child| self.expression(child))?;
+        match &mut expr.kind {
+            ExprKind::Subquery(subquery) => self.query(&mut subquery.query)?,
+            ExprKind::Call(call) => {
+                if let Some(value) = self.value(call)? {
+                    *expr = value;
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The calls in FROM, and those of a select list that return rows.
+    fn set_calls(&mut self, query: &mut Query) -> Result<()> {
+        query.with.iter_mut().try_for_each(|cte| self.set_calls(&mut cte.query))?;
+        if let Body::SetOperation(operation) = &mut query.body {
+            self.set_calls(&mut operation.left)?;
+            self.set_calls(&mut operation.right)?;
+        }
+        for set in query.set_calls_mut() {
+            self.template(&mut set.call)?;
+        }
+        query.sources_mut().into_iter().try_for_each(|source| self.source(source))
+    }
+
+    fn source(&mut self, source: &mut Source) -> Result<()> {
+        let set = match &mut source.rows {
+            Rows::Query(query) => return self.set_calls(query),
+            Rows::Functions { calls, ordinality: false } if calls.len() == 1 => &mut calls[0],
+            _ => return Ok(()),
+        };
+        let Some(template) = self.template(&mut set.call)? else { return Ok(()) };
+        let (routine, args) = (&template.routine, &set.call.args);
+        let types = routine.column_types();
+        // A stored call knows the columns that a table's row had then.
+        if types.len() != set.columns.len() || !types.iter().zip(&set.columns).all(|(ty, own)| ty.same_as(&own.ty)) {
+            return Ok(());
+        }
+        match &template.form {
+            Form::Query(body) if routine.returns_set && self.takes_query(routine, body, args) => {
+                let mut rows = self.ids.renumbered(body);
+                rows.expressions_mut().into_iter().for_each(|expr| substitute(expr, args));
+                source.rows = Rows::Query(if routine.strict { guarded_rows(rows, args, &mut self.ids) } else { rows });
+            }
+            _ if routine.returns_set => {}
+            _ => {
+                let mut call = set.call.clone();
+                let value = self.value(&mut call)?;
+                let computed = call.function.routine().is_some_and(|own| own.program.is_some());
+                let call = computed.then(|| Expr::new(routine.result.clone(), ExprKind::Call(call)));
+                if let Some(value) = value.or(call) {
+                    source.rows = Rows::Query(self.ids.select(vec![value], None, None));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// What takes the place of a call that returns one value. Without that, the call may have got a program.
+    fn value(&mut self, call: &mut Call) -> Result<Option<Expr>> {
+        let Some(template) = self.template(call)? else { return Ok(None) };
+        let routine = &template.routine;
+        let body = match &template.form {
+            Form::Query(body) if routine.column_types() == [routine.result.clone()] => body,
+            Form::Program(program) => {
+                call.function = named(routine, Some(Arc::clone(program)));
+                return Ok(None);
+            }
+            _ => return Ok(None),
+        };
+        let rows = self.ids.renumbered(body);
+        let value = first_value(rows, &mut self.ids);
+        let mut value = if routine.strict { guarded_value(value, &call.args) } else { value };
+        let facts = Facts::of(&value);
+        let fits = |(position, arg): (usize, &Expr)| match uses(&[&value], position) {
+            0 => !Facts::of(arg).is_volatile,
+            1 => true,
+            _ => is_repeatable(arg),
+        };
+        if call.args.iter().enumerate().all(fits) && (!facts.has_query || self.takes_query(routine, body, &call.args)) {
+            substitute(&mut value, &call.args);
+            return Ok(Some(value));
+        }
+        if !facts.has_query && !facts.calls_host {
+            call.function = named(routine, Some(Arc::new(returning(routine, value))));
+        }
+        Ok(None)
+    }
+
+    /// A sub-query may be computed once for many rows, or for rows that do not need it. Its arguments may be computed for each
+    /// of its own rows.
+    fn takes_query(&self, routine: &Routine, body: &Query, args: &[Expr]) -> bool {
+        let is_allowed = match self.queries {
+            Queries::All => true,
+            Queries::NotVolatile => routine.volatility != Volatility::Volatile,
+            Queries::None => false,
+        };
+        let is_pure = |facts: Facts| !facts.is_volatile && !facts.calls_session;
+        let fits = |(position, arg): (usize, &Expr)| {
+            let count = uses(&body.expressions(), position) + usize::from(routine.strict);
+            is_repeatable(arg) || (count <= 1 && is_pure(Facts::of(arg)))
+        };
+        is_allowed && is_pure(Facts::of_query(body)) && args.iter().enumerate().all(fits)
+    }
+
+    /// Also brings the call up to date. `None` for a built-in function.
+    fn template(&mut self, call: &mut Call) -> Result<Option<Rc<Template>>> {
+        let Some(oid) = call.function.routine().map(|routine| routine.oid) else { return Ok(None) };
+        let is_for = |known: &&Rc<Template>| known.routine.oid == oid && has_dimensions(&known.routine, &call.args);
+        let template = match self.known.iter().find(is_for) {
+            Some(known) => Rc::clone(known),
+            None => self.load(oid, &call.args)?,
+        };
+        call.function = named(&template.routine, None);
+        Ok(Some(template))
+    }
+
+    fn load(&mut self, oid: u32, args: &[Expr]) -> Result<Rc<Template>> {
+        self.environment.catalog.check_interrupt()?;
+        let mut routine = self.environment.catalog.routine(oid)?;
+        // Dimensions are part of a type here, so a body is bound for those of its arguments.
+        let is_as_declared = has_dimensions(&routine, args);
+        if !is_as_declared {
+            for (own, arg) in Arc::make_mut(&mut routine).parameters.iter_mut().zip(args) {
+                own.ty = with_dimensions(&own.ty, arg.ty.innermost().1);
+            }
+        }
+        if is_as_declared && (self.open.contains(&oid) || self.open.len() >= DEPTH_MAX) {
+            return Ok(Rc::new(Template { routine, form: Form::Session, parts_count: 0 }));
+        }
+        let refusal =
+            Error::unsupported(format!("an array with other dimensions than function {} declares", routine.name));
+        if self.open.contains(&oid) || self.open.len() >= DEPTH_MAX {
+            return Err(refusal);
+        }
+        self.open.push(oid);
+        let loaded = self.body(&routine);
+        self.open.pop();
+        let (form, parts_count) = loaded?;
+        let form = if parts_count > BODY_PARTS_MAX { Form::Session } else { form };
+        if !is_as_declared && !matches!(form, Form::Query(_)) {
+            return Err(refusal);
+        }
+        let template = Rc::new(Template { routine, form, parts_count });
+        self.known.push(Rc::clone(&template));
+        Ok(template)
+    }
+
+    fn body(&mut self, routine: &Routine) -> Result<(Form, usize)> {
+        match self.environment.catalog.routine_body(routine.oid, self.environment)? {
+            RoutineBody::Query(written) => {
+                let context = format!("SQL function \"{}\" during inlining", routine.name);
+                let bound = bind_body(routine, &written, self.environment);
+                let bound = bound.map_err(|error| error.without_location().context(context))?;
+                self.reads_clock |= bound.reads_clock;
+                let mut query = self.ids.renumbered(&bound.query);
+                self.query(&mut query)?;
+                self.check_unread(routine, &query)?;
+                let parts_count = query.expressions().into_iter().map(|expr| self.parts_count(expr)).sum();
+                Ok((Form::Query(Box::new(query)), parts_count))
+            }
+            RoutineBody::Program(program) => {
+                let (mut program, mut parts_count, mut needs_host) = (Arc::unwrap_or_clone(program), 0, false);
+                for expr in &mut program.expressions {
+                    self.expression(expr)?;
+                    let facts = Facts::of(expr);
+                    needs_host |= facts.calls_host || facts.has_query;
+                    parts_count += self.parts_count(expr);
+                }
+                Ok((if needs_host { Form::Session } else { Form::Program(Arc::new(program)) }, parts_count))
+            }
+            RoutineBody::Statements => Ok((Form::Session, 0)),
+        }
+    }
+
+    /// A program counts at each of its calls, because it is compiled for each.
+    fn parts_count(&self, expr: &Expr) -> usize {
+        let mut count = 0;
+        expr.visit(&mut |part| {
+            count += 1;
+            if let ExprKind::Call(call) = &part.kind
+                && let Some(routine) = call.function.routine().filter(|routine| routine.program.is_some())
+            {
+                count +=
+                    self.known.iter().find(|known| known.routine.oid == routine.oid).map_or(0, |it| it.parts_count);
+            }
+        });
+        count
+    }
+
+    /// In PostgreSQL a volatile function sees the rows that its caller has written so far. Here they are written afterwards.
+    fn check_unread(&self, routine: &Routine, body: &Query) -> Result<()> {
+        let Some(table) = self.written.filter(|_| routine.volatility == Volatility::Volatile) else { return Ok(()) };
+        let is_table = |source: &Source| {
+            let Rows::Relation(name) = &source.rows else { return false };
+            matches!(self.environment.catalog.stored_relation(name), Some(StoredRelation::Id { id, .. }) if id == table)
+        };
+        let mut is_read = false;
+        body.visit_queries(&mut |query| is_read |= query.sources().into_iter().any(is_table));
+        if !is_read {
+            return Ok(());
+        }
+        let call = format!("a call of the VOLATILE function {}, which reads the table that is written", routine.name);
+        Err(Error::unsupported(call)
+            .hint("Declare it STABLE: it then sees the rows as they were before the statement."))
+    }
+}
+
+fn has_dimensions(routine: &Routine, args: &[Expr]) -> bool {
+    args.iter().zip(&routine.parameters).all(|(arg, own)| arg.ty.innermost().1 == own.ty.innermost().1)
+}
+
+/// The program of a function whose body is this value.
+fn returning(routine: &Routine, value: Expr) -> Program {
+    let mut slots = routine.parameters.iter().map(|parameter| parameter.ty.clone()).collect::<Vec<_>>();
+    let result = slots.len();
+    slots.push(value.ty.clone());
+    let steps = vec![Step::Assign { target: Target::slot(result), value: 0 }, Step::End];
+    Program {
+        name: routine.name.clone(),
+        signature: None,
+        strict: routine.strict,
+        slots,
+        result,
+        steps,
+        expressions: vec![value],
+    }
+}
+
+/// Whether it may be computed as often as the body reads it: it is small, and always the same.
+fn is_repeatable(arg: &Expr) -> bool {
+    let facts = Facts::of(arg);
+    facts.parts_count <= REPEATED_PARTS_MAX
+        && !(facts.is_volatile || facts.has_query || facts.calls_routine || facts.calls_session)
+}

@@ -1,0 +1,97 @@
+//! Users' functions and procedures. A call is bound by what the routine declares (`calls`), and that is what a definition
+//! stores. Before a statement is lowered, `inline` looks at the routines as they are then, and at their bodies.
+
+mod calls;
+mod inline;
+mod substitute;
+
+use crate::{Binder, BoundQuery, Environment, Variable, Variables};
+use proto::Result;
+use sqlparser::ast;
+use std::sync::Arc;
+use tree::{Program, Volatility};
+use types::PgType;
+
+pub use calls::{bind_call_with, bind_default, bind_procedure_call};
+pub use inline::{inline, inline_expression};
+
+/// Everything about a routine that a plan may depend on.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Routine {
+    pub oid: u32,
+    pub name: String,
+    pub kind: RoutineKind,
+    pub parameters: Vec<RoutineParameter>,
+    /// The last parameter is an array of any number of arguments.
+    pub is_variadic: bool,
+    /// The type of a value that it returns.
+    pub result: PgType,
+    /// The named columns of the result, if it has such.
+    pub columns: Vec<(String, PgType)>,
+    pub returns_set: bool,
+    pub volatility: Volatility,
+    pub strict: bool,
+    /// The text of its body; `None` if it has a role or settings of its own, so that only the session can run it.
+    pub source: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum RoutineKind {
+    Function,
+    Procedure,
+    Trigger,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct RoutineParameter {
+    /// Empty if it has none.
+    pub name: String,
+    pub ty: PgType,
+    /// An expression.
+    pub default: Option<String>,
+}
+
+/// What there is to inline of a routine.
+pub enum RoutineBody {
+    /// One query that only reads.
+    Query(Box<ast::Query>),
+    Program(Arc<Program>),
+    /// Nothing: the session runs it.
+    Statements,
+}
+
+impl Routine {
+    /// Its arguments, as a body in SQL sees them.
+    pub fn variables(&self) -> Variables {
+        let variable = |own: &RoutineParameter| Variable {
+            qualifier: Some(self.name.clone()),
+            name: own.name.clone(),
+            ty: own.ty.clone(),
+        };
+        Variables { all: self.parameters.iter().map(variable).collect(), ..Variables::default() }
+    }
+
+    /// The type of each column of its rows.
+    pub(crate) fn column_types(&self) -> Vec<PgType> {
+        match &self.columns[..] {
+            [] => vec![self.result.clone()],
+            columns => columns.iter().map(|(_, ty)| ty.clone()).collect(),
+        }
+    }
+}
+
+/// The query of a function in SQL, with the columns that the function returns.
+///
+/// # Errors
+/// Those of the query; `42P13` when it returns something else.
+pub fn bind_body(routine: &Routine, body: &ast::Query, environment: &Environment) -> Result<BoundQuery> {
+    let variables = routine.variables();
+    let environment = Environment { variables: &variables, ..*environment };
+    let mut binder = Binder::new(&environment, &[]);
+    let query = binder.returned(body, routine)?;
+    if binder.parameters.len() > variables.all.len() {
+        let message = format!("there is no parameter ${}", binder.parameters.len());
+        return Err(proto::Error::new(proto::SqlState::UNDEFINED_PARAMETER, message));
+    }
+    binder.finish(query, 0)
+}

@@ -1,0 +1,108 @@
+//! The arguments and variables of a routine, which are the outermost scope of its statements.
+
+use crate::{Binder, errors};
+use proto::{Error, Result, SqlState};
+use tree::{Expr, ExprKind};
+use types::PgType;
+
+/// Names for the parameters of a statement: the variable at position `i` is `Parameter(i)`. A later one hides an earlier one.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Variables {
+    pub all: Vec<Variable>,
+    pub conflict: Conflict,
+    /// The position of an array whose subscripts begin at 0, as those of `TG_ARGV` do.
+    pub zero_based: Option<usize>,
+    /// How many of them `$1 …` may name, if not all.
+    pub numbered_count: Option<usize>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Variable {
+    /// The name of its routine, or the label of its block.
+    pub qualifier: Option<String>,
+    /// Empty for one that has no name, or is out of scope.
+    pub name: String,
+    /// A record is a [`PgType::Composite`].
+    pub ty: PgType,
+}
+
+/// What a name means that both a column and a variable have.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub enum Conflict {
+    /// As in SQL functions.
+    #[default]
+    UseColumn,
+    UseVariable,
+    /// As in PL/pgSQL.
+    Error,
+}
+
+impl Variables {
+    pub const NONE: &'static Variables =
+        &Variables { all: Vec::new(), conflict: Conflict::UseColumn, zero_based: None, numbered_count: None };
+
+    /// The variable that the name begins with, and the parts that are left: its fields.
+    fn find<'a>(&self, parts: &'a [String]) -> Option<(Expr, &'a [String])> {
+        self.all.iter().enumerate().rev().find_map(|(at, variable)| {
+            let fields = match parts {
+                [first, second, rest @ ..]
+                    if variable.qualifier.as_ref() == Some(first) && variable.name == *second =>
+                {
+                    rest
+                }
+                [first, rest @ ..] if variable.name == *first => rest,
+                _ => return None,
+            };
+            let has_fields = matches!(variable.ty, PgType::Composite(_));
+            (fields.is_empty() || has_fields).then(|| (Expr::new(variable.ty.clone(), ExprKind::Parameter(at)), fields))
+        })
+    }
+}
+
+impl Binder<'_> {
+    /// A subscript of `array` as one that counts from 1.
+    pub(crate) fn counted_from_one(&mut self, array: &Expr, subscript: Expr) -> Result<Expr> {
+        match self.environment.variables.zero_based.is_some_and(|at| array.kind == ExprKind::Parameter(at)) {
+            true => self.operator("+", vec![subscript, Expr::integer(PgType::Int4, 1)]),
+            false => Ok(subscript),
+        }
+    }
+
+    /// The value of a name of one or more parts: a column, a whole row, or a variable.
+    pub(crate) fn name(&mut self, parts: Vec<String>) -> Result<Expr> {
+        let variables = self.environment.variables;
+        let Some((variable, fields)) = variables.find(&parts) else {
+            if let [record, _, ..] = &parts[..]
+                && variables.find(&parts[..1]).is_some_and(|(variable, _)| variable.ty == PgType::Record)
+                && !self.has_relation(&parts[..1])
+            {
+                let message = format!("record \"{record}\" is not assigned yet");
+                return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message));
+            }
+            return self.column(parts);
+        };
+        match variables.conflict {
+            Conflict::UseColumn if self.has_column(&parts)? => return self.column(parts),
+            Conflict::Error if self.has_column(&parts)? => {
+                let error = errors::ambiguous_column(format!("column reference \"{}\" is ambiguous", parts.join(".")));
+                return Err(error.detail("It could refer to either a PL/pgSQL variable or a table column."));
+            }
+            _ => {}
+        }
+        fields.iter().zip(&parts[parts.len() - fields.len() - usize::from(!fields.is_empty())..]).try_fold(
+            variable,
+            |record, (field, name)| match &record.ty {
+                PgType::Composite(own) if own.iter().all(|(own, _)| own != field) => {
+                    Err(errors::undefined_column(format!("record \"{name}\" has no field \"{field}\"")))
+                }
+                _ => self.field(record, field),
+            },
+        )
+    }
+
+    /// The record variable that `name.*` means, where no relation has the name.
+    pub(crate) fn record_named(&self, parts: &[String]) -> Option<Expr> {
+        let (record, []) = self.environment.variables.find(parts)? else { return None };
+        (matches!(record.ty, PgType::Composite(_)) && !self.has_relation(parts)).then_some(record)
+    }
+}

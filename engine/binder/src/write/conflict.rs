@@ -1,0 +1,148 @@
+//! ON CONFLICT: which unique keys it means, and what DO UPDATE makes of a row.
+
+use super::target::{TableKey, Target, read_of};
+use crate::names::{folded, parts};
+use crate::scope::{Clause, NamedColumn, NamedRelation, Namespace};
+use crate::{Binder, errors};
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{self, ConflictTarget, OnConflictAction};
+use std::convert::Infallible;
+use std::rc::Rc;
+use syntax::marks::{ConflictItem, conflict_item};
+use tree::{Column, Comparison, Conflict, ConflictUpdate, Constant, Expr, ExprKind, Right, Stored};
+use types::PgType;
+
+impl Binder<'_> {
+    pub(super) fn conflict(&mut self, written: &ast::OnConflict, target: &mut Target) -> Result<Conflict> {
+        self.level().namespace = target.names();
+        let keys = match &written.conflict_target {
+            None if matches!(written.action, OnConflictAction::DoUpdate(_)) => {
+                let message = "ON CONFLICT DO UPDATE requires inference specification or constraint name";
+                return Err(errors::syntax(message).hint("For example, ON CONFLICT (column_name)."));
+            }
+            None => target.table.keys.clone(),
+            Some(ConflictTarget::OnConstraint(name)) => vec![constraint(target, name)?],
+            Some(ConflictTarget::Columns(items)) => self.inferred_keys(items, target)?,
+        };
+        if written.conflict_target.is_some() {
+            target.bound.needs.push((Right::Select, keys.iter().flat_map(|key| key.reads.clone()).collect()));
+        }
+        let update = match &written.action {
+            OnConflictAction::DoNothing => None,
+            OnConflictAction::DoUpdate(_) if keys.len() > 1 => {
+                return Err(Error::unsupported("ON CONFLICT DO UPDATE that means several partial unique indexes"));
+            }
+            // The row that it meets may be a hidden one.
+            OnConflictAction::DoUpdate(_) if target.is_barrier => {
+                return Err(Error::unsupported("ON CONFLICT DO UPDATE for a view that is a security barrier"));
+            }
+            OnConflictAction::DoUpdate(update) => Some(self.conflict_update(update, target)?),
+        };
+        Ok(Conflict { arbiters: keys.iter().map(|key| key.oid).collect(), update })
+    }
+
+    fn conflict_update(&mut self, written: &ast::DoUpdate, target: &mut Target) -> Result<ConflictUpdate> {
+        let (excluded, _) = self.row_of_table(&target.table, "excluded");
+        self.level().namespace.extend(Namespace::of(excluded_names(target, &excluded)))?;
+        let set = self.set_list(&written.assignments, target)?;
+        let condition =
+            written.selection.as_ref().map(|it| self.in_clause(Clause::Where, |binder| binder.condition("WHERE", it)));
+        let condition = condition.transpose()?;
+        target.note_read(&condition);
+        let read = read_of(&target.table, &excluded, set.iter().map(|(_, value)| value).chain(&condition));
+        target.bound.needs.extend((!read.is_empty()).then_some((Right::Select, read)));
+        Ok(ConflictUpdate { excluded, condition, set })
+    }
+
+    /// The keys over exactly these items whose condition follows from the given one: each of its parts is a given part.
+    fn inferred_keys(&mut self, written: &[ast::Ident], target: &Target) -> Result<Vec<TableKey>> {
+        let (mut wanted, mut given) = (Vec::new(), Vec::new());
+        self.in_clause(Clause::IndexExpression, |binder| {
+            for item in written {
+                match conflict_item(item)? {
+                    ConflictItem::Column => wanted.push(canonical(binder.column(vec![folded(item)])?)),
+                    ConflictItem::Expression(expr) => wanted.push(canonical(binder.value(&expr)?)),
+                    ConflictItem::Predicate(expr) => given = conjuncts(canonical(binder.condition("WHERE", &expr)?)),
+                }
+            }
+            Ok(())
+        })?;
+        let mut partial = Vec::new();
+        for key in &target.table.keys {
+            let mut over_target =
+                |stored: &Stored| self.instantiate(stored, &|column| target.read(column.id)).map(canonical);
+            let mut items = key.expressions.iter().map(&mut over_target).collect::<Result<Vec<_>>>()?;
+            items.extend(key.columns.iter().map(|id| canonical(target.read(*id))));
+            if !items.iter().all(|item| wanted.contains(item)) || !wanted.iter().all(|item| items.contains(item)) {
+                continue;
+            }
+            // A key without a condition finds all that the others would.
+            let Some(condition) = &key.condition else { return Ok(vec![key.clone()]) };
+            if conjuncts(over_target(condition)?).iter().all(|part| given.contains(part)) {
+                partial.push(key.clone());
+            }
+        }
+        if partial.is_empty() {
+            return Err(errors::bad_reference(
+                "there is no unique or exclusion constraint matching the ON CONFLICT specification",
+            ));
+        }
+        Ok(partial)
+    }
+}
+
+fn constraint(target: &Target, written: &ast::ObjectName) -> Result<TableKey> {
+    let name = parts(written).pop().unwrap_or_default();
+    target.table.keys.iter().find(|key| key.is_constraint && key.name == name).cloned().ok_or_else(|| {
+        let message = format!("constraint \"{name}\" for table \"{}\" does not exist", target.table.name);
+        Error::new(SqlState::UNDEFINED_OBJECT, message)
+    })
+}
+
+/// The names of the target, which may be a view's, over the row that was to be inserted.
+fn excluded_names(target: &Target, excluded: &[Column]) -> NamedRelation {
+    let moved = |named: &Rc<NamedColumn>| {
+        let mut value = named.value.clone();
+        let Ok(()) = value.rewrite::<Infallible>(&mut |part| {
+            if let Some(at) = target.bound.columns.iter().position(|column| part.as_column() == Some(column.id)) {
+                *part = excluded[at].read();
+            }
+            Ok(true)
+        });
+        Rc::new(NamedColumn::new(named.name.clone(), value))
+    };
+    let columns = target.relation.columns.iter().map(moved).collect();
+    NamedRelation { name: "excluded".to_owned(), columns, ..NamedRelation::default() }
+}
+
+fn conjuncts(condition: Expr) -> Vec<Expr> {
+    match condition.kind {
+        ExprKind::And(parts) => parts.into_iter().flat_map(conjuncts).collect(),
+        _ => vec![condition],
+    }
+}
+
+/// Without what tells equal expressions apart: casts between kinds of text, and comparisons with a boolean.
+fn canonical(mut expr: Expr) -> Expr {
+    for child in expr.children_mut() {
+        *child = canonical(std::mem::replace(child, Expr::boolean(true)));
+    }
+    let is_text = |ty: &PgType| matches!(ty, PgType::Text | PgType::Varchar(_));
+    let ty = if is_text(&expr.ty) { PgType::Text } else { expr.ty.without_modifiers() };
+    match expr.kind {
+        ExprKind::Cast(value, _) if matches!(expr.ty, PgType::Text | PgType::Varchar(None)) && is_text(&value.ty) => {
+            *value
+        }
+        ExprKind::Cast(value, _) if matches!(value.as_constant(), Some(Constant::Integer(_))) && is_integer(&ty) => {
+            Expr::new(ty, value.kind)
+        }
+        ExprKind::Cast(value, _) => Expr::new(expr.ty, ExprKind::Cast(value, tree::Coercion::Explicit)),
+        ExprKind::Compare { left, op: Comparison::Eq, right } if *right == Expr::boolean(true) => *left,
+        ExprKind::Compare { left, op: Comparison::Eq, right } if *right == Expr::boolean(false) => left.negated(),
+        kind => Expr::new(ty, kind),
+    }
+}
+
+fn is_integer(ty: &PgType) -> bool {
+    matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8)
+}

@@ -1,0 +1,225 @@
+//! INSERT. Its source becomes a query that gives every column of the table.
+
+use super::assign::{check_given, is_default};
+use super::target::{Generation, TableColumn, Target, column_positions};
+use crate::expr::fields_of;
+use crate::names::parts;
+use crate::query::selection;
+use crate::scope::{Clause, Level, Role};
+use crate::{Binder, errors};
+use proto::{Error, Result};
+use sqlparser::ast::{self, OnInsert, SetExpr, TableObject};
+use syntax::marks::Overriding;
+use tree::{Action, Body, Expr, FromItem, Insert, Query, Right, Select, Write};
+use types::PgType;
+
+/// The positions in the table of the columns that `width` values go to.
+///
+/// # Errors
+/// For a column that cannot get a value, and when the numbers of columns and values differ.
+pub(super) fn insert_positions(target: &Target, names: &[ast::ObjectName], width: usize) -> Result<Vec<usize>> {
+    let named = names.iter().map(|name| parts(name).pop().unwrap_or_default()).collect::<Vec<_>>();
+    let all = target.settable.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>();
+    let places = column_positions(&target.name, &all, &named)?;
+    if width > places.len() {
+        return Err(errors::syntax("INSERT has more expressions than target columns"));
+    }
+    if width < named.len() {
+        return Err(errors::syntax("INSERT has more target columns than expressions"));
+    }
+    let mut positions = Vec::with_capacity(width);
+    for place in &places[..width] {
+        let position = target.position(all[*place], Right::Insert)?;
+        if positions.contains(&position) {
+            let name = &target.table.columns[position].name;
+            return Err(errors::syntax(format!("multiple assignments to same column \"{name}\"")));
+        }
+        positions.push(position);
+    }
+    Ok(positions)
+}
+
+/// The rows of a source that is VALUES and nothing else.
+pub fn bare_values(source: &ast::Query) -> Option<&ast::Values> {
+    let ast::Query { with: None, body, order_by: None, limit_clause: None, fetch: None, locks, .. } = source else {
+        return None;
+    };
+    match &**body {
+        SetExpr::Values(values) if locks.is_empty() && !values.rows.is_empty() => Some(values),
+        _ => None,
+    }
+}
+
+/// The columns that an INSERT gives values to.
+struct Given<'a> {
+    columns: &'a [TableColumn],
+    /// In `columns`, in the order of the values.
+    positions: Vec<usize>,
+    overriding: Option<Overriding>,
+}
+
+impl Given<'_> {
+    fn named(&self) -> impl Iterator<Item = &TableColumn> {
+        self.positions.iter().map(|at| &self.columns[*at])
+    }
+
+    /// The column gets something other than DEFAULT.
+    fn check(&self, column: &TableColumn) -> Result<()> {
+        match column.generation {
+            Generation::Identity { .. } if self.overriding.is_some() => Ok(()),
+            _ => check_given(column),
+        }
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn insert(&mut self, written: &ast::Insert) -> Result<Write> {
+        if written.overwrite || written.replace_into || written.ignore {
+            return Err(Error::unsupported("this form of INSERT"));
+        }
+        let TableObject::TableName(name) = &written.table else {
+            return Err(Error::unsupported("INSERT into a function"));
+        };
+        let mut target = self.target(name, written.table_alias.as_ref().map(|alias| &alias.alias), "INSERT")?;
+        let (rows, positions) = self.inserted_rows(written, &target)?;
+        target.note_written(Right::Insert, positions);
+        let conflict = match &written.on {
+            None => None,
+            Some(OnInsert::OnConflict(on)) => Some(self.conflict(on, &mut target)?),
+            Some(_) => return Err(errors::syntax("ON DUPLICATE KEY is not PostgreSQL's")),
+        };
+        self.level().namespace = target.names();
+        let returning = self.returning(written.returning.as_deref(), &mut target)?;
+        let action = Action::Insert(Box::new(Insert { rows, conflict }));
+        Ok(Write { with: Vec::new(), target: target.bound, action, returning })
+    }
+
+    /// Also the positions of the columns that the statement gives values to.
+    fn inserted_rows(&mut self, written: &ast::Insert, target: &Target) -> Result<(Query, Vec<usize>)> {
+        let given = |width: usize| {
+            let positions = insert_positions(target, &written.columns, width)?;
+            Ok::<_, Error>(Given { columns: &target.table.columns, positions, overriding: Overriding::of(written) })
+        };
+        let Some(source) = written.source.as_deref() else {
+            return Ok((self.one_row(&[], &given(0)?)?, Vec::new()));
+        };
+        let Some(values) = bare_values(source) else {
+            let query = self.open_query(source)?;
+            let given = given(query.columns.len())?;
+            return Ok((self.selected_rows(query, &given)?, given.positions));
+        };
+        let width = self.width(&values.rows[0].content)?;
+        for row in &values.rows {
+            if self.width(&row.content)? != width {
+                return Err(errors::syntax("VALUES lists must all be the same length"));
+            }
+        }
+        let given = given(width)?;
+        let rows = match &values.rows[..] {
+            [row] => self.one_row(&row.content, &given)?,
+            _ => self.listed_rows(values, &given)?,
+        };
+        Ok((rows, given.positions))
+    }
+
+    /// How many values a row has. `NEW.*` is one for each field.
+    fn width(&mut self, written: &[ast::Expr]) -> Result<usize> {
+        let count = |cell: &ast::Expr| match cell {
+            ast::Expr::QualifiedWildcard(name, _) => self.row_of(name).map(|row| fields_of(row).len()),
+            _ => Ok(1),
+        };
+        written.iter().map(count).sum()
+    }
+
+    /// Each value goes to its column by itself: those of several rows need no type in common.
+    fn cells(&mut self, written: &[ast::Expr], given: &Given) -> Result<Vec<Expr>> {
+        let mut cells = Vec::with_capacity(written.len());
+        for cell in written {
+            if let ast::Expr::QualifiedWildcard(name, _) = cell {
+                let columns = given.named().skip(cells.len());
+                for (field, column) in fields_of(self.row_of(name)?).into_iter().zip(columns) {
+                    cells.push(self.assign_to(field, column)?);
+                    given.check(column)?;
+                }
+                continue;
+            }
+            let column = &given.columns[given.positions[cells.len()]];
+            cells.push(self.inserted(cell, column)?);
+            if !is_default(cell) {
+                given.check(column)?;
+            }
+        }
+        Ok(cells)
+    }
+
+    /// A single row of VALUES is like a select list: it may call functions that return rows.
+    fn one_row(&mut self, written: &[ast::Expr], given: &Given) -> Result<Query> {
+        self.in_level(Level { clause: Clause::Select, ..Level::default() }, |binder| {
+            let cells = binder.cells(written, given)?;
+            let level = binder.level();
+            if !level.aggregates.is_empty() || !level.masks.is_empty() {
+                return Err(errors::grouping("aggregate functions are not allowed in VALUES"));
+            }
+            if !level.windows.is_empty() {
+                return Err(errors::windowing("window functions are not allowed in VALUES"));
+            }
+            let sets = std::mem::take(&mut level.sets);
+            binder.whole_rows(Select { sets, ..Select::default() }, cells, given)
+        })
+    }
+
+    fn listed_rows(&mut self, written: &ast::Values, given: &Given) -> Result<Query> {
+        let query = self.in_level(Level { clause: Clause::Values, ..Level::default() }, |binder| {
+            let mut rows = Vec::with_capacity(written.rows.len());
+            for row in &written.rows {
+                binder.environment.catalog.check_interrupt()?;
+                rows.push(binder.cells(&row.content, given)?);
+            }
+            let column = |(column, number): (&TableColumn, usize)| {
+                binder.new_column(format!("column{number}"), column.ty.clone(), Role::Output)
+            };
+            let columns = given.named().zip(1..).map(column);
+            Ok(Query::new(Body::Values(rows), columns.collect()))
+        })?;
+        self.rows_of_query(query, given)
+    }
+
+    /// An untyped literal of the select list is read as a value of its column.
+    fn selected_rows(&mut self, query: Query, given: &Given) -> Result<Query> {
+        let ty = |(own, column): (&tree::Column, &TableColumn)| match own.ty {
+            PgType::Unknown => column.ty.without_modifiers(),
+            _ => own.ty.clone(),
+        };
+        let types = query.columns.iter().zip(given.named()).map(ty).collect::<Vec<_>>();
+        let query = self.with_types(query, &types)?;
+        let rows = self.rows_of_query(query, given)?;
+        given.named().try_for_each(|column| given.check(column)).map(|()| rows)
+    }
+
+    fn rows_of_query(&mut self, query: Query, given: &Given) -> Result<Query> {
+        self.in_level(Level::default(), |binder| {
+            let source = binder.derived(query);
+            let cells =
+                source.columns.iter().zip(given.named()).map(|(own, column)| binder.assign_to(own.read(), column));
+            let cells = cells.collect::<Result<_>>()?;
+            binder.whole_rows(
+                Select { from: Some(FromItem::Source(Box::new(source))), ..Select::default() },
+                cells,
+                given,
+            )
+        })
+    }
+
+    /// `select` with an output for each column of the table: one of `cells`, or its default.
+    fn whole_rows(&mut self, mut select: Select, cells: Vec<Expr>, given: &Given) -> Result<Query> {
+        let mut values = vec![None; given.columns.len()];
+        given.positions.iter().zip(cells).for_each(|(at, cell)| values[*at] = Some(cell));
+        for (column, value) in given.columns.iter().zip(values) {
+            let makes_its_own =
+                given.overriding == Some(Overriding::User) && matches!(column.generation, Generation::Identity { .. });
+            let value = value.filter(|_| !makes_its_own).map_or_else(|| self.default_of(column), Ok)?;
+            select.outputs.push(self.computed(&column.name, value));
+        }
+        Ok(selection(select))
+    }
+}

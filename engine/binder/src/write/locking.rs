@@ -1,0 +1,166 @@
+//! SELECT … FOR UPDATE and FOR SHARE. The tables in the query's own FROM become targets, and the query also gives the addresses of
+//! their rows. What views and sub-queries read is not locked.
+
+use super::target::Writable;
+use crate::names::parts;
+use crate::{Binder, BoundQuery, Environment, errors};
+use proto::{Error, Result};
+use sqlparser::ast::{self, LockClause, LockType, NonBlock, SetExpr};
+use tree::signatures::resolve_operator;
+use tree::{Body, Call, Constant, Distinct, Expr, ExprKind, Query, RelationName, Right, Rows, Target};
+use types::PgType;
+
+/// So many locked rows are passed over in the search for free ones.
+const SKIPPED_ROWS_MAX: i64 = 1000;
+
+#[derive(Debug, Clone)]
+pub struct BoundLocking {
+    /// Behind the columns that were asked for come three for each target: the address of its row.
+    pub query: BoundQuery,
+    pub targets: Vec<(Target, LockStrength)>,
+    pub waiting: Waiting,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LockStrength {
+    Share,
+    Update,
+}
+
+/// What happens at a row that another transaction holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Waiting {
+    Wait,
+    NoWait,
+    /// LIMIT and OFFSET count only the rows that get locked, so the session applies them. The query gives more rows.
+    Skip {
+        limit: RowsCount,
+        offset: RowsCount,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RowsCount {
+    Absent,
+    Known(i64),
+    Parameter(usize),
+}
+
+/// There may be no targets: the query then locks nothing.
+///
+/// # Errors
+/// `0A000` for a query whose rows are not rows of tables; those of [`bind_query`](crate::bind_query).
+pub fn bind_locking(
+    written: &ast::Query,
+    parameters: &[Option<PgType>],
+    environment: &Environment,
+) -> Result<BoundLocking> {
+    let [first, ..] = &written.locks[..] else { return Err(Error::internal("the query locks nothing")) };
+    if !matches!(*written.body, SetExpr::Select(_)) {
+        return Err(refused(first, "UNION/INTERSECT/EXCEPT"));
+    }
+    let mut binder = Binder::new(environment, parameters);
+    let mut query = binder.query(written)?;
+    let targets = binder.locked_tables(&mut query, &written.locks)?;
+    let waiting = match first.nonblock.filter(|_| !targets.is_empty()) {
+        None => Waiting::Wait,
+        Some(NonBlock::Nowait) => Waiting::NoWait,
+        Some(NonBlock::SkipLocked) => skipping(&mut query)?,
+    };
+    Ok(BoundLocking { query: binder.finish(query, parameters.len())?, targets, waiting })
+}
+
+impl Binder<'_> {
+    fn locked_tables(&mut self, query: &mut Query, locks: &[LockClause]) -> Result<Vec<(Target, LockStrength)>> {
+        let locked_name = |lock: &LockClause| lock.of.as_ref().and_then(|name| parts(name).pop());
+        for (lock, name) in locks.iter().filter_map(|lock| Some((lock, locked_name(lock)?))) {
+            if query.sources().iter().all(|source| source.name != name) {
+                let message = format!("relation \"{name}\" in FOR {} clause not found in FROM clause", lock.lock_type);
+                return Err(errors::undefined_table(message));
+            }
+        }
+        let (catalog, mut targets) = (self.environment.catalog, Vec::new());
+        for source in query.sources_mut() {
+            let applying = locks.iter().filter(|lock| locked_name(lock).is_none_or(|name| name == source.name));
+            let strength = match applying.map(|lock| lock.lock_type == LockType::Share).min() {
+                None => continue,
+                Some(true) => LockStrength::Share,
+                Some(false) => LockStrength::Update,
+            };
+            let found = match &source.rows {
+                Rows::Relation(name) if catalog.stored_relation(name).is_some() => catalog.writable(name)?,
+                _ => None,
+            };
+            let Some(table @ Writable::Table(_)) = found else { continue };
+            let mut target = self.found_target(table, source.name.clone(), "UPDATE")?;
+            target.bound.columns.clone_from(&source.columns);
+            source.columns.extend(target.bound.address.iter().cloned());
+            source.rows = Rows::Relation(RelationName::Target(target.table.id));
+            targets.push((target, strength));
+        }
+        for (target, _) in &mut targets {
+            target.bound.needs.extend([(Right::Update, Vec::new()), (Right::Select, Vec::new())]);
+            target.note_read(query.expressions());
+        }
+
+        let Body::Select(select) = &mut query.body else {
+            return Err(Error::internal("a SELECT was bound as something else"));
+        };
+        match &select.grouping {
+            _ if select.distinct != Distinct::No => return Err(refused(&locks[0], "DISTINCT clause")),
+            Some(groups) if !groups.keys.is_empty() => return Err(refused(&locks[0], "GROUP BY clause")),
+            _ if select.having.is_some() => return Err(refused(&locks[0], "HAVING clause")),
+            Some(_) if !targets.is_empty() => return Err(refused(&locks[0], "aggregate functions")),
+            _ => {}
+        }
+        for part in targets.iter().flat_map(|(target, _)| &target.bound.address) {
+            let output = self.computed(&part.name, part.read());
+            query.columns.push(output.column.clone());
+            select.outputs.insert(query.columns.len() - 1, output);
+        }
+        Ok(targets.into_iter().map(|(target, strength)| (target.bound, strength)).collect())
+    }
+}
+
+/// Takes the OFFSET out of the query, and raises its LIMIT.
+fn skipping(query: &mut Query) -> Result<Waiting> {
+    if query.with_ties {
+        return Err(errors::syntax("SKIP LOCKED and WITH TIES options cannot be used together"));
+    }
+    let (limit, offset) = (rows_count(query.limit.as_ref())?, rows_count(query.offset.as_ref())?);
+    let (mut known, mut parameters) = (SKIPPED_ROWS_MAX, Vec::new());
+    for (count, expr) in [(limit, query.limit.take()), (offset, query.offset.take())] {
+        match count {
+            RowsCount::Absent => {}
+            RowsCount::Known(count) => known = known.saturating_add(count.max(0)),
+            RowsCount::Parameter(_) => parameters.extend(expr),
+        }
+    }
+    if limit != RowsCount::Absent {
+        let plus = resolve_operator("+", &[&PgType::Int8, &PgType::Int8]).expect("integers can be added").function;
+        let sum = |sum, count| {
+            Expr::new(
+                PgType::Int8,
+                ExprKind::Call(Call { function: plus.into(), args: vec![count, sum], variadic: false }),
+            )
+        };
+        query.limit = Some(parameters.into_iter().fold(Expr::integer(PgType::Int8, known), sum));
+    }
+    Ok(Waiting::Skip { limit, offset })
+}
+
+fn rows_count(expr: Option<&Expr>) -> Result<RowsCount> {
+    match expr.map(|expr| &expr.kind) {
+        None | Some(ExprKind::Constant(Constant::Null)) => Ok(RowsCount::Absent),
+        Some(ExprKind::Constant(Constant::Integer(count))) => Ok(RowsCount::Known(*count)),
+        Some(ExprKind::Parameter(at)) => Ok(RowsCount::Parameter(*at)),
+        Some(ExprKind::Cast(count, _)) if matches!(count.ty, PgType::Int2 | PgType::Int4 | PgType::Int8) => {
+            rows_count(Some(count))
+        }
+        Some(_) => Err(Error::unsupported("SKIP LOCKED with a computed LIMIT or OFFSET")),
+    }
+}
+
+fn refused(lock: &LockClause, with: &str) -> Error {
+    errors::not_allowed(format!("FOR {} is not allowed with {with}", lock.lock_type))
+}

@@ -1,0 +1,162 @@
+//! Statements that write. `target` finds the table and notes the privileges that the statement takes; `assign` brings values to
+//! their columns. `insert` with `conflict`, `change` and `merge` bind the statements, `set` their SET lists, and `returning`
+//! what they show. `view` leads from a view to its table. `copy` has the condition of a COPY.
+//! `with` splits a statement whose WITH writes into parts, and `locking` has SELECT … FOR UPDATE.
+
+mod assign;
+mod change;
+mod conflict;
+mod copy;
+mod insert;
+mod locking;
+mod merge;
+mod returning;
+mod set;
+mod target;
+mod view;
+mod with;
+
+pub use assign::is_default;
+pub use copy::bind_copy_condition;
+pub use insert::bare_values;
+pub use locking::{BoundLocking, LockStrength, RowsCount, Waiting, bind_locking};
+pub use set::SET_ELEMENT;
+pub use target::{Generation, Table, TableColumn, TableKey, Writable, column_positions};
+pub use view::View;
+pub use with::{Part, bind_parts, writes_in_with};
+
+use crate::scope::Level;
+use crate::{Binder, BoundQuery, Environment, Origin};
+use proto::{Error, Result};
+use sqlparser::ast::{self, SetExpr, Statement};
+use tree::{Body, Query, RelationName, Volatility, Write};
+use types::PgType;
+
+#[derive(Debug, Clone)]
+pub struct BoundWrite {
+    pub write: Write,
+    /// The types of `$1 …`, for all of its queries.
+    pub parameters: Vec<PgType>,
+    /// One for each column of RETURNING.
+    pub origins: Vec<Option<Origin>>,
+    pub warnings: Vec<Error>,
+    /// As [`BoundQuery::reads_clock`].
+    pub reads_clock: bool,
+    /// As [`BoundQuery::reads_zone`].
+    pub reads_zone: bool,
+}
+
+impl BoundWrite {
+    /// A query that is made of the statement's parts, with its WITH and all its parameters.
+    pub fn query(&self, query: Query) -> BoundQuery {
+        let written = self.has_several_rows().then_some(self.write.target.table);
+        BoundQuery { parameters: self.parameters.clone(), written, ..BoundQuery::of(query.under(&self.write.with)) }
+    }
+
+    /// Whether it may write more than one row.
+    pub fn has_several_rows(&self) -> bool {
+        let tree::Action::Insert(insert) = &self.write.action else { return true };
+        match &insert.rows.body {
+            tree::Body::Select(select) => select.from.is_some() || !select.sets.is_empty(),
+            tree::Body::Values(rows) => rows.len() > 1,
+            tree::Body::SetOperation(_) => true,
+        }
+    }
+}
+
+impl BoundQuery {
+    /// A query without parameters that was built rather than bound.
+    pub fn of(query: Query) -> BoundQuery {
+        let origins = vec![None; query.columns.len()];
+        BoundQuery {
+            query,
+            parameters: Vec::new(),
+            origins,
+            warnings: Vec::new(),
+            reads_clock: false,
+            reads_zone: false,
+            written: None,
+        }
+    }
+}
+
+/// The INSERT, UPDATE, DELETE or MERGE that a statement is, and the WITH in front of it.
+pub fn writing_part(statement: &Statement) -> Option<(Option<&ast::With>, &Statement)> {
+    match statement {
+        Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
+            Some((None, statement))
+        }
+        Statement::Query(query) => match &*query.body {
+            SetExpr::Insert(body) | SetExpr::Update(body) | SetExpr::Delete(body) | SetExpr::Merge(body) => {
+                Some((query.with.as_ref(), body))
+            }
+            _ => None,
+        },
+        _ => None,
+    }
+}
+
+/// `parameters` are the types that the client has declared.
+///
+/// # Errors
+/// What PostgreSQL reports when it analyzes the statement.
+pub fn bind_write(
+    statement: &Statement,
+    parameters: &[Option<PgType>],
+    environment: &Environment,
+) -> Result<BoundWrite> {
+    let (with, statement) = writing_part(statement).ok_or_else(|| Error::internal("the statement does not write"))?;
+    let mut binder = Binder::new(environment, parameters);
+    let write = binder.write(with, statement)?;
+    binder.finish_write(write, parameters.len())
+}
+
+impl Binder<'_> {
+    /// `statement` is an INSERT, UPDATE, DELETE or MERGE. Each is bound in a level of its own, whose names are at first none.
+    pub(crate) fn write(&mut self, with: Option<&ast::With>, statement: &Statement) -> Result<Write> {
+        let mut write = None;
+        let named = self.with_scope(with, |binder| {
+            write = Some(binder.in_level(Level::default(), |binder| match statement {
+                Statement::Insert(insert) => binder.insert(insert),
+                Statement::Update(update) => binder.update(update),
+                Statement::Delete(delete) => binder.delete(delete),
+                Statement::Merge(merge) => binder.merge_into(merge),
+                _ => Err(Error::internal("the statement does not write")),
+            })?);
+            Ok(Query::new(Body::Values(Vec::new()), Vec::new()))
+        })?;
+        let write = Write { with: named.with, ..write.expect("the closure has succeeded") };
+        if let Some(returning) = &write.returning {
+            // The queries of WITH run once more for it.
+            let mut is_volatile = false;
+            for cte in returning.query.clone().under(&write.with).with {
+                is_volatile |= cte.query.expressions().iter().any(|expr| expr.volatility() == Volatility::Volatile);
+            }
+            if is_volatile {
+                return Err(Error::unsupported("a sub-query in RETURNING that reads a volatile WITH query"));
+            }
+        }
+        Ok(write)
+    }
+
+    /// `announced_count` is how many parameters the client has announced.
+    pub(crate) fn finish_write(&self, write: Write, announced_count: usize) -> Result<BoundWrite> {
+        let origin = |column: &tree::Column| {
+            let mut origin = self.facts(column.id).origin.clone()?;
+            if let Some((name @ RelationName::Target(_), _)) = &mut origin.stored {
+                *name = RelationName::CHANGED;
+            }
+            Some(origin)
+        };
+        let origins = write.returning.iter().flat_map(|returning| &returning.query.columns).map(origin).collect();
+        let (parameters, warnings) = (self.parameter_types(announced_count)?, self.warnings.clone());
+        Ok(BoundWrite {
+            write,
+            parameters,
+            origins,
+            warnings,
+            reads_clock: self.reads_clock,
+            reads_zone: self.reads_zone,
+        })
+    }
+}

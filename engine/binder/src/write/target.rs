@@ -1,0 +1,217 @@
+//! The table that a statement writes to: what the catalog says about it, its names, and the privileges that the statement takes.
+
+use crate::names::{folded, parts};
+use crate::scope::{NamedColumn, NamedRelation, Namespace, Role};
+use crate::{Binder, Origin, errors};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
+use sqlparser::ast;
+use std::rc::Rc;
+use tree::{Column, Expr, RelationName, Right, Stored};
+use types::PgType;
+
+/// A relation that a statement may name as its target.
+#[derive(Debug, Clone)]
+pub enum Writable {
+    Table(Table),
+    View { id: TableId, name: String },
+}
+
+#[derive(Debug, Clone)]
+pub struct Table {
+    pub id: TableId,
+    pub schema: String,
+    pub name: String,
+    pub columns: Vec<TableColumn>,
+    pub keys: Vec<TableKey>,
+}
+
+#[derive(Debug, Clone)]
+pub struct TableColumn {
+    pub id: ColumnId,
+    pub name: String,
+    pub ty: PgType,
+    pub default: Option<Stored>,
+    pub generation: Generation,
+}
+
+/// Whether a column makes its own values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Generation {
+    No,
+    Identity { always: bool },
+    Computed,
+}
+
+/// A unique key.
+#[derive(Debug, Clone)]
+pub struct TableKey {
+    pub oid: u32,
+    pub name: String,
+    /// It is more than an index.
+    pub is_constraint: bool,
+    pub columns: Vec<ColumnId>,
+    pub expressions: Vec<Stored>,
+    /// Of a partial index.
+    pub condition: Option<Stored>,
+    /// All columns that its value depends on.
+    pub reads: Vec<ColumnId>,
+}
+
+/// The target of the statement that is being bound.
+pub(crate) struct Target {
+    pub table: Table,
+    pub bound: tree::Target,
+    /// The name of the table or view that the statement names.
+    pub name: String,
+    /// What the statement's expressions see of it.
+    pub relation: NamedRelation,
+    /// The columns that the statement can name to give them values, each with its position in the table. A column that a view
+    /// computes has none.
+    pub settable: Vec<(String, Option<usize>)>,
+    /// Those of the views, the innermost first. Rows for which one does not hold are not to be changed.
+    pub conditions: Vec<Expr>,
+    /// The statement's own expressions must not see the rows that `conditions` leave out.
+    pub is_barrier: bool,
+}
+
+impl Target {
+    pub fn names(&self) -> Namespace {
+        Namespace::of(self.relation.clone())
+    }
+
+    /// The position in the table of a column that is to get a value. `right` is INSERT or UPDATE.
+    pub fn position(&self, name: &str, right: Right) -> Result<usize> {
+        let found = self.settable.iter().find(|(own, _)| own == name).ok_or_else(|| no_column(&self.name, name))?;
+        found.1.ok_or_else(|| {
+            let verb = if right == Right::Insert { "insert into" } else { "update" };
+            errors::not_allowed(format!("cannot {verb} column \"{name}\" of view \"{}\"", self.name))
+                .detail("View columns that are not columns of their base relation are not updatable.")
+        })
+    }
+
+    /// The statement gives values to the columns at these positions, or deletes rows.
+    pub fn note_written(&mut self, right: Right, positions: impl IntoIterator<Item = usize>) {
+        self.bound.needs.push((right, positions.into_iter().map(|at| self.table.columns[at].id).collect()));
+    }
+
+    /// The statement needs SELECT on the columns of the target that these expressions read.
+    pub fn note_read<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Expr>) {
+        let read = read_of(&self.table, &self.bound.columns, exprs);
+        if !read.is_empty() {
+            self.bound.needs.push((Right::Select, read));
+        }
+    }
+
+    /// The column of the stored row that has this id.
+    pub fn read(&self, id: ColumnId) -> Expr {
+        let at = self.table.columns.iter().position(|column| column.id == id);
+        self.bound.columns[at.expect("a definition reads the columns of its table")].read()
+    }
+}
+
+/// The columns of `table` that the expressions read, where `columns` stand for them.
+pub(super) fn read_of<'e>(
+    table: &Table,
+    columns: &[Column],
+    exprs: impl IntoIterator<Item = &'e Expr>,
+) -> Vec<ColumnId> {
+    let mut read = std::collections::HashSet::new();
+    exprs.into_iter().for_each(|expr| expr.visit(&mut |part| read.extend(part.as_column())));
+    let pairs = columns.iter().zip(&table.columns);
+    pairs.filter(|(column, _)| read.contains(&column.id)).map(|(_, stored)| stored.id).collect()
+}
+
+fn no_column(relation: &str, name: &str) -> Error {
+    errors::undefined_column(format!("column \"{name}\" of relation \"{relation}\" does not exist"))
+}
+
+/// The positions of the `named` columns among `all` of the relation. If none is named, all are meant.
+///
+/// # Errors
+/// `42703` for a column that it does not have, `42701` for one that is named twice.
+pub fn column_positions(relation: &str, all: &[&str], named: &[String]) -> Result<Vec<usize>> {
+    if named.is_empty() {
+        return Ok((0..all.len()).collect());
+    }
+    let mut positions = Vec::with_capacity(named.len());
+    for name in named {
+        let at = all.iter().position(|own| own == name).ok_or_else(|| no_column(relation, name))?;
+        if positions.contains(&at) {
+            return Err(Error::new(SqlState::DUPLICATE_COLUMN, format!("column \"{name}\" specified more than once")));
+        }
+        positions.push(at);
+    }
+    Ok(positions)
+}
+
+impl Binder<'_> {
+    /// The target of an UPDATE, DELETE or MERGE. `command` names the statement.
+    pub(crate) fn target_in(&mut self, written: &ast::TableFactor, command: &'static str) -> Result<Target> {
+        let ast::TableFactor::Table { name, alias, args: None, .. } = written else {
+            return Err(errors::syntax(format!("{command} changes one table")));
+        };
+        self.target(name, alias.as_ref().map(|alias| &alias.name), command)
+    }
+
+    /// Its columns belong to the innermost level, which does not get its names yet. It needs no privilege so far.
+    pub(crate) fn target(
+        &mut self,
+        written: &ast::ObjectName,
+        alias: Option<&ast::Ident>,
+        command: &'static str,
+    ) -> Result<Target> {
+        let (schema, name) = self.qualified(parts(written))?;
+        let Some(found) = self.environment.catalog.writable(&RelationName::written(schema.as_deref(), &name))? else {
+            let schema = schema.map(|schema| schema + ".").unwrap_or_default();
+            let error = errors::undefined_table(format!("relation \"{schema}{name}\" does not exist"));
+            return Err(errors::at_name(error, written));
+        };
+        let mut target = self.found_target(found, alias.map_or(name, folded), command)?;
+        target.relation.takes_schema = alias.is_none();
+        Ok(target)
+    }
+
+    pub(crate) fn found_target(&mut self, found: Writable, alias: String, command: &'static str) -> Result<Target> {
+        let table = match found {
+            Writable::Table(table) => table,
+            Writable::View { id, name } => return self.view_target(id, name, alias, command),
+        };
+        let (columns, mut relation) = self.row_of_table(&table, &alias);
+        relation.schema = Some(table.schema.clone());
+        for (at, column) in columns.iter().enumerate() {
+            let stored = Some((RelationName::Target(table.id), at));
+            self.facts_mut(column.id).origin = Some(Origin { source: alias.clone(), stored });
+        }
+        let address = ["\0chunk", "\0part", "\0row"].map(|name| self.new_column(name, PgType::Int8, Role::Input));
+        Ok(Target {
+            bound: tree::Target {
+                table: table.id,
+                alias,
+                views: Vec::new(),
+                columns,
+                address,
+                needs: Vec::new(),
+                checks: Vec::new(),
+            },
+            name: table.name.clone(),
+            relation,
+            settable: table.columns.iter().enumerate().map(|(at, column)| (column.name.clone(), Some(at))).collect(),
+            conditions: Vec::new(),
+            is_barrier: false,
+            table,
+        })
+    }
+
+    /// New columns for a row of the table, and their names.
+    pub(super) fn row_of_table(&mut self, table: &Table, alias: &str) -> (Vec<Column>, NamedRelation) {
+        let mut columns = Vec::with_capacity(table.columns.len());
+        for stored in &table.columns {
+            let column = self.new_column(&stored.name, stored.ty.clone(), Role::Input);
+            self.facts_mut(column.id).label = format!("{alias}.{}", stored.name);
+            columns.push(column);
+        }
+        let named =
+            columns.iter().map(|column| Rc::new(NamedColumn::new(column.name.clone(), column.read()))).collect();
+        (columns, NamedRelation { name: alias.to_owned(), columns: named, ..NamedRelation::default() })
+    }
+}

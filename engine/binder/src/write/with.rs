@@ -1,0 +1,130 @@
+//! A statement whose WITH writes. The queries of the WITH, up to the last one that writes, become statements of their own. Later
+//! ones read the rows of the part at position `n` as `RelationName::Rows(n)`.
+
+use super::BoundWrite;
+use crate::names::folded;
+use crate::query::{mentions, selection};
+use crate::scope::{Level, Role};
+use crate::{Binder, BoundQuery, Environment, errors};
+use proto::{Error, Result};
+use sqlparser::ast::{self, SetExpr, Statement};
+use tree::{Column, Cte, FromItem, Query, RelationName, Rows, Select, Source, Write};
+use types::PgType;
+
+/// Each part takes all parameters of the statement.
+#[derive(Debug, Clone)]
+pub enum Part {
+    Write(Box<BoundWrite>),
+    Query(Box<BoundQuery>),
+}
+
+/// A part while the types of the parameters may still be found.
+enum Unfinished {
+    Write(Box<Write>),
+    Query(Box<Query>),
+}
+
+fn writing(query: &ast::Query) -> Option<&Statement> {
+    match &*query.body {
+        SetExpr::Insert(body) | SetExpr::Update(body) | SetExpr::Delete(body) | SetExpr::Merge(body) => Some(body),
+        _ => None,
+    }
+}
+
+/// Whether a query of its outermost WITH writes.
+pub fn writes_in_with(statement: &Statement) -> bool {
+    let Statement::Query(query) = statement else { return false };
+    query.with.iter().flat_map(|with| &with.cte_tables).any(|table| writing(&table.query).is_some())
+}
+
+/// The parts in the order in which they run. The last one is the statement itself.
+///
+/// # Errors
+/// What PostgreSQL reports when it analyzes one of them.
+pub fn bind_parts(
+    statement: &Statement,
+    parameters: &[Option<PgType>],
+    environment: &Environment,
+) -> Result<Vec<Part>> {
+    let Statement::Query(query) = statement else { return Err(Error::internal("the statement has no WITH")) };
+    let mut binder = Binder::new(environment, parameters);
+    let finished = |binder: &Binder, part| match part {
+        Unfinished::Write(write) => binder.finish_write(*write, parameters.len()).map(|it| Part::Write(Box::new(it))),
+        Unfinished::Query(query) => binder.finish(*query, parameters.len()).map(|it| Part::Query(Box::new(it))),
+    };
+    binder.parts(query)?.into_iter().map(|part| finished(&binder, part)).collect()
+}
+
+impl Binder<'_> {
+    fn parts(&mut self, written: &ast::Query) -> Result<Vec<Unfinished>> {
+        let Some(with) = &written.with else { return Err(Error::internal("the statement has no WITH")) };
+        let tables = &with.cte_tables;
+        let names = tables.iter().map(|table| folded(&table.alias.name)).collect::<Vec<_>>();
+        if let Some((_, name)) = names.iter().enumerate().find(|(at, name)| names[..*at].contains(name)) {
+            return Err(errors::duplicate_alias(format!("WITH query name \"{name}\" specified more than once")));
+        }
+        let count = tables.iter().rposition(|table| writing(&table.query).is_some()).map_or(0, |at| at + 1);
+        let rest = ast::With {
+            with_token: with.with_token.clone(),
+            recursive: with.recursive,
+            cte_tables: tables[count..].to_vec(),
+        };
+        let last = ast::Query { with: Some(rest), ..written.clone() };
+
+        let (mut parts, mut earlier) = (Vec::new(), Vec::<Cte>::new());
+        for (at, (table, name)) in tables[..count].iter().zip(names).enumerate() {
+            let is_read = mentions(&last, &name) || tables[at + 1..count].iter().any(|it| mentions(&*it.query, &name));
+            let (part, id, columns) = match writing(&table.query) {
+                Some(statement) => {
+                    let write = self.writing_part(table.query.with.as_ref(), statement, &earlier)?;
+                    let columns = match &write.returning {
+                        Some(returning) => returning.query.columns.clone(),
+                        None if is_read => {
+                            return Err(errors::not_allowed(format!(
+                                "WITH query \"{name}\" does not have a RETURNING clause"
+                            )));
+                        }
+                        None => Vec::new(),
+                    };
+                    (Unfinished::Write(Box::new(write)), self.name_rows(&name, table, &columns)?, columns)
+                }
+                None => {
+                    let cte = self.cte(name.clone(), table, with.recursive)?;
+                    if !is_read {
+                        continue;
+                    }
+                    let (id, columns) = (cte.id, cte.query.columns.clone());
+                    let query = Query { with: vec![cte], ..self.all_of(&name, Rows::Cte(id), &columns)? };
+                    (Unfinished::Query(Box::new(query.under(&earlier))), id, columns)
+                }
+            };
+            let query = self.all_of(&name, Rows::Relation(RelationName::Rows(parts.len() as u32)), &columns)?;
+            earlier.push(Cte { id, name, query, recursive: false, shared: false });
+            parts.push(part);
+        }
+        parts.push(match writing(&last) {
+            Some(statement) => {
+                Unfinished::Write(Box::new(self.writing_part(last.with.as_ref(), statement, &earlier)?))
+            }
+            None => Unfinished::Query(Box::new(self.query(&last)?.under(&earlier))),
+        });
+        Ok(parts)
+    }
+
+    fn writing_part(&mut self, with: Option<&ast::With>, statement: &Statement, earlier: &[Cte]) -> Result<Write> {
+        let mut write = self.write(with, statement)?;
+        write.with.splice(..0, earlier.iter().cloned());
+        Ok(write)
+    }
+
+    /// `SELECT * FROM rows`, which have the names and types of `columns`.
+    fn all_of(&mut self, name: &str, rows: Rows, columns: &[Column]) -> Result<Query> {
+        self.in_level(Level::default(), |binder| {
+            let columns = columns.iter().map(|column| binder.new_column(&column.name, column.ty.clone(), Role::Input));
+            let columns = columns.collect::<Vec<_>>();
+            let outputs = columns.iter().map(|column| binder.computed(&column.name, column.read())).collect();
+            let from = FromItem::Source(Box::new(Source { name: name.to_owned(), rows, columns, presence: None }));
+            Ok(selection(Select { from: Some(from), outputs, ..Select::default() }))
+        })
+    }
+}

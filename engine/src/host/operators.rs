@@ -1,0 +1,66 @@
+//! The operators of a cut plan that call the session: they take one row at a time.
+
+use super::HostFunction;
+use crate::resources::cooperative::{is_row_by_row, one_row_at_a_time};
+use crate::subquery::ApplyExec;
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::physical_expr::expressions::CaseExpr;
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::execution_plan::replace_children_if_necessary;
+use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
+use std::sync::Arc;
+
+type Plan = Arc<dyn ExecutionPlan>;
+
+/// A scan that `sees_own_rows`, those of its transaction, would also see what the calls write. So it ends before they begin.
+///
+/// # Errors
+/// None that a plan which can be executed would cause.
+pub(crate) fn row_by_row(plan: Plan, sees_own_rows: bool) -> Result<Plan> {
+    let rewritten = plan.transform_up(|mut node| {
+        if !makes_call(&node, HostFunction::needs_session) {
+            return Ok(Transformed::no(node));
+        }
+        if let Some(filter) = node.downcast_ref::<FilterExec>() {
+            node = Arc::new(FilterExecBuilder::from(filter).with_predicate(lazy(filter.predicate())?).build()?);
+        }
+        let reads_first = sees_own_rows && makes_call(&node, HostFunction::may_write);
+        // The last input of a join is the one that is streamed.
+        let mut children = node.children().into_iter().cloned().collect::<Vec<_>>();
+        let last = children.pop().map(|input| one_row_at_a_time(input, reads_first));
+        children.extend(last);
+        replace_children_if_necessary(node, children).map(Transformed::yes)
+    });
+    rewritten.data()
+}
+
+/// Whether a plan that went through [`row_by_row`] calls the session.
+pub(crate) fn waits_for_session(plan: &Plan) -> bool {
+    is_row_by_row(plan)
+        || plan.downcast_ref::<ApplyExec>().is_some_and(|apply| waits_for_session(&apply.inner()))
+        || plan.children().into_iter().any(waits_for_session)
+}
+
+fn makes_call(node: &Plan, is_one: fn(&HostFunction) -> bool) -> bool {
+    let look = node.apply_expressions(&mut |expr| {
+        Ok(if calls(expr, is_one) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    });
+    matches!(look, Ok(TreeNodeRecursion::Stop))
+}
+
+fn calls(expr: &Arc<dyn PhysicalExpr>, is_one: fn(&HostFunction) -> bool) -> bool {
+    let function = expr.downcast_ref::<ScalarFunctionExpr>().and_then(|call| HostFunction::of(call.fun()));
+    function.is_some_and(is_one) || expr.children().into_iter().any(|child| calls(child, is_one))
+}
+
+/// Each part of the condition is computed only if those before it are true. As in PostgreSQL, the costly ones come last.
+fn lazy(condition: &Arc<dyn PhysicalExpr>) -> Result<Arc<dyn PhysicalExpr>> {
+    let mut parts = split_conjunction(condition);
+    parts.sort_by_key(|part| calls(part, HostFunction::needs_session));
+    let last = Arc::clone(parts.pop().unwrap_or(condition));
+    parts.into_iter().rev().try_fold(last, |rest, part| {
+        Ok(Arc::new(CaseExpr::try_new(None, vec![(Arc::clone(part), rest)], None)?) as Arc<dyn PhysicalExpr>)
+    })
+}

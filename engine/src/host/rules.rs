@@ -1,0 +1,171 @@
+//! Two analyzer rules for plans that call the session. They leave all other plans as they are.
+
+use super::function::{HostFunction, calls, calls_session};
+use crate::functions::scalar::{Function, Overload};
+use crate::semantics::order::in_order;
+use arrow::array::BooleanArray;
+use arrow::datatypes::{DataType, Field};
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::metadata::FieldMetadata;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::{Column, DFSchema, Result, ScalarValue};
+use datafusion::logical_expr::{
+    Case, Expr, Filter, LogicalPlan, LogicalPlanBuilder, Operator, Projection, ScalarUDF, Values, Volatility, ident,
+    lit, scalar_subquery,
+};
+use datafusion::optimizer::AnalyzerRule;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// Moves calls to where they are made as often as they should be. It comes before sub-queries are lifted.
+#[derive(Debug)]
+pub(crate) struct PlaceCalls;
+
+/// Keeps calls with effects, and their order. It comes after sorts have been moved below such calls.
+#[derive(Debug)]
+pub(crate) struct KeepEffects;
+
+impl AnalyzerRule for PlaceCalls {
+    fn name(&self) -> &str {
+        "place_host_calls"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        if !has_call(&plan, HostFunction::needs_session)? {
+            return Ok(plan);
+        }
+        let placed = plan.transform_up_with_subqueries(|node| match node {
+            LogicalPlan::Filter(_) => node.map_expressions(hoisted),
+            LogicalPlan::Values(values) if values.values.iter().flatten().any(calls_session) => {
+                computed_by_row(values).map(Transformed::yes)
+            }
+            node => Ok(Transformed::no(node)),
+        });
+        placed.data()
+    }
+}
+
+impl AnalyzerRule for KeepEffects {
+    fn name(&self) -> &str {
+        "keep_effects"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        if !has_call(&plan, changes_session)? {
+            return Ok(plan);
+        }
+        let ordered = plan.transform_up_with_subqueries(|node| match node {
+            LogicalPlan::Projection(projection) => in_turn(projection).map(Transformed::yes),
+            node => Ok(Transformed::no(node)),
+        });
+        // Only the columns of a query in FROM can go unread.
+        let kept = ordered.data()?.transform_down_with_subqueries(|node| match node {
+            LogicalPlan::SubqueryAlias(_) => {
+                Ok(Transformed::new(node.transform_up(kept).data()?, true, TreeNodeRecursion::Jump))
+            }
+            node => Ok(Transformed::no(node)),
+        });
+        kept.data()
+    }
+}
+
+fn changes_session(function: &HostFunction) -> bool {
+    function.needs_session() && function.has_effects()
+}
+
+fn has_call(plan: &LogicalPlan, is_one: fn(&HostFunction) -> bool) -> Result<bool> {
+    let walk = plan.apply_with_subqueries(|node| {
+        node.apply_expressions(|expr| {
+            Ok(if calls(expr, is_one) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+        })
+    });
+    Ok(walk? == TreeNodeRecursion::Stop)
+}
+
+/// The condition with a sub-query for each stable call that reads no row, unless the call may not be needed.
+fn hoisted(condition: Expr) -> Result<Transformed<Expr>> {
+    condition.transform_down(|part| {
+        let is_conditional = match &part {
+            Expr::Case(_) => true,
+            Expr::BinaryExpr(binary) => binary.op == Operator::Or,
+            Expr::ScalarFunction(call) => call.func.short_circuits(),
+            _ => false,
+        };
+        if is_conditional {
+            return Ok(Transformed::new(part, false, TreeNodeRecursion::Jump));
+        }
+        if !HostFunction::called_by(&part).is_some_and(HostFunction::needs_session) || part.exists(varies)? {
+            return Ok(Transformed::no(part));
+        }
+        let once = LogicalPlanBuilder::empty(true).project([part])?.build()?;
+        Ok(Transformed::new(scalar_subquery(Arc::new(once)), true, TreeNodeRecursion::Jump))
+    })
+}
+
+/// Whether this part of an expression may differ from row to row.
+fn varies(part: &Expr) -> Result<bool> {
+    Ok(match part {
+        Expr::ScalarFunction(call) => match HostFunction::of(&call.func) {
+            Some(function) => function.has_effects(),
+            None => call.func.signature().volatility == Volatility::Volatile,
+        },
+        Expr::Literal(..) | Expr::Placeholder(_) | Expr::Cast(_) | Expr::BinaryExpr(_) | Expr::Negative(_) => false,
+        _ => true,
+    })
+}
+
+/// DataFusion computes VALUES while it plans. So the rows get numbers, and a projection computes the cells that call the session.
+fn computed_by_row(values: Values) -> Result<LogicalPlan> {
+    const NUMBER: &str = "\u{2063}row";
+    let Values { schema, values: mut rows } = values;
+    let mut exprs = Vec::with_capacity(schema.fields().len());
+    for (position, field) in schema.fields().iter().enumerate() {
+        let (column, mut branches) = (ident(field.name()), Vec::new());
+        for (number, row) in (0_i64..).zip(&mut rows).filter(|(_, row)| calls_session(&row[position])) {
+            let null = Expr::Literal(ScalarValue::try_from(field.data_type())?, None);
+            branches.push((Box::new(lit(number)), Box::new(std::mem::replace(&mut row[position], null))));
+        }
+        exprs.push(match branches.is_empty() {
+            true => column,
+            false => Expr::Case(Case::new(Some(Box::new(ident(NUMBER))), branches, Some(Box::new(column))))
+                .alias_with_metadata(field.name(), Some(FieldMetadata::from(field.metadata().clone()))),
+        });
+    }
+    (0_i64..).zip(&mut rows).for_each(|(number, row)| row.push(lit(number)));
+    let fields = schema.fields().iter().map(|field| field.as_ref().clone().with_nullable(true));
+    let fields = fields.chain([Field::new(NUMBER, DataType::Int64, false)]).collect();
+    let schema = Arc::new(DFSchema::from_unqualified_fields(fields, HashMap::new())?);
+    let numbered = LogicalPlan::Values(Values { schema, values: rows });
+    Projection::try_new(exprs, Arc::new(numbered)).map(LogicalPlan::Projection)
+}
+
+/// A select list sees the settings that the calls before it have changed. If it has effects itself, it reads one stream.
+fn in_turn(projection: Projection) -> Result<LogicalPlan> {
+    let Projection { expr, mut input, schema, .. } = projection;
+    let unfolded = |part: Expr| match (HostFunction::called_by(&part).map(HostFunction::unfolded), part) {
+        (Some(function), Expr::ScalarFunction(call)) => Ok(Transformed::yes(ScalarUDF::from(function).call(call.args))),
+        (_, part) => Ok(Transformed::no(part)),
+    };
+    let exprs = expr.into_iter().map(|expr| expr.transform_up(unfolded).data()).collect::<Result<Vec<_>>>()?;
+    if exprs.iter().any(|expr| calls(expr, changes_session)) && !matches!(*input, LogicalPlan::EmptyRelation(_)) {
+        input = Arc::new(in_order(Arc::unwrap_or_clone(input)));
+    }
+    Projection::try_new_with_schema(exprs, input, schema).map(LogicalPlan::Projection)
+}
+
+/// The optimizer drops the columns that nobody reads. So a filter that passes all rows reads those with effects.
+fn kept(node: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Projection(projection) = &node else { return Ok(Transformed::no(node)) };
+    let columns = projection.expr.iter().zip(projection.schema.columns());
+    let columns: Vec<Column> = columns.filter(|(expr, _)| calls(expr, changes_session)).map(|(_, it)| it).collect();
+    if columns.is_empty() {
+        return Ok(Transformed::no(node));
+    }
+    let computed = Function::new(
+        "computed",
+        |types| Some(Overload::new(types, DataType::Boolean)),
+        |call| Ok(Arc::new(BooleanArray::from(vec![true; call.rows]))),
+    );
+    let condition = computed.volatile().udf().call(columns.into_iter().map(Expr::Column).collect());
+    Ok(Transformed::yes(LogicalPlan::Filter(Filter::try_new(condition, Arc::new(node))?)))
+}

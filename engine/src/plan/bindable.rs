@@ -1,0 +1,77 @@
+//! What the engine can prepare: anything that the binder turns into a query.
+
+use crate::plan::expansion::expressions_count;
+use binder::{BoundQuery, Environment, bind_query};
+use proto::{Error, Result};
+use sqlparser::ast::Statement;
+use std::sync::Arc;
+use types::PgType;
+
+/// A prepared query keeps it, and binds it again when something that it depends on has changed.
+pub trait Bindable: Send + Sync {
+    /// # Errors
+    /// What PostgreSQL reports when it analyzes a query.
+    fn bind(&self, environment: &Environment) -> Result<BoundQuery>;
+
+    /// Whether its rows go to a client, which gets records and objects as texts. Otherwise values keep their types.
+    fn is_for_client(&self) -> bool {
+        false
+    }
+
+    /// The memory for planning it is reserved by this number.
+    fn expressions_count(&self) -> usize {
+        0
+    }
+}
+
+impl Bindable for BoundQuery {
+    fn bind(&self, _: &Environment) -> Result<BoundQuery> {
+        Ok(self.clone())
+    }
+
+    fn expressions_count(&self) -> usize {
+        let mut count = 0;
+        self.query.visit(&mut |_| count += 1);
+        count
+    }
+}
+
+/// A query whose rows go to a client.
+pub struct ForClient<T>(pub T);
+
+impl<T: Bindable> Bindable for ForClient<T> {
+    fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
+        self.0.bind(environment)
+    }
+
+    fn is_for_client(&self) -> bool {
+        true
+    }
+
+    fn expressions_count(&self) -> usize {
+        self.0.expressions_count()
+    }
+}
+
+/// A query as a client wrote it, with the types that are known of its parameters.
+pub(super) struct Written {
+    pub statement: Arc<Statement>,
+    pub parameters: Vec<Option<PgType>>,
+}
+
+impl Bindable for Written {
+    fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
+        match &*self.statement {
+            Statement::Query(query) => bind_query(query, &self.parameters, environment),
+            _ => Err(Error::internal("only queries are planned here")),
+        }
+    }
+
+    fn is_for_client(&self) -> bool {
+        true
+    }
+
+    fn expressions_count(&self) -> usize {
+        expressions_count(&self.statement)
+    }
+}

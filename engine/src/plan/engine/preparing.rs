@@ -1,0 +1,100 @@
+//! Binding and preparing: all that the engine does with a statement before it has values and a snapshot.
+
+use super::{Engine, Prepared, state};
+use crate::plan::bindable::{Bindable, Written};
+use crate::plan::context::{QueryContext, Scope};
+use crate::plan::dependencies::{Dependencies, FoldedSettings};
+use crate::plan::prepare::Planner;
+use crate::resources::stack::roomy;
+use crate::semantics::Reading;
+use binder::Environment;
+use proto::Result;
+use sqlparser::ast::Statement;
+use std::sync::Arc;
+use types::PgType;
+
+impl Engine {
+    /// Plans a `SELECT`, `VALUES` or `WITH`. `param_types` are the types the client declared.
+    ///
+    /// # Errors
+    /// What PostgreSQL reports when it analyses a statement: unknown relations, columns, functions, wrong types.
+    pub fn prepare(
+        &self,
+        statement: &Statement,
+        param_types: &[Option<PgType>],
+        context: &QueryContext,
+    ) -> Result<Prepared> {
+        self.prepare_as(statement, param_types, Reading::of(&context.settings), context)
+    }
+
+    /// As [`Engine::prepare`], for a query that was written in another zone or style than the session has.
+    ///
+    /// # Errors
+    /// As [`Engine::prepare`].
+    pub fn prepare_as(
+        &self,
+        statement: &Statement,
+        param_types: &[Option<PgType>],
+        reading: Reading,
+        context: &QueryContext,
+    ) -> Result<Prepared> {
+        let statement = Arc::new(roomy(|| statement.clone()));
+        let written = |parameters| Arc::new(Written { statement: Arc::clone(&statement), parameters });
+        let prepared = self.prepared(written(param_types.to_vec()), reading, context)?;
+        // The client has been told the types of the parameters, so they stay.
+        Ok(Prepared { query: written(prepared.params.iter().cloned().map(Some).collect()), ..prepared })
+    }
+
+    /// # Errors
+    /// As [`Engine::prepare`].
+    pub fn prepare_bindable(&self, query: Arc<dyn Bindable>, context: &QueryContext) -> Result<Prepared> {
+        self.prepared(query, Reading::of(&context.settings), context)
+    }
+
+    /// Calls the binder with the context's catalog.
+    ///
+    /// # Errors
+    /// Those of `bind`.
+    pub fn bind<T>(&self, context: &QueryContext, bind: impl FnOnce(&Environment) -> Result<T>) -> Result<T> {
+        Ok(self.bind_noting(context, bind)?.0)
+    }
+
+    /// As [`Engine::bind`], for a result that is to be kept while its dependencies hold.
+    ///
+    /// # Errors
+    /// Those of `bind`.
+    pub fn bind_noting<T>(
+        &self,
+        context: &QueryContext,
+        bind: impl FnOnce(&Environment) -> Result<T>,
+    ) -> Result<(T, Dependencies)> {
+        let scope = Arc::new(Scope::new(context));
+        let state = state(&scope, &self.runtime);
+        let bound = roomy(|| bind(&Planner::new(&state, &scope)?.environment()))?;
+        Ok((bound, Dependencies::of(&scope)))
+    }
+
+    fn prepared(&self, query: Arc<dyn Bindable>, reading: Reading, context: &QueryContext) -> Result<Prepared> {
+        let scope = Arc::new(Scope::new(context));
+        let state = state(&scope, &self.runtime);
+        roomy(|| {
+            let expressions_count = query.expressions_count();
+            let _memory = self.statements.for_planning(expressions_count, &[])?;
+            let planned = Planner::reading_as(&state, &scope, &reading)?.plan(&*query)?;
+            Ok(Prepared {
+                query,
+                plan: planned.plan,
+                params: planned.params,
+                columns: planned.columns,
+                dependencies: Dependencies::of(&scope),
+                fresh: Some(Arc::clone(&scope)),
+                templates: Arc::default(),
+                reading: Some(reading),
+                settings: FoldedSettings::of(&context.settings),
+                now_us: planned.reads_clock.then_some(context.settings.now_us),
+                warnings: planned.warnings,
+                expressions_count,
+            })
+        })
+    }
+}

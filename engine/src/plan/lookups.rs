@@ -1,0 +1,117 @@
+//! The [`Planner`] as the binder's catalog. It knows relations itself, and asks the session's catalog for everything else.
+
+use crate::plan::context::Relation;
+use crate::plan::prepare::Planner;
+use crate::resources::interrupt;
+use binder::{Catalog, RelationColumn, Writable};
+use proto::Result;
+use std::sync::Arc;
+use tree::{RelationName, StoredRelation};
+use types::{Enumeration, PgType};
+
+/// The catalog where there is no session.
+struct Empty;
+
+impl Catalog for Empty {
+    fn relation(&self, _: &RelationName) -> Result<Option<binder::Relation>> {
+        Ok(None)
+    }
+
+    fn user_type(&self, _: Option<&str>, _: &str) -> Result<Option<PgType>> {
+        Ok(None)
+    }
+}
+
+pub(super) fn session_catalog(relations: &dyn super::Relations) -> &dyn Catalog {
+    relations.catalog().unwrap_or(&Empty)
+}
+
+impl Planner<'_> {
+    fn session(&self) -> &dyn Catalog {
+        session_catalog(&*self.scope.context.relations)
+    }
+
+    /// Asks the session's catalog. The plan is good only while the question gets the same answer. `key` tells questions apart.
+    fn asked<T, Q>(&self, key: String, question: Q) -> T
+    where
+        T: Clone + PartialEq + Send + Sync + 'static,
+        Q: Fn(&dyn Catalog) -> T + Send + Sync + 'static,
+    {
+        let answer = question(self.session());
+        self.scope.note_answer(key, || {
+            let answer = answer.clone();
+            Arc::new(move |catalog: &dyn Catalog| question(catalog) == answer)
+        });
+        answer
+    }
+}
+
+impl Catalog for Planner<'_> {
+    fn relation(&self, name: &RelationName) -> Result<Option<binder::Relation>> {
+        let Some(relation) = self.scope.relation(name) else { return Ok(None) };
+        let source = self.source(name)?;
+        let shown_count = match (name, &relation) {
+            (_, Relation::Catalog(table)) => source.columns.len() - table.system_columns_count(),
+            (RelationName::Target(_), _) => source.columns.len() - super::target::ADDRESS.len(),
+            _ => source.columns.len(),
+        };
+        let column = |(at, (name, ty)): (usize, &(String, PgType))| RelationColumn {
+            name: name.clone(),
+            ty: ty.clone(),
+            hidden: at >= shown_count,
+        };
+        let columns = source.columns.iter().enumerate().map(column).collect();
+        let primary_key = relation.table().and_then(|table| {
+            let position = |id: &proto::ColumnId| table.columns.iter().position(|column| column.id == *id);
+            table.primary_key()?.columns.iter().map(position).collect::<Option<Vec<_>>>()
+        });
+        let schema = relation.table().map(|table| table.schema.clone());
+        Ok(Some(binder::Relation { schema, columns, primary_key: primary_key.unwrap_or_default() }))
+    }
+
+    fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {
+        let (schema, name) = (schema.map(str::to_owned), name.to_owned());
+        self.asked(format!("type {schema:?} {name}"), move |catalog| catalog.user_type(schema.as_deref(), &name))
+    }
+
+    fn object(&self, ty: &PgType, name: &str) -> Result<u32> {
+        let (ty, name) = (ty.clone(), name.to_owned());
+        self.asked(format!("object {ty} {name}"), move |catalog| catalog.object(&ty, &name))
+    }
+
+    fn enumeration(&self, oid: u32) -> Option<Enumeration> {
+        self.asked(format!("enum {oid}"), move |catalog| catalog.enumeration(oid))
+    }
+
+    fn routines(&self, schema: Option<&str>, name: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {
+        let (schema, name) = (schema.map(str::to_owned), name.to_owned());
+        self.asked(format!("routines {schema:?} {name}"), move |catalog| catalog.routines(schema.as_deref(), &name))
+    }
+
+    fn routine(&self, oid: u32) -> Result<Arc<binder::Routine>> {
+        self.asked(format!("routine {oid}"), move |catalog| catalog.routine(oid))
+    }
+
+    fn routine_body(&self, oid: u32, environment: &binder::Environment) -> Result<binder::RoutineBody> {
+        self.session().routine_body(oid, environment)
+    }
+
+    fn stored_relation(&self, name: &RelationName) -> Option<StoredRelation> {
+        self.session().stored_relation(name)
+    }
+
+    /// The plan depends on what the name means. The session compares the definitions of the table once it has the lock.
+    fn writable(&self, name: &RelationName) -> Result<Option<Writable>> {
+        let own = name.clone();
+        self.asked(format!("target {name:?}"), move |catalog| catalog.stored_relation(&own));
+        self.session().writable(name)
+    }
+
+    fn view(&self, id: proto::TableId) -> Result<binder::View> {
+        self.asked(format!("view {id:?}"), move |catalog| catalog.view(id))
+    }
+
+    fn check_interrupt(&self) -> Result<()> {
+        interrupt::check()
+    }
+}

@@ -1,0 +1,41 @@
+//! The names under which a logical plan has its scans and views. DataFusion keeps nothing else of a view, and continuous
+//! aggregates must find theirs. A relation that the statement has not named has three parts, which no written name keeps.
+
+use datafusion::common::TableReference;
+use proto::TableId;
+use tree::{Reader, RelationName};
+
+pub(crate) fn reference(name: &RelationName) -> TableReference {
+    let (kind, view, number) = match name {
+        RelationName::Written { schema: Some(schema), name } => {
+            return TableReference::partial(schema.as_str(), name.as_str());
+        }
+        RelationName::Written { schema: None, name } => return TableReference::bare(name.as_str()),
+        RelationName::Id { id, reader: Reader::Session } => ("session", 0, id.0),
+        RelationName::Id { id, reader: Reader::OwnerOf(view) } => ("view", view.0, id.0),
+        RelationName::Id { id, reader: Reader::System } => ("system", 0, id.0),
+        RelationName::Target(id) => ("target", 0, id.0),
+        RelationName::WholeTarget(id) => ("whole target", 0, id.0),
+        RelationName::Chunks(id) => ("chunks", 0, id.0),
+        RelationName::Rows(number) => ("rows", 0, *number),
+    };
+    TableReference::full(kind, view.to_string(), number.to_string())
+}
+
+/// The inverse of [`reference()`].
+pub(crate) fn name_of(reference: &TableReference) -> RelationName {
+    let unnamed = || {
+        let (view, number) = (reference.schema()?.parse().ok()?, reference.table().parse().ok()?);
+        let id = TableId(number);
+        Some(match reference.catalog()? {
+            "session" => RelationName::Id { id, reader: Reader::Session },
+            "view" => RelationName::Id { id, reader: Reader::OwnerOf(TableId(view)) },
+            "system" => RelationName::unchecked(id),
+            "target" => RelationName::Target(id),
+            "whole target" => RelationName::WholeTarget(id),
+            "chunks" => RelationName::Chunks(id),
+            _ => RelationName::Rows(number),
+        })
+    };
+    unnamed().unwrap_or_else(|| RelationName::written(reference.schema(), reference.table()))
+}

@@ -1,0 +1,40 @@
+//! Executes the steps of PL/pgSQL (`tree::program`). The coordinator compiles them.
+//!
+//! A [`Frame`] holds the slots of some rows that are at the same step, and gives each step its meaning. An [`Expression`] is
+//! computed over a frame: `direct`ly if it is simple arithmetic on single values, and else by the `evaluator`.
+//!
+//! There are two drivers. A session runs one row, and does the steps that need it. A [`Routine`] runs a body without such steps
+//! over a whole batch, for a trigger or as a [`function`] of a plan.
+
+mod batch;
+mod direct;
+mod expression;
+mod frame;
+mod udf;
+
+pub use batch::Routine;
+pub use expression::{Computation, Expression};
+pub use frame::{Flow, Frame};
+pub(crate) use udf::{RoutineFunction, function};
+
+use crate::error::reveal;
+use crate::functions::row_text::reshaped;
+use arrow::array::ArrayRef;
+use datafusion::common::ScalarValue;
+use proto::Result;
+use types::PgType;
+
+/// Values of the type `ty`, in the Arrow type in which slots hold them.
+///
+/// # Errors
+/// If they are not of that type.
+pub fn held_as(values: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
+    reshaped(values, &ty.arrow()).map_err(reveal)
+}
+
+pub fn null(ty: &PgType) -> ScalarValue {
+    ScalarValue::try_from(&ty.arrow()).expect("each of our types has a NULL")
+}
+
+#[cfg(test)]
+mod tests;

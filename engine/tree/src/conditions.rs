@@ -1,0 +1,56 @@
+//! The names that PL/pgSQL has for error codes.
+
+const CONDITIONS: &[(&str, &str)] = &[
+    ("assert_failure", "P0004"),
+    ("cardinality_violation", "21000"),
+    ("case_not_found", "20000"),
+    ("check_violation", "23514"),
+    ("data_exception", "22000"),
+    ("datatype_mismatch", "42804"),
+    ("datetime_field_overflow", "22008"),
+    ("deadlock_detected", "40P01"),
+    ("dependent_objects_still_exist", "2BP01"),
+    ("division_by_zero", "22012"),
+    ("duplicate_column", "42701"),
+    ("duplicate_database", "42P04"),
+    ("duplicate_function", "42723"),
+    ("duplicate_object", "42710"),
+    ("duplicate_schema", "42P06"),
+    ("duplicate_table", "42P07"),
+    ("feature_not_supported", "0A000"),
+    ("foreign_key_violation", "23503"),
+    ("insufficient_privilege", "42501"),
+    ("integrity_constraint_violation", "23000"),
+    ("invalid_datetime_format", "22007"),
+    ("invalid_parameter_value", "22023"),
+    ("invalid_schema_definition", "42P15"),
+    ("invalid_schema_name", "3F000"),
+    ("invalid_table_definition", "42P16"),
+    ("invalid_text_representation", "22P02"),
+    ("lock_not_available", "55P03"),
+    ("no_data_found", "P0002"),
+    ("not_null_violation", "23502"),
+    ("null_value_not_allowed", "22004"),
+    ("numeric_value_out_of_range", "22003"),
+    ("object_not_in_prerequisite_state", "55000"),
+    ("query_canceled", "57014"),
+    ("raise_exception", "P0001"),
+    ("serialization_failure", "40001"),
+    ("string_data_right_truncation", "22001"),
+    ("syntax_error", "42601"),
+    ("syntax_error_or_access_rule_violation", "42000"),
+    ("too_many_rows", "P0003"),
+    ("transaction_rollback", "40000"),
+    ("undefined_column", "42703"),
+    ("undefined_function", "42883"),
+    ("undefined_object", "42704"),
+    ("undefined_table", "42P01"),
+    ("unique_violation", "23505"),
+    ("wrong_object_type", "42809"),
+];
+
+/// The code that a condition's name stands for, or the text itself if it is a code.
+pub fn condition_code(name: &str) -> Option<&str> {
+    let is_code = name.len() == 5 && name.chars().all(|c| c.is_ascii_alphanumeric());
+    CONDITIONS.iter().find(|(known, _)| *known == name).map(|(_, code)| *code).or(is_code.then_some(name))
+}

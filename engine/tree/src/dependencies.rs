@@ -1,0 +1,74 @@
+//! The objects that a stored tree names by their ids. None of them can be dropped without the definition.
+
+use crate::{Call, Constant, Expr, ExprKind, Query, Rows, StoredRelation};
+use proto::{ColumnId, TableId};
+use std::collections::{BTreeMap, BTreeSet};
+use types::PgType;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Dependencies {
+    /// The tables and views that its queries read, each with the columns that they use.
+    pub relations: BTreeMap<TableId, BTreeSet<ColumnId>>,
+    /// The relations that `regclass` constants name, as the sequence in `nextval('s')`.
+    pub named: BTreeSet<TableId>,
+    /// Enums, by oid.
+    pub types: BTreeSet<u32>,
+    /// Users' functions, by oid.
+    pub routines: BTreeSet<u32>,
+}
+
+impl Dependencies {
+    pub fn of_query(query: &Query) -> Dependencies {
+        let mut all = Dependencies::default();
+        all.note_query(query);
+        query.visit(&mut |node| all.note(node));
+        all
+    }
+
+    /// Notes what one node names itself. Call it for every node, as [`Expr::visit`] does.
+    pub fn note(&mut self, node: &Expr) {
+        self.note_type(&node.ty);
+        match &node.kind {
+            ExprKind::Constant(Constant::Text(oid)) if node.ty == PgType::Regclass => {
+                self.named.extend(oid.parse().ok().map(TableId));
+            }
+            ExprKind::Call(call) => self.note_call(call),
+            ExprKind::Subquery(subquery) => self.note_query(&subquery.query),
+            _ => {}
+        }
+    }
+
+    fn note_call(&mut self, call: &Call) {
+        self.routines.extend(call.function.routine().map(|routine| routine.oid));
+    }
+
+    /// Leaves out its expressions.
+    fn note_query(&mut self, query: &Query) {
+        query.visit_parts(&mut |part| {
+            part.introduced().into_iter().for_each(|column| self.note_type(&column.ty));
+            part.set_calls().into_iter().for_each(|set| self.note_call(&set.call));
+            for source in part.sources() {
+                if let Rows::Stored { relation: StoredRelation::Id { id, columns }, .. } = &source.rows {
+                    self.relations.entry(*id).or_default().extend(columns);
+                }
+            }
+        });
+    }
+
+    pub fn note_type(&mut self, ty: &PgType) {
+        match ty.innermost().0 {
+            PgType::Enum(own) => self.types.extend([own.oid]),
+            PgType::Composite(fields) => fields.iter().for_each(|(_, ty)| self.note_type(ty)),
+            _ => {}
+        }
+    }
+
+    /// Whether it reads or names the relation.
+    pub fn has_relation(&self, relation: TableId) -> bool {
+        self.relations.contains_key(&relation) || self.named.contains(&relation)
+    }
+
+    pub fn has_column(&self, relation: TableId, column: ColumnId) -> bool {
+        self.relations.get(&relation).is_some_and(|columns| columns.contains(&column))
+    }
+}

@@ -1,0 +1,126 @@
+//! The queries within a tree, and what each of them has by itself: its sources, its calls and the columns that it introduces.
+
+use crate::{Body, Column, ColumnRef, Distinct, Expr, ExprKind, FromItem, Query, Rows, SetCall, Source};
+
+/// Writes each walk once, for shared and for mutable references.
+macro_rules! walks {
+    (
+        $visit:ident, $parts:ident, $sources:ident, $calls:ident, $introduced:ident,
+        $children:ident, $expressions:ident, $iter:ident $(, $mut:tt)?
+    ) => {
+        impl Expr {
+            /// Calls `step` for each query within it, outer ones first.
+            pub fn $visit(&$($mut)? self, step: &mut dyn FnMut(&$($mut)? Query)) {
+                self.$children().into_iter().for_each(|child| child.$visit(step));
+                if let ExprKind::Subquery(subquery) = &$($mut)? self.kind {
+                    subquery.query.$visit(step);
+                }
+            }
+        }
+
+        impl Query {
+            /// Calls `step` for this query and for each one within it, outer ones first.
+            pub fn $visit(&$($mut)? self, step: &mut dyn FnMut(&$($mut)? Query)) {
+                self.$parts(step);
+                self.$expressions().into_iter().for_each(|expr| expr.$visit(step));
+            }
+
+            /// Leaves out the queries within expressions.
+            pub(crate) fn $parts(&$($mut)? self, step: &mut dyn FnMut(&$($mut)? Query)) {
+                step(self);
+                self.with.$iter().for_each(|cte| cte.query.$parts(step));
+                if let Body::SetOperation(operation) = &$($mut)? self.body {
+                    operation.left.$parts(step);
+                    operation.right.$parts(step);
+                }
+                for source in self.$sources() {
+                    if let Rows::Query(query) = &$($mut)? source.rows {
+                        query.$parts(step);
+                    }
+                }
+            }
+
+            /// Those of its own FROM, from left to right.
+            pub fn $sources(&$($mut)? self) -> Vec<&$($mut)? Source> {
+                match &$($mut)? self.body {
+                    Body::Select(select) => select.from.$iter().flat_map(FromItem::$sources).collect(),
+                    Body::Values(_) | Body::SetOperation(_) => Vec::new(),
+                }
+            }
+
+            /// The calls in its own FROM, and the set-returning ones of its select list.
+            pub fn $calls(&$($mut)? self) -> Vec<&$($mut)? SetCall> {
+                let Body::Select(select) = &$($mut)? self.body else { return Vec::new() };
+                let mut all = Vec::new();
+                for source in select.from.$iter().flat_map(FromItem::$sources) {
+                    if let Rows::Functions { calls, .. } = &$($mut)? source.rows {
+                        all.extend(calls);
+                    }
+                }
+                all.extend(select.sets.$iter().flatten());
+                all
+            }
+
+            /// The columns of its own clauses, without those of presence. A column may come more than once.
+            pub fn $introduced(&$($mut)? self) -> Vec<&$($mut)? Column> {
+                let mut all = self.columns.$iter().collect::<Vec<_>>();
+                let Body::Select(select) = &$($mut)? self.body else { return all };
+                for source in select.from.$iter().flat_map(FromItem::$sources) {
+                    all.extend(source.columns.$iter());
+                    if let Rows::Functions { calls, .. } = &$($mut)? source.rows {
+                        all.extend(calls.$iter().flat_map(|set| set.columns.$iter()));
+                    }
+                }
+                if let Some(grouping) = &$($mut)? select.grouping {
+                    all.extend(grouping.keys.$iter().map(|key| &$($mut)? key.column));
+                    all.extend(grouping.aggregates.$iter().map(|aggregate| &$($mut)? aggregate.column));
+                    all.extend(grouping.masks.$iter().map(|mask| &$($mut)? mask.column));
+                }
+                all.extend(select.windows.$iter().map(|window| &$($mut)? window.column));
+                all.extend(select.sets.$iter().flatten().flat_map(|set| set.columns.$iter()));
+                all.extend(select.outputs.$iter().map(|output| &$($mut)? output.column));
+                all
+            }
+        }
+
+        impl FromItem {
+            /// From left to right.
+            pub fn $sources(&$($mut)? self) -> Vec<&$($mut)? Source> {
+                let (mut found, mut rest) = (Vec::new(), vec![self]);
+                while let Some(item) = rest.pop() {
+                    match item {
+                        FromItem::Source(source) => found.push(&$($mut)? **source),
+                        FromItem::Join(join) => rest.extend([&$($mut)? join.right, &$($mut)? join.left]),
+                    }
+                }
+                found
+            }
+        }
+    };
+}
+
+walks!(visit_queries, visit_parts, sources, set_calls, introduced, children, expressions, iter);
+walks!(
+    visit_queries_mut,
+    visit_parts_mut,
+    sources_mut,
+    set_calls_mut,
+    introduced_mut,
+    children_mut,
+    expressions_mut,
+    iter_mut,
+    mut
+);
+
+impl Query {
+    /// Changes the id of each column that its own clauses introduce. The expressions that read them stay as they are.
+    pub fn renumber_introduced(&mut self, renumbered: &mut dyn FnMut(ColumnRef) -> ColumnRef) {
+        self.introduced_mut().into_iter().for_each(|column| column.id = renumbered(column.id));
+        self.sources_mut().into_iter().for_each(|source| source.presence = source.presence.map(&mut *renumbered));
+        if let Body::Select(select) = &mut self.body
+            && let Distinct::On(outputs) = &mut select.distinct
+        {
+            outputs.iter_mut().for_each(|output| *output = renumbered(*output));
+        }
+    }
+}

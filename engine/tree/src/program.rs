@@ -1,0 +1,155 @@
+//! A compiled PL/pgSQL body: a flat list of steps over numbered slots, which hold its variables and intermediate values.
+//!
+//! A step computes at most one expression, and names it by number. In an expression, `Parameter(i)` is the slot `i`.
+
+use crate::signatures::{Argument, CallForm, cast_context, resolve_function};
+use crate::{Call, Case, Coercion, Expr, ExprKind};
+use serde::{Deserialize, Serialize};
+use types::PgType;
+
+/// A body that needs no session, with all its expressions bound. It has no [`Step::Session`].
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Program {
+    /// The function's name.
+    pub name: String,
+    /// The name and the argument types, for the context of errors.
+    pub signature: Option<String>,
+    /// Whether a NULL argument makes the result NULL.
+    pub strict: bool,
+    /// The arguments come first.
+    pub slots: Vec<PgType>,
+    /// The slot that holds the result at the end.
+    pub result: usize,
+    pub steps: Vec<Step>,
+    pub expressions: Vec<Expr>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Step {
+    /// The expression `value` has the type of the target.
+    Assign {
+        target: Target,
+        value: usize,
+    },
+    Jump(usize),
+    /// Jumps if the condition is false or NULL.
+    JumpUnless {
+        condition: usize,
+        to: usize,
+    },
+    /// The head of a FOR loop over integers: it gives the variable its next value, or jumps to `end`.
+    Count {
+        range: Range,
+        variable: usize,
+        end: usize,
+    },
+    /// RAISE EXCEPTION.
+    Raise(Box<Raise>),
+    /// An error that is known in advance, and is reported if the step is reached.
+    Fail {
+        code: String,
+        message: String,
+        hint: Option<String>,
+    },
+    /// Something that only a session can do, by the number that the compiler gave it.
+    Session(usize),
+    End,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Target {
+    pub slot: usize,
+    /// A field of the record in the slot.
+    pub field: Option<String>,
+    /// The message of the error `22004`, if the value must not be NULL.
+    pub if_null: Option<String>,
+}
+
+/// The slots of a FOR loop over integers.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct Range {
+    /// It becomes NULL when the next value would overflow.
+    pub next: usize,
+    pub last: usize,
+    pub by: usize,
+    /// It becomes true when the body runs.
+    pub has_run: usize,
+    pub reverse: bool,
+}
+
+/// A message of RAISE. Its numbers are slots that hold texts.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Raise {
+    /// The parts of the format. An argument stands between each two of them.
+    pub parts: Vec<String>,
+    pub arguments: Vec<usize>,
+    /// A code or the name of a condition; `P0001` if there is none.
+    pub code: Option<usize>,
+    pub detail: Option<usize>,
+    pub hint: Option<usize>,
+}
+
+impl Step {
+    /// The expression whose value the step needs.
+    pub fn expression(&self) -> Option<usize> {
+        match self {
+            Step::Assign { value: expression, .. } | Step::JumpUnless { condition: expression, .. } => {
+                Some(*expression)
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Target {
+    pub fn slot(slot: usize) -> Target {
+        Target { slot, field: None, if_null: None }
+    }
+}
+
+/// The text that the type's output function gives. A cast would spell a boolean out.
+pub fn output_text(value: Expr) -> Expr {
+    let kind = match value.ty {
+        PgType::Text => return value,
+        PgType::Bool => {
+            let branch = |(truth, text)| (Expr::boolean(truth), Expr::constant(PgType::Text, text));
+            let branches = [(true, "t"), (false, "f")].map(branch).into();
+            ExprKind::Case(Box::new(Case { operand: Some(value), branches, otherwise: None }))
+        }
+        // The blanks are not stored.
+        PgType::Bpchar(Some(length)) => {
+            let text = Expr::new(PgType::Text, ExprKind::Cast(Box::new(value), Coercion::Implicit));
+            let args = vec![text, Expr::integer(PgType::Int4, length.into())];
+            let types = args.iter().map(|arg| Argument { name: None, ty: &arg.ty }).collect::<Vec<_>>();
+            let rpad = resolve_function("rpad", &types, CallForm::default()).expect("the table has rpad(text, int4)");
+            ExprKind::Call(Call { function: rpad.function.into(), args, variadic: false })
+        }
+        _ => ExprKind::Cast(Box::new(value), Coercion::Implicit),
+    };
+    Expr::new(PgType::Text, kind)
+}
+
+/// A value as PL/pgSQL assigns it to a `ty`: by a cast if there is one, and else through its text. The fields of a row are
+/// assigned by position, and missing ones are NULL. A row must be a slot or a column, since it is read for each field.
+pub fn assigned(value: Expr, ty: &PgType) -> Expr {
+    if value.ty == *ty {
+        return value;
+    }
+    if let (PgType::Composite(_), PgType::Composite(wanted)) = (&value.ty, ty) {
+        let fields = wanted.iter().enumerate().map(|(position, (_, ty))| match field(&value, position) {
+            Some(field) => assigned(field, ty),
+            None => Expr::null(ty.clone()),
+        });
+        let (fields, presence) = (fields.collect(), Some(Box::new(value.clone())));
+        return Expr::new(ty.clone(), ExprKind::Row { fields, presence });
+    }
+    let has_cast = cast_context(&value.ty, ty).is_some_and(|context| context <= Coercion::Assignment);
+    let value = if has_cast { value } else { output_text(value) };
+    Expr::new(ty.clone(), ExprKind::Cast(Box::new(value), Coercion::Assignment))
+}
+
+/// The field of a row at this position, if it has one.
+pub fn field(row: &Expr, position: usize) -> Option<Expr> {
+    let PgType::Composite(fields) = &row.ty else { return None };
+    Some(Expr::new(fields.get(position)?.1.clone(), ExprKind::Field(Box::new(row.clone()), position)))
+}

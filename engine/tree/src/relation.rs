@@ -1,0 +1,68 @@
+//! How a statement names a relation, and how a stored definition does.
+
+use proto::{ColumnId, TableId};
+use serde::{Deserialize, Serialize};
+
+/// A relation as the catalog is asked for it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum RelationName {
+    /// As a statement wrote it. The session's role reads it.
+    Written { schema: Option<String>, name: String },
+    /// A table, a view or a sequence, whatever its name is.
+    Id { id: TableId, reader: Reader },
+    /// A table whose rows are to be changed, with their addresses as further columns.
+    Target(TableId),
+    /// All rows of a `Target` that row-level policies restrict.
+    WholeTarget(TableId),
+    /// Rows that the session hands to the statement, under a number of its choice.
+    Rows(u32),
+    /// The chunks of a table that the planner has chosen for an answer from a continuous aggregate.
+    Chunks(TableId),
+}
+
+/// Whose privileges and row-level policies apply to a relation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Reader {
+    Session,
+    /// The owner of this view or materialized view.
+    OwnerOf(TableId),
+    /// Nobody's: the server itself reads all rows, for example to check a constraint.
+    System,
+}
+
+/// A relation and some of its columns, in a form that stays valid when either is renamed or other columns come and go.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum StoredRelation {
+    Id {
+        id: TableId,
+        columns: Vec<ColumnId>,
+    },
+    /// One of the system's own relations. Their names do not change, but a later release may add columns.
+    System {
+        schema: String,
+        name: String,
+        columns: Vec<String>,
+    },
+}
+
+impl RelationName {
+    pub fn written(schema: Option<&str>, name: &str) -> RelationName {
+        RelationName::Written { schema: schema.map(str::to_owned), name: name.to_owned() }
+    }
+
+    /// The relation as the server itself reads it.
+    pub fn unchecked(id: TableId) -> RelationName {
+        RelationName::Id { id, reader: Reader::System }
+    }
+
+    pub fn reader(&self) -> Reader {
+        match self {
+            RelationName::Id { reader, .. } => *reader,
+            RelationName::Chunks(_) => Reader::System,
+            RelationName::Written { .. }
+            | RelationName::Target(_)
+            | RelationName::WholeTarget(_)
+            | RelationName::Rows(_) => Reader::Session,
+        }
+    }
+}

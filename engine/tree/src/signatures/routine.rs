@@ -1,0 +1,127 @@
+//! Users' functions and procedures: as candidates for a call, and as what a call names.
+
+use super::pattern::Pattern;
+use super::{Builtin, Kind, Parameter, Place, Returns, Signature, Volatility};
+use crate::Program;
+use serde::{Deserialize, Serialize};
+use std::ops::Deref;
+use std::sync::{Arc, LazyLock};
+use types::PgType;
+
+/// What a [`Call`](crate::Call) calls. As a [`Signature`], a routine has its kind, volatility, strictness and place, but no name
+/// and no parameters. So no rule about a built-in function applies to a routine of the same name.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Function {
+    Builtin(Builtin),
+    Routine(Arc<Routine>),
+}
+
+/// A user's function, as it was when the call was bound. Only its oid is sure to stay the same in a stored tree.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Routine {
+    pub oid: u32,
+    pub name: String,
+    pub volatility: Volatility,
+    pub strict: bool,
+    pub returns_set: bool,
+    /// Its body, if any node can compute that. Without one the session runs it. A stored tree has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub program: Option<Arc<Program>>,
+}
+
+/// The parameters of a routine, for [`resolve_call`](super::resolve_call).
+#[derive(Debug)]
+pub struct Overload {
+    pub(super) signature: Signature,
+    pub(super) names: Vec<String>,
+    /// The position of its schema in the search path.
+    pub(super) rank: usize,
+}
+
+const VOLATILITIES: [Volatility; 3] = [Volatility::Immutable, Volatility::Stable, Volatility::Volatile];
+
+/// One for each combination of what a routine's signature tells.
+static SIGNATURES: LazyLock<Vec<Signature>> = LazyLock::new(|| {
+    let signature = |number: usize| Signature {
+        kind: if number & 1 == 0 { Kind::Scalar } else { Kind::Rows },
+        strict: number & 2 != 0,
+        place: if number & 4 == 0 { Place::Session } else { Place::Anywhere },
+        volatility: VOLATILITIES[number >> 3],
+        ..nameless()
+    };
+    (0..VOLATILITIES.len() << 3).map(signature).collect()
+});
+
+fn nameless() -> Signature {
+    Signature {
+        name: "",
+        kind: Kind::Scalar,
+        implementation: "",
+        volatility: Volatility::Volatile,
+        strict: false,
+        place: Place::Session,
+        is_fallback: false,
+        parameters: Vec::new(),
+        variadic: None,
+        ordered_count: 0,
+        returns: Returns::Value(Pattern::Any),
+    }
+}
+
+impl Function {
+    pub fn builtin(&self) -> Option<Builtin> {
+        if let Function::Builtin(function) = self { Some(*function) } else { None }
+    }
+
+    pub fn routine(&self) -> Option<&Routine> {
+        if let Function::Routine(routine) = self { Some(routine) } else { None }
+    }
+
+    /// The name for messages and for columns.
+    pub fn label(&self) -> &str {
+        self.routine().map_or(self.name, |routine| &routine.name)
+    }
+}
+
+impl From<Builtin> for Function {
+    fn from(function: Builtin) -> Function {
+        Function::Builtin(function)
+    }
+}
+
+impl Deref for Function {
+    type Target = Signature;
+
+    fn deref(&self) -> &Signature {
+        match self {
+            Function::Builtin(function) => function,
+            Function::Routine(own) => {
+                let flags = usize::from(own.returns_set) | usize::from(own.strict) << 1;
+                &SIGNATURES[flags | usize::from(own.program.is_some()) << 2 | (own.volatility as usize) << 3]
+            }
+        }
+    }
+}
+
+impl Overload {
+    /// Each parameter comes with its name, and whether it has a default. A variadic one is the last, and an array.
+    pub fn new<'a>(
+        parameters: impl IntoIterator<Item = (&'a str, &'a PgType, bool)>,
+        is_variadic: bool,
+        rank: usize,
+    ) -> Overload {
+        let (mut signature, mut names) = (nameless(), Vec::new());
+        for (name, ty, has_default) in parameters {
+            let (pattern, default) = (Pattern::Type(ty.clone()), has_default.then_some(None));
+            signature.parameters.push(Parameter { name: None, written: "", pattern, default });
+            names.push(name.to_owned());
+        }
+        if let Some(last) = signature.parameters.last_mut().filter(|_| is_variadic)
+            && let Some((each, array)) = last.pattern.variadic()
+        {
+            (last.pattern, signature.variadic) = (each, Some(array));
+        }
+        Overload { signature, names, rank }
+    }
+}

@@ -1,0 +1,20 @@
+//! The query of a view, a materialized view or a continuous aggregate, as the catalog keeps it.
+
+use crate::{Body, Query};
+use serde::{Deserialize, Serialize};
+
+/// Its relations are [`Rows::Stored`](crate::Rows::Stored), and it has no parameters. The binder makes one, and copies it into
+/// each statement that reads it.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct StoredQuery {
+    pub query: Query,
+}
+
+impl StoredQuery {
+    pub fn rename_column(&mut self, position: usize, name: &str) {
+        name.clone_into(&mut self.query.columns[position].name);
+        if let Body::Select(select) = &mut self.query.body {
+            name.clone_into(&mut select.outputs[position].column.name);
+        }
+    }
+}
