@@ -24,7 +24,7 @@ async function main() {
   await sequelize.sync();
   await sequelize.sync({ alter: true });
   const queries = sequelize.getQueryInterface();
-  console.log(Object.keys(await queries.describeTable("Sites")).join());
+  console.log(Object.keys(await queries.describeTable("Sites")).sort().join());
   for (const index of await queries.showIndex("Readings")) {
     console.log(index.name, index.unique, index.primary, index.fields.map((field) => field.attribute).join());
   }
