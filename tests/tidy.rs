@@ -21,6 +21,16 @@ const RULES: &[Rule] = &[
         check: crate_edges,
     },
     Rule {
+        name: "crates without DataFusion",
+        why: "they compile and test in seconds, and an edit of the planner does not compile them again",
+        check: without_datafusion,
+    },
+    Rule {
+        name: "sizes of crates",
+        why: "a crate is what one person keeps in mind, and what each edit in it compiles again",
+        check: crate_sizes,
+    },
+    Rule {
         name: "layers",
         why: "a folder that knows only those below it can be read, tested and replaced without those above",
         check: layers,
@@ -86,38 +96,121 @@ const CRATES: &[Crate] = &[
     Crate { name: "syntax", folder: "engine/syntax", edges: &["proto", "types"] },
     Crate { name: "tree", folder: "engine/tree", edges: &["proto", "types"] },
     Crate { name: "binder", folder: "engine/binder", edges: &["proto", "types", "syntax", "tree"] },
-    Crate { name: "engine", folder: "engine", edges: &["proto", "types", "syntax", "tree", "binder"] },
-    Crate { name: "node", folder: "node", edges: &["proto", "storage", "types", "syntax", "tree", "engine"] },
+    Crate { name: "patterns", folder: "engine/patterns", edges: &["proto", "types"] },
+    Crate { name: "definitions", folder: "engine/definitions", edges: &["proto", "types", "tree"] },
+    Crate {
+        name: "functions",
+        folder: "engine/functions",
+        edges: &["proto", "types", "tree", "definitions", "patterns"],
+    },
+    Crate { name: "resources", folder: "engine/resources", edges: &["proto"] },
+    Crate {
+        name: "semantics",
+        folder: "engine/semantics",
+        edges: &["proto", "types", "tree", "definitions", "functions", "resources"],
+    },
+    Crate {
+        name: "lowering",
+        folder: "engine/lowering",
+        edges: &["proto", "types", "tree", "definitions", "functions", "resources", "semantics"],
+    },
+    Crate {
+        name: "exec",
+        folder: "engine/exec",
+        edges: &["proto", "types", "tree", "definitions", "functions", "resources", "semantics", "lowering"],
+    },
+    Crate {
+        name: "planner",
+        folder: "engine/planner",
+        edges: &[
+            "proto",
+            "types",
+            "tree",
+            "definitions",
+            "syntax",
+            "binder",
+            "functions",
+            "resources",
+            "semantics",
+            "lowering",
+            "exec",
+        ],
+    },
+    Crate {
+        name: "node",
+        folder: "node",
+        edges: &["proto", "storage", "types", "tree", "definitions", "resources", "exec"],
+    },
     Crate { name: "consensus", folder: "coordinator/raft", edges: &["proto", "storage"] },
-    Crate { name: "catalog", folder: "coordinator/catalog", edges: &["proto", "storage", "types", "tree", "engine"] },
+    Crate {
+        name: "catalog",
+        folder: "coordinator/catalog",
+        edges: &["proto", "storage", "types", "tree", "definitions"],
+    },
     Crate {
         name: "cluster",
         folder: "coordinator/cluster",
-        edges: &["proto", "storage", "types", "syntax", "tree", "engine", "consensus", "catalog"],
+        edges: &["proto", "storage", "types", "syntax", "tree", "definitions", "consensus", "catalog"],
     },
-    Crate { name: "service", folder: "coordinator/service", edges: &["proto", "types", "engine"] },
-    Crate { name: "frontend", folder: "coordinator/frontend", edges: &["proto", "types", "engine", "service"] },
+    Crate { name: "service", folder: "coordinator/service", edges: &["proto", "types", "resources", "exec"] },
+    Crate {
+        name: "frontend",
+        folder: "coordinator/frontend",
+        edges: &["proto", "types", "functions", "exec", "service"],
+    },
     Crate {
         name: "coordinator",
         folder: "coordinator",
-        edges: &["proto", "storage", "types", "syntax", "tree", "binder", "engine", "catalog", "cluster", "service"],
+        edges: &[
+            "proto",
+            "storage",
+            "types",
+            "syntax",
+            "tree",
+            "binder",
+            "definitions",
+            "functions",
+            "resources",
+            "semantics",
+            "lowering",
+            "exec",
+            "planner",
+            "catalog",
+            "cluster",
+            "service",
+        ],
     },
     Crate {
         name: "tools",
         folder: "coordinator/tools",
-        edges: &["proto", "storage", "types", "tree", "engine", "catalog", "cluster"],
+        edges: &["proto", "storage", "types", "tree", "definitions", "catalog", "cluster"],
     },
     Crate { name: "bench", folder: "bench", edges: &[] },
 ];
 
-/// Edges for tests alone: those of sessions talk to them through a real front end.
-const TEST_EDGES: &[(&str, &str)] = &[("coordinator", "frontend")];
+/// Edges for tests alone. They bind and plan real SQL, and talk to sessions through a real front end.
+const TEST_EDGES: &[(&str, &str)] =
+    &[("lowering", "syntax"), ("lowering", "binder"), ("node", "planner"), ("coordinator", "frontend")];
 
 /// Crates of others that would carry a layer where it does not belong, and those of ours that may name them.
 const CONFINED: &[(&str, &[&str])] = &[
-    ("datafusion", &["engine", "node", "service", "frontend", "coordinator"]),
-    ("datafusion-proto", &["engine"]),
-    ("sqlparser", &["syntax", "binder", "engine", "cluster", "coordinator"]),
+    (
+        "datafusion",
+        &[
+            "functions",
+            "resources",
+            "semantics",
+            "lowering",
+            "exec",
+            "planner",
+            "node",
+            "service",
+            "frontend",
+            "coordinator",
+        ],
+    ),
+    ("datafusion-proto", &["exec"]),
+    ("sqlparser", &["syntax", "binder", "planner", "cluster", "coordinator"]),
     ("raft", &["consensus"]),
     ("tonic", &["proto"]),
     ("prost", &["proto"]),
@@ -146,9 +239,51 @@ fn crate_edges(tree: &Tree) -> Vec<String> {
     found
 }
 
+/// These depend on DataFusion neither directly nor through a crate of ours, and nor do their tests.
+const WITHOUT_DATAFUSION: &[&str] = &[
+    "proto",
+    "storage",
+    "types",
+    "syntax",
+    "tree",
+    "binder",
+    "patterns",
+    "definitions",
+    "consensus",
+    "catalog",
+    "cluster",
+    "tools",
+];
+
+fn without_datafusion(tree: &Tree) -> Vec<String> {
+    let mut found = Vec::new();
+    for known in tree.crates().filter(|known| WITHOUT_DATAFUSION.contains(&known.name)) {
+        for (dependency, _) in tree.dependencies(known.folder) {
+            let ours = CRATES.iter().any(|other| other.name == dependency);
+            if dependency.starts_with("datafusion") || (ours && !WITHOUT_DATAFUSION.contains(&dependency.as_str())) {
+                found.push(format!("{} must not depend on {dependency}", known.name));
+            }
+        }
+    }
+    found
+}
+
+/// Lines of Rust under `src/`, with the tests among them.
+const CRATE_LINES_MAX: usize = 21_000;
+
+fn crate_sizes(tree: &Tree) -> Vec<String> {
+    let sizes = tree.crates().map(|known| {
+        let sources = format!("{}/src/", known.folder);
+        let files = tree.rust().filter(|file| file.is_under(&sources));
+        (known.name, files.map(|file| file.text.lines().count()).sum::<usize>())
+    });
+    let large = sizes.filter(|(_, count)| *count > CRATE_LINES_MAX);
+    large.map(|(name, count)| format!("{name} has {count} lines, and may have {CRATE_LINES_MAX}")).collect()
+}
+
 /// Folders of a crate from the top down. None imports one above it.
 const LAYERS: &[(&str, &[&str])] =
-    &[("coordinator/src/", &["sql", "jobs"]), ("engine/src/", &["plan", "exec", "fragment", "resources"])];
+    &[("coordinator/src/", &["sql", "jobs"]), ("engine/exec/src/", &["operators", "fragment"])];
 
 fn layers(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
@@ -182,7 +317,7 @@ const HOMES: &[Home] = &[
     Home { words: &["rand::", "thread_rng", "Uuid::new_v4"], homes: &["proto/src/env.rs"] },
     Home {
         words: &["std::fs", "File::open", "File::create", "OpenOptions", "tokio::fs"],
-        homes: &["storage/src/vfs", "coordinator/bin/", "coordinator/tools/", "engine/src/resources/spill.rs"],
+        homes: &["storage/src/vfs", "coordinator/bin/", "coordinator/tools/", "engine/resources/src/spill.rs"],
     },
     Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/src/wire/"] },
     Home { words: &["PostgreSqlDialect", "Tokenizer::new", "Parser::parse_sql"], homes: &["engine/syntax/src/"] },
@@ -199,7 +334,6 @@ const HOMES: &[Home] = &[
         words: &["syntax::parser", "syntax::parser_of", "syntax::statements"],
         homes: &[
             "engine/binder/src/",
-            "engine/src/semantics/answers.rs",
             "coordinator/src/sql/session/parse/",
             "coordinator/src/sql/session/ddl/",
             "coordinator/src/sql/timescale/compression.rs",

@@ -6,7 +6,7 @@ use crate::server::cannot_open;
 use anyhow::Context;
 use cluster::txn;
 use cluster::txn::{NewNode, NodeConnector};
-use engine::exec::EngineOptions;
+use exec::EngineOptions;
 use node::{Node, NodeOptions, OverGrpc};
 use proto::tls::Encryption;
 use proto::wire::{GrpcNode, serve_node};

@@ -4,7 +4,7 @@ use crate::args;
 use crate::http::{self, Condition};
 use crate::security::{self, TlsFiles};
 use anyhow::{Context, bail};
-use engine::exec::EngineOptions;
+use exec::EngineOptions;
 use node::{Node, NodeOptions, OverGrpc};
 use proto::tls::Encryption;
 use proto::wire::{serve_node, serve_tickets};

@@ -1,6 +1,6 @@
 //! The store's chunks as the engine reads them.
 
-use engine::exec::{ChunkRequest, ChunkRows, ChunkStore};
+use exec::{ChunkRequest, ChunkRows, ChunkStore};
 use proto::{ColumnId, CommitSeq, Error, ReplicaId, Result, TxnId};
 use std::sync::Arc;
 use storage::{ChunkScan, ScanColumn, ScanRequest, Store};

@@ -2,7 +2,7 @@
 //! Whoever has the ticket may read them, again and again; each time the same, for they have one snapshot.
 
 use bytes::Bytes;
-use engine::client::ClientRows;
+use exec::client::ClientRows;
 use parking_lot::Mutex;
 use proto::{Clock, Error, FragmentRequest, Offer, Result, SqlState};
 use std::collections::HashMap;

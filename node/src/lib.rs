@@ -1,4 +1,4 @@
-//! A data node: `storage` and `engine` behind `proto::DataNode`.
+//! A data node: `storage` and `exec` behind `proto::DataNode`.
 //!
 //! It is not a server (`proto::wire::serve_node` puts it on a socket, embedded mode calls it directly), it knows no SQL
 //! text and no catalog, and it never calls a coordinator. Of other nodes it only takes rows they have published for it, as
@@ -10,7 +10,7 @@
 //! - `close` leaves a store that opens without recovery work beyond its log.
 //!
 //! A write: `Node::stage` → a blocking thread → `storage::Store::stage`; the verbs after it alike. A read:
-//! `Node::execute` → `queries::Queries::start` → `engine::exec::Executor::start` → `chunks::Chunks::scan` per chunk →
+//! `Node::execute` → `queries::Queries::start` → `exec::Executor::start` → `chunks::Chunks::scan` per chunk →
 //! `storage::Store::scan`; batches go back through a channel of two. A join of rows
 //! that nodes send each other: `queries::Queries::publish` here, `Node::fetch` by the others.
 

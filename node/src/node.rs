@@ -6,8 +6,7 @@ use crate::queries::Queries;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use bytes::Bytes;
-use engine::exec::{EngineOptions, Executor};
-use engine::resources::Spill;
+use exec::{EngineOptions, Executor};
 use futures::stream::{BoxStream, try_unfold};
 use futures::{StreamExt, TryStreamExt};
 use proto::flight::{BatchStream, TicketServer};
@@ -16,6 +15,7 @@ use proto::{
     FetchRequest, FragmentRequest, FragmentStream, FrameStream, NodeIdentity, NodeStatus, Offer, Publisher, Publishers,
     ReplicaId, Result, Rng, Round, SqlState, SubTxn, TxnId, TxnOutcome, TxnStep, WriteStream,
 };
+use resources::Spill;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;

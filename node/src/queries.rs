@@ -1,12 +1,12 @@
 //! Fragments at work: each is a task on the node's query threads, watched by the stream it fills. Those that are not
-//! short take turns (`engine::resources::AdmissionControl`).
+//! short take turns (`resources::AdmissionControl`).
 //!
 //! Calls that write, commit, or ask how the node is, are on other threads and never wait for these.
 
-use engine::exec::Executor;
-use engine::resources::{Admission, AdmissionControl, Task, Unread, Workers, bytes_of};
+use exec::Executor;
 use futures::{StreamExt, poll, stream};
 use proto::{Clock, Error, FetchRequest, FragmentMessage, FragmentRequest, FragmentStream, Result};
+use resources::{Admission, AdmissionControl, Task, Unread, Workers, bytes_of};
 use std::collections::VecDeque;
 use std::io;
 use std::pin::pin;

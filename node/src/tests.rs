@@ -4,11 +4,11 @@ use crate::{Node, NodeOptions, OverGrpc};
 use arrow::array::{Float64Array, Int32Array, RecordBatch, TimestampMicrosecondArray, UInt64Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use arrow::util::pretty::pretty_format_batches;
-use engine::exec::EngineOptions;
-use engine::placement::slots_of;
-use engine::plan::{Engine, Nodes, QueryContext, Relation, Relations};
-use engine::{ChunkDef, ColumnDef, ColumnSource, Hypertable, PgType, Settings, SpaceDimension, TableDef};
+use definitions::placement::slots_of;
+use definitions::{ChunkDef, ColumnDef, ColumnSource, Hypertable, Settings, SpaceDimension, TableDef};
+use exec::EngineOptions;
 use futures::{StreamExt, TryStreamExt};
+use planner::{Engine, Nodes, QueryContext, Relation, Relations};
 use proto::wire::{GrpcNode, serve_node};
 use proto::{
     ChunkId, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, DataNode, FragmentRequest, NodeIdentity, NodeName,
@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use storage::{SimVfs, Vfs};
+use types::PgType;
 
 const DAY_US: i64 = 86_400_000_000;
 /// 2019-01-01 00:00 UTC.
@@ -48,7 +49,7 @@ impl Nodes for World {
 }
 
 impl Relations for World {
-    fn relation(&self, _: &engine::RelationName) -> Option<Relation> {
+    fn relation(&self, _: &tree::RelationName) -> Option<Relation> {
         Some(self.table.clone())
     }
 }
@@ -134,7 +135,7 @@ fn chunks(def: &TableDef) -> Vec<(ChunkDef, RecordBatch)> {
             table: def.id,
             time: hypertable.slicing.slice(start),
             slots: SlotSet::partition(part, 2),
-            replicas: vec![engine::Replica::new(NAMES[part].into(), proto::ReplicaId(id))],
+            replicas: vec![definitions::Replica::new(NAMES[part].into(), proto::ReplicaId(id))],
             created_us: 0,
             compressed: false,
         };

@@ -9,7 +9,7 @@ use super::jobs::Action;
 use super::objects::{Database, Grantee, NodeDef, Role, Settings};
 use super::rights::DefaultGrant;
 use super::state::CatalogState;
-use engine::Replica;
+use definitions::Replica;
 use proto::{CommitSeq, Error, NodeName, ReplicaId, Result, SqlState, TableId};
 use std::sync::Arc;
 

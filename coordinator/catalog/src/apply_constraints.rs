@@ -3,12 +3,12 @@
 use super::change::CatalogChange;
 use super::errors;
 use super::state::CatalogState;
-use engine::{ForeignKeyDef, Hypertable, KeyDef, KeyKind, TableDef};
+use definitions::{ForeignKeyDef, Hypertable, KeyDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState, TableId};
 use std::collections::BTreeSet;
 
 impl CatalogState {
-    pub(super) fn set_further_dimension(&mut self, id: TableId, dimension: engine::Dimension) -> Result<()> {
+    pub(super) fn set_further_dimension(&mut self, id: TableId, dimension: definitions::Dimension) -> Result<()> {
         let further = &mut self.edit_hypertable(id)?.further;
         match further.iter_mut().find(|other| other.column == dimension.column) {
             Some(known) => *known = dimension,

@@ -8,7 +8,7 @@ use super::expressions::expressions;
 use super::grants::{Grant, Securable};
 use super::state::{CatalogState, Relation};
 use super::view::ViewDef;
-use engine::{ChunkDef, ColumnDef, Compression, Hypertable, IndexItem, TableDef};
+use definitions::{ChunkDef, ColumnDef, Compression, Hypertable, IndexItem, TableDef};
 use proto::{ChunkId, ColumnId, Error, Result, SqlState, TableId};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -14,10 +14,10 @@ use super::rights::{DefaultGrant, Right};
 use super::sequences::{SequenceDef, SequencePosition};
 use super::state::CatalogState;
 use super::view::ViewDef;
-use engine::continuous::{ContinuousDef, Coverage};
-use engine::security::PolicyDef;
-use engine::view::ViewQuery;
-use engine::{
+use definitions::continuous::{ContinuousDef, Coverage};
+use definitions::policy::PolicyDef;
+use definitions::view::ViewQuery;
+use definitions::{
     CheckDef, ChunkDef, ColumnDef, ColumnSource, Compression, ForeignKeyDef, Hypertable, IndexDef, KeyDef, TableDef,
     TriggerDef,
 };
@@ -212,7 +212,7 @@ pub enum CatalogChange {
     /// Adds one to `Hypertable::further`, or changes the one of its column there.
     SetFurtherDimension {
         table: TableId,
-        dimension: engine::Dimension,
+        dimension: definitions::Dimension,
     },
     SetDataNodes {
         table: TableId,

@@ -1,7 +1,7 @@
 //! The chunks of one table by time slice: "which chunk takes this row?" for the way in, "which chunks can hold rows of
 //! this range?" for the planner.
 
-use engine::ChunkDef;
+use definitions::ChunkDef;
 use proto::{ChunkId, Slot, TableId, TimeRange};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -1,11 +1,11 @@
-//! Continuous aggregates in the catalog: a view, a hypertable of partials, and what these cover (`engine::continuous`).
+//! Continuous aggregates in the catalog: a view, a hypertable of partials, and what these cover (`definitions::continuous`).
 //!
 //! No schema lists the table of partials, so that no statement can write to it or change it. It follows the view's owner and the
 //! placement of the hypertable.
 
 use super::{CatalogChange, CatalogState, ChunkKey, errors};
-use engine::continuous::{ContinuousDef, Coverage};
-use engine::{ChunkDef, TableDef};
+use definitions::continuous::{ContinuousDef, Coverage};
+use definitions::{ChunkDef, TableDef};
 use proto::{CommitSeq, Result, TableId, TimeRanges};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use super::domains::DomainDef;
 use super::errors;
 use super::expressions::{Part, expressions};
 use super::state::{CatalogState, Relation};
-use engine::TableDef;
+use definitions::TableDef;
 use proto::{ColumnId, Result, TableId};
 use tree::{Dependencies, Stored};
 

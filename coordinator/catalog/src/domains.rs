@@ -3,7 +3,7 @@
 
 use super::errors;
 use super::state::CatalogState;
-use engine::CheckDef;
+use definitions::CheckDef;
 use proto::{Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

@@ -62,7 +62,7 @@ impl CatalogState {
         Arc::make_mut(&mut self.enums).insert(def.ty.oid, Arc::new(def.clone()));
         let oid = def.ty.oid;
         let uses_it = |stored: &Stored| stored.dependencies().types.contains(&oid);
-        let has_it = |table: &engine::TableDef| {
+        let has_it = |table: &definitions::TableDef| {
             table.columns.iter().any(|column| enum_of(&column.ty) == Some(oid))
                 || expressions(table).iter().any(|(_, stored)| uses_it(stored))
         };

@@ -3,7 +3,7 @@
 use super::change::CatalogChange;
 use super::errors;
 use super::state::CatalogState;
-use engine::{ColumnSource, IndexItem, TableDef};
+use definitions::{ColumnSource, IndexItem, TableDef};
 use proto::{ColumnId, Result, TableId};
 use serde::{Deserialize, Serialize};
 use tree::{ExprKind, Stored};

@@ -2,8 +2,8 @@
 
 use super::objects::Grantee;
 use super::state::CatalogState;
-use engine::TableDef;
-use engine::security::PolicyDef;
+use definitions::TableDef;
+use definitions::policy::PolicyDef;
 use proto::{Error, Result, SqlState, TableId};
 
 impl CatalogState {

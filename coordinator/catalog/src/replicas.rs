@@ -13,7 +13,7 @@ use super::change::CatalogChange;
 use super::chunks::ChunkKey;
 use super::errors;
 use super::state::CatalogState;
-use engine::{ChunkDef, Replica, ReplicaState, TableDef};
+use definitions::{ChunkDef, Replica, ReplicaState, TableDef};
 use proto::{CommitSeq, Error, NodeName, ReplicaId, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

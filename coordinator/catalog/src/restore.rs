@@ -3,7 +3,7 @@
 
 use super::chunks::ChunkIndex;
 use super::state::CatalogState;
-use engine::Replica;
+use definitions::Replica;
 use proto::{Error, ReplicaId, Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;

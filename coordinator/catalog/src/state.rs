@@ -12,8 +12,8 @@ use super::restore::{BackupId, Restorer};
 use super::rights::predefined_role;
 use super::sequences::SequenceDef;
 use super::view::ViewDef;
-use engine::TableDef;
-use engine::view::Materialized;
+use definitions::TableDef;
+use definitions::view::Materialized;
 use proto::{ClusterId, CommitSeq, NodeName, ReplicaId, Result, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -79,7 +79,7 @@ pub struct CatalogState {
     #[serde(default)]
     pub(super) job_logs: Arc<BTreeMap<u32, Arc<Vec<super::JobRun>>>>,
     #[serde(default)]
-    pub(super) aggregates: Arc<BTreeMap<TableId, Arc<engine::continuous::ContinuousDef>>>,
+    pub(super) aggregates: Arc<BTreeMap<TableId, Arc<definitions::continuous::ContinuousDef>>>,
     #[serde(default)]
     pub(super) rewritten: CommitSeq,
 }

@@ -1,6 +1,6 @@
 //! Definitions for the tests of this crate and of those above it.
 
-use engine::{ColumnDef, ColumnSource, Hypertable, SpaceDimension, TableDef};
+use definitions::{ColumnDef, ColumnSource, Hypertable, SpaceDimension, TableDef};
 use proto::{ColumnId, NodeName, TableId, TimeSlicing};
 use types::PgType;
 

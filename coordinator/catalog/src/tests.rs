@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::testing::{WEEK_US, conditions};
-use engine::{ChunkDef, ColumnDef, Compression, KeyDef, KeyKind, Ordering, SpaceDimension, TableDef};
+use definitions::{ChunkDef, ColumnDef, Compression, KeyDef, KeyKind, Ordering, SpaceDimension, TableDef};
 use proto::{ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, SlotSet, SqlState, TableId, TimeRange};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ fn chunk(id: u32, start: i64, partition: usize) -> Arc<ChunkDef> {
         table: TableId(20_000),
         time: TimeRange::new(start, start + WEEK_US).unwrap(),
         slots: SlotSet::partition(partition, 2),
-        replicas: vec![engine::Replica::new("dn1".into(), proto::ReplicaId(id))],
+        replicas: vec![definitions::Replica::new("dn1".into(), proto::ReplicaId(id))],
         created_us: 0,
         compressed: false,
     })

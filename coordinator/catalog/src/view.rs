@@ -1,9 +1,8 @@
 //! A view in the catalog.
 
 use super::objects::ColumnNames;
-use engine::ColumnDef;
-use engine::semantics::Reading;
-use engine::view::{UnboundQuery, ViewQuery};
+use definitions::view::{UnboundQuery, ViewQuery};
+use definitions::{ColumnDef, DateParsingContext};
 use proto::TableId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -46,7 +45,7 @@ struct AnyView {
     bound: String,
     #[serde(default)]
     reads: BTreeMap<TableId, ColumnNames>,
-    reading: Option<Reading>,
+    reading: Option<DateParsingContext>,
 }
 
 impl From<AnyView> for ViewDef {

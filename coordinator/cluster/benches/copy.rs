@@ -4,10 +4,9 @@
 
 use cluster::ingest::copy::{CopyOptions, CopyParser};
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use engine::PgType;
 use std::fmt::Write;
 use std::hint::black_box;
-use types::TimeContext;
+use types::{PgType, TimeContext};
 
 const ROWS: usize = 10_000;
 const METRICS: usize = 10;

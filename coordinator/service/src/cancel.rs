@@ -1,10 +1,10 @@
 //! Cancel keys: each connection gets a process number and a random secret; whoever presents both on another connection
 //! stops the statement that runs at that moment. A request that names no one, or comes between statements, does nothing.
 
-use engine::resources::interrupt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::{Error, Result, Rng, SqlState};
+use resources::interrupt;
 use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use super::RowStream;
 use bytes::Bytes;
-use engine::client::ClientRows;
+use exec::client::ClientRows;
 use std::sync::Arc;
 use std::time::Duration;
 

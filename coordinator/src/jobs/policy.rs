@@ -1,7 +1,7 @@
 //! Which chunks a job is about.
 
 use catalog::{Action, Age, CatalogState, Job};
-use engine::{ChunkDef, TableDef};
+use definitions::{ChunkDef, TableDef};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use super::*;
 use catalog::{Action, Age, Call, CatalogChange, Job, Span};
 use cluster::txn::Cluster;
 use cluster::txn::testing::{NEW_YEAR_US, WEEK_US, World, readings};
-use engine::{Compression, TableDef};
+use definitions::{Compression, TableDef};
 use futures::future::BoxFuture;
 use proto::{Clock, Result};
 use std::sync::Arc;

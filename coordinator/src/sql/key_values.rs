@@ -1,11 +1,12 @@
-//! Rows get the columns of their table's computed keys (`engine::computed_key`), whoever writes them.
+//! Rows get the columns of their table's computed keys (`definitions::computed_key`), whoever writes them.
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
 use async_trait::async_trait;
 use cluster::ingest::ComputedKeys;
-use engine::computed_key::{ComputedKey, KeyPlan};
-use engine::{ColumnDef, TableDef};
+use definitions::computed_key::ComputedKey;
+use definitions::{ColumnDef, TableDef};
+use lowering::KeyPlan;
 use parking_lot::Mutex;
 use proto::{Error, Result};
 use std::collections::BTreeMap;

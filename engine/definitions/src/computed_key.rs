@@ -2,14 +2,11 @@
 //! stored with the row in a column that no statement names; the nodes check them like any other key. A row outside the
 //! condition has NULL there, which equals nothing.
 
-use crate::semantics::Reading;
-use crate::{ColumnDef, ColumnSource, Evaluator, IndexItem, PgType, Settings, Surroundings, TableDef};
-use arrow::array::{ArrayRef, RecordBatch};
-use arrow::datatypes::Field;
-use proto::data_node::KEY_LABEL;
+use crate::{ColumnDef, ColumnSource, DateParsingContext, IndexItem};
 use proto::{ColumnId, Result};
 use serde::{Deserialize, Serialize};
-use tree::{Case, Coercion, Column, ColumnRef, Expr, ExprKind, Stored};
+use tree::{Case, Coercion, Expr, ExprKind, Stored};
+use types::PgType;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ComputedKey {
@@ -21,7 +18,7 @@ pub struct ComputedKey {
     pub inlined: Vec<Stored>,
     /// Only a key from before format 17 has it: the zone and the styles in which its stored values were computed.
     #[serde(rename = "reading", default, skip_serializing_if = "Option::is_none")]
-    pub former_reading: Option<Reading>,
+    pub former_reading: Option<DateParsingContext>,
     /// The table's columns that the expressions and the condition read.
     pub reads: Vec<ColumnId>,
     /// One for each expression, then one for the condition.
@@ -67,48 +64,5 @@ impl ComputedKey {
             Expr::new(ty.clone(), ExprKind::Case(Box::new(case)))
         });
         Ok(finished.collect())
-    }
-}
-
-/// Computes the stored columns of one key.
-pub struct KeyPlan {
-    evaluator: Evaluator,
-    surroundings: Surroundings,
-    fields: Vec<Field>,
-}
-
-impl KeyPlan {
-    /// # Errors
-    /// For a key that is not bound, or that the engine cannot compute.
-    pub fn new(table: &TableDef, key: &ComputedKey) -> Result<KeyPlan> {
-        let input = |own: &ColumnDef| Column { id: ColumnRef(own.id.0), name: own.name.clone(), ty: own.ty.clone() };
-        let inputs = table.columns.iter().map(input).collect::<Vec<_>>();
-        let read = |column: tree::StoredColumn| {
-            input(table.column_by_id(column.id).expect("a key is dropped with its columns")).read()
-        };
-        let settings = key.former_reading.as_ref().map_or_else(Settings::default, Reading::settings);
-        let evaluator = Evaluator::new(&key.values(&read)?, &inputs, &settings)?;
-        let name = |id| table.column_by_id(id).map(|column| column.name.clone());
-        let labels = key.expressions().map(|stored| tree::print::over_columns(stored, &name)).chain([String::new()]);
-        let fields = key.columns().zip(labels).map(|(column, label)| {
-            let field = column.field().with_name(format!("_seriatim_key_{}", column.id));
-            let mut metadata = field.metadata().clone();
-            metadata.insert(KEY_LABEL.to_owned(), label);
-            field.with_metadata(metadata)
-        });
-        Ok(KeyPlan { evaluator, surroundings: Surroundings::alone(&settings), fields: fields.collect() })
-    }
-
-    /// The stored columns, as they are sent to the nodes.
-    pub fn fields(&self) -> &[Field] {
-        &self.fields
-    }
-
-    /// `rows` have the table's schema.
-    ///
-    /// # Errors
-    /// Of evaluating the expressions.
-    pub fn values(&self, rows: &RecordBatch) -> Result<Vec<ArrayRef>> {
-        self.evaluator.evaluate(rows, &self.surroundings)
     }
 }

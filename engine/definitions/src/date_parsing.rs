@@ -6,19 +6,19 @@ use types::{Styles, TimeContext, TimeZone};
 
 /// The settings of a session that decide what such a text means.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Reading {
+pub struct DateParsingContext {
     time_zone: String,
     /// As `Styles::code`.
     styles: u32,
 }
 
-impl Reading {
-    pub fn of(settings: &Settings) -> Reading {
-        Reading { time_zone: settings.time_zone.clone(), styles: settings.styles.code() }
+impl DateParsingContext {
+    pub fn of(settings: &Settings) -> DateParsingContext {
+        DateParsingContext { time_zone: settings.time_zone.clone(), styles: settings.styles.code() }
     }
 
     /// The defaults in all else.
-    pub(crate) fn settings(&self) -> Settings {
+    pub fn settings(&self) -> Settings {
         Settings { time_zone: self.time_zone.clone(), styles: Styles::from_code(self.styles), ..Settings::default() }
     }
 

@@ -8,7 +8,7 @@
 //!
 //! Part of the stored format: what is written here may be extended to new types, never changed.
 
-use arrow::array::{Array, ArrayRef, ArrowPrimitiveType, AsArray, PrimitiveArray};
+use arrow::array::{Array, ArrowPrimitiveType, AsArray, PrimitiveArray};
 use arrow::compute::cast;
 use arrow::datatypes::{
     DataType, Date32Type, Date64Type, Decimal128Type, Float16Type, Float32Type, Float64Type, Int8Type, Int16Type,
@@ -16,7 +16,6 @@ use arrow::datatypes::{
     TimeUnit, TimestampMicrosecondType, TimestampMillisecondType, TimestampNanosecondType, TimestampSecondType,
     UInt8Type, UInt16Type, UInt32Type, UInt64Type,
 };
-use datafusion::scalar::ScalarValue;
 use proto::slots::{NULL_SLOT, slot_of, slot_of_i64};
 use proto::{Error, Result, Scalar, Slot};
 
@@ -84,12 +83,6 @@ pub fn slot_of_value(value: &Scalar) -> Slot {
         Scalar::Text(value) => slot_of(value.as_bytes()),
         Scalar::Bytes(value) => slot_of(value),
     }
-}
-
-/// The slot of a literal that was cast to the column's type; NULL's is slot 0. `None` for types that have no slot.
-pub fn slot_of_scalar(value: &ScalarValue) -> Option<Slot> {
-    let array: ArrayRef = value.to_array().ok()?;
-    slots_of(&array).ok()?.first().copied()
 }
 
 const MILLISECONDS_PER_DAY: i64 = 86_400_000;
@@ -167,6 +160,7 @@ fn decimal_text(unscaled: i128, scale: i8) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use arrow::array::ArrayRef;
     use arrow::array::{
         BinaryViewArray, BooleanArray, Decimal128Array, DictionaryArray, Float32Array, Float64Array, Int16Array,
         Int64Array, StringArray, StringViewArray,
@@ -233,12 +227,6 @@ mod tests {
     #[test]
     fn a_literal_has_the_slot_of_the_stored_value() {
         let array: ArrayRef = Arc::new(Int64Array::from(vec![Some(12), None]));
-        let slots = slots_of(&array).unwrap();
-        for (row, slot) in slots.into_iter().enumerate() {
-            let literal = ScalarValue::try_from_array(&array, row).unwrap();
-            assert_eq!(slot_of_scalar(&literal), Some(slot));
-        }
-        assert_eq!(slot_of_scalar(&ScalarValue::Int32(Some(12))), slot_of_scalar(&ScalarValue::Int64(Some(12))));
-        assert_eq!(slot_of_scalar(&ScalarValue::new_interval_mdn(1, 0, 0)), None);
+        assert_eq!(slots_of(&array).unwrap(), [slot_of_value(&Scalar::Int(12)), NULL_SLOT]);
     }
 }

@@ -2,16 +2,15 @@
 //! who may change them is the catalog's business.
 
 use crate::computed_key::ComputedKey;
-use crate::functions::scalar_value::parse_scalar;
+use arrow::array::ArrayRef;
 use arrow::datatypes::{Field, Schema, SchemaRef};
-use datafusion::common::ScalarValue;
 use proto::data_node::{FIELD_ID, UniqueKey};
 use proto::{ChunkLayout, ColumnId, NodeName, TableId, TimeSlicing};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 use tree::Stored;
-use types::{PgType, TimeContext};
+use types::{ColumnBuilder, PgType, TimeContext};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ColumnDef {
@@ -46,15 +45,15 @@ impl ColumnDef {
         if let ColumnSource::Computed(expression) = &self.source { Some(expression) } else { self.default.as_ref() }
     }
 
-    /// `missing` as a value.
+    /// `missing` as an array of one value.
     ///
     /// # Errors
     /// For a text that is none of the column's type.
-    pub fn missing_value(&self) -> proto::Result<ScalarValue> {
-        match &self.missing {
-            Some(text) => parse_scalar(&self.ty, text, &TimeContext::UTC),
-            None => ScalarValue::try_from(&self.ty.arrow()).map_err(|error| proto::Error::internal(error.to_string())),
-        }
+    pub fn missing_value(&self) -> proto::Result<Option<ArrayRef>> {
+        let Some(text) = &self.missing else { return Ok(None) };
+        let mut builder = ColumnBuilder::new(&self.ty, TimeContext::UTC, 1);
+        builder.append_text(text.as_bytes())?;
+        Ok(Some(builder.finish()))
     }
 
     /// The Arrow field under which the column is stored and scanned: carries the column's id and Postgres type.
@@ -333,7 +332,7 @@ pub struct TableDef {
     #[serde(default)]
     pub query: Option<crate::view::Materialized>,
     #[serde(default)]
-    pub security: crate::security::RowSecurity,
+    pub security: crate::policy::RowSecurity,
     pub comment: Option<String>,
     #[serde(skip)]
     pub known_schema: KnownSchema,

@@ -1,13 +1,13 @@
 //! What the catalog keeps of the query of a view or a materialized view.
 
-use crate::resources::stack::roomy;
-use crate::semantics::Reading;
+use crate::DateParsingContext;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use tree::json;
+use tree::stack::with_large_stack;
 use tree::{Dependencies, StoredQuery};
 use types::Enumeration;
 
@@ -38,7 +38,7 @@ pub struct UnboundQuery {
     /// The relations that it reads, with the columns that they had.
     pub reads: BTreeMap<TableId, Vec<(ColumnId, String)>>,
     /// How the times among its constants are read.
-    pub reading: Option<Reading>,
+    pub reading: Option<DateParsingContext>,
 }
 
 /// What a materialized view is made of. Its rows are those of its table.
@@ -61,7 +61,7 @@ struct AnyMaterialized {
     bound: String,
     #[serde(default)]
     reads: BTreeMap<TableId, Vec<(ColumnId, String)>>,
-    reading: Option<Reading>,
+    reading: Option<DateParsingContext>,
 }
 
 impl From<AnyMaterialized> for Materialized {
@@ -86,7 +86,7 @@ impl ViewQuery {
 
     fn with(json: serde_json::Value, form: Result<Form, String>) -> ViewQuery {
         let dependencies = match &form {
-            Ok(Form::Bound(stored)) => roomy(|| Dependencies::of_query(&stored.query)),
+            Ok(Form::Bound(stored)) => with_large_stack(|| Dependencies::of_query(&stored.query)),
             Ok(Form::Unbound(text)) => {
                 let relations = text.reads.keys().map(|id| (*id, BTreeSet::new())).collect();
                 Dependencies { relations, ..Dependencies::default() }

@@ -1,17 +1,15 @@
 //! The node's side of a plan: `ChunkScan` leaves become scans over the store's chunks, which `cursor` reads. Partitions
 //! share a queue of chunks, and the last of them piece by piece, so that one large chunk does not hold up the others.
 
-use crate::error::hide;
-use crate::exec::cursor::{ChunkQueue, Cursor, Reading, addresses, blocking, joined, may_wait, times, visit};
-use crate::exec::operators::{self, Lead, SortBound, Verdict, Windows, coded_type, stretches, with_schema};
-use crate::exec::shuffle::{FetchExec, Sources};
-use crate::exec::store::{ChunkRequest, ChunkStore, ScanColumn};
+use crate::cursor::{ChunkQueue, Cursor, Reading, addresses, blocking, joined, may_wait, times, visit};
 use crate::fragment::parameter;
 use crate::fragment::scan::ChunkScan;
 use crate::fragment::scan::leaves_declare_no_hash;
 use crate::fragment::shuffled_rows::ShuffledRows;
 use crate::fragment::time_limit::TimeLimit;
-use crate::resources::admission::Admission;
+use crate::operators::{self, Lead, SortBound, Verdict, Windows, coded_type, stretches, with_schema};
+use crate::shuffle::{FetchExec, Sources};
+use crate::store::{ChunkRequest, ChunkStore, ScanColumn};
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::Result;
@@ -24,11 +22,13 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
+use functions::error::to_datafusion;
 use futures::stream;
 use proto::{
     Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, ReplicaId, ScanChunks, ScanTally,
     ScanTotals, SqlState, TxnId,
 };
+use resources::admission::Admission;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ use std::sync::Arc;
 ///
 /// # Errors
 /// `PROTOCOL_VIOLATION` when the plan has a scan for which the request names no chunks.
-pub(crate) fn bind(
+pub fn bind(
     plan: &Arc<dyn ExecutionPlan>,
     request: &FragmentRequest,
     store: &Arc<dyn ChunkStore>,
@@ -51,7 +51,7 @@ pub(crate) fn bind(
         if let Some(rows) = leaf.downcast_ref::<ShuffledRows>() {
             let input = request.shuffle.inputs.iter().find(|input| input.input == rows.input).ok_or_else(|| {
                 let message = format!("fragment that is not told who publishes rows {}", rows.input);
-                hide(Error::new(SqlState::PROTOCOL_VIOLATION, message))
+                to_datafusion(Error::new(SqlState::PROTOCOL_VIOLATION, message))
             })?;
             let fetched = FetchExec::new(rows, input, request.snapshot, published.clone())?;
             return Ok(Some(Arc::new(fetched) as Arc<dyn ExecutionPlan>));
@@ -59,7 +59,7 @@ pub(crate) fn bind(
         let Some(scan) = leaf.downcast_ref::<ChunkScan>() else { return Ok(None) };
         let Some(chunks) = request.scans.iter().find(|chunks| chunks.scan == scan.scan) else {
             let message = format!("fragment without chunks for scan {}", scan.scan);
-            return Err(hide(Error::new(SqlState::PROTOCOL_VIOLATION, message)));
+            return Err(to_datafusion(Error::new(SqlState::PROTOCOL_VIOLATION, message)));
         };
         let mut bound = BoundScan::new(scan, chunks, request, Arc::clone(store), Arc::clone(clock))?;
         bound.tally.chunks_wanted.add(chunks.chunks.len());
@@ -327,7 +327,7 @@ impl ExecutionPlan for BoundScan {
                         return Ok(Some((batch, (ready, reading, lead))));
                     }
                     if let Some(admission) = &admission {
-                        admission.step().await.map_err(hide)?;
+                        admission.step().await.map_err(to_datafusion)?;
                     }
                     let (batches, mut cursor) = match reading {
                         Reading::Waiting(mut verdict, mut cursor) => {

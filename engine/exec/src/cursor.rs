@@ -1,16 +1,16 @@
 //! Reading chunks, batch by batch, for one partition of a bound scan: where it is, what comes next, and on which thread.
 
-use crate::error::hide;
-use crate::exec::operators::{SortBound, Verdict, Window, Windows};
-use crate::exec::store::{ChunkRequest, ChunkRows, ChunkStore, ScanColumn};
-use crate::resources::admission::Admission;
+use crate::operators::{SortBound, Verdict, Window, Windows};
+use crate::store::{ChunkRequest, ChunkRows, ChunkStore, ScanColumn};
 use arrow::array::{AsArray, BooleanArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::filter_record_batch;
 use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
 use datafusion::common::Result;
 use datafusion::physical_plan::metrics::Time;
+use functions::error::to_datafusion;
 use parking_lot::Mutex;
 use proto::{Clock, ColumnId, ColumnPredicate, Error, ReplicaId};
+use resources::admission::Admission;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,12 +62,12 @@ impl ChunkQueue {
         let request = ChunkRequest { chunk, ..template.clone() };
         let mut pieces = if shared && work.len() < self.partitions {
             // Nobody else is to find the queue empty while the chunk is opened.
-            let mut pieces = store.scan(request, self.partitions).map_err(hide)?;
+            let mut pieces = store.scan(request, self.partitions).map_err(to_datafusion)?;
             work.extend(pieces.drain(1..).map(Work::Piece));
             pieces
         } else {
             drop(work);
-            store.scan(request, 1).map_err(hide)?
+            store.scan(request, 1).map_err(to_datafusion)?
         };
         Ok(pieces.pop())
     }
@@ -137,7 +137,7 @@ pub(crate) fn may_wait(store: &dyn ChunkStore, columns: &[ScanColumn]) -> bool {
 }
 
 pub(crate) fn joined<T>(outcome: Result<Result<T>, tokio::task::JoinError>) -> Result<T> {
-    outcome.unwrap_or_else(|error| Err(hide(Error::internal(format!("a chunk reader stopped: {error}")))))
+    outcome.unwrap_or_else(|error| Err(to_datafusion(Error::internal(format!("a chunk reader stopped: {error}")))))
 }
 
 pub(crate) fn blocking(cursor: Box<Cursor>) -> tokio::task::JoinHandle<Result<Visited>> {
@@ -180,7 +180,7 @@ fn step(cursor: &mut Cursor) -> Result<Option<RecordBatch>> {
             cursor.rows = Some(rows);
             continue;
         };
-        match rows.next().transpose().map_err(hide)? {
+        match rows.next().transpose().map_err(to_datafusion)? {
             None => cursor.rows = None,
             Some(batch) => {
                 let batch = match &cursor.window {

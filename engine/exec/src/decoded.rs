@@ -1,13 +1,13 @@
 //! Decoded plans that may be kept and run again.
 
-use crate::functions::cast::TIME_CASTS;
-use crate::functions::types::{Class, class};
 use arrow::datatypes::Schema;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::Volatility;
 use datafusion::physical_expr::ScalarFunctionExpr;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
+use functions::cast::TIME_CASTS;
+use functions::types::{Class, class};
 use std::sync::Arc;
 
 /// Whether a decoded plan is the same whenever it is decoded, and may be run several times at once.
@@ -42,13 +42,13 @@ fn may_read_clock(call: &ScalarFunctionExpr, input: Option<&Schema>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::functions::FUNCTIONS;
-    use crate::functions::types::TIMESTAMP;
     use arrow::datatypes::Field;
     use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
     use datafusion::physical_expr::expressions::col;
     use datafusion::physical_plan::empty::EmptyExec;
     use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
+    use functions::FUNCTIONS;
+    use functions::types::TIMESTAMP;
 
     #[test]
     fn a_plan_with_results_of_subqueries_is_not_kept() {

@@ -2,20 +2,12 @@
 
 use super::decoded::is_lasting;
 use super::metrics::fragment_metrics;
-use crate::Settings;
-use crate::error::reveal;
-use crate::exec::bind::bind;
-use crate::exec::shuffle::{Sources, publish};
-use crate::exec::store::ChunkStore;
+use crate::bind::bind;
 use crate::fragment::codec;
 use crate::fragment::metrics::FragmentMetrics;
 use crate::fragment::narrow::narrow;
-use crate::resources::admission::Admission;
-use crate::resources::cooperative::{Scheduling, interruptible};
-use crate::resources::memory::SharedMemory;
-use crate::resources::spill::Spill;
-use crate::resources::unread::{Unread, bytes_of};
-use crate::semantics::{QueryMemory, config, session_state};
+use crate::shuffle::{Sources, publish};
+use crate::store::ChunkStore;
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use datafusion::common::Result;
@@ -26,6 +18,10 @@ use datafusion::execution::memory_pool::MemoryLimit;
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::SessionConfig;
+use definitions::Settings;
+use functions::FUNCTIONS;
+use functions::error::from_datafusion;
+use functions::options::{QueryMemory, config};
 use futures::{Stream, StreamExt, stream};
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -34,6 +30,11 @@ use proto::{
     Clock, Error, FetchRequest, FragmentMessage, FragmentRequest, FragmentStream, Publishers, Reaction, Shuffle,
     SqlState,
 };
+use resources::admission::Admission;
+use resources::cooperative::{Scheduling, interruptible};
+use resources::memory::SharedMemory;
+use resources::spill::Spill;
+use resources::unread::{Unread, bytes_of};
 use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -58,7 +59,7 @@ const SPILL_FILE_BYTES: usize = 1;
 const DECODED_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");
 const DECODED_BYTES_MAX: usize = 64 << 10;
 /// No process plans or runs wider than this, whatever it is asked.
-pub(crate) const PARTITIONS_MAX: usize = 64;
+pub const PARTITIONS_MAX: usize = 64;
 
 /// Limits of a process's query work.
 #[derive(Debug, Clone)]
@@ -76,7 +77,7 @@ impl Default for EngineOptions {
     }
 }
 
-pub(crate) fn runtime(options: &EngineOptions) -> Arc<RuntimeEnv> {
+pub fn runtime(options: &EngineOptions) -> Arc<RuntimeEnv> {
     let pool = Arc::new(SharedMemory::new(options.memory_bytes));
     let build = |disk| RuntimeEnvBuilder::new().with_memory_pool(pool.clone()).with_disk_manager_builder(disk).build();
     let disabled = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
@@ -147,13 +148,14 @@ impl Executor {
             Scheduling { clock: Arc::clone(&self.clock), admission: admission.cloned() },
         );
         let plan = self.decoded(request)?;
-        let plan = bind(&plan, request, &self.store, &self.clock, admission, &self.published).map_err(reveal)?;
-        let plan = interruptible(plan).map_err(reveal)?;
+        let plan =
+            bind(&plan, request, &self.store, &self.clock, admission, &self.published).map_err(from_datafusion)?;
+        let plan = interruptible(plan).map_err(from_datafusion)?;
         let batches = match request.shuffle.publishes {
-            None => messages(execute_stream(Arc::clone(&plan), context).map_err(reveal)?).boxed(),
+            None => messages(execute_stream(Arc::clone(&plan), context).map_err(from_datafusion)?).boxed(),
             Some(number) => {
                 let key = (request.snapshot, number);
-                let taken = publish(&self.published.exchanges, &plan, key, &context).map_err(reveal)?;
+                let taken = publish(&self.published.exchanges, &plan, key, &context).map_err(from_datafusion)?;
                 stream::once(taken).filter_map(|()| async { None }).boxed()
             }
         };
@@ -185,19 +187,17 @@ impl Executor {
     }
 
     /// Whether no rows wait to be fetched.
-    #[cfg(test)]
-    pub(crate) fn publishes_nothing(&self) -> bool {
+    pub fn publishes_nothing(&self) -> bool {
         self.published.exchanges.is_empty()
     }
 
     /// Statements come again, and decoding their plan costs as much as running it. What is kept was never executed.
     fn decoded(&self, request: &FragmentRequest) -> proto::Result<Plan> {
         let decode = || {
-            let context = TaskContext::from(&session_state(&settings_of(request), QueryMemory::of(&self.runtime)));
-            let plan = codec::decode(&request.plan, &context)?;
+            let plan = codec::decode(&request.plan, &decoding(&settings_of(request), &self.runtime))?;
             // One that publishes ends in an exchange, which must stay.
             let narrows = request.partitions == 1 && request.shuffle.publishes.is_none();
-            if narrows { narrow(plan).map_err(reveal) } else { Ok(plan) }
+            if narrows { narrow(plan).map_err(from_datafusion) } else { Ok(plan) }
         };
         if request.plan.len() > DECODED_BYTES_MAX {
             return decode();
@@ -224,8 +224,17 @@ fn settings_of(request: &FragmentRequest) -> Settings {
     }
 }
 
+/// What the decoder asks for: the functions by their names, and the configuration that they are to see.
+fn decoding(settings: &Settings, runtime: &Arc<RuntimeEnv>) -> TaskContext {
+    let mut config = config(settings);
+    config.options_mut().extensions.insert(QueryMemory::of(runtime));
+    let (scalar, higher) = (FUNCTIONS.scalars_by_name().clone(), HashMap::new());
+    let (aggregate, window) = (FUNCTIONS.aggregates_by_name().clone(), FUNCTIONS.windows_by_name().clone());
+    TaskContext::new(None, String::new(), config, scalar, higher, aggregate, window, Arc::clone(runtime))
+}
+
 /// What operators ask for while they run. Finished plans hold their functions: none is looked up by its name any more.
-pub(crate) fn task(mut config: SessionConfig, runtime: &Arc<RuntimeEnv>, scheduling: Scheduling) -> Arc<TaskContext> {
+pub fn task(mut config: SessionConfig, runtime: &Arc<RuntimeEnv>, scheduling: Scheduling) -> Arc<TaskContext> {
     config.set_extension(Arc::new(scheduling));
     let execution = &mut config.options_mut().execution;
     if let MemoryLimit::Finite(bytes) = runtime.memory_pool.memory_limit() {
@@ -242,7 +251,7 @@ fn messages(
 ) -> impl Stream<Item = proto::Result<FragmentMessage>> + Send {
     batches.flat_map(|batch| match batch {
         Ok(batch) => stream::iter(cut(batch).into_iter().map(|b| Ok(FragmentMessage::Batch(b))).collect::<Vec<_>>()),
-        Err(error) => stream::iter(vec![Err(reveal(error))]),
+        Err(error) => stream::iter(vec![Err(from_datafusion(error))]),
     })
 }
 

@@ -1,16 +1,23 @@
-//! Fragments at work on a node. [`Executor::start`] decodes one, `bind` puts the store's chunks under its scans, which
-//! `cursor` reads; `operators` know how rows lie and take the place of DataFusion's; `shuffle` holds rows for other nodes and
-//! fetches theirs. Batches stream back, and `metrics` at the end.
+//! Fragments: what they are, and their execution on a node.
 //!
-//! It knows no catalog and no other fragment. Chunks are read through [`ChunkStore`].
+//! `fragment` has what the planner and a node both know of one. [`Executor::start`] decodes it, and `bind` puts the store's chunks
+//! under its scans, which `cursor` reads. `operators` know how rows are stored and take the place of DataFusion's. `shuffle` holds
+//! rows for other nodes and fetches theirs. Batches stream back, and `metrics` at the end. `client` converts them for Arrow clients.
+//!
+//! It knows no catalog and opens no socket. Chunks are read through [`ChunkStore`].
+//!
+//! Invariants
+//! - No scan ever declares hash partitioning: DataFusion would take it for its own hash and join wrongly.
 
-pub(crate) mod bind;
+pub mod bind;
+pub mod client;
 mod cursor;
 mod decoded;
-pub(crate) mod executor;
-pub(crate) mod metrics;
-pub(crate) mod operators;
-pub(crate) mod shuffle;
+pub mod executor;
+pub mod fragment;
+pub mod metrics;
+pub mod operators;
+pub mod shuffle;
 mod store;
 
 pub use executor::{EngineOptions, Executor};

@@ -3,8 +3,8 @@
 use super::bind::BoundScan;
 use super::operators::SequenceExec;
 use crate::fragment::metrics::{FragmentMetrics, OperatorMetrics};
-use crate::resources::cooperative;
 use datafusion::physical_plan::ExecutionPlan;
+use resources::cooperative;
 use std::sync::Arc;
 
 pub(crate) fn fragment_metrics(plan: &dyn ExecutionPlan, elapsed_us: u64) -> FragmentMetrics {
@@ -14,7 +14,7 @@ pub(crate) fn fragment_metrics(plan: &dyn ExecutionPlan, elapsed_us: u64) -> Fra
 }
 
 /// The totals of one operator.
-pub(crate) fn operator_metrics(plan: &dyn ExecutionPlan) -> OperatorMetrics {
+pub fn operator_metrics(plan: &dyn ExecutionPlan) -> OperatorMetrics {
     let metrics = plan.metrics();
     OperatorMetrics {
         name: plan.name().to_owned(),

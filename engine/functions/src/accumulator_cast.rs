@@ -1,13 +1,13 @@
 //! An accumulator of DataFusion's behind another argument and result type. Its state stays as it is, so states merge.
 
 use super::cast::{convert, convert_scalar};
-use crate::semantics::Zone;
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Accumulator, EmitTo, GroupsAccumulator};
 use std::sync::Arc;
+use types::Zone;
 
 fn widened(values: &[ArrayRef], argument: &Option<DataType>) -> Result<Vec<ArrayRef>> {
     let widen = |array: &ArrayRef| match argument {

@@ -5,7 +5,6 @@ use super::element_keys::keys;
 use super::output::too_long;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class, wider_integer};
-use crate::PgType;
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, new_null_array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::concat;
@@ -14,6 +13,7 @@ use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::PgType;
 
 /// No assignment makes an array longer.
 const ELEMENTS_MAX: i64 = 1 << 20;

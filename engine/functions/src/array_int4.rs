@@ -1,11 +1,11 @@
 //! DataFusion's array functions that count in `bigint` where PostgreSQL counts in `integer`.
 
-use crate::PgType;
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature};
 use std::sync::Arc;
+use types::PgType;
 
 const NAMES: &[&str] = &["array_position", "array_positions", "cardinality", "levenshtein"];
 

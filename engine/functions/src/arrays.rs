@@ -5,8 +5,7 @@ use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise, type_name};
 use super::text::text_at;
 use super::types::{Class, class, is_textual, wider_integer};
-use crate::PgType;
-use crate::semantics::text_form::to_text;
+use crate::text_form::to_text;
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, Int32Array, ListArray, StringArray, UInt32Array, new_null_array,
 };
@@ -20,7 +19,7 @@ use proto::{Error, SqlState};
 use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
-use types::PG_TYPE;
+use types::{PG_TYPE, PgType};
 
 pub const ARRAY_SUBSCRIPT: SqlState = SqlState::new("2202E");
 

@@ -1,11 +1,11 @@
 //! What the buckets of a plain `time_bucket` say of the times in them: their first and last microsecond, and conditions on the
 //! time itself.
 
-use super::time_bucket::Width;
-use crate::semantics::is_finite;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr, Operator};
 use proto::Error;
+use types::bucket::Width;
+use types::is_finite;
 
 /// The buckets of plain calls: a constant width that has buckets, and no further argument.
 #[derive(Debug, Clone, Copy)]
@@ -41,7 +41,7 @@ impl Buckets {
         }
         let next = match self.0 {
             Width::Us(period) => start.checked_add(period),
-            Width::Months(months) => super::date_arithmetic::add_months(start, months),
+            Width::Months(months) => types::calendar::add_months(start, months),
         };
         // A bucket that reaches beyond the end of time ends before infinity.
         Ok((start, next.unwrap_or(i64::MAX) - 1))
@@ -83,8 +83,8 @@ pub fn plain_call(expr: &Expr) -> Option<(&ScalarValue, &Expr)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::functions::time_bucket::ORIGIN_US;
     use arrow::datatypes::IntervalMonthDayNanoType;
+    use types::bucket::ORIGIN_US;
 
     const HOUR_US: i64 = 3_600_000_000;
 

@@ -3,14 +3,13 @@
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class};
-use crate::PgType;
 use arrow::array::{Array, ArrayRef, AsArray, Int32Array, Int64Array};
 use arrow::datatypes::{DataType, Int64Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::ColumnBinary;
+use types::{ColumnBinary, PgType};
 
 const BYTES: DataType = DataType::Binary;
 

@@ -11,7 +11,7 @@ use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use std::sync::Arc;
 
-pub(crate) const CANONICAL: &str = "canonical_form";
+pub const CANONICAL: &str = "canonical_form";
 
 pub(super) fn function() -> Arc<ScalarUDF> {
     let as_it_is = |types: &[DataType]| Some(Overload::new(types, types.first()?.clone()));
@@ -24,13 +24,13 @@ fn field(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
 }
 
 /// The value of which `key` is the canonical form; `key` itself if it is none.
-pub(crate) fn original(key: &Arc<dyn PhysicalExpr>) -> &Arc<dyn PhysicalExpr> {
+pub fn original(key: &Arc<dyn PhysicalExpr>) -> &Arc<dyn PhysicalExpr> {
     let call = key.downcast_ref::<ScalarFunctionExpr>().filter(|call| call.name() == CANONICAL);
     call.and_then(|call| call.args().first()).unwrap_or(key)
 }
 
 /// Whether it is `interval`, or an array of intervals.
-pub(crate) fn has_intervals(ty: &DataType) -> bool {
+pub fn has_intervals(ty: &DataType) -> bool {
     match ty {
         DataType::List(item) => has_intervals(item.data_type()),
         ty => matches!(ty, DataType::Interval(IntervalUnit::MonthDayNano)),

@@ -6,8 +6,7 @@ use super::date_arithmetic::{DAY_US, midnights};
 use super::registry::call;
 use super::scalar::{Call, Function, Overload, raise, type_name};
 use super::types::{Class, INTERVAL, NUMERIC, TIME, TIMESTAMP, class, scale_of, timestamptz};
-use crate::PgType;
-use crate::semantics::{Zone, is_finite, literal, text_form};
+use crate::{literal, text_form};
 use arrow::array::{
     Array, ArrayRef, AsArray, Float32Array, Float64Array, Int16Array, Int32Array, Int64Array, PrimitiveArray,
 };
@@ -21,6 +20,7 @@ use datafusion::logical_expr::{Expr, ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
 use types::numeric::{Numbers, Numeric, NumericBuilder, to_decimals};
+use types::{PgType, Zone, is_finite};
 
 macro_rules! casts {
     ($(($name:literal, $ty:expr)),* $(,)?) => {
@@ -31,7 +31,7 @@ macro_rules! casts {
 type Target = (&'static str, fn() -> DataType, fn(&[DataType]) -> Option<Overload>);
 
 /// They read words such as `'today'` out of a column, too: the same call gives other values tomorrow.
-pub(crate) const TIME_CASTS: [&str; 4] = ["cast_date", "cast_time", "cast_timestamp", "cast_timestamptz"];
+pub const TIME_CASTS: [&str; 4] = ["cast_date", "cast_time", "cast_timestamp", "cast_timestamptz"];
 
 const CASTS: &[Target] = casts![
     ("cast_bool", DataType::Boolean),

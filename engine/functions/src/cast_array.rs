@@ -3,8 +3,7 @@
 use super::cast::convert;
 use super::scalar::{Call, Function, Overload, raise, session_now};
 use super::types::{Class, class};
-use crate::PgType;
-use crate::semantics::{Zone, literal};
+use crate::literal;
 use arrow::array::{ArrayRef, AsArray, ListArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, FieldRef};
@@ -12,6 +11,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::Error;
 use std::sync::Arc;
+use types::{PgType, Zone};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Function::new("cast_array", types, evaluate).field(field).udf()]

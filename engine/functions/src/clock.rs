@@ -3,7 +3,6 @@
 use super::date_arithmetic::DAY_US;
 use super::scalar::{Call, Function, Overload, raise, session_now};
 use super::types::{Class, INTERVAL, TIMESTAMP, class, timestamptz};
-use crate::semantics::Zone;
 use arrow::array::{ArrayRef, AsArray, PrimitiveArray, TimestampMicrosecondArray};
 use arrow::datatypes::{DataType, IntervalMonthDayNanoType, TimestampMicrosecondType};
 use datafusion::common::{Result, ScalarValue};
@@ -13,6 +12,7 @@ use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::{Expr, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::Zone;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

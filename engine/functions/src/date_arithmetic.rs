@@ -2,7 +2,6 @@
 
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, TIME, TIMESTAMP, class, timestamptz};
-use crate::semantics::{Zone, is_finite};
 use arrow::array::{ArrayRef, AsArray, Date32Array, Int32Array, IntervalMonthDayNanoArray};
 use arrow::array::{PrimitiveArray, Time64MicrosecondArray, TimestampMicrosecondArray};
 use arrow::compute::{try_binary, try_unary};
@@ -15,7 +14,8 @@ use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::calendar::{DATE_MAX, DATE_MIN, TIMESTAMP_MIN, civil_from_days, days_from_civil, days_in_month};
+use types::calendar::{DATE_MAX, DATE_MIN, TIMESTAMP_MIN, add_months, civil_from_days, days_in_month};
+use types::{Zone, is_finite};
 
 pub const DAY_US: i64 = 86_400_000_000;
 
@@ -107,14 +107,6 @@ pub fn shift(us: i64, by: IntervalMonthDayNano, sign: i64, zone: Zone) -> Option
         us = zone.to_utc(local.checked_add((i64::from(days) * sign).checked_mul(DAY_US)?)?);
     }
     us.checked_add((nanos / 1000) * sign).filter(|us| (TIMESTAMP_MIN..i64::MAX).contains(us))
-}
-
-pub fn add_months(local_us: i64, months: i64) -> Option<i64> {
-    let (year, month, day) = civil_from_days(local_us.div_euclid(DAY_US));
-    let month = year * 12 + i64::from(month) - 1 + months;
-    let (year, month) = (month.div_euclid(12), month.rem_euclid(12) as u32 + 1);
-    let days = days_from_civil(year, month, day.min(days_in_month(year, month)));
-    days.checked_mul(DAY_US)?.checked_add(local_us.rem_euclid(DAY_US))
 }
 
 fn shift_times(call: &Call, sign: i64) -> Result<ArrayRef> {

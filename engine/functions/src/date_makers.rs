@@ -3,15 +3,14 @@
 use super::date_arithmetic::{DAY_US, timestamp_out_of_range};
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, TIME, TIMESTAMP, class, timestamptz};
-use crate::semantics::Zone;
 use arrow::array::{Array, ArrayRef, AsArray, Date32Array, PrimitiveArray};
 use arrow::datatypes::{DataType, Float64Type, Int32Type, Time64MicrosecondType, TimestampMicrosecondType};
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::TimeZone;
 use types::calendar::{DATE_MAX, DATE_MIN, TIMESTAMP_MIN, days_from_civil, days_in_month};
+use types::{TimeZone, Zone};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

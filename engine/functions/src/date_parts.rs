@@ -3,7 +3,6 @@
 use super::date_arithmetic::DAY_US;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, NUMERIC, TIME, TIMESTAMP, class, scale_of, timestamptz};
-use crate::semantics::{Zone, is_finite};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Decimal128Array, Float64Array};
 use arrow::datatypes::{
     DataType, Date32Type, Field, FieldRef, IntervalMonthDayNano, IntervalMonthDayNanoType, Time64MicrosecondType,
@@ -15,6 +14,7 @@ use proto::{Error, SqlState};
 use std::sync::Arc;
 use types::calendar::{civil_from_days, day_of_year, iso_week, weekday};
 use types::numeric::{Numeric, NumericBuilder};
+use types::{Zone, is_finite};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

@@ -4,7 +4,6 @@ use super::date_arithmetic::{DAY_US, timestamp_out_of_range};
 use super::date_parts::{canonical, unknown_field, unsupported_field};
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, TIMESTAMP, class, timestamptz};
-use crate::semantics::{Zone, is_finite};
 use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray};
 use arrow::datatypes::{DataType, IntervalMonthDayNano, IntervalMonthDayNanoType, TimestampMicrosecondType};
 use datafusion::common::Result;
@@ -13,6 +12,7 @@ use proto::{Error, SqlState};
 use std::cell::Cell;
 use std::sync::Arc;
 use types::calendar::{civil_from_days, days_from_civil, weekday};
+use types::{Zone, is_finite};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

@@ -6,19 +6,18 @@
 use super::canonical::canonical;
 use super::scalar::{Function, Overload, raise};
 use super::types::NUMERIC;
-use crate::PgType;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder, ListArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use std::sync::Arc;
-use types::jsonb_key;
 use types::numeric::{Numbers, NumericBuilder};
+use types::{PgType, jsonb_key};
 
 /// Takes integers and decimals too.
-pub(crate) const NUMERIC_KEYS: &str = "numeric_element_keys";
-pub(crate) const JSONB_KEYS: &str = "jsonb_element_keys";
+pub const NUMERIC_KEYS: &str = "numeric_element_keys";
+pub const JSONB_KEYS: &str = "jsonb_element_keys";
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

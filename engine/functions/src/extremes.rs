@@ -47,7 +47,7 @@ impl AggregateUDFImpl for Extreme {
 
     fn return_field(&self, arguments: &[FieldRef]) -> Result<FieldRef> {
         let types = arguments.iter().map(|field| field.data_type().clone()).collect::<Vec<_>>();
-        Ok(Arc::new(match arguments.first().and_then(|field| crate::PgType::from_field(field)) {
+        Ok(Arc::new(match arguments.first().and_then(|field| types::PgType::from_field(field)) {
             Some(ty) if ty.has_own_text() => ty.field(self.name(), true),
             _ => arrow::datatypes::Field::new(self.name(), self.return_type(&types)?, true),
         }))

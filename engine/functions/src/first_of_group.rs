@@ -1,5 +1,5 @@
 //! `first_of_group(relation, limit, directions, keys, …)` is true. In a filter of a data node it stands for one that leaves out rows
-//! which cannot be among the first of their group: see `plan::ranked_rows`, which writes it, and `exec::operators`.
+//! which cannot be among the first of their group: see `planner::ranked_rows`, which writes it, and `exec::operators`.
 
 use super::scalar::{Function, Overload};
 use arrow::array::BooleanArray;

@@ -141,7 +141,7 @@ impl AggregateUDFImpl for Aggregate {
         &self.signature
     }
 
-    /// A computed `numeric` is cast when its type is known (`semantics::untyped`): DataFusion knows no such cast.
+    /// A computed `numeric` is cast when its type is known: DataFusion knows no such cast.
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
         let doubles = in_double(self.name(), types)?.into_iter().zip(types);
         Ok(doubles.map(|(double, ty)| if *ty == NUMERIC { NUMERIC } else { double }).collect())

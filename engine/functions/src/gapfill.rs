@@ -1,16 +1,16 @@
-//! `time_bucket_gapfill`, `locf` and `interpolate` by name and type. What they do is `crate::gapfill`'s, which takes
+//! `time_bucket_gapfill`, `locf` and `interpolate` by name and type. What they do is `semantics::gapfill`'s, which takes
 //! them out of every aggregation by a `time_bucket_gapfill`; elsewhere, as in TimescaleDB, the first is a `time_bucket`
 //! and the others are their first argument.
 
 use super::scalar::{Call, Function, Overload};
 use super::time_bucket;
 use super::types::{Class, TIMESTAMP, class, timestamptz, wider_integer};
-use crate::PgType;
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use std::sync::Arc;
+use types::PgType;
 
 /// `(bucket_width, time [, timezone] [, start, finish])`.
 pub const BUCKET: &str = "time_bucket_gapfill";
@@ -106,7 +106,7 @@ fn field_of_first(args: &ReturnFieldArgs) -> Result<Option<FieldRef>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::functions::types::INTERVAL;
+    use crate::types::INTERVAL;
     use DataType::{Boolean, Date32, Float32, Float64, Int16, Int32, Int64, Null, Utf8};
 
     #[test]

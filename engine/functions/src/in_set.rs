@@ -3,7 +3,7 @@
 //! DataFusion keeps an expression for each item, copies them in every pass, and compares each with each to estimate a
 //! filter. This function costs the same to copy and to print whatever the length, and evaluates as DataFusion's list does.
 
-use crate::error::hide;
+use crate::error::to_datafusion;
 use arrow::array::{Array, ArrayRef, RecordBatch};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
@@ -18,11 +18,11 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 
-pub(crate) const NAME: &str = "in_set";
+pub const NAME: &str = "in_set";
 /// Lists of up to this many items stay lists.
-pub(crate) const LIST_ITEMS_MAX: usize = 500;
+pub const LIST_ITEMS_MAX: usize = 500;
 
-pub(crate) struct InSet {
+pub struct InSet {
     values: ArrayRef,
     /// DataFusion tells calls apart by their names, so the name holds a hash of the values.
     name: String,
@@ -35,13 +35,13 @@ pub(crate) struct InSet {
 ///
 /// # Errors
 /// For a type that cannot be encoded.
-pub(crate) fn in_set(value: Expr, values: ArrayRef, negated: bool) -> Result<Expr> {
+pub fn in_set(value: Expr, values: ArrayRef, negated: bool) -> Result<Expr> {
     let call = ScalarUDF::from(InSet::new(values)?).call(vec![value]);
     Ok(if negated { !call } else { call })
 }
 
 /// The operand and the values of a call.
-pub(crate) fn parts(expr: &Expr) -> Option<(&Expr, &ArrayRef)> {
+pub fn parts(expr: &Expr) -> Option<(&Expr, &ArrayRef)> {
     let Expr::ScalarFunction(call) = expr else { return None };
     Some((call.args.first()?, &InSet::of(&call.func)?.values))
 }
@@ -53,16 +53,16 @@ impl InSet {
         Ok(InSet { values, name, signature: Signature::any(1, Volatility::Immutable), lookup: OnceLock::new() })
     }
 
-    pub(crate) fn of(function: &ScalarUDF) -> Option<&InSet> {
+    pub fn of(function: &ScalarUDF) -> Option<&InSet> {
         (function.inner().as_ref() as &dyn Any).downcast_ref()
     }
 
-    pub(crate) fn encode(&self) -> Result<bytes::Bytes> {
+    pub fn encode(&self) -> Result<bytes::Bytes> {
         encoded(&self.values)
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<InSet> {
-        let batch = ipc::decode_body(bytes::Bytes::copy_from_slice(bytes)).map_err(hide)?;
+    pub fn decode(bytes: &[u8]) -> Result<InSet> {
+        let batch = ipc::decode_body(bytes::Bytes::copy_from_slice(bytes)).map_err(to_datafusion)?;
         InSet::new(Arc::clone(batch.column(0)))
     }
 }
@@ -72,7 +72,7 @@ fn batch_of(values: &ArrayRef) -> Result<RecordBatch> {
 }
 
 fn encoded(values: &ArrayRef) -> Result<bytes::Bytes> {
-    ipc::encode_body(&batch_of(values)?).map_err(hide)
+    ipc::encode_body(&batch_of(values)?).map_err(to_datafusion)
 }
 
 impl ScalarUDFImpl for InSet {

@@ -4,7 +4,6 @@ use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::{Class, class, is_textual};
-use crate::PgType;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array};
 use arrow::datatypes::{DataType, Field, FieldRef, Int64Type};
 use datafusion::common::Result;
@@ -12,8 +11,8 @@ use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
 use types::{
-    PG_TYPE, Step, json_array_length, json_at_path, json_member, json_text, json_typeof, jsonb_concat, jsonb_contains,
-    jsonb_delete, jsonb_has_name, jsonb_key,
+    PG_TYPE, PgType, Step, json_array_length, json_at_path, json_member, json_text, json_typeof, jsonb_concat,
+    jsonb_contains, jsonb_delete, jsonb_has_name, jsonb_key,
 };
 
 const TEXT: DataType = DataType::Utf8;

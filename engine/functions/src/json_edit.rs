@@ -7,7 +7,6 @@ use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::is_textual;
-use crate::PgType;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
@@ -16,7 +15,8 @@ use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
 use types::{
-    Edit, json_quoted, json_typeof, json_without_nulls, jsonb_assigned, jsonb_edited, jsonb_indented, normalize_jsonb,
+    Edit, PgType, json_quoted, json_typeof, json_without_nulls, jsonb_assigned, jsonb_edited, jsonb_indented,
+    normalize_jsonb,
 };
 
 const TEXT: DataType = DataType::Utf8;

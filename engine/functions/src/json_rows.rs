@@ -5,7 +5,6 @@ use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::is_textual;
-use crate::PgType;
 use arrow::array::{ArrayRef, ListArray, NullBufferBuilder};
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::{DataType, Field};
@@ -13,7 +12,7 @@ use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::{Step, json_member, json_members, json_text, json_typeof};
+use types::{PgType, Step, json_member, json_members, json_text, json_typeof};
 
 const TEXT: DataType = DataType::Utf8;
 

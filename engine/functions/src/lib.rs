@@ -1,20 +1,31 @@
-//! SQL functions: ours where DataFusion has none or gives another answer than PostgreSQL, DataFusion's where it agrees.
+//! SQL functions: ours where DataFusion has none or gives another answer than PostgreSQL, and DataFusion's where it agrees.
 //!
-//! A data node decodes plans with the same registry, by name, so no function holds state of a session: what depends on
-//! the session (zone, `now()`) is read from the configuration or folded into the plan.
+//! Most files hold one family of functions, and `registry` lists them all. `scalar` makes a function of DataFusion's from two of
+//! Rust's. `hyperfunctions` has the two-step aggregates and their accessors. `options` carries the session's settings to a
+//! function, and `error` carries our errors through DataFusion and back.
+//!
+//! It does not decide what a statement may call: that is in `tree::signatures`.
+//!
+//! Invariants
+//! - No function holds state of a session, because a data node looks it up by name. The zone and `now()` are read from the
+//!   configuration, or folded into the plan.
+//! - Arrow times are microseconds; `timestamptz` columns are `Timestamp(Microsecond, "UTC")`; text is `Utf8`.
 
+mod accumulator_cast;
 pub mod arithmetic;
 mod array_block;
 mod array_edit;
+mod array_int4;
 pub mod arrays;
+pub mod as_of;
 mod avg;
 mod bookend;
 pub mod bucket_ranges;
 pub mod bytes;
-pub(crate) mod canonical;
+pub mod canonical;
 pub mod cast;
 mod cast_array;
-pub(crate) mod catalog_forms;
+pub mod catalog_forms;
 mod clock;
 pub mod column_type;
 pub mod date_arithmetic;
@@ -23,9 +34,10 @@ mod date_parts;
 mod date_trunc;
 mod degrees;
 mod distinct_intervals;
-pub(crate) mod element_keys;
+pub mod element_keys;
 mod encoding;
 pub mod enumeration;
+pub mod error;
 pub mod escapes;
 mod exact_avg;
 pub mod excluded;
@@ -36,8 +48,9 @@ pub mod floats;
 mod frame_queue;
 pub mod gapfill;
 mod histogram;
+pub mod hyperfunctions;
 pub mod identity;
-pub(crate) mod in_set;
+pub mod in_set;
 mod integers;
 mod interval_arithmetic;
 mod interval_extremes;
@@ -47,22 +60,23 @@ pub mod json_build;
 pub mod json_edit;
 pub mod json_path;
 pub mod json_rows;
-pub mod lengthening;
 mod limited_time;
+pub mod literal;
 mod math;
 mod moments;
-pub(crate) mod money;
-mod narrowed;
-pub(crate) mod nested_keys;
-pub(crate) mod network;
+pub mod money;
+pub mod nested_keys;
+pub mod network;
 mod numeric;
+pub mod options;
 mod ordered_set;
 mod output;
 mod overlaps;
+pub mod padding;
 pub mod quantified;
 mod raise_error;
-pub(crate) mod range_frame;
-pub(crate) mod ranged;
+pub mod range_frame;
+pub mod ranged;
 mod regexp;
 mod registry;
 mod regression;
@@ -71,25 +85,25 @@ pub mod scalar;
 pub mod scalar_value;
 pub mod sequences;
 pub mod series;
-mod spread;
 mod string_agg;
 pub mod subquery;
-pub(crate) mod subscripts;
+pub mod subscripts;
 mod substring;
 mod sum;
 mod text;
+pub mod text_form;
 pub mod time_bucket;
-pub(crate) mod time_with_zone;
+pub mod time_with_zone;
 mod to_char;
 mod to_char_number;
 mod to_number;
-pub(crate) mod typed_text;
+pub mod typed_text;
 pub mod types;
 mod uuid_v7;
 pub mod variadic;
-mod widened;
+mod variance;
 mod width_bucket;
-pub(crate) mod windowed;
+pub mod windowed;
 
 pub use catalog_forms::{size_pretty, split_ident};
 pub use ordered_set::BETWEEN;

@@ -1,14 +1,13 @@
 //! `x::timestamp(3)`, `x::interval day to hour`: the limits of a type, put on values that have the type already.
 
 use super::scalar::{Call, Function, Overload, raise};
-use crate::PgType;
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::Error;
 use std::sync::Arc;
-use types::{PG_TYPE, limited_column};
+use types::{PG_TYPE, PgType, limited_column};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Function::new("limited_time", time_and_name, evaluate).field(field).udf()]

@@ -1,12 +1,10 @@
 //! Text becomes a typed value inside a query: literals of a statement, and text columns that are cast. The reading
 //! itself is `types`'; here is what a *cast* does beside it: cut `varchar(n)`, and take the zone and `now()` along.
 
-use super::Zone;
-use crate::PgType;
 use arrow::array::{Array, ArrayRef, StringArray};
 use proto::Error;
 use std::borrow::Cow;
-use types::ColumnBuilder;
+use types::{ColumnBuilder, PgType, Zone};
 
 /// Reads texts as values of `ty`; times without an offset are in `zone`, `today` and its kin are around `now_us`.
 ///

@@ -1,15 +1,14 @@
-//! `money` as its cents and back, which is how `semantics::money` computes with it, and its sum.
+//! `money` as its cents and back, which is how lowering computes with it, and its sum.
 
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
-use crate::PgType;
 use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::datatypes::{DataType, Int64Type};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Accumulator, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::{money_text, parse_money};
+use types::{PgType, money_text, parse_money};
 
 /// Also the key that money is sorted by.
 pub const CENTS: &str = "money_cents";

@@ -2,12 +2,15 @@
 //!
 //! Each element or field counts by the key of its own type. Two NULLs within a value are equal, and sort after all else.
 
-use super::canonical::canonical;
+use super::canonical::{CANONICAL, canonical};
 use super::element_keys::NUMERIC_KEYS;
+use super::money::CENTS;
+use super::network::INET_KEY;
 use super::row_text::described_type;
 use super::scalar::{Call, Function, Overload, raise};
+use super::time_with_zone::TIMETZ_KEY;
+use super::types::NUMERIC;
 use super::{FUNCTIONS, enumeration};
-use crate::semantics::equality::key_function;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, BooleanArray, ListArray, StructArray};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, Field, Fields};
@@ -95,4 +98,27 @@ fn invoked(key: &str, values: &ArrayRef, ty: &PgType, call: &Call) -> Result<Arr
         config_options: Arc::new(call.config.clone()),
     };
     function.invoke_with_args(args)?.into_array(values.len())
+}
+
+/// The function that gives the key of a value of this type, for types that need one.
+pub fn key_function(ty: &PgType) -> Option<&'static str> {
+    match ty.unlimited() {
+        PgType::Interval => Some("interval_key"),
+        PgType::Array(element) if *element.unlimited() == PgType::Interval => Some(CANONICAL),
+        PgType::Jsonb => Some("jsonb_key"),
+        PgType::Inet | PgType::Cidr => Some(INET_KEY),
+        PgType::Enum(_) => Some(enumeration::ENUM_KEY),
+        PgType::Money => Some(CENTS),
+        PgType::Timetz => Some(TIMETZ_KEY),
+        ty @ (PgType::Array(_) | PgType::Composite(_)) if has_keyed_part(ty) => Some(NESTED_KEY),
+        _ => None,
+    }
+}
+
+/// Whether an element or a field needs a key.
+fn has_keyed_part(ty: &PgType) -> bool {
+    match ty.innermost().0 {
+        PgType::Composite(fields) => fields.iter().any(|(_, ty)| has_keyed_part(ty)),
+        ty => ty.arrow() == NUMERIC || key_function(ty).is_some(),
+    }
 }

@@ -3,14 +3,13 @@
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class, is_textual};
-use crate::PgType;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array};
 use arrow::datatypes::{DataType, FieldRef, Int32Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::Network;
+use types::{Network, PgType};
 
 const TEXT: DataType = DataType::Utf8;
 

@@ -72,7 +72,7 @@ impl AggregateUDFImpl for OrderedSet {
         match (self.pick, types) {
             (Pick::Mode, [value]) => Ok(vec![known(value)]),
             (Pick::Percentile, [value, fraction]) => Ok(vec![known(value), fractions_type(fraction)]),
-            // A computed `numeric` is cast when its type is known (`semantics::untyped`).
+            // A computed `numeric` is cast when its type is known.
             (Pick::Between, [value, fraction]) if number(value) => {
                 let value = if *value == NUMERIC { NUMERIC } else { DataType::Float64 };
                 Ok(vec![value, fractions_type(fraction)])

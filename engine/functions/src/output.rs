@@ -2,7 +2,7 @@
 //! longest one does, and a column of large values counts as query memory for as long as anything refers to it.
 
 use super::scalar::{Call, raise};
-use crate::semantics::QueryMemory;
+use crate::options::QueryMemory;
 use arrow::array::{ArrayRef, BinaryArray, NullBufferBuilder, StringArray};
 use arrow::buffer::{Buffer, OffsetBuffer, ScalarBuffer};
 use bytes::Bytes;
@@ -231,7 +231,7 @@ mod tests {
         let mut output = Output::with_memory(&config, 2);
         let refused = output.push_repeated(b"x", 50 << 20).unwrap_err();
         assert!(matches!(refused, DataFusionError::ResourcesExhausted(_)), "{refused}");
-        let refused = crate::semantics::to_error(output.push_repeated(b"ab", 1 << 29).unwrap_err());
+        let refused = crate::error::to_error(output.push_repeated(b"ab", 1 << 29).unwrap_err());
         assert_eq!((refused.code.as_str(), refused.message.as_str()), ("54000", "requested length too large"));
         drop(output);
         assert_eq!(memory.pool().unwrap().reserved(), 0);

@@ -3,13 +3,13 @@
 use super::date_arithmetic::{DAY_US, shift, timestamp_out_of_range};
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, TIME, TIMESTAMP, class, timestamptz};
-use crate::semantics::Zone;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
 use arrow::datatypes::{DataType, IntervalMonthDayNanoType, Time64MicrosecondType, TimestampMicrosecondType};
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use std::cmp::Ordering;
 use std::sync::Arc;
+use types::Zone;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Function::new("overlaps", two_periods, overlaps).udf()]

@@ -14,7 +14,7 @@ use std::sync::Arc;
 const CHARACTER_BYTES_MAX: i64 = 4;
 const PADDED_BYTES_MAX: i64 = (1 << 30) - 5;
 
-/// A constant that is spread over rows as they are made, and not before; see `semantics::constants`.
+/// A constant that is spread over rows as they are made, and not before; see `semantics::rules::constants`.
 pub const LONG_CONSTANT: &str = "long_constant";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {

@@ -1,6 +1,6 @@
 //! `x op ANY (array)` and `x op ALL (array)`, with SQL's three values: an element that is NULL may be the one.
 //!
-//! Values that Arrow compares differently from PostgreSQL arrive here as keys (`semantics::comparison`).
+//! Values that Arrow compares differently from PostgreSQL arrive here as keys (`nested_keys::key_function`).
 
 use super::canonical::canonical;
 use super::in_set::{LIST_ITEMS_MAX, in_set};

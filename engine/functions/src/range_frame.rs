@@ -7,7 +7,6 @@
 use super::date_arithmetic::{midnights, shift, timestamp_out_of_range};
 use super::scalar::raise;
 use super::types::{Class, class};
-use crate::semantics::Zone;
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, Int64Array, make_comparator};
 use arrow::compute::{SortOptions, cast};
 use arrow::datatypes::{DataType, Float64Type, Int64Type, IntervalMonthDayNano};
@@ -16,11 +15,11 @@ use proto::Error;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::ops::Range;
-use types::TimeZone;
 use types::numeric::{Numbers, Numeric};
+use types::{TimeZone, Zone};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct RangeFrame {
+pub struct RangeFrame {
     pub start: Bound,
     pub end: Bound,
     /// Of the window's one sort key.
@@ -29,7 +28,7 @@ pub(crate) struct RangeFrame {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum Bound {
+pub enum Bound {
     Unbounded,
     CurrentRow,
     Preceding(Distance),
@@ -38,7 +37,7 @@ pub(crate) enum Bound {
 
 /// Finite and not negative.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum Distance {
+pub enum Distance {
     /// In decimal digits. Microseconds, if the key is a time of day or an interval.
     Number(String),
     /// Between dates or timestamps. Months and days are counted on the clocks of `zone`.

@@ -1,7 +1,7 @@
 //! A function over a RANGE frame with a distance: `avg(v) OVER (ORDER BY time RANGE '7 days' PRECEDING)`.
 //!
 //! DataFusion counts days in UTC, rounds a distance to the type of the key, and loses its place at an infinite key. So it is
-//! given a wider frame (`semantics::frames`), by which it only decides which rows to hold in memory. The frame that the function
+//! given a wider frame (`semantics::rules::frames`), by which it only decides which rows to hold in memory. The frame that the function
 //! sees is found by `range_frame`.
 
 use super::range_frame::{Frames, RangeFrame};
@@ -22,14 +22,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Ranged {
+pub struct Ranged {
     /// An aggregate, or a window function that looks at its frame.
     pub function: WindowFunctionDefinition,
     pub options: RangedOptions,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct RangedOptions {
+pub struct RangedOptions {
     pub frame: RangeFrame,
     pub distinct: bool,
     pub ignore_nulls: bool,

@@ -1,13 +1,12 @@
 //! The functions that plans call, by name. What a statement may call is in `tree::signatures`.
 
 use super::{
-    arithmetic, array_block, array_edit, arrays, avg, bookend, bytes, cast, cast_array, clock, column_type,
-    date_arithmetic, date_makers, date_parts, date_trunc, degrees, element_keys, encoding, enumeration, escapes,
-    excluded, extremes, first_of_group, floats, gapfill, histogram, identity, integers, interval_arithmetic, json,
-    json_build, json_edit, json_path, json_rows, lengthening, limited_time, math, money, narrowed, nested_keys,
-    network, numeric, ordered_set, overlaps, quantified, raise_error, regexp, row_text, sequences, series, spread,
-    string_agg, subquery, substring, sum, text, time_bucket, time_with_zone, to_char, to_number, typed_text, uuid_v7,
-    variadic,
+    arithmetic, array_block, array_edit, array_int4, arrays, as_of, avg, bookend, bytes, cast, cast_array, clock,
+    column_type, date_arithmetic, date_makers, date_parts, date_trunc, degrees, element_keys, encoding, enumeration,
+    escapes, excluded, extremes, first_of_group, floats, gapfill, histogram, identity, integers, interval_arithmetic,
+    json, json_build, json_edit, json_path, json_rows, limited_time, math, money, nested_keys, network, numeric,
+    ordered_set, overlaps, padding, quantified, raise_error, regexp, row_text, sequences, series, string_agg, subquery,
+    substring, sum, text, time_bucket, time_with_zone, to_char, to_number, typed_text, uuid_v7, variadic, variance,
 };
 use datafusion::execution::SessionStateDefaults;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -68,7 +67,7 @@ impl Registry {
         let theirs = theirs
             .into_iter()
             .filter(|function| SCALARS.contains(&function.name()))
-            .map(narrowed::narrowed)
+            .map(array_int4::narrowed)
             .map(floats::scalar);
         let ours = [
             arithmetic::functions(),
@@ -93,7 +92,7 @@ impl Registry {
             first_of_group::functions(),
             gapfill::functions(),
             crate::hyperfunctions::scalars(),
-            crate::as_of::functions(),
+            as_of::functions(),
             identity::functions(),
             integers::functions(),
             interval_arithmetic::functions(),
@@ -102,7 +101,7 @@ impl Registry {
             json_edit::functions(),
             json_path::functions(),
             json_rows::functions(),
-            lengthening::functions(),
+            padding::functions(),
             limited_time::functions(),
             math::functions(),
             money::functions(),
@@ -138,7 +137,7 @@ impl Registry {
             histogram::functions(),
             crate::hyperfunctions::aggregates(),
             ordered_set::functions(),
-            spread::functions(),
+            variance::functions(),
             string_agg::functions(),
             sum::functions(),
         ];

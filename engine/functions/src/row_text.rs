@@ -4,8 +4,7 @@
 
 use super::cast::convert;
 use super::scalar::{Call, Function, Overload, raise};
-use crate::semantics::Zone;
-use crate::semantics::text_form::structs_as_texts;
+use crate::text_form::structs_as_texts;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, ListArray, StructArray, new_null_array};
 use arrow::buffer::NullBuffer;
 use arrow::compute::{cast, nullif};
@@ -14,7 +13,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::Error;
 use std::sync::Arc;
-use types::PgType;
+use types::{PgType, Zone};
 
 /// `make_row(presence, its type as described, field, …)`. The row is NULL where `presence` is.
 pub const MAKE_ROW: &str = "make_row";
@@ -85,7 +84,7 @@ fn rows(fields: &Fields, columns: &[ArrayRef], nulls: Option<NullBuffer>, rows_c
 }
 
 /// The same values in another Arrow type that holds their PostgreSQL type.
-pub(crate) fn reshaped(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
+pub fn reshaped(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
     match (values.data_type(), to) {
         (from, to) if from == to => Ok(Arc::clone(values)),
         (DataType::Null, to) => Ok(new_null_array(to, values.len())),

@@ -3,7 +3,7 @@
 //! session is read from the configuration that travels with the plan.
 
 use super::output;
-use crate::semantics::{SqlOptions, Zone};
+use crate::options::SqlOptions;
 use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::{Result, ScalarValue};
@@ -18,7 +18,7 @@ use datafusion::logical_expr::{
 use proto::{Error, SqlState};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
-use types::{Styles, TimeZone};
+use types::{Styles, TimeZone, Zone};
 
 /// The argument types a call is coerced to, and its result type.
 pub struct Overload {
@@ -338,10 +338,10 @@ pub fn no_function_of(name: &str, names: &[String]) -> Error {
 
 /// A type as PostgreSQL names it in messages, without modifiers.
 pub fn type_name(ty: &DataType) -> String {
-    match crate::PgType::from_arrow(ty) {
+    match types::PgType::from_arrow(ty) {
         _ if ty.is_null() => "unknown".to_owned(),
-        Some(crate::PgType::Numeric(_)) => "numeric".to_owned(),
-        Some(crate::PgType::Array(element)) if matches!(*element, crate::PgType::Numeric(_)) => "numeric[]".to_owned(),
+        Some(types::PgType::Numeric(_)) => "numeric".to_owned(),
+        Some(types::PgType::Array(element)) if matches!(*element, types::PgType::Numeric(_)) => "numeric[]".to_owned(),
         Some(ty) => ty.to_string(),
         None => ty.to_string(),
     }

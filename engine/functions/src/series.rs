@@ -1,11 +1,10 @@
 //! `generate_series`: the series itself, made piece by piece, and its list form for the select list.
 //!
-//! In FROM it is a stream (`semantics::relations`), so that 10^8 rows need no more memory than one batch.
+//! In FROM it is a stream, so that 10^8 rows need no more memory than one batch.
 
 use super::date_arithmetic::{shift, timestamp_out_of_range};
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, NUMERIC, TIMESTAMP, class, scale_of, timestamptz, wider_integer};
-use crate::semantics::Zone;
 use arrow::array::new_empty_array;
 use arrow::array::{Array, ArrayRef, Decimal128Array, Int32Array, Int64Array, ListArray, TimestampMicrosecondArray};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
@@ -14,6 +13,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::Zone;
 use types::numeric::{Numeric, NumericBuilder};
 
 /// Elements of one list; beyond that the series belongs into FROM.

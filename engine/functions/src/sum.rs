@@ -2,6 +2,7 @@
 //! accumulators do the work, so states merge; small integers are widened a batch at a time, because an argument coerced
 //! to `bigint` in the plan could not be told from a `bigint` column.
 
+use super::accumulator_cast::{Wide, WideGroups};
 use super::distinct_intervals::DistinctIntervals;
 use super::float_moments::{self, Sliding};
 use super::intervals::IntervalSum;
@@ -9,8 +10,6 @@ use super::moments::{self, Moment};
 use super::money::MoneySum;
 use super::scalar::{no_function, raise};
 use super::types::{Class, INTERVAL, NUMERIC, class};
-use super::widened::{Wide, WideGroups};
-use crate::PgType;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::Result;
 use datafusion::functions_aggregate::sum::sum_udaf;
@@ -19,6 +18,7 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, GroupsAccumulator, ReversedUDAF, Signature, Volatility,
 };
 use std::sync::Arc;
+use types::PgType;
 
 pub fn functions() -> Vec<Arc<AggregateUDF>> {
     vec![Arc::new(AggregateUDF::new_from_impl(Sum { signature: Signature::user_defined(Volatility::Immutable) }))]

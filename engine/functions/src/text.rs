@@ -3,8 +3,7 @@
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class};
-use crate::PgType;
-use crate::semantics::text_form::{cast_to_text, to_text, to_text_as};
+use crate::text_form::{cast_to_text, to_text, to_text_as};
 use arrow::array::{Array, ArrayRef, AsArray, Int32Array, StringArray};
 use arrow::datatypes::{DataType, Int32Type};
 use datafusion::common::Result;
@@ -13,6 +12,7 @@ use proto::{Error, SqlState};
 use std::borrow::Cow;
 use std::sync::Arc;
 pub use tree::print::quote_ident;
+use types::PgType;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![

@@ -1,16 +1,14 @@
 //! A value becomes text inside a query: `x::text`, `||`, `concat`, `format`.
 
-use super::Zone;
-use crate::PgType;
-use crate::functions::raise;
-use crate::functions::row_text::as_records;
+use crate::raise;
+use crate::row_text::as_records;
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, StringArray, StringBuilder};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use proto::Error;
 use std::sync::Arc;
-use types::ColumnText;
+use types::{ColumnText, PgType, Zone};
 
 /// Each value as PostgreSQL prints it in a session of this zone and its styles; NULL stays NULL.
 pub fn to_text(array: &ArrayRef, zone: Zone) -> Result<ArrayRef> {

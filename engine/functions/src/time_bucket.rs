@@ -8,7 +8,6 @@
 use super::date_arithmetic::{DAY_US, midnight, shift};
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, INTERVAL, TIMESTAMP, class, timestamptz, wider_integer};
-use crate::semantics::{Zone, is_finite};
 use arrow::array::{Array, ArrayRef, AsArray, PrimitiveArray};
 use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Date32Type, Int16Type, Int32Type, Int64Type, IntervalMonthDayNano,
@@ -17,14 +16,9 @@ use arrow::datatypes::{
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use types::calendar::{civil_from_days, days_from_civil};
-
-/// Monday 2000-01-03 00:00, microseconds since 1970.
-pub(crate) const ORIGIN_US: i64 = 946_857_600_000_000;
-/// January 2000, in months since year 0.
-const ORIGIN_MONTH: i64 = 2000 * 12;
+use types::bucket::{Width, bucket, period_error, range_error};
+use types::{Zone, is_finite};
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![Function::new("time_bucket", overload, evaluate).follows_unless_zoned(1).udf()]
@@ -64,99 +58,6 @@ pub(super) fn overload(types: &[DataType]) -> Option<Overload> {
         _ => return None,
     }
     Some(Overload::new(args, time))
-}
-
-fn period_error() -> Error {
-    Error::new(SqlState::INVALID_PARAMETER_VALUE, "period must be greater than 0")
-}
-
-fn range_error() -> Error {
-    Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, "timestamp out of range")
-}
-
-fn mixed_error() -> Error {
-    Error::new(SqlState::FEATURE_NOT_SUPPORTED, "month intervals cannot have day or time component")
-}
-
-/// A bucket width that has been checked.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Width {
-    Months(i64),
-    Us(i64),
-}
-
-impl Width {
-    pub fn new(value: IntervalMonthDayNano) -> Result<Width, Error> {
-        let (months, days, nanos) = IntervalMonthDayNanoType::to_parts(value);
-        match (months, days, nanos) {
-            (0, _, _) => {
-                let us = i64::from(days) * DAY_US + nanos / 1000;
-                if us > 0 { Ok(Width::Us(us)) } else { Err(period_error()) }
-            }
-            (_, 0, 0) if months > 0 => Ok(Width::Months(i64::from(months))),
-            (_, 0, 0) => Err(period_error()),
-            _ => Err(mixed_error()),
-        }
-    }
-
-    /// The start of the bucket that holds `us`; both on the same clock.
-    pub fn start(self, us: i64, origin_us: Option<i64>) -> Result<i64, Error> {
-        if !is_finite(us) {
-            return Ok(us);
-        }
-        match self {
-            Width::Us(period) => bucket(period, us, origin_us.unwrap_or(ORIGIN_US)),
-            Width::Months(period) => {
-                let origin = match origin_us {
-                    None => ORIGIN_MONTH,
-                    Some(us) => month_of(us)?,
-                };
-                let month = bucket(period, month_of(us)?, origin)?;
-                month_start(month)
-            }
-        }
-    }
-
-    /// The start of the bucket that holds the absolute time `us`. Buckets and `origin_us` are on the wall clock of `zone`.
-    pub(crate) fn start_in(self, zone: Zone, us: i64, origin_us: Option<i64>) -> Result<i64, Error> {
-        self.not_after(zone.to_utc(self.start(zone.to_local(us), origin_us)?), us)
-    }
-
-    /// A wall-clock time that is repeated or skipped converts to the later of its two candidates, which may be after `us`. Such a
-    /// start moves back by whole widths.
-    pub(crate) fn not_after(self, start: i64, us: i64) -> Result<i64, Error> {
-        match self {
-            _ if start <= us => Ok(start),
-            Width::Us(period) => bucket(period, us, start),
-            Width::Months(months) => super::date_arithmetic::add_months(start, -months).ok_or_else(range_error),
-        }
-    }
-
-    /// Where the bucket that starts at `us` ends; `None` beyond the range of times.
-    pub fn end(self, us: i64) -> Option<i64> {
-        match self {
-            Width::Us(period) => us.checked_add(period),
-            Width::Months(months) => super::date_arithmetic::add_months(us, months),
-        }
-    }
-}
-
-/// The greatest `origin + n * period` that is not beyond `value`.
-pub fn bucket(period: i64, value: i64, origin: i64) -> Result<i64, Error> {
-    let offset = origin % period;
-    let from_offset = value.checked_sub(offset).ok_or_else(range_error)?;
-    let start = from_offset.checked_sub(from_offset.rem_euclid(period)).ok_or_else(range_error)?;
-    start.checked_add(offset).ok_or_else(range_error)
-}
-
-fn month_of(us: i64) -> Result<i64, Error> {
-    let (year, month, _) = civil_from_days(us.div_euclid(DAY_US));
-    Ok(year * 12 + i64::from(month) - 1)
-}
-
-fn month_start(month: i64) -> Result<i64, Error> {
-    let days = days_from_civil(month.div_euclid(12), month.rem_euclid(12) as u32 + 1, 1);
-    days.checked_mul(DAY_US).ok_or_else(range_error)
 }
 
 pub(super) fn evaluate(call: &Call) -> Result<ArrayRef> {
@@ -352,6 +253,7 @@ impl ZoneCache {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use types::bucket::ORIGIN_US;
 
     const HOUR_US: i64 = 3_600_000_000;
 
@@ -375,7 +277,10 @@ mod tests {
         let interval = IntervalMonthDayNanoType::make_value;
         assert_eq!(Width::new(interval(0, 0, 0)).unwrap_err(), period_error());
         assert_eq!(Width::new(interval(0, -1, 0)).unwrap_err(), period_error());
-        assert_eq!(Width::new(interval(1, 1, 0)).unwrap_err().message, mixed_error().message);
+        assert_eq!(
+            Width::new(interval(1, 1, 0)).unwrap_err().message,
+            "month intervals cannot have day or time component"
+        );
         assert_eq!(bucket(DAY_US, i64::MIN, ORIGIN_US).unwrap_err(), range_error());
     }
 }

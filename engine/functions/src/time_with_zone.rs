@@ -1,12 +1,10 @@
-//! What `semantics::time_with_zone` makes the operators and functions of `time with time zone` of.
+//! What lowering makes the operators and functions of `time with time zone` of.
 
 use super::clock::zones_of;
 use super::date_arithmetic::DAY_US;
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise, session_now};
 use super::types::{Class, INTERVAL, TIME, class, timestamptz};
-use crate::PgType;
-use crate::semantics::is_finite;
 use arrow::array::{ArrayRef, AsArray, Int64Array, TimestampMicrosecondArray};
 use arrow::datatypes::{
     DataType, Date32Type, FieldRef, IntervalMonthDayNanoType, Time64MicrosecondType, TimestampMicrosecondType,
@@ -15,7 +13,7 @@ use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::{TimeContext, TimeWithZone};
+use types::{PgType, TimeContext, TimeWithZone, is_finite};
 
 const TEXT: DataType = DataType::Utf8;
 

@@ -2,7 +2,7 @@
 //! the result's metadata.
 
 use super::scalar::{Call, Function, Overload, raise, session_now};
-use crate::semantics::literal;
+use crate::literal;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, FieldRef};

@@ -3,14 +3,13 @@
 
 use super::scalar::{Call, Function, Overload, raise};
 use super::types::{Class, class, timestamptz};
-use crate::PgType;
 use arrow::array::{ArrayRef, AsArray, Int32Array, StringArray, TimestampMicrosecondArray};
 use arrow::datatypes::{DataType, TimestampMicrosecondType};
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::{parse_uuid, uuid_text};
+use types::{PgType, parse_uuid, uuid_text};
 
 const BOUNDARY: &str = "to_uuidv7_boundary";
 /// Steps of the fraction in one millisecond.

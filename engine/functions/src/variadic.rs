@@ -4,13 +4,13 @@
 use super::FUNCTIONS;
 use super::arrays::{element, flattened};
 use super::scalar::{Call, Function, Overload, raise};
-use crate::PgType;
 use arrow::array::{Array, ArrayRef, AsArray, new_empty_array};
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
+use types::PgType;
 
 /// `(name of the function, its other arguments …, array)`.
 pub const CALL: &str = "variadic_call";

@@ -1,11 +1,11 @@
 //! Variances and standard deviations: `numeric` for exact arguments, as PostgreSQL has them. They are computed in double
 //! precision all the same, so a `numeric` one has 15 digits.
 
+use super::accumulator_cast::Wide;
 use super::float_moments::{self, Moments, Sliding};
 use super::moments::{self, Moment};
 use super::scalar::{no_function, raise};
 use super::types::{Class, NUMERIC, class, is_exact};
-use super::widened::Wide;
 use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::Result;
 use datafusion::functions_aggregate::stddev::{stddev_pop_udaf, stddev_udaf};

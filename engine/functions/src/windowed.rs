@@ -1,8 +1,8 @@
-//! Functions as they are called over a window. `semantics::windows` wraps every such call in one of these.
+//! Functions as they are called over a window. `semantics::rules::windows` wraps every such call in one of these.
 //!
 //! To save a sort, DataFusion would run a window backwards over rows that are sorted the other way. Then `array_agg` collects
 //! backwards, and a data node never learns that `lag` has to look ahead. A wrapped function cannot be reversed. It also holds
-//! what DataFusion's encoding leaves out of a call, so that it arrives on a data node (`fragment::codec`).
+//! what DataFusion's encoding leaves out of a call, so that it arrives on a data node (`exec::fragment::codec`).
 
 use arrow::array::{ArrayRef, new_null_array};
 use arrow::compute::SortOptions;
@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// It does not say that its results rise or fall with the frame. DataFusion would take them for sorted with NULL last, although
 /// a running `max` is NULL in its first rows.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(crate) struct WindowedAggregate(pub Arc<AggregateUDF>);
+pub struct WindowedAggregate(pub Arc<AggregateUDF>);
 
 impl AggregateUDFImpl for WindowedAggregate {
     fn name(&self) -> &str {
@@ -63,7 +63,7 @@ impl AggregateUDFImpl for WindowedAggregate {
 
 /// A window function such as `lag` or `rank`.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(crate) struct WindowedFunction {
+pub struct WindowedFunction {
     pub function: Arc<WindowUDF>,
     /// Whether the call has IGNORE NULLS.
     pub ignore_nulls: bool,

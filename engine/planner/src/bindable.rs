@@ -1,6 +1,6 @@
 //! What the engine can prepare: anything that the binder turns into a query.
 
-use crate::plan::expansion::expressions_count;
+use crate::expansion::expressions_count;
 use binder::{BoundQuery, Environment, bind_query};
 use proto::{Error, Result};
 use sqlparser::ast::Statement;

@@ -1,16 +1,16 @@
 //! What filters say about single columns: a conservative extraction of ranges and value lists from logical
 //! expressions, and the chunks they exclude. Whatever is not understood says nothing.
 
-use crate::continuous::{Bucket, compared_times, ranges_of};
-use crate::fragment::parameter;
-use crate::functions::in_set;
-use crate::placement::slot_of_value;
-use crate::{ChunkDef, Hypertable, TableDef};
 use arrow::array::ArrayRef;
 use arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator, expr::InList};
+use definitions::placement::slot_of_value;
+use definitions::{ChunkDef, Hypertable, TableDef};
+use exec::fragment::parameter;
+use functions::in_set;
 use proto::{ColumnPredicate, PredicateKind, Scalar, SlotSet, TimeRange, TimeRanges};
+use semantics::continuous::{bucket_of, compared_times, ranges_of};
 use std::sync::Arc;
 
 const DAY_US: i64 = 86_400_000_000;
@@ -50,14 +50,14 @@ fn collect(table: &TableDef, filter: &Expr, found: &mut Vec<ColumnPredicate>) {
 
 /// A time, or its bucket, lies in these ranges.
 fn within(table: &TableDef, expr: &Expr, ranges: &TimeRanges) -> Option<ColumnPredicate> {
-    if let Some((bucket, time)) = Bucket::of(expr) {
+    if let Some((bucket, time)) = bucket_of(expr) {
         // Of a bucket's bucket it is the same column.
         let column = table.column(&time.column_refs().into_iter().next()?.name)?;
         return bucket.suits(&column.ty.arrow()).then(|| within(table, time, &bucket.times_of(ranges)))?;
     }
     let column = table.column(&expr.try_as_col()?.name)?;
     let stored = |us: i64| match column.ty.arrow() {
-        DataType::Date32 if crate::semantics::is_finite(us) => (us - 1).div_euclid(DAY_US) + 1,
+        DataType::Date32 if types::is_finite(us) => (us - 1).div_euclid(DAY_US) + 1,
         _ => us,
     };
     let ranges = ranges.iter().filter_map(|range| TimeRange::new(stored(range.start()), stored(range.end())));
@@ -73,7 +73,7 @@ fn literal(expr: &Expr) -> Option<&ScalarValue> {
 }
 
 /// The column behind `expr`, and the type it has there. A cast of a date to a timestamp is looked through.
-fn column<'t>(table: &'t TableDef, expr: &Expr) -> Option<(&'t crate::ColumnDef, Exactness)> {
+fn column<'t>(table: &'t TableDef, expr: &Expr) -> Option<(&'t definitions::ColumnDef, Exactness)> {
     match expr {
         Expr::Column(column) => Some((table.column(&column.name)?, Exactness::AsIs)),
         Expr::Cast(cast) if matches!(cast.field.data_type(), DataType::Timestamp(..)) => date_column(table, &cast.expr),
@@ -85,7 +85,7 @@ fn column<'t>(table: &'t TableDef, expr: &Expr) -> Option<(&'t crate::ColumnDef,
     }
 }
 
-fn date_column<'t>(table: &'t TableDef, expr: &Expr) -> Option<(&'t crate::ColumnDef, Exactness)> {
+fn date_column<'t>(table: &'t TableDef, expr: &Expr) -> Option<(&'t definitions::ColumnDef, Exactness)> {
     let Expr::Column(inner) = expr else { return None };
     let column = table.column(&inner.name)?;
     (column.ty.arrow() == DataType::Date32).then_some((column, Exactness::DateAsTimestamp))
@@ -99,7 +99,7 @@ enum Exactness {
 }
 
 fn comparison(table: &TableDef, expr: &Expr, op: Operator, value: &ScalarValue) -> Option<ColumnPredicate> {
-    if Bucket::of(expr).is_some() {
+    if bucket_of(expr).is_some() {
         return within(table, expr, &compared_times(op, value)?);
     }
     let (column, exactness) = column(table, expr)?;

@@ -1,7 +1,6 @@
 //! The leaf of a fragment that stands for rows which the coordinator sends along. It is put in when the plan is cut, and
 //! gives way to the rows when the fragment leaves; it never travels and cannot be executed.
 
-use crate::error::hide;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use datafusion::catalog::memory::MemorySourceConfig;
@@ -13,6 +12,7 @@ use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, Repla
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream,
 };
+use functions::error::to_datafusion;
 use proto::Error;
 use std::fmt;
 use std::sync::Arc;
@@ -92,6 +92,6 @@ impl ExecutionPlan for SentRows {
     }
 
     fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        Err(hide(Error::internal(format!("the rows of side {} were not sent along", self.side))))
+        Err(to_datafusion(Error::internal(format!("the rows of side {} were not sent along", self.side))))
     }
 }

@@ -5,7 +5,6 @@
 //! As an operator it yields its input's rows, in one partition. Whoever else wants the rows awaits [`CollectedExec::head`];
 //! whoever only wants to learn them, and must not start the work, [`Collected::seen`].
 
-use crate::error::hide;
 use arrow::array::{Array, RecordBatch};
 use arrow::compute::concat_batches;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
@@ -20,6 +19,7 @@ use datafusion::physical_plan::{
     ChildrenPropertiesMode, DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties,
     SendableRecordBatchStream, execute_stream,
 };
+use functions::error::to_datafusion;
 use futures::future::{BoxFuture, Shared, WeakShared};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
@@ -254,7 +254,7 @@ impl ExecutionPlan for CollectedExec {
                 Seen::All(rows) => stream::iter([Ok(rows.clone())]).boxed(),
                 Seen::TooMany => {
                     let begun = head.begun.lock().take();
-                    let begun = begun.ok_or_else(|| hide(Error::internal("a join's side was read twice")))?;
+                    let begun = begun.ok_or_else(|| to_datafusion(Error::internal("a join's side was read twice")))?;
                     stream::iter(begun.batches.into_iter().map(Ok)).chain(begun.rest).boxed()
                 }
             };

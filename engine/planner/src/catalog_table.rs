@@ -5,17 +5,17 @@
 
 use super::context::Relation;
 use super::provider::{changed, scope};
-use crate::error::hide;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::{DFSchema, Result, ScalarValue, TableReference};
 use datafusion::datasource::memory::MemorySourceConfig;
-use datafusion::datasource::{provider_as_source, source_as_provider};
+use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::{
     BinaryExpr, EmptyRelation, Expr, LogicalPlan, LogicalPlanBuilder, Operator, TableProviderFilterPushDown, TableType,
 };
 use datafusion::physical_plan::ExecutionPlan;
+use functions::error::to_datafusion;
 use futures::future::{BoxFuture, ready};
 use std::sync::Arc;
 use tree::RelationName;
@@ -59,25 +59,6 @@ pub(super) fn catalog_plan(
     LogicalPlanBuilder::scan(reference, provider_as_source(Arc::new(provider)), None)?.build()
 }
 
-/// Whether it is a plan that [`catalog_plan`] has made.
-pub(crate) fn is_catalog_plan(plan: &LogicalPlan) -> bool {
-    match plan {
-        LogicalPlan::TableScan(scan) => source_as_provider(&scan.source).is_ok_and(|own| own.is::<CatalogProvider>()),
-        plan => matches!(plan, LogicalPlan::EmptyRelation(_)),
-    }
-}
-
-/// Such a plan with only the columns at these positions. Catalogs are wide, and each pass over a plan pays for each column.
-pub(crate) fn narrowed_catalog_plan(plan: LogicalPlan, positions: Vec<usize>) -> Result<LogicalPlan> {
-    if let LogicalPlan::TableScan(scan) = plan {
-        return LogicalPlanBuilder::scan(scan.table_name, scan.source, Some(positions))?.build();
-    }
-    let fields = positions.into_iter().map(|position| plan.schema().qualified_field(position));
-    let fields = fields.map(|(qualifier, field)| (qualifier.cloned(), Arc::clone(field))).collect();
-    let schema = Arc::new(DFSchema::new_with_metadata(fields, plan.schema().metadata().clone())?);
-    Ok(LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema }))
-}
-
 #[derive(Debug)]
 pub(super) struct CatalogProvider {
     name: RelationName,
@@ -89,6 +70,7 @@ impl TableProvider for CatalogProvider {
         Arc::clone(&self.schema)
     }
 
+    /// Lowering knows a catalog by this.
     fn table_type(&self) -> TableType {
         TableType::View
     }
@@ -128,7 +110,7 @@ impl CatalogProvider {
         let Some(Relation::Catalog(table)) = scope(state).relation(&self.name) else { return Err(changed()) };
         let columns = projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
         let keys = filters.iter().filter_map(|filter| self.key(filter)).collect::<Vec<_>>();
-        let rows = table.rows(&columns, &keys).map_err(hide)?;
+        let rows = table.rows(&columns, &keys).map_err(to_datafusion)?;
         Ok(MemorySourceConfig::try_new_exec(&[rows], Arc::new(self.schema.project(&columns)?), None)?)
     }
 

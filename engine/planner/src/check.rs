@@ -1,9 +1,9 @@
 //! What must hold for every plan, or results would be wrong without a word.
 
-use crate::fragment::scan::leaves_declare_no_hash;
-use crate::plan::exchange::RemoteExec;
+use crate::exchange::RemoteExec;
 use datafusion::common::Result;
 use datafusion::physical_plan::ExecutionPlan;
+use exec::fragment::scan::leaves_declare_no_hash;
 
 /// No leaf of a plan, nor of its fragments, may claim that its rows are spread by hash: DataFusion would take our slots
 /// for its own hash, leave an exchange out, and join or group rows that never met.

@@ -1,12 +1,14 @@
 //! What a statement needs from the outside: relations by name, nodes by name, a snapshot. The coordinator's session
 //! implements the traits; nothing here keeps a catalog.
 
-use crate::functions::sequences::Sequences;
-use crate::plan::dependencies::Answer;
-use crate::plan::target::Narrowing;
-use crate::{ChunkDef, Settings, TableDef};
+use crate::Engine;
+use crate::dependencies::Answer;
+use crate::target::Narrowing;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
+use definitions::{ChunkDef, Settings, TableDef};
+use functions::sequences::Sequences;
+use lowering::Surroundings;
 use parking_lot::Mutex;
 use proto::{CommitSeq, DataNode, NodeAddress, NodeName, QueryId, Result, TxnId};
 use std::collections::HashMap;
@@ -42,7 +44,7 @@ pub trait Relations: Send + Sync {
     }
 
     /// Who answers the calls that the engine cannot compute. The implementation keeps it alive.
-    fn host(&self) -> Option<Arc<dyn crate::host::Host>> {
+    fn host(&self) -> Option<Arc<dyn semantics::host::Host>> {
         None
     }
 
@@ -60,10 +62,10 @@ pub enum Relation {
     },
     View {
         id: proto::TableId,
-        query: crate::view::ViewQuery,
+        query: definitions::view::ViewQuery,
     },
     /// A table or view of which the reader may see a part.
-    Restricted(Arc<crate::security::Restricted>),
+    Restricted(Arc<crate::Restricted>),
     /// Rows that the caller has.
     Rows(RecordBatch),
     Catalog(Arc<dyn super::CatalogTable>),
@@ -103,6 +105,14 @@ pub struct QueryContext {
     /// The session's open transaction, whose own rows the statement sees.
     pub txn: Option<TxnId>,
     pub query: QueryId,
+}
+
+impl Engine {
+    /// For expressions that the statement computes without a plan. The host answers for as long as the caller keeps `context`.
+    pub fn surroundings(&self, context: &QueryContext) -> Surroundings {
+        let QueryContext { settings, relations, .. } = context;
+        Surroundings::new(settings, self.query_memory(), relations.sequences(), relations.host())
+    }
 }
 
 /// Rides in DataFusion's session config, so that a table provider and a `RemoteExec` reach their statement.

@@ -6,25 +6,15 @@
 //! gather. Joins have their own rules (`joining`). Nothing here relies on an operator it does not know: unknown ones run on
 //! the coordinator.
 
-use crate::ChunkDef;
-use crate::error::reveal;
-use crate::fragment::codec;
-use crate::fragment::parameter;
-use crate::fragment::scan::ChunkScan;
-use crate::fragment::shards::{Shards, home};
-use crate::fragment::shuffled_rows::ShuffledRows;
-use crate::functions::sequences::is_of_sequences;
-use crate::gapfill::GapFillExec;
-use crate::host::{HostFunction, row_by_row};
-use crate::plan::broadcast::SentRows;
-use crate::plan::check::scans_declare_no_hash;
-use crate::plan::context::Scope;
-use crate::plan::exchange::{Fragment, NodePart, RemoteExec};
-use crate::plan::join::Join;
-use crate::plan::runtime_inputs::{KeyFilter, RuntimeInputs};
-use crate::plan::shuffle::ExchangeInput;
-use crate::plan::subquery;
-use crate::semantics::order::settled;
+use crate::broadcast::SentRows;
+use crate::check::scans_declare_no_hash;
+use crate::context::Scope;
+use crate::exchange::{Fragment, NodePart, RemoteExec};
+use crate::join::Join;
+use crate::row_by_row::row_by_row;
+use crate::runtime_inputs::{KeyFilter, RuntimeInputs};
+use crate::shuffle::ExchangeInput;
+use crate::subquery_results;
 use bytes::Bytes;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
@@ -40,7 +30,17 @@ use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use datafusion::physical_plan::{
     Distribution, ExecutionPlan, ExecutionPlanProperties, Partitioning, replace_children_if_necessary,
 };
+use definitions::ChunkDef;
+use exec::fragment::scan::ChunkScan;
+use exec::fragment::shards::{Shards, home};
+use exec::fragment::shuffled_rows::ShuffledRows;
+use exec::fragment::{codec, parameter};
+use functions::error::from_datafusion;
+use functions::sequences::is_of_sequences;
 use proto::{NodeName, ReplicaId, ScanChunks};
+use semantics::gapfill::GapFillExec;
+use semantics::host::HostFunction;
+use semantics::rules::order::settled;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -58,7 +58,7 @@ pub(crate) fn fragment(plan: Plan, scope: &Scope, options: &ConfigOptions) -> Re
     // A plan that cannot be encoded in part is run with bare scans; both ways give the same rows.
     cut(plan.clone(), None, scope, options).or_else(|error| {
         tracing::debug!(%error, "push-down given up");
-        let error = reveal(error).message;
+        let error = from_datafusion(error).message;
         cut(plan, Some(format!("part of the plan cannot be sent ({error})")), scope, options)
     })
 }
@@ -176,7 +176,7 @@ impl<'a> Cutter<'a> {
             return Ok(plan);
         }
         let told = plan.transform_up(|node| {
-            let told = node.downcast_ref::<RemoteExec>().and_then(|remote| remote.told(&self.filters));
+            let told = node.downcast_ref::<RemoteExec>().and_then(|remote| remote.with_filters(&self.filters));
             Ok(match told {
                 Some(remote) => Transformed::yes(Arc::new(remote) as Plan),
                 None => Transformed::no(node),
@@ -306,7 +306,7 @@ impl<'a> Cutter<'a> {
     pub fn ship(&mut self, plan: Plan, nodes: &BTreeSet<NodeName>, why: &str) -> Result<RemoteExec> {
         let mut parts: Vec<NodePart> =
             nodes.iter().map(|node| NodePart { node: node.clone(), scans: Vec::new() }).collect();
-        let results = subquery::results_used(&plan)?;
+        let results = subquery_results::results_used(&plan)?;
         let mut runtime = RuntimeInputs { partitions: self.partitions, results, ..RuntimeInputs::default() };
         plan.apply(|node| {
             if let Some(scan) = node.downcast_ref::<ChunkScan>() {
@@ -335,7 +335,7 @@ impl<'a> Cutter<'a> {
             true => plan.clone(),
             false => SentRows::replaced(plan.clone(), |sent| sent.filled(Vec::new()))?,
         };
-        let bytes = codec::encode(&parameter::with_slots(&travelling)?).map_err(crate::error::hide)?;
+        let bytes = codec::encode(&parameter::with_slots(&travelling)?).map_err(functions::error::to_datafusion)?;
         let values = parameter::encode(&parameter::values_in(plan)?)?;
         Ok((bytes, values))
     }
@@ -394,7 +394,7 @@ fn reduced(exchange: &RepartitionExec, input: Plan) -> Result<Plan> {
 /// Why an operator must stay on the coordinator whatever its inputs are.
 pub(crate) fn cannot_travel(plan: &Plan) -> Option<String> {
     if !can_travel(plan.name()) {
-        return Some(format!("{} runs on the access node only", crate::plan::explain::operator(plan.as_ref())));
+        return Some(format!("{} runs on the access node only", crate::explain::operator(plan.as_ref())));
     }
     calls_coordinator(plan)
 }

@@ -1,11 +1,10 @@
 //! What a prepared statement depends on, and whether that has changed: its relations, other objects, and settings of its session.
 
-use crate::plan::context::{QueryContext, Relation, Scope};
-use crate::plan::lookups::session_catalog;
-use crate::semantics::Reading;
-use crate::view::ViewQuery;
-use crate::{Settings, TableDef};
+use crate::context::{QueryContext, Relation, Scope};
+use crate::lookups::session_catalog;
 use arrow::datatypes::SchemaRef;
+use definitions::view::ViewQuery;
+use definitions::{DateParsingContext, Settings, TableDef};
 use proto::TableId;
 use std::sync::Arc;
 use tree::RelationName;
@@ -55,7 +54,7 @@ impl Dependencies {
 /// The settings that a plan may hold as constants: names of objects, and times that were read or converted.
 #[derive(Clone)]
 pub(super) struct FoldedSettings {
-    reading: Reading,
+    reading: DateParsingContext,
     user: String,
     database: String,
     search_path: Vec<String>,
@@ -64,14 +63,14 @@ pub(super) struct FoldedSettings {
 impl FoldedSettings {
     pub fn of(settings: &Settings) -> FoldedSettings {
         FoldedSettings {
-            reading: Reading::of(settings),
+            reading: DateParsingContext::of(settings),
             user: settings.user.clone(),
             database: settings.database.clone(),
             search_path: settings.search_path.clone(),
         }
     }
 
-    pub fn read_as(&self, reading: &Reading) -> bool {
+    pub fn read_as(&self, reading: &DateParsingContext) -> bool {
         self.reading == *reading
     }
 
@@ -90,7 +89,7 @@ enum Used {
     Target(Arc<TableDef>),
     Changed(SchemaRef),
     View(TableId, ViewQuery),
-    Restricted(Arc<crate::security::Restricted>),
+    Restricted(Arc<crate::Restricted>),
     Rows(SchemaRef),
     Catalog(SchemaRef),
 }

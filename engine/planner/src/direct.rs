@@ -1,8 +1,8 @@
 //! Results that come from the data nodes as they are. Whoever takes the rows in any order may fetch each node's part there:
 //! nothing is left to do for the coordinator.
 
-use crate::plan::context::Scope;
-use crate::plan::exchange::{Fragment, RemoteExec, request};
+use crate::context::Scope;
+use crate::exchange::{Fragment, RemoteExec, request};
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::ExecutionPlan;
 use proto::{FragmentRequest, NodeName, Shuffle};

@@ -2,17 +2,13 @@
 //! order the fragment gives them. Dropping a stream drops the node's stream, which cancels the work there.
 //!
 //! Mostly a leaf. A fragment that takes rows along has below it the plans that yield them; it waits for them, and if they
-//! are too many it does not leave: the coordinator does its work in its place ([`runtime`](crate::plan::runtime_inputs)). One that reads
+//! are too many it does not leave: the coordinator does its work in its place ([`runtime`](crate::runtime_inputs)). One that reads
 //! what others publish has those below it; they are started before it leaves, and are never executed as operators.
 
-use crate::error::hide;
-use crate::fragment::answer::{conformed, cut_short};
-use crate::fragment::metrics::{Answer, FragmentMetrics};
-use crate::plan::context::Scope;
-use crate::plan::runtime_inputs::{KeyFilter, Outcome, RuntimeInputs, Settled, settle};
-use crate::plan::shuffle::ExchangeInput;
-use crate::plan::small_query::Load;
-use crate::resources::unread::{Unread, bytes_of};
+use crate::context::Scope;
+use crate::runtime_inputs::{KeyFilter, Outcome, RuntimeInputs, Settled, resolve_inputs};
+use crate::shuffle::ExchangeInput;
+use crate::small_query::Load;
 use bytes::Bytes;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DataFusionError, Result};
@@ -25,10 +21,14 @@ use datafusion::physical_plan::{
     ChildrenPropertiesMode, DisplayAs, DisplayFormatType, EmptyRecordBatchStream, ExecutionPlan, Partitioning,
     PlanProperties, SendableRecordBatchStream, execute_stream,
 };
+use exec::fragment::answer::{conformed, cut_short};
+use exec::fragment::metrics::{Answer, FragmentMetrics};
+use functions::error::to_datafusion;
 use futures::future::{BoxFuture, Shared, WeakShared};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use proto::{Error, FragmentMessage, FragmentRequest, NodeName, ScanChunks, Shuffle, Traffic};
+use resources::unread::{Unread, bytes_of};
 use std::fmt;
 use std::sync::Arc;
 use types::TimeZone;
@@ -99,7 +99,7 @@ impl RemoteExec {
     }
 
     /// The same with those of `filters` that are about its scans; `None` when none is.
-    pub fn told(&self, filters: &[KeyFilter]) -> Option<RemoteExec> {
+    pub fn with_filters(&self, filters: &[KeyFilter]) -> Option<RemoteExec> {
         let scans = &self.fragment.parts.first()?.scans;
         let own = |filter: &&KeyFilter| scans.iter().any(|chunks| chunks.scan == filter.scanned.scan);
         let filters = filters.iter().filter(own).cloned().collect::<Vec<_>>();
@@ -126,7 +126,7 @@ impl RemoteExec {
     }
 
     /// Waits for what the fragment needs; once, for all partitions.
-    pub fn settle(&self, context: &Arc<TaskContext>) -> Shared<Work> {
+    pub fn wait_for_inputs(&self, context: &Arc<TaskContext>) -> Shared<Work> {
         let mut work = self.settling.work.lock();
         if let Some(shuffled) = self.settling.shuffled.lock().clone() {
             return async move { Ok(shuffled) }.boxed().shared();
@@ -136,7 +136,7 @@ impl RemoteExec {
         }
         let (fragment, settling, context) = (self.fragment.clone(), self.settling.clone(), Arc::clone(context));
         let settle = async move {
-            let settled = settle(&fragment, &context).await.map_err(Arc::new)?;
+            let settled = resolve_inputs(&fragment, &context).await.map_err(Arc::new)?;
             *settling.done.lock() = Some(settled.outcome());
             let settled = Arc::new(settled);
             if matches!(&*settled, Settled::Sent { inputs, .. } if !inputs.is_empty()) {
@@ -284,7 +284,7 @@ impl ExecutionPlan for RemoteExec {
         if partition > 0 && matches!(self.settled(), Some(Outcome::Instead(_))) {
             return Ok(Box::pin(EmptyRecordBatchStream::new(self.schema())));
         }
-        let settle = (!self.fragment.runtime.is_empty()).then(|| self.settle(&context));
+        let settle = (!self.fragment.runtime.is_empty()).then(|| self.wait_for_inputs(&context));
         let (fragment, schema, remote) = (self.fragment.clone(), self.schema(), self.clone());
         let rows = BaselineMetrics::new(&self.metrics, partition);
         let waited = Time::new();
@@ -296,7 +296,7 @@ impl ExecutionPlan for RemoteExec {
         let waiting = Arc::clone(&unread);
         stream.spawn(async move {
             let name = &fragment.parts[partition].node;
-            let failed = |error: Error| hide(error.on_node(name));
+            let failed = |error: Error| to_datafusion(error.on_node(name));
             let settled = match settle {
                 Some(settle) => Some(settle.await.map_err(DataFusionError::Shared)?),
                 None => None,

@@ -2,23 +2,23 @@
 //! same snapshot. What they use of the outer row goes along with their fragments, as results of scalar sub-queries do.
 
 use super::{last_point, time_limit};
-use crate::plan::context::Scope;
-use crate::plan::cut::fragment;
-use crate::plan::exchange::RemoteExec;
-use crate::resources::cooperative::interruptible;
-use crate::resources::stack::roomy_future;
+use crate::context::Scope;
+use crate::cut::fragment;
+use crate::exchange::RemoteExec;
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::ExecutionPlan;
+use resources::cooperative::interruptible;
 use std::sync::Arc;
+use tree::stack::with_large_stack_async;
 
 /// `plan` is optimised already.
 ///
 /// # Errors
 /// Of planning.
 pub(crate) async fn planned_inner(plan: &LogicalPlan, state: &SessionState) -> Result<Arc<dyn ExecutionPlan>> {
-    let physical = roomy_future(state.query_planner().create_physical_plan(plan, state)).await?;
+    let physical = with_large_stack_async(state.query_planner().create_physical_plan(plan, state)).await?;
     // Tests of the semantics have no nodes, and plans without a scope.
     let Some(scope) = state.config().get_extension::<Scope>() else { return Ok(physical) };
     let marked = match scope.context.settings.push_down {

@@ -1,10 +1,10 @@
 //! What a join allows: may it run where its inputs are, and what is known of its output then. Decides, changes nothing.
 
-use crate::fragment::shards::{Shards, column, plain};
 use datafusion::common::{JoinType, NullEquality};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::joins::{CrossJoinExec, HashJoinExec, NestedLoopJoinExec};
+use exec::fragment::shards::{Shards, column, plain};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ impl Join {
     }
 
     /// Only to ask whether its rows are `together`: unlike in other joins, leaving a right row out gives other matches.
-    pub fn as_of(join: &crate::as_of::AsOfMergeExec) -> Join {
+    pub fn as_of(join: &semantics::as_of::AsOfMergeExec) -> Join {
         let (left, right, [own, other]) = (join.inputs[0].clone(), join.inputs[1].clone(), &join.matching.sides);
         let projection = Some((0..own.shown).chain((left.schema().fields().len()..).take(other.shown)).collect());
         Join {

@@ -5,14 +5,12 @@
 //! 3. Both sides are large: the nodes send each other their rows (`shuffle`), and join what they got.
 //! 4. The coordinator joins. If the side it reads first is small, the other is told which rows can match.
 
-use crate::Shuffling;
-use crate::fragment::shards::column;
-use crate::plan::broadcast::SentRows;
-use crate::plan::build_side::CollectedExec;
-use crate::plan::cut::{Cutter, Piece, cannot_travel, limits_all, ordered_inputs};
-use crate::plan::join::{Join, Side};
-use crate::plan::runtime_filter::traced;
-use crate::plan::runtime_inputs::KeyFilter;
+use crate::broadcast::SentRows;
+use crate::build_side::CollectedExec;
+use crate::cut::{Cutter, Piece, cannot_travel, limits_all, ordered_inputs};
+use crate::join::{Join, Side};
+use crate::runtime_filter::traced;
+use crate::runtime_inputs::KeyFilter;
 use datafusion::common::Result;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
@@ -20,6 +18,8 @@ use datafusion::physical_plan::statistics::{StatisticsArgs, StatisticsContext};
 use datafusion::physical_plan::{
     Distribution, ExecutionPlan, ExecutionPlanProperties, Partitioning, replace_children_if_necessary,
 };
+use definitions::Shuffling;
+use exec::fragment::shards::column;
 use std::sync::Arc;
 
 type Plan = Arc<dyn ExecutionPlan>;

@@ -2,8 +2,7 @@
 //! spill; merge joins sort both sides, and sorts spill. So a statement whose hash join fails for lack of memory before its
 //! first row is planned once more, at the same snapshot, with merge joins.
 
-use crate::plan::exchange::RemoteExec;
-use crate::resources::workers::Rows;
+use crate::exchange::RemoteExec;
 use arrow::datatypes::DataType;
 use datafusion::common::JoinType;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
@@ -12,6 +11,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::joins::{HashJoinExec, SortMergeJoinExec};
 use futures::{Stream, StreamExt, stream};
 use proto::{Result, SqlState};
+use resources::workers::Rows;
 use std::future::Future;
 use std::sync::Arc;
 

@@ -4,10 +4,8 @@
 //! any other hands out all. The same goes for rows that are joined to such an aggregation by its groups and the time it
 //! found: `(k, time) IN (SELECT k, max(time) … GROUP BY k)`.
 
-use crate::fragment::scan::ChunkScan;
-use crate::fragment::shards::{column as index, outputs};
-use crate::plan::join::{Join, Side};
-use crate::plan::runtime_filter::{Traced, traced};
+use crate::join::{Join, Side};
+use crate::runtime_filter::{Traced, traced};
 use arrow::compute::SortOptions;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
@@ -20,6 +18,8 @@ use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
+use exec::fragment::scan::ChunkScan;
+use exec::fragment::shards::{column as index, outputs};
 use proto::{ColumnId, LastPoint, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ type Plan = Arc<dyn ExecutionPlan>;
 pub(crate) fn mark(plan: Plan) -> Result<Plan> {
     let plan = plan.transform_up(|node| {
         let marked = node.downcast_ref::<AggregateExec>().and_then(|aggregate| {
-            let input = told(aggregate.input(), aggregate)?;
+            let input = with_last_point(aggregate.input(), aggregate)?;
             Some(replace_children_if_necessary(Arc::clone(&node), vec![input]))
         });
         marked.map_or(Ok(Transformed::no(node)), |plan| Ok(Transformed::yes(plan?)))
@@ -153,7 +153,7 @@ fn below(plan: &Plan, is: fn(&Plan) -> bool) -> Option<&Plan> {
 }
 
 /// `input` with its scan told what `aggregate` needs; `None` when that is more than last rows.
-fn told(input: &Plan, aggregate: &AggregateExec) -> Option<Plan> {
+fn with_last_point(input: &Plan, aggregate: &AggregateExec) -> Option<Plan> {
     if !is_raw(aggregate)
         || !aggregate.group_expr().is_single()
         || aggregate.filter_expr().iter().any(|filter| filter.is_some())

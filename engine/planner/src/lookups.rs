@@ -1,10 +1,10 @@
 //! The [`Planner`] as the binder's catalog. It knows relations itself, and asks the session's catalog for everything else.
 
-use crate::plan::context::Relation;
-use crate::plan::prepare::Planner;
-use crate::resources::interrupt;
+use crate::context::Relation;
+use crate::prepare::Planner;
 use binder::{Catalog, RelationColumn, Writable};
 use proto::Result;
+use resources::interrupt;
 use std::sync::Arc;
 use tree::{RelationName, StoredRelation};
 use types::{Enumeration, PgType};

@@ -1,12 +1,12 @@
 //! What a query's rows look like to a client: names and types of its columns, and which of them are a table's own.
 
-use crate::plan::context::Scope;
-use crate::resources::workers::Rows;
+use crate::context::Scope;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, FieldRef, Schema};
 use binder::{BoundQuery, Origin};
 use futures::{StreamExt, TryStreamExt};
 use proto::{ColumnId, TableId};
+use resources::workers::Rows;
 use std::sync::Arc;
 use types::{PgType, set_record_fields};
 

@@ -1,29 +1,29 @@
 //! From a statement to a logical plan. The [`Planner`] is the binder's catalog (`lookups`), and gives lowering the plan of each relation.
 //! A view is bound and lowered by itself, once for each statement that reads it.
 
-use crate::error::{hide, reveal};
-use crate::lower::{self, for_client, lower};
-use crate::plan::bindable::Bindable;
-use crate::plan::catalog_table::catalog_plan;
-use crate::plan::context::{Relation, Scope};
-use crate::plan::output::{OutputColumn, output_columns};
-use crate::plan::provider::{HypertableProvider, RowsProvider, holds_rows};
-use crate::plan::references::reference;
-use crate::resources::interrupt;
-use crate::resources::stack::roomy;
-use crate::security::{HiddenColumns, check_columns};
-use crate::semantics::Reading;
-use crate::view::ViewQuery;
+use crate::bindable::Bindable;
+use crate::catalog_table::catalog_plan;
+use crate::context::{Relation, Scope};
+use crate::output::{OutputColumn, output_columns};
+use crate::provider::{HypertableProvider, RowsProvider, holds_rows};
+use crate::references::reference;
 use binder::{BoundQuery, Environment, Variables, bind_stored};
 use datafusion::catalog::TableProvider;
 use datafusion::datasource::provider_as_source;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, SubqueryAlias};
+use definitions::DateParsingContext;
+use definitions::view::ViewQuery;
+use functions::error::{from_datafusion, to_datafusion};
+use lowering::lower::{self, for_client, lower};
 use proto::{Error, Result, SqlState, TableId};
+use resources::interrupt;
+use semantics::security::{HiddenColumns, check_columns};
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use tree::stack::with_large_stack;
 use tree::{ExprKind, Reader, RelationName, Rows, Volatility};
 use types::{PgType, TimeContext};
 
@@ -65,14 +65,14 @@ impl<'a> Planner<'a> {
     /// # Errors
     /// For a time zone that is not known.
     pub fn new(state: &'a SessionState, scope: &'a Scope) -> Result<Planner<'a>> {
-        Planner::reading_as(state, scope, &Reading::of(&scope.context.settings))
+        Planner::reading_as(state, scope, &DateParsingContext::of(&scope.context.settings))
     }
 
     /// Constants are read as `reading` says, and not as the session reads them.
     ///
     /// # Errors
     /// As `new`.
-    pub fn reading_as(state: &'a SessionState, scope: &'a Scope, reading: &Reading) -> Result<Planner<'a>> {
+    pub fn reading_as(state: &'a SessionState, scope: &'a Scope, reading: &DateParsingContext) -> Result<Planner<'a>> {
         let time = reading.context(scope.context.settings.now_us)?;
         let (depth, sources, hidden, reads_clock) = Default::default();
         Ok(Planner { state, scope, time, depth, sources, hidden, reads_clock })
@@ -90,12 +90,12 @@ impl<'a> Planner<'a> {
         let bound = query.bind(&self.environment())?;
         let (mut plan, mut params) = (self.lowered(&bound)?, bound.parameters.clone());
         if query.is_for_client() {
-            plan = for_client(plan, &bound.query, self, config).map_err(reveal)?;
+            plan = for_client(plan, &bound.query, self, config).map_err(from_datafusion)?;
             params = params.iter().map(PgType::external).collect();
         }
         // A definition is only prepared, never run, so the analyzer's refusals must come now.
         let analyzed = self.state.analyzer().execute_and_check(plan.clone(), config, |_, _| {});
-        let mut columns = output_columns(&bound, analyzed.map_err(reveal)?.schema().as_arrow(), self.scope);
+        let mut columns = output_columns(&bound, analyzed.map_err(from_datafusion)?.schema().as_arrow(), self.scope);
         for (column, own) in columns.iter_mut().zip(&bound.query.columns) {
             if !query.is_for_client() && own.ty.has_fields() {
                 column.ty = own.ty.clone();
@@ -121,7 +121,7 @@ impl<'a> Planner<'a> {
         self.check_sources(&bound.query)?;
         check_columns(&bound.query, &self.hidden.borrow())?;
         interrupt::check()?;
-        let plan = lower(&bound.query, self, self.state.config_options()).map_err(reveal)?;
+        let plan = lower(&bound.query, self, self.state.config_options()).map_err(from_datafusion)?;
         // The bounds of a series are computed as it is lowered, also from `now()`.
         if bound.reads_clock || (holds_rows(&plan) && calls_stable(&bound.query)) {
             self.reads_clock.set(true);
@@ -160,7 +160,8 @@ impl<'a> Planner<'a> {
             return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
         }
         self.depth.set(depth + 1);
-        let planned = roomy(|| bind(&self.environment()).and_then(|bound| Ok((self.lowered(&bound)?, bound))));
+        let planned =
+            with_large_stack(|| bind(&self.environment()).and_then(|bound| Ok((self.lowered(&bound)?, bound))));
         self.depth.set(depth);
         let (plan, bound) = planned.map_err(Error::without_location)?;
         Ok(Source { columns: bound.query.columns.into_iter().map(|column| (column.name, column.ty)).collect(), plan })
@@ -175,7 +176,7 @@ impl<'a> Planner<'a> {
             Relation::Target { def, .. } => scan(name, HypertableProvider::with_addresses(name.clone(), def))?,
             Relation::Changed { schema, .. } => scan(name, RowsProvider::new(name.clone(), schema))?,
             Relation::Catalog(table) => {
-                let plan = catalog_plan(name, reference(name), &*table).map_err(reveal)?;
+                let plan = catalog_plan(name, reference(name), &*table).map_err(from_datafusion)?;
                 Source { columns: typed_columns(&table.schema())?, plan }
             }
             Relation::Rows(rows) => scan(name, RowsProvider::new(name.clone(), rows.schema()))?,
@@ -183,7 +184,7 @@ impl<'a> Planner<'a> {
             Relation::Restricted(part) => {
                 let Source { columns, plan } = self.nested(|environment| part.bind(environment))?;
                 let hidden = part.hidden(columns.iter().map(|(name, _)| name));
-                let plan = part.over(plan, &hidden).map_err(reveal)?;
+                let plan = part.over(plan, &hidden).map_err(from_datafusion)?;
                 self.hidden.borrow_mut().insert(name.clone(), hidden);
                 named(name, Source { columns, plan })?
             }
@@ -195,7 +196,7 @@ impl<'a> Planner<'a> {
 
 impl lower::Relations for Planner<'_> {
     fn plan(&self, name: &RelationName) -> datafusion::common::Result<LogicalPlan> {
-        self.source(name).map(|source| source.plan.clone()).map_err(hide)
+        self.source(name).map(|source| source.plan.clone()).map_err(to_datafusion)
     }
 }
 
@@ -219,12 +220,12 @@ fn typed_columns(schema: &arrow::datatypes::Schema) -> Result<Vec<(String, PgTyp
 fn scan(name: &RelationName, provider: impl TableProvider + 'static) -> Result<Source> {
     let columns = typed_columns(&provider.schema())?;
     let scan = LogicalPlanBuilder::scan(reference(name), provider_as_source(Arc::new(provider)), None);
-    Ok(Source { columns, plan: scan.and_then(LogicalPlanBuilder::build).map_err(reveal)? })
+    Ok(Source { columns, plan: scan.and_then(LogicalPlanBuilder::build).map_err(from_datafusion)? })
 }
 
 /// Continuous aggregates find their views in a plan by this alias.
 fn named(name: &RelationName, source: Source) -> Result<Source> {
-    let alias = SubqueryAlias::try_new(Arc::new(source.plan), reference(name)).map_err(reveal)?;
+    let alias = SubqueryAlias::try_new(Arc::new(source.plan), reference(name)).map_err(from_datafusion)?;
     Ok(Source { columns: source.columns, plan: LogicalPlan::SubqueryAlias(alias) })
 }
 

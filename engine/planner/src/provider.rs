@@ -6,13 +6,9 @@
 //! kinds of plans may change threads.
 
 use super::catalog_table::CatalogProvider;
-use crate::TableDef;
-use crate::error::hide;
-use crate::fragment::scan::RelationName;
-use crate::fragment::scan::{ChunkScan, ScanSource, ScannedColumn};
-use crate::plan::bounds;
-use crate::plan::context::{Relation, Scope};
-use crate::plan::target::{ADDRESS, address_fields};
+use crate::bounds;
+use crate::context::{Relation, Scope};
+use crate::target::{ADDRESS, address_fields};
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::memory::MemorySourceConfig;
@@ -22,13 +18,16 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::datasource::source_as_provider;
 use datafusion::logical_expr::{Expr, LogicalPlan, TableProviderFilterPushDown, TableScan, TableType};
 use datafusion::physical_plan::ExecutionPlan;
+use definitions::TableDef;
+use exec::fragment::scan::{ChunkScan, RelationName, ScanSource, ScannedColumn};
+use functions::error::to_datafusion;
 use futures::future::{BoxFuture, ready};
 use proto::{ColumnId, Error, SqlState};
 use std::sync::Arc;
 
 /// The error PostgreSQL gives when a prepared statement's relation changed shape under it.
 pub(super) fn changed() -> datafusion::error::DataFusionError {
-    hide(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"))
+    to_datafusion(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"))
 }
 
 pub(super) fn scope(state: &dyn Session) -> Arc<Scope> {
@@ -67,7 +66,7 @@ impl HypertableProvider {
     }
 
     pub fn with_addresses(name: RelationName, table: Arc<TableDef>) -> HypertableProvider {
-        let columns = table.columns.iter().map(crate::ColumnDef::field).chain(address_fields());
+        let columns = table.columns.iter().map(definitions::ColumnDef::field).chain(address_fields());
         let schema = Arc::new(Schema::new(columns.collect::<Vec<_>>()));
         HypertableProvider { name, table, schema }
     }
@@ -77,7 +76,11 @@ impl HypertableProvider {
             let (_, id) = ADDRESS[index - self.table.columns.len()];
             return Ok(ScannedColumn { id, missing: ScalarValue::Int64(None) });
         };
-        Ok(ScannedColumn { id: column.id, missing: column.missing_value().map_err(hide)? })
+        let missing = match column.missing_value().map_err(to_datafusion)? {
+            Some(value) => ScalarValue::try_from_array(&value, 0)?,
+            None => ScalarValue::try_from(&column.ty.arrow())?,
+        };
+        Ok(ScannedColumn { id: column.id, missing })
     }
 }
 
@@ -173,7 +176,7 @@ impl TableProvider for RowsProvider {
     }
 
     fn table_type(&self) -> TableType {
-        TableType::View
+        TableType::Temporary
     }
 
     async fn scan(

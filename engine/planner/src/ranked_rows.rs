@@ -1,8 +1,6 @@
 //! The first rows of each group: `… WHERE place <= 3` over `row_number()` or `rank()`. Each node leaves out most rows that come later
 //! in their group before it sends them; the window and its filter stay, and decide.
 
-use crate::functions::FUNCTIONS;
-use crate::functions::first_of_group::FIRST_OF_GROUP;
 use arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
@@ -17,6 +15,8 @@ use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowUDFExpr};
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
+use functions::FUNCTIONS;
+use functions::first_of_group::FIRST_OF_GROUP;
 use std::sync::Arc;
 
 type Plan = Arc<dyn ExecutionPlan>;

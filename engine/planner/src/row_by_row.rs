@@ -1,7 +1,5 @@
 //! The operators of a cut plan that call the session: they take one row at a time.
 
-use super::HostFunction;
-use crate::resources::cooperative::{is_row_by_row, one_row_at_a_time};
 use crate::subquery::ApplyExec;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
@@ -10,6 +8,8 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunct
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::execution_plan::replace_children_if_necessary;
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
+use resources::cooperative::{is_row_by_row, one_row_at_a_time};
+use semantics::host::HostFunction;
 use std::sync::Arc;
 
 type Plan = Arc<dyn ExecutionPlan>;

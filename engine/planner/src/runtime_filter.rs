@@ -1,14 +1,14 @@
 //! Which scans a column comes from, where leaving out rows by that column below is leaving out the same rows above: a
 //! filter on the column, learnt while the statement runs, may then go down to the scans.
 
-use crate::fragment::scan::ChunkScan;
-use crate::fragment::shards::{column, outputs};
-use crate::plan::exchange::RemoteExec;
-use crate::plan::join::{Join, Side};
+use crate::exchange::RemoteExec;
+use crate::join::{Join, Side};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
+use exec::fragment::scan::ChunkScan;
+use exec::fragment::shards::{column, outputs};
 use proto::ColumnId;
 use std::sync::Arc;
 

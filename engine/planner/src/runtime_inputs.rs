@@ -1,18 +1,13 @@
 //! What a fragment learns while its statement runs, just before it leaves: rows of a join's other side that go along, results
 //! of subqueries, and which values can match in its scans.
 
-use crate::fragment::codec;
-use crate::fragment::scan::ChunkScan;
-use crate::fragment::shuffled_rows::ShuffledRows;
-use crate::plan::bounds;
-use crate::plan::broadcast::SentRows;
-use crate::plan::build_side::{Collected, CollectedExec, Head, Seen, Work};
-use crate::plan::context::Scope;
-use crate::plan::exchange::{Fragment, NodePart};
-use crate::plan::runtime_filter::Traced;
-use crate::plan::shuffle::{self, ExchangeInput, Started};
-use crate::plan::subquery;
-use crate::resources::cooperative::interruptible;
+use crate::broadcast::SentRows;
+use crate::build_side::{Collected, CollectedExec, Head, Seen, Work};
+use crate::context::Scope;
+use crate::exchange::{Fragment, NodePart};
+use crate::runtime_filter::Traced;
+use crate::shuffle::{self, ExchangeInput, Started};
+use crate::{bounds, subquery_results};
 use arrow::array::{Array, ArrayRef};
 use bytes::Bytes;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
@@ -23,8 +18,12 @@ use datafusion::logical_expr::Accumulator;
 use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::{ExecutionPlan, Partitioning};
+use exec::fragment::codec;
+use exec::fragment::scan::ChunkScan;
+use exec::fragment::shuffled_rows::ShuffledRows;
 use futures::future::Shared;
 use proto::{ColumnPredicate, PredicateKind, ReplicaId, Scalar};
+use resources::cooperative::interruptible;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
@@ -110,7 +109,7 @@ impl RuntimeInputs {
 ///
 /// # Errors
 /// Of the sides' execution.
-pub(crate) async fn settle(fragment: &Fragment, context: &Arc<TaskContext>) -> Result<Settled> {
+pub(crate) async fn resolve_inputs(fragment: &Fragment, context: &Arc<TaskContext>) -> Result<Settled> {
     let runtime = &fragment.runtime;
     // All sides are worked out at the same time.
     let refused = runtime.sides.iter().any(|(number, _)| runtime.side(*number).is_refused());
@@ -132,7 +131,7 @@ pub(crate) async fn settle(fragment: &Fragment, context: &Arc<TaskContext>) -> R
         stays = heads.iter().any(|head| matches!(head.seen, Seen::All(_)));
     }
     if !stays {
-        let settling = runtime.inputs.iter().map(|input| input.producer().settle(context));
+        let settling = runtime.inputs.iter().map(|input| input.producer().wait_for_inputs(context));
         below = futures::future::try_join_all(settling).await.map_err(DataFusionError::Shared)?;
         stays = below.iter().any(|settled| matches!(**settled, Settled::Instead { .. }));
     }
@@ -141,7 +140,7 @@ pub(crate) async fn settle(fragment: &Fragment, context: &Arc<TaskContext>) -> R
     if stays {
         drop(below);
         let plan = whole(Arc::clone(&fragment.plan), runtime)?;
-        let plan = interruptible(crate::plan::cut::recut(plan, runtime.partitions, &scope)?)?;
+        let plan = interruptible(crate::cut::recut(plan, runtime.partitions, &scope)?)?;
         let sides = runtime.sides.iter().map(|(number, _)| runtime.side(*number));
         let _in_hand = sides.zip(in_hand).filter(|(side, _)| side.is_in(&plan)).map(|(_, rows)| rows).collect();
         return Ok(Settled::Instead { plan, _in_hand });
@@ -197,17 +196,17 @@ async fn completed(fragment: &Fragment, heads: &BTreeMap<u32, Head>) -> Result<(
         }
     }
     if runtime.results.is_some() {
-        for (scanned, predicate) in subquery::predicates(&plan)? {
+        for (scanned, predicate) in subquery_results::predicates(&plan)? {
             predicates.entry(scanned.scan).or_default().push(predicate);
         }
     }
     let (mut parts, mut learnt) = (fragment.parts.clone(), Vec::new());
     narrow(&plan, &mut parts, &mut learnt, &predicates)?;
     let plan = match &runtime.results {
-        Some(results) => subquery::with_results(plan, results)?,
+        Some(results) => subquery_results::with_results(plan, results)?,
         None => plan,
     };
-    let bytes = codec::encode(&plan).map_err(crate::error::hide)?;
+    let bytes = codec::encode(&plan).map_err(functions::error::to_datafusion)?;
     Ok((bytes, parts, learnt))
 }
 

@@ -2,7 +2,7 @@
 //! itself. How much a plan reads is not known before it has run, but a template is run again and again: what its last runs
 //! read tells how the next is best run ([`Load`]). Only the speed depends on the guess.
 
-use crate::fragment::metrics::FragmentMetrics;
+use exec::fragment::metrics::FragmentMetrics;
 use parking_lot::Mutex;
 
 /// Answers of nodes that read few rows, one after the other, before the next run is expected to be such.
@@ -56,7 +56,7 @@ impl Load {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fragment::metrics::OperatorMetrics;
+    use exec::fragment::metrics::OperatorMetrics;
 
     fn metrics(rows: u64) -> FragmentMetrics {
         let name = "FilterExec".to_owned();

@@ -1,10 +1,10 @@
 //! The memory of long statements: their syntax trees and their plans. Neither asks before it allocates, so each is estimated
 //! and reserved first. It is a budget of its own, so that long statements and running queries cannot starve each other.
 
-use crate::error::reveal;
 use arrow::array::Array;
 use datafusion::common::ScalarValue;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation};
+use functions::error::from_datafusion;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ impl Memory {
     /// # Errors
     /// `OUT_OF_MEMORY` when there is not as much left.
     pub fn grow(&self, bytes: usize) -> Result<()> {
-        self.0.try_grow(bytes).map_err(reveal)
+        self.0.try_grow(bytes).map_err(from_datafusion)
     }
 }
 

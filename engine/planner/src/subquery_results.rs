@@ -2,9 +2,8 @@
 //! does takes the result along: above its plan goes an operator that yields the result as DataFusion's own subqueries do,
 //! from a row that is already there.
 
-use crate::error::hide;
-use crate::plan::bounds;
-use crate::plan::runtime_filter::{Traced, traced};
+use crate::bounds;
+use crate::runtime_filter::{Traced, traced};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{Field, Schema};
 use datafusion::catalog::memory::MemorySourceConfig;
@@ -20,6 +19,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::scalar_subquery::{ScalarSubqueryExec, ScalarSubqueryLink};
 use datafusion::scalar::ScalarValue;
+use functions::error::to_datafusion;
 use proto::{ColumnPredicate, Error};
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ pub(crate) fn results_used(plan: &Arc<dyn ExecutionPlan>) -> Result<Option<Scala
                 if let Some(subquery) = part.downcast_ref::<ScalarSubqueryExpr>() {
                     let results = subquery.results();
                     if used.as_ref().is_some_and(|known| !ScalarSubqueryResults::ptr_eq(known, results)) {
-                        return Err(hide(Error::internal("a fragment uses subqueries of several levels")));
+                        return Err(to_datafusion(Error::internal("a fragment uses subqueries of several levels")));
                     }
                     used = Some(results.clone());
                 }
@@ -85,8 +85,7 @@ fn compared(filter: &FilterExec, term: &Arc<dyn PhysicalExpr>) -> Vec<(Traced, C
     let Some(comparison) = term.downcast_ref::<BinaryExpr>() else { return Vec::new() };
     let swapped = |op: &Operator| op.swap();
     let (column, op, value) =
-        match (crate::fragment::shards::column(comparison.left()), crate::fragment::shards::column(comparison.right()))
-        {
+        match (exec::fragment::shards::column(comparison.left()), exec::fragment::shards::column(comparison.right())) {
             (Some(column), None) => (column, Some(*comparison.op()), constant(comparison.right())),
             (None, Some(column)) => (column, swapped(comparison.op()), constant(comparison.left())),
             _ => return Vec::new(),

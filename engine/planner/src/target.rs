@@ -1,17 +1,18 @@
 //! The scan of a table whose rows are to be changed (`RelationName::Target`). It has the addresses of the rows as further
 //! columns, and may be narrowed to some values of a key. What is done with the addresses is the session's business.
 
-use crate::plan::context::{Relation, Scope};
-use crate::plan::references::name_of;
-use crate::semantics::equality::{key_function, orders_only};
+use crate::context::{Relation, Scope};
+use crate::references::name_of;
 use arrow::array::{Array, ArrayRef};
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, Result, ScalarValue, TableReference};
 use datafusion::functions_aggregate::min_max::{MaxAccumulator, MinAccumulator};
 use datafusion::logical_expr::{Accumulator, Expr, LogicalPlan, LogicalPlanBuilder};
+use functions::nested_keys::key_function;
 use proto::ColumnId;
 use proto::data_node::FIELD_ID;
+use semantics::rules::equality::orders_only;
 use tree::RelationName;
 use types::PgType;
 

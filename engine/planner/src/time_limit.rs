@@ -5,9 +5,6 @@
 //! Why a node may decide for itself: a row (or bucket) that is among the first `n` of all is among the first `n` of the
 //! node it lies on, and what a node left out is behind `n` others of that node.
 
-use crate::fragment::scan::ChunkScan;
-use crate::fragment::time_limit::{Enough, TimeLimit};
-use crate::functions::bucket_ranges::Buckets;
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
@@ -18,6 +15,9 @@ use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
+use exec::fragment::scan::ChunkScan;
+use exec::fragment::time_limit::{Enough, TimeLimit};
+use functions::bucket_ranges::Buckets;
 use std::sync::Arc;
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -29,7 +29,7 @@ pub(crate) fn mark(plan: Plan) -> Result<Plan> {
             let first = sort.expr().first();
             let key = first.expr.downcast_ref::<Column>()?.index();
             let wanted = Wanted { count: sort.fetch()?, descending: first.options.descending, width_us: None };
-            let input = told(sort.input(), key, Path::Whole, wanted)?;
+            let input = with_time_limit(sort.input(), key, Path::Whole, wanted)?;
             Some(replace_children_if_necessary(Arc::clone(&node), vec![input]))
         });
         marked.map_or(Ok(Transformed::no(node)), |plan| Ok(Transformed::yes(plan?)))
@@ -59,7 +59,7 @@ struct Wanted {
 }
 
 /// `plan` with its scan told, if its column `key` is the time of a row, or of a bucket once the key has a width.
-fn told(plan: &Plan, key: usize, path: Path, wanted: Wanted) -> Option<Plan> {
+fn with_time_limit(plan: &Plan, key: usize, path: Path, wanted: Wanted) -> Option<Plan> {
     if let Some(scan) = plan.downcast_ref::<ChunkScan>() {
         let time_limit = time_limit(scan, key, path, wanted)?;
         return Some(Arc::new(scan.clone().with_time_limit(Some(time_limit))));
@@ -68,7 +68,7 @@ fn told(plan: &Plan, key: usize, path: Path, wanted: Wanted) -> Option<Plan> {
     let filtered = matches!(path, Path::Filtered { .. });
     let below = if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
         let (key, wanted) = step(&projection.expr().get(key)?.expr, wanted)?;
-        (!filtered).then(|| told(input, key, path, wanted))??
+        (!filtered).then(|| with_time_limit(input, key, path, wanted))??
     } else if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
         let groups = aggregate.group_expr();
         let states = aggregate.mode().input_mode() == AggregateInputMode::Partial;
@@ -76,7 +76,7 @@ fn told(plan: &Plan, key: usize, path: Path, wanted: Wanted) -> Option<Plan> {
             return None;
         }
         let (key, wanted) = step(&groups.expr().get(key)?.0, wanted)?;
-        told(input, key, if states { Path::States } else { Path::Groups }, wanted)?
+        with_time_limit(input, key, if states { Path::States } else { Path::Groups }, wanted)?
     } else if let Some(filter) = plan.downcast_ref::<FilterExec>() {
         if path == Path::States || filter.fetch().is_some() {
             return None;
@@ -86,7 +86,7 @@ fn told(plan: &Plan, key: usize, path: Path, wanted: Wanted) -> Option<Plan> {
             Path::Filtered { grouped, filters } => Path::Filtered { grouped, filters: filters + 1 },
             other => Path::Filtered { grouped: other == Path::Groups, filters: 1 },
         };
-        told(input, key, path, wanted)?
+        with_time_limit(input, key, path, wanted)?
     } else {
         let passes = matches!(
             plan.name(),
@@ -95,7 +95,7 @@ fn told(plan: &Plan, key: usize, path: Path, wanted: Wanted) -> Option<Plan> {
         if !passes || filtered || plan.fetch().is_some() {
             return None;
         }
-        told(input, key, path, wanted)?
+        with_time_limit(input, key, path, wanted)?
     };
     replace_children_if_necessary(Arc::clone(plan), vec![below]).ok()
 }

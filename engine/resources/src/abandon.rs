@@ -42,7 +42,7 @@ impl Drop for Wanted {
 
 /// # Errors
 /// `57014` when nobody waits for the result of this task any more.
-pub(crate) fn check() -> Result<()> {
+pub fn check() -> Result<()> {
     match IS_ABANDONED.try_with(|flag| flag.load(Ordering::Relaxed)) {
         Ok(true) => Err(Error::new(SqlState::QUERY_CANCELED, "the statement has ended")),
         _ => Ok(()),

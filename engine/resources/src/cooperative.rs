@@ -12,9 +12,8 @@
 //! inputs can be read once only (a scan's partitions share a queue, an exchange its channels), and its outer joins would
 //! count rows twice: such a join fails with `OUT_OF_MEMORY` instead.
 
-use crate::error::hide;
-use crate::resources::admission::Admission;
-use crate::resources::unread::bytes_of;
+use crate::admission::Admission;
+use crate::unread::bytes_of;
 use arrow::array::{RecordBatch, UInt64Array};
 use arrow::compute::take_record_batch;
 use datafusion::common::Result;
@@ -45,13 +44,13 @@ const SLICE_TIME_MIN: Duration = Duration::from_millis(2);
 const SLICE_TIME_MAX: Duration = Duration::from_millis(20);
 
 /// By this name others know that the operator is not one of the plan that was made.
-pub(crate) const NAME: &str = "InterruptibleExec";
+pub const NAME: &str = "InterruptibleExec";
 
 type Plan = Arc<dyn ExecutionPlan>;
 
 /// # Errors
 /// None that a plan which can be executed would cause.
-pub(crate) fn interruptible(plan: Plan) -> Result<Plan> {
+pub fn interruptible(plan: Plan) -> Result<Plan> {
     let scheduling = |input: &Plan, place| -> Plan { Arc::new(InterruptibleExec::new(Arc::clone(input), place)) };
     let joined = plan.transform_up(|node| {
         if let Some(join) = node.downcast_ref::<NestedLoopJoinExec>() {
@@ -71,17 +70,17 @@ pub(crate) fn interruptible(plan: Plan) -> Result<Plan> {
 }
 
 /// The rows of `plan`, each in a batch of its own. With `reads_first`, all are read into memory before the first goes on.
-pub(crate) fn one_row_at_a_time(plan: Plan, reads_first: bool) -> Plan {
+pub fn one_row_at_a_time(plan: Plan, reads_first: bool) -> Plan {
     Arc::new(InterruptibleExec::new(plan, Place::Calling { reads_first }))
 }
 
 /// Whether [`one_row_at_a_time`] has made this operator.
-pub(crate) fn is_row_by_row(plan: &Plan) -> bool {
+pub fn is_row_by_row(plan: &Plan) -> bool {
     plan.downcast_ref::<InterruptibleExec>().is_some_and(|own| matches!(own.place, Place::Calling { .. }))
 }
 
 /// What a plan is scheduled by; an extension of the task's config.
-pub(crate) struct Scheduling {
+pub struct Scheduling {
     pub clock: Arc<dyn Clock>,
     /// On nodes.
     pub admission: Option<Arc<Admission>>,
@@ -226,7 +225,7 @@ fn when_admitted(
 ) -> SendableRecordBatchStream {
     let schema = joined.schema();
     let batches = stream::try_unfold((joined, admission, clock), |(mut joined, admission, clock)| async move {
-        admission.step().await.map_err(hide)?;
+        admission.step().await.map_err(|error| datafusion::error::DataFusionError::External(Box::new(error)))?;
         let started = clock.elapsed();
         let batch = joined.next().await.transpose()?;
         admission.ran(clock.elapsed().saturating_sub(started));

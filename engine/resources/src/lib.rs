@@ -1,19 +1,25 @@
-//! What keeps one query from hurting the others: the memory that all of a process share (`memory`, `unread` for rows that wait
-//! for their reader), the files they spill to (`spill`), who computes next (`admission`), joins that can be stopped in
-//! their middle (`cooperative`), planning that can (`interrupt`), and threads of their own (`workers`, `stack`).
+//! What keeps one query from hurting the others.
+//!
+//! `memory` is what all queries of a process share, `unread` counts the rows that wait for their reader, and `spill` says where
+//! the rest goes. `admission` decides who computes next. `cooperative` lets joins be stopped in their middle, and `interrupt` and
+//! `abandon` let planning and loops be. `workers` are the threads that queries run on.
+//!
+//! It knows no SQL and no tables.
+//!
+//! Invariants
+//! - Queries never share threads with the work that keeps the cluster alive.
+//! - Spill files are never read after a crash.
 
-pub(crate) mod abandon;
-pub(crate) mod admission;
-pub(crate) mod cooperative;
+pub mod abandon;
+pub mod admission;
+pub mod cooperative;
 pub mod interrupt;
-pub(crate) mod memory;
-pub(crate) mod spill;
-pub(crate) mod stack;
-pub(crate) mod unread;
-pub(crate) mod workers;
+pub mod memory;
+pub mod spill;
+pub mod unread;
+pub mod workers;
 
 pub use admission::{Admission, AdmissionControl};
 pub use spill::Spill;
-pub use stack::roomy_future;
 pub use unread::{Unread, bytes_of};
 pub use workers::{Task, Workers};

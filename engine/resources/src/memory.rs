@@ -34,7 +34,7 @@ const BEYOND_PART: usize = 8;
 const NAMED: usize = 5;
 
 #[derive(Debug)]
-pub(crate) struct SharedMemory {
+pub struct SharedMemory {
     bytes_max: usize,
     state: Mutex<State>,
 }

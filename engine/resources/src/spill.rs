@@ -27,11 +27,11 @@ impl Spill {
         Ok(Spill { dir: dir.to_owned(), bytes_max })
     }
 
-    pub(crate) fn dir(&self) -> &Path {
+    pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    pub(crate) fn bytes_max(&self) -> u64 {
+    pub fn bytes_max(&self) -> u64 {
         self.bytes_max
     }
 }

@@ -21,7 +21,7 @@ pub struct Unread {
 }
 
 impl Unread {
-    pub(crate) fn new(memory: &Arc<dyn MemoryPool>) -> Arc<Unread> {
+    pub fn new(memory: &Arc<dyn MemoryPool>) -> Arc<Unread> {
         let memory = MemoryConsumer::new("unread rows").register(memory);
         Arc::new(Unread { room: Semaphore::new(ROOM_BYTES / UNIT_BYTES), memory })
     }
@@ -40,7 +40,7 @@ impl Unread {
     }
 
     /// The rows as they are taken.
-    pub(crate) fn taken(self: Arc<Self>, rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
+    pub fn taken(self: Arc<Self>, rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
         let (schema, taken) = (rows.schema(), move |batch: &RecordBatch| self.leave(bytes_of(batch)));
         Box::pin(RecordBatchStreamAdapter::new(schema, rows.inspect_ok(taken)))
     }

@@ -1,8 +1,8 @@
 //! Threads that compute queries, apart from those that keep the cluster alive: a process says hello to others, commits
 //! and elects while all of these are busy.
 
-use crate::resources::abandon::Wanted;
-use crate::resources::unread::{Unread, bytes_of};
+use crate::abandon::Wanted;
+use crate::unread::{Unread, bytes_of};
 use arrow::array::RecordBatch;
 use datafusion::execution::memory_pool::MemoryPool;
 use futures::stream::BoxStream;
@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 /// What a query gives.
-pub(crate) type Rows = BoxStream<'static, Result<RecordBatch>>;
+pub type Rows = BoxStream<'static, Result<RecordBatch>>;
 
 /// Plans may be hundreds of operators deep.
 const STACK_BYTES: usize = 64 << 20;
@@ -45,7 +45,7 @@ impl Workers {
     }
 
     /// As [`Workers::new`], with this name for each thread.
-    pub(crate) fn named(name: &str, threads: usize, readers: usize) -> io::Result<Workers> {
+    pub fn named(name: &str, threads: usize, readers: usize) -> io::Result<Workers> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(threads.max(1))
             .max_blocking_threads(readers.max(1))
@@ -71,7 +71,7 @@ impl Workers {
     }
 
     /// Computes rows here, for somebody who is elsewhere. Dropping the stream ends it.
-    pub(crate) fn carry(&self, mut rows: Rows, memory: &Arc<dyn MemoryPool>) -> Rows {
+    pub fn carry(&self, mut rows: Rows, memory: &Arc<dyn MemoryPool>) -> Rows {
         let (batches, received) = mpsc::channel(BATCHES_AHEAD);
         let unread = Unread::new(memory);
         let waiting = Arc::clone(&unread);
@@ -89,12 +89,7 @@ impl Workers {
     }
 
     /// As `carry`, for rows that hardly take any computing: where they are asked for, and here only if that took long.
-    pub(crate) fn carry_if_long(
-        self: &Arc<Self>,
-        rows: Rows,
-        memory: &Arc<dyn MemoryPool>,
-        clock: Arc<dyn Clock>,
-    ) -> Rows {
+    pub fn carry_if_long(self: &Arc<Self>, rows: Rows, memory: &Arc<dyn MemoryPool>, clock: Arc<dyn Clock>) -> Rows {
         let workers = Some((Arc::clone(self), Arc::clone(memory)));
         Brief { rows, workers, spent: Duration::ZERO, clock, wanted: Wanted::new() }.boxed()
     }

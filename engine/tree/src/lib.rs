@@ -2,9 +2,9 @@
 //!
 //! `expr` has the expressions, `query` the queries, and `walk` visits both. `signatures` is the one table of functions,
 //! operators and casts, with PostgreSQL's rules for choosing among them. `stored` is an expression of a definition,
-//! with its `dependencies`, and `json` is its form in the catalog.
+//! with its `dependencies`, and `json` is its form in the catalog. `stack` gives room to whoever descends into a deep tree.
 //!
-//! It knows no SQL text and no DataFusion: the `binder` crate makes trees, and the engine lowers them to plans.
+//! It knows no SQL text and no DataFusion: the `binder` crate makes trees, and `lowering` makes plans of them.
 //!
 //! Invariants
 //! - Each column of a statement has a [`ColumnRef`] of its own. Names are only for display.
@@ -23,6 +23,7 @@ pub mod program;
 mod query;
 mod relation;
 pub mod signatures;
+pub mod stack;
 mod stored;
 mod stored_query;
 mod walk;

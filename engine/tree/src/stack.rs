@@ -10,12 +10,12 @@ const RED_ZONE_BYTES: usize = 4 << 20;
 /// Only pages that are touched cost anything.
 const STACK_BYTES: usize = 32 << 20;
 
-pub(crate) fn roomy<T>(work: impl FnOnce() -> T) -> T {
+pub fn with_large_stack<T>(work: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(RED_ZONE_BYTES, STACK_BYTES, work)
 }
 
-/// Every poll of `work` has room.
-pub async fn roomy_future<T>(work: impl Future<Output = T>) -> T {
+/// Every poll of `work` runs with a large stack.
+pub async fn with_large_stack_async<T>(work: impl Future<Output = T>) -> T {
     let mut work = pin!(work);
-    std::future::poll_fn(|context| -> Poll<T> { roomy(|| work.as_mut().poll(context)) }).await
+    std::future::poll_fn(|context| -> Poll<T> { with_large_stack(|| work.as_mut().poll(context)) }).await
 }

@@ -75,6 +75,15 @@ pub fn iso_week(days: i64) -> (i64, i64) {
     (civil_from_days(thursday).0, (day_of_year(thursday) - 1) / 7 + 1)
 }
 
+/// The day is clipped to the end of the month. `None` beyond the range of times.
+pub fn add_months(local_us: i64, months: i64) -> Option<i64> {
+    let (year, month, day) = civil_from_days(local_us.div_euclid(US_PER_DAY));
+    let month = year * 12 + i64::from(month) - 1 + months;
+    let (year, month) = (month.div_euclid(12), month.rem_euclid(12) as u32 + 1);
+    let days = days_from_civil(year, month, day.min(days_in_month(year, month)));
+    days.checked_mul(US_PER_DAY)?.checked_add(local_us.rem_euclid(US_PER_DAY))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,6 +5,7 @@
 //! layouts. In: `ColumnBuilder` (`builder`). Below them, one file per family of
 //! types: `plain`, `float`, `decimal` and `numeric`, `datetime` (with `calendar` and `zone`), `interval`, `limits` (of the
 //! precision of times), `json` (with `json_access`, `json_edit` and `json_value`) and `jsonb`, `money`, `network`, `array_text`.
+//! `session_zone` is a zone together with the styles of a session, and `bucket` has the arithmetic of `time_bucket`.
 //!
 //! It knows no expressions, no DataFusion and no catalog: names behind `regclass` and the like are resolved elsewhere.
 //!
@@ -14,6 +15,7 @@
 
 mod array_text;
 mod binary;
+pub mod bucket;
 mod builder;
 pub mod calendar;
 pub mod datetime;
@@ -34,6 +36,7 @@ pub mod numeric;
 mod pg_type;
 mod plain;
 mod record;
+mod session_zone;
 mod text;
 mod values;
 mod zone;
@@ -60,6 +63,7 @@ pub use network::Network;
 pub use pg_type::{AggregateState, PG_TYPE, PgType};
 pub use plain::{parse_bool, parse_bytea, parse_uuid, utf8, uuid_text, write_bytea};
 pub use record::{record_fields, set_record_fields, write_record_binary};
+pub use session_zone::{Zone, is_finite};
 pub use text::{ColumnText, Formatter};
 pub use zone::{NamedZone, Period, TimeZone, ZoneFiles};
 

@@ -1,8 +1,8 @@
 //! What of a session changes how expressions read and write times: its zone, and its styles. Steps between the wall clock
 //! and UTC saturate, and the infinities of time stay where they are.
 
+use crate::{Formatter, Styles, TimeContext, TimeZone};
 use proto::Error;
-use types::{Formatter, Styles, TimeContext, TimeZone};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Zone {
@@ -80,13 +80,4 @@ impl Zone {
 /// `i64::MIN` and `i64::MAX` stand for the infinities.
 pub fn is_finite(us: i64) -> bool {
     us != i64::MIN && us != i64::MAX
-}
-
-/// `+02`, `-03:30`.
-pub fn offset_text(seconds: i32) -> String {
-    let (sign, rest) = if seconds < 0 { ('-', -seconds) } else { ('+', seconds) };
-    match rest / 60 % 60 {
-        0 => format!("{sign}{:02}", rest / 3600),
-        minutes => format!("{sign}{:02}:{minutes:02}", rest / 3600),
-    }
 }

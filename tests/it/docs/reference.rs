@@ -39,7 +39,8 @@ async fn the_functions_are_those_of_the_server() {
 #[test]
 fn every_hyperfunction_is_described() {
     let page = Page::read("docs/hyperfunctions.md");
-    let own = tree::signatures::all().filter(|signature| engine::is_hyperfunction(signature.implementation));
+    let own = tree::signatures::all()
+        .filter(|signature| functions::hyperfunctions::is_hyperfunction(signature.implementation));
     // Only continuous aggregates call `rollup_of_history`.
     let names =
         own.map(|signature| signature.name).filter(|name| *name != "rollup_of_history").collect::<BTreeSet<_>>();

@@ -22,15 +22,15 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use client::{Client, unpacked};
-use engine::client::incoming;
-use engine::{PgType, Settings};
+use definitions::Settings;
+use exec::client::incoming;
 use futures::{TryStreamExt, stream};
 use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Runner};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use tonic::{Code, Request, Status};
-use types::{ColumnText, TimeContext};
+use types::{ColumnText, PgType, TimeContext};
 
 async fn start() -> (Cluster, Client) {
     let cluster = Cluster::start(Shape::Embedded).await;

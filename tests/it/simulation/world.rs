@@ -6,9 +6,9 @@ use super::network::{Line, Machine, Network};
 use catalog::{CatalogState, ReplicaChange};
 use cluster::txn::{Cluster, ClusterOptions, NewNode};
 use coordinator::sql::session::{SqlServer, SqlServerOptions};
-use engine::exec::EngineOptions;
-use engine::plan::Engine;
+use exec::EngineOptions;
 use frontend::pg::{ServeOptions, serve};
+use planner::Engine;
 use proto::{ReplicaId, SystemClock, SystemRng};
 use service::{Cancels, Configuration};
 use std::collections::{BTreeMap, BTreeSet};
@@ -207,7 +207,7 @@ impl World {
 
     fn is_whole(&self) -> bool {
         let (cluster, catalog) = (self.leader().cluster, self.catalog());
-        let has_enough = |chunk: &&Arc<engine::ChunkDef>| {
+        let has_enough = |chunk: &&Arc<definitions::ChunkDef>| {
             let factor = catalog.placement(catalog.table_by_id(chunk.table).unwrap()).factor;
             chunk.replicas.len() >= factor
                 && chunk.replicas.iter().all(|replica| replica.is_in_sync() && replica.instead_of.is_none())

@@ -2,7 +2,7 @@
 
 use arrow::array::{Array, RecordBatch};
 use bytes::Bytes;
-use engine::ChunkDef;
+use definitions::ChunkDef;
 use proto::ipc::encode_body;
 use proto::{ChunkLayout, ChunkWrite, Error, MESSAGE_BYTES_MAX, NodeName, Result, SqlState, WriteKind};
 use std::collections::BTreeMap;

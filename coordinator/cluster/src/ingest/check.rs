@@ -1,7 +1,7 @@
 //! Whether a batch may be stored: the table's columns in order, no NULL where none may be.
 
 use arrow::array::{Array, RecordBatch};
-use engine::TableDef;
+use definitions::TableDef;
 use proto::{Error, Result, SqlState};
 
 /// The batch under the table's own schema, whose fields carry the column ids.

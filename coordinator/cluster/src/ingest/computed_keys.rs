@@ -2,7 +2,7 @@
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
-use engine::TableDef;
+use definitions::TableDef;
 use proto::Result;
 
 /// Supplied by the SQL layer: see `Cluster::compute_keys_with`.

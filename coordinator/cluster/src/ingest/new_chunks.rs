@@ -7,7 +7,7 @@
 //! and the slots its chunks took, whatever the table's settings became since.
 
 use catalog::{CatalogState, ChunkIndex};
-use engine::{ChunkDef, Replica, TableDef};
+use definitions::{ChunkDef, Replica, TableDef};
 use parking_lot::Mutex;
 use proto::{ChunkId, Error, NodeName, ReplicaId, Result, SLOTS_COUNT, Slot, SlotSet, SqlState, TableId, TimeRange};
 use std::collections::BTreeMap;

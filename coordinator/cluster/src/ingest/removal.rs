@@ -33,7 +33,7 @@ impl Addresses {
 
     /// With the time column of their rows, so that continuous aggregates need not take the whole chunk for changed.
     pub fn at_times(self, times: &dyn Array) -> Result<Addresses> {
-        Ok(Addresses { times: Some(engine::continuous::times_of(times)?), ..self })
+        Ok(Addresses { times: Some(definitions::continuous::times_of(times)?), ..self })
     }
 
     /// Empty when they are not known.

@@ -3,7 +3,7 @@
 
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
-use engine::{ChunkDef, TableDef};
+use definitions::{ChunkDef, TableDef};
 use proto::slots::NULL_SLOT;
 use proto::{ChunkId, Error, Result, SLOTS_COUNT, Slot, TimeRange};
 use std::collections::BTreeMap;
@@ -29,9 +29,9 @@ pub fn route(
         let index = table.columns.iter().position(|column| column.id == id);
         batch.column(index.expect("a dimension is a column of its table"))
     };
-    let times = engine::continuous::times_of(column_of(hypertable.time_column))?;
+    let times = definitions::continuous::times_of(column_of(hypertable.time_column))?;
     let slots = match &hypertable.space {
-        Some(space) => Some(engine::placement::slots_of(column_of(space.column))?),
+        Some(space) => Some(definitions::placement::slots_of(column_of(space.column))?),
         None => None,
     };
     let mut found = Found { slices: Vec::new(), chunks: Vec::new(), numbers: BTreeMap::new(), last: 0 };
@@ -165,7 +165,7 @@ mod tests {
                 table: table.id,
                 time,
                 slots: SlotSet::partition(partition, 2),
-                replicas: vec![engine::Replica::new("dn1".into(), proto::ReplicaId(1))],
+                replicas: vec![definitions::Replica::new("dn1".into(), proto::ReplicaId(1))],
                 created_us: 0,
                 compressed: false,
             }))

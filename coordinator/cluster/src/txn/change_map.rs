@@ -6,8 +6,8 @@
 
 use super::{Cluster, Transaction};
 use catalog::{CatalogChange, CatalogState};
-use engine::ChunkDef;
-use engine::continuous::{ContinuousDef, RANGES_MAX};
+use definitions::ChunkDef;
+use definitions::continuous::{ContinuousDef, RANGES_MAX};
 use futures::future::join_all;
 use proto::{ChunkId, CommitSeq, DataNode, Error, NodeName, Result, SqlState, TimeRange, TimeRanges};
 use std::collections::{BTreeMap, HashMap};

@@ -19,7 +19,7 @@ use super::transaction::Transaction;
 use crate::ingest::{ComputedKeys, NewChunks};
 use arrow::array::RecordBatch;
 use catalog::{Catalog, CatalogChange, CatalogState};
-use engine::TableDef;
+use definitions::TableDef;
 use futures::future::{BoxFuture, OptionFuture, join_all};
 use parking_lot::{Mutex, RwLock};
 use proto::{Clock, ClusterId, CommitSeq, DataNode, Error, NodeName, Result, Rng};

@@ -2,7 +2,7 @@
 
 use super::link::{Link, Timeouts};
 use catalog::CatalogState;
-use engine::{ChunkDef, Replica};
+use definitions::{ChunkDef, Replica};
 use futures::future::join_all;
 use parking_lot::RwLock;
 use proto::{ChunkLayout, ChunkStats, DataNode, Error, NodeName, ReplicaId, Result, SqlState};

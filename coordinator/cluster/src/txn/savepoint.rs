@@ -5,7 +5,7 @@
 
 use super::transaction::Transaction;
 use catalog::CatalogState;
-use engine::ChunkDef;
+use definitions::ChunkDef;
 use proto::{ChunkId, Result, SubTxn, TableId};
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@
 //! transaction, which may be tried again; a change that matters is never missed.
 
 use catalog::CatalogState;
-use engine::ChunkDef;
+use definitions::ChunkDef;
 use parking_lot::Mutex;
 use proto::{ChunkId, CommitSeq, Error, ReplicaId, Result, SqlState, TableId};
 use std::collections::{BTreeSet, HashMap};

@@ -13,7 +13,7 @@ use super::serializable::Reads;
 use crate::ingest::Staging;
 use catalog::{CatalogChange, CatalogState};
 use chrono::DateTime;
-use engine::{KeyDef, TableDef};
+use definitions::{KeyDef, TableDef};
 use futures::FutureExt;
 use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId, TxnId};
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,7 +9,7 @@ use crate::ingest;
 use crate::ingest::{Addresses, Block, Blocks, is_node_failure};
 use arrow::array::RecordBatch;
 use catalog::CatalogChange;
-use engine::{ChunkDef, TableDef};
+use definitions::{ChunkDef, TableDef};
 use proto::metrics::METRICS;
 use proto::{ChunkWrite, DataNode, Error, NodeName, Reaction, ReplicaId, Result, Slot, SqlState, WriteKind};
 use std::collections::BTreeMap;
@@ -38,8 +38,10 @@ impl Transaction {
         let routed = ingest::route(table, batch, &mut |time, slot| self.chunk_for(table, time, slot))?;
         if let Some((at, _)) = table.time_column() {
             for (chunk, rows) in &routed {
-                let times =
-                    self.has_aggregates(table).then(|| engine::continuous::times_of(rows.column(at))).transpose()?;
+                let times = self
+                    .has_aggregates(table)
+                    .then(|| definitions::continuous::times_of(rows.column(at)))
+                    .transpose()?;
                 self.note_written(chunk, times.as_ref().map(|times| &times.values()[..]));
             }
         }
@@ -205,8 +207,9 @@ impl Transaction {
         let site = ingest::Site { table, catalog: &self.view, time, slot, now_us, is_up };
         let chunk = cluster.new_chunks.open(&site, || Arc::clone(&cluster.newest.read()))?;
         // What this transaction has dropped must not come back through its own later rows.
-        let is_garbage =
-            |replica: &engine::Replica| self.view.garbage().values().any(|of_node| of_node.contains_key(&replica.id));
+        let is_garbage = |replica: &definitions::Replica| {
+            self.view.garbage().values().any(|of_node| of_node.contains_key(&replica.id))
+        };
         if self.base.chunks(table.id).contains(&chunk)
             || self.touched.contains_key(&chunk.id)
             || chunk.replicas.iter().any(is_garbage)

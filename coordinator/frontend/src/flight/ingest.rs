@@ -6,7 +6,7 @@ use super::statement::prepared;
 use crate::quoted;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
-use engine::client::{column_type, incoming};
+use exec::client::{column_type, incoming};
 use futures::TryStreamExt;
 use proto::flight::{BatchStream, Ingest, IngestMode};
 use proto::{Error, Result, SqlState};

@@ -8,7 +8,7 @@ use super::settings::SharedSettings;
 use super::statement::PreparedStatement;
 use crate::worker::Worker;
 use bytes::Bytes;
-use engine::client::Forms;
+use exec::client::Forms;
 use parking_lot::Mutex;
 use proto::flight::FlightEnd;
 use proto::tls::Origin;

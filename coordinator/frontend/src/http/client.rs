@@ -3,7 +3,7 @@
 use crate::worker::Worker;
 use arrow::array::{AsArray, RecordBatch};
 use datafusion::scalar::ScalarValue;
-use engine::client::incoming;
+use exec::client::incoming;
 use futures::TryStreamExt;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn, Statement};

@@ -5,7 +5,7 @@ use super::client::Client;
 use crate::quoted;
 use arrow::array::{ArrayRef, RecordBatch};
 use datafusion::common::utils::SingleRowListArrayBuilder;
-use engine::client::incoming;
+use exec::client::incoming;
 use proto::{Error, Result, SqlState};
 use service::OutputColumn;
 use types::PgType;

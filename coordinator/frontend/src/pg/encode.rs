@@ -4,7 +4,7 @@ use super::rows::Format;
 use arrow::array::ArrayRef;
 use arrow::datatypes::Field;
 use datafusion::scalar::ScalarValue;
-use engine::functions::scalar_value::{parse_scalar, scalar_from_binary};
+use functions::scalar_value::{parse_scalar, scalar_from_binary};
 use proto::{Error, Result};
 use types::{ColumnBinary, ColumnText, PgType, TimeContext, record_fields, utf8, write_record_binary};
 

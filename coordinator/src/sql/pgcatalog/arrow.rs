@@ -139,7 +139,7 @@ pub(crate) fn values(array: &dyn Array) -> Result<Vec<Value>> {
         }
         DataType::Dictionary(_, ty) => values(&converted(ty)?)?,
         other => {
-            let ty = engine::functions::scalar::type_name(other);
+            let ty = functions::scalar::type_name(other);
             return Err(Error::unsupported(format_args!("an argument of type {ty} for this function")));
         }
     })

@@ -4,10 +4,9 @@ use super::catalogs::Catalogs;
 use super::relations::oids;
 use super::schema::column_of;
 use super::value::{Row, Value};
-use engine::PgType;
-use engine::functions::{quote_ident, split_ident};
+use functions::{quote_ident, split_ident};
 use proto::{Error, Result, SqlState};
-use types::TimeLimits;
+use types::{PgType, TimeLimits};
 
 /// What `format_type` says of an oid that no type has.
 const UNKNOWN_TYPE: &str = "???";

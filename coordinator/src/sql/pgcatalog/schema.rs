@@ -3,9 +3,9 @@
 
 use super::value::{KeyValue, Row, Value};
 use arrow::datatypes::{Schema, SchemaRef};
-use engine::PgType;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, OnceLock};
+use types::PgType;
 
 /// `oid, schema, name, relkind, column:type[!],…` one relation a line; `!` is NOT NULL. Recorded from PostgreSQL 15.
 const POSTGRES: &str = include_str!("data/relations.tsv");

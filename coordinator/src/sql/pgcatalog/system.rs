@@ -5,12 +5,13 @@ use crate::jobs::History;
 use catalog::{DomainDef, EnumDef, FunctionDef, Job, SequenceDef, SequencePosition};
 use cluster::txn::locks::Wanted;
 use cluster::txn::{ListedReplica, ListedTransaction};
-use engine::{ChunkDef, PgType, Replica, TableDef};
+use definitions::{ChunkDef, Replica, TableDef};
 use proto::tls::Protection;
 use proto::{ChunkStats, TableId};
 use service::access::Line;
 use std::sync::Arc;
 use tree::Stored;
+use types::PgType;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Schema {
@@ -33,7 +34,7 @@ pub struct View {
     /// The relations it needs.
     pub reads: Vec<TableId>,
     /// Of a continuous aggregate, with the table of its partials.
-    pub continuous: Option<(Arc<engine::continuous::ContinuousDef>, Arc<TableDef>)>,
+    pub continuous: Option<(Arc<definitions::continuous::ContinuousDef>, Arc<TableDef>)>,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -7,7 +7,7 @@ use super::value::{KeyValue, Value};
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use datafusion::common::ScalarValue;
-use engine::plan::{CatalogTable, Key, Relation};
+use planner::{CatalogTable, Key, Relation};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 

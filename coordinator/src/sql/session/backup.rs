@@ -10,14 +10,14 @@ use bytes::{Bytes, BytesMut};
 use catalog::{CatalogChange, Restorer, errors};
 use cluster::txn::CatalogBackup;
 use datafusion::scalar::ScalarValue;
-use engine::functions::scalar_value::parse_scalar;
-use engine::{PgType, TableDef};
+use definitions::TableDef;
+use functions::scalar_value::parse_scalar;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::{BATCH_BYTES_MAX, Error, FrameStream, Result, SqlState};
 use service::{CopyBlock, CopyFormat, CopySink, Outcome};
 use std::sync::Arc;
-use types::TimeContext;
+use types::{PgType, TimeContext};
 
 const DAY_US: i64 = 86_400_000_000;
 

@@ -18,16 +18,16 @@ use cluster::ingest::copy::{
     BinaryParser, BinaryWriter, CopyDirection, CopyForm, CopySetting, CopyWriter, ParallelParser,
 };
 use cluster::txn::locks::Mode;
-use engine::plan::{Bindable, ForClient};
-use engine::{ColumnDef, ColumnSource, PgType, TableDef};
+use definitions::{ColumnDef, ColumnSource, TableDef};
 use futures::StreamExt;
 use futures::future::BoxFuture;
+use planner::{Bindable, ForClient};
 use proto::{Error, Result, SqlState};
 use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, RowStream};
 use sqlparser::ast::{CopySource, Expr, Statement};
 use std::sync::Arc;
 use tree::{Builder, Coercion, Column, ExprKind, FromItem, RelationName};
-use types::TimeContext;
+use types::{PgType, TimeContext};
 
 pub(super) async fn run(
     session: &mut Session,

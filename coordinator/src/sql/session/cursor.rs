@@ -10,15 +10,15 @@ use super::query::{self, QueryPlan};
 use super::scroll::{Scroll, Trail};
 use arrow::array::RecordBatch;
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::plan::Memory;
 use futures::StreamExt;
 use futures::stream::Fuse;
+use planner::Memory;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn, RowStream, Tag};
 use sqlparser::ast::{CloseCursor, Declare, DeclareType, Statement};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use types::PgType;
 
 /// Open cursors of one session.
 const CURSORS_COUNT_MAX: usize = 1000;

@@ -3,11 +3,11 @@
 use super::relations::find;
 use crate::sql::pgcatalog::relation_exists;
 use catalog::{CatalogState, ColumnNames, Relation};
-use engine::{PgType, TableDef};
+use definitions::TableDef;
 use proto::TableId;
 use tree::Stored;
 use tree::print::{self, NamedRelation, Names, Owner, quote_ident};
-use types::Enumeration;
+use types::{Enumeration, PgType};
 
 /// As `pg_get_expr`. Without a table, it is an expression of a domain.
 pub(super) fn expression_text(

@@ -12,13 +12,13 @@ use super::{
 };
 use catalog::Relation;
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn, Prepared, RowStream};
 use sqlparser::ast::{Set, Statement};
 use std::sync::Arc;
 use syntax::print;
+use types::PgType;
 
 /// What preparing a statement found out, kept for its execution.
 pub(super) enum Plan {

@@ -4,12 +4,12 @@ use super::Session;
 use super::query::{self, QueryPlan};
 use super::relations::LocalRelations;
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::plan::ExplainOptions;
+use planner::ExplainOptions;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn};
 use sqlparser::ast::{Statement, UtilityOption};
 use std::sync::Arc;
+use types::PgType;
 
 const COLUMN: &str = "QUERY PLAN";
 

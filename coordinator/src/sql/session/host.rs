@@ -1,4 +1,4 @@
-//! The session's side of `engine::host`: it answers the calls of one statement's plans.
+//! The session's side of `semantics::host`: it answers the calls of one statement's plans.
 //!
 //! A `coordinator` function is answered on the thread that asks. A `session` function or a routine is sent to the session's task,
 //! which waits for such calls in [`served`].
@@ -10,17 +10,17 @@ use crate::sql::timescale::{self, Afterwards, Argument, Arguments};
 use arrow::array::{Array, ArrayRef};
 use arrow::compute::concat;
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::host::{Answer, Callee, Host, HostCall, WAITING_MAX, wait};
-use engine::resources::roomy_future;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
+use semantics::host::{Answer, Callee, Host, HostCall, WAITING_MAX, wait};
 use std::pin::pin;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 use tree::signatures::{Kind, Place};
+use tree::stack::with_large_stack_async;
 use tree::{Builtin, Volatility};
+use types::PgType;
 
 type Request = (HostCall, oneshot::Sender<Result<Answer>>);
 
@@ -134,7 +134,7 @@ fn answer<'a>(
         let function = match call.callee {
             Callee::Builtin(function) => function,
             Callee::Routine(oid) => {
-                let answer = roomy_future(Box::pin(routine(session, oid, &call))).await;
+                let answer = with_large_stack_async(Box::pin(routine(session, oid, &call))).await;
                 host.system.reread_settings(session);
                 return answer;
             }
@@ -162,12 +162,12 @@ async fn routine(session: &mut Session, oid: u32, call: &HostCall) -> Result<Ans
     let mut results: Vec<Vec<ArrayRef>> = Vec::with_capacity(call.rows_count);
     for row in 0..call.rows_count {
         let arguments = call.arguments.iter().map(|(values, _)| ScalarValue::try_from_array(values, row));
-        let arguments = arguments.collect::<datafusion::common::Result<_>>().map_err(engine::semantics::to_error)?;
+        let arguments = arguments.collect::<datafusion::common::Result<_>>().map_err(::functions::error::to_error)?;
         results.push(routines::run(session, oid, arguments, &call.columns).await?);
     }
     let column = |position: usize| {
         let parts = results.iter().map(|columns| columns[position].as_ref()).collect::<Vec<&dyn Array>>();
-        concat(&parts).map_err(|error| engine::semantics::to_error(error.into()))
+        concat(&parts).map_err(|error| ::functions::error::to_error(error.into()))
     };
     let columns = (0..call.columns.len()).map(column).collect::<Result<_>>()?;
     Ok(Answer { columns, counts: results.iter().map(|columns| columns.first().map_or(0, |it| it.len())).collect() })

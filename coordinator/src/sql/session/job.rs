@@ -8,13 +8,14 @@ use crate::jobs::{JobRunner, Success, due_chunks};
 use catalog::{Action, Age, CatalogChange, Job};
 use cluster::txn::locks::{Mode, Object, Wanted};
 use datafusion::common::ScalarValue;
-use engine::{ChunkDef, PgType};
+use definitions::ChunkDef;
 use futures::future::BoxFuture;
 use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use service::{SqlSession, Startup};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
+use types::PgType;
 
 pub(super) struct JobSessions(pub Arc<Shared>);
 
@@ -142,7 +143,7 @@ impl Session {
         let function =
             function.ok_or_else(|| Error::new(SqlState::UNDEFINED_FUNCTION, "integer_now function not set"))?;
         let columns = Box::pin(call_by_name(self, function, Vec::new())).await?;
-        let now = columns.first().and_then(|values| engine::continuous::times_of(values).ok()?.iter().next()?);
+        let now = columns.first().and_then(|values| definitions::continuous::times_of(values).ok()?.iter().next()?);
         now.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "the integer_now function returned no time"))
     }
 

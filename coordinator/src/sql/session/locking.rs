@@ -13,16 +13,16 @@ use binder::{BoundLocking, Environment, LockStrength, RowsCount, Variables, Wait
 use cluster::ingest::{Addresses, Met};
 use cluster::txn::locks::{Mode, RowName, RowTurn};
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::plan::target::ADDRESS;
-use engine::plan::{Bindable, ForClient, Memory};
 use futures::StreamExt;
+use planner::target::ADDRESS;
+use planner::{Bindable, ForClient, Memory};
 use proto::{Error, Result, SqlState, WriteKind};
 use service::{Outcome, OutputColumn, Tag};
 use sqlparser::ast::Query;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
+use types::PgType;
 
 pub struct LockingPlan {
     /// Its last columns are the addresses of each target's rows.

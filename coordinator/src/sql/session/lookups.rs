@@ -4,11 +4,10 @@ use super::relations::StatementRelations;
 use super::routines;
 use crate::sql::pgcatalog::SystemCatalog;
 use catalog::Relation;
-use engine::PgType;
 use proto::{ColumnId, Result};
 use std::sync::Arc;
 use tree::{RelationName, StoredRelation};
-use types::Enumeration;
+use types::{Enumeration, PgType};
 
 /// `last_value`, `log_cnt` and `is_called`.
 const SEQUENCE_COLUMNS_COUNT: u32 = 3;

@@ -2,10 +2,10 @@
 
 use super::server::Shared;
 use crate::sql::pgcatalog::SlowQuery;
-use engine::resources::bytes_of;
 use futures::{Stream, StreamExt};
 use proto::Result;
 use proto::metrics::METRICS;
+use resources::bytes_of;
 use service::{Outcome, RowStream, Tag};
 use std::pin::Pin;
 use std::sync::Arc;

@@ -8,7 +8,7 @@
 //! `backup` the past, backups and restores; `continuous/` refreshes and retention of continuous aggregates; `job` what jobs run;
 //! `expression` facts about one that is to be copied.
 //!
-//! It is not where SQL is understood (`engine`), rows are routed (`ingest`) or transactions decided (`txn`).
+//! It is not where SQL is understood (`binder`), rows are routed (`ingest`) or transactions decided (`txn`).
 //!
 //! Invariants
 //! - Every statement runs inside a transaction, the block's or an implicit one that `sync` ends.
@@ -77,13 +77,12 @@ pub use server::{Load, SqlServer, SqlServerOptions};
 pub use settings::{SERVER_VERSION, Variables, check_setting};
 pub(crate) use system::{System, bytes_of};
 
+use ::definitions::{AggregateUse, Settings, Shuffling};
 use block::{Block, Isolation};
 use catalog::{CatalogState, Relation};
 use cluster::txn::locks::{Owner, Term};
 use cluster::txn::{Cluster, Reads, Snapshot, Transaction};
 use cursor::Cursors;
-use engine::AggregateUse;
-use engine::{Settings, Shuffling};
 use proto::{Error, Result, SqlState, TxnId};
 use service::{Cancels, Configuration, Notice, Statements};
 use std::sync::Arc;

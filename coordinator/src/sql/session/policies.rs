@@ -4,8 +4,8 @@
 //! and definitions see all rows.
 
 use catalog::{CatalogState, Relation};
-use engine::TableDef;
-use engine::security::{PolicyCommand, PolicyDef};
+use definitions::TableDef;
+use definitions::policy::{PolicyCommand, PolicyDef};
 use proto::{Error, Result, SqlState, TableId};
 use tree::Stored;
 

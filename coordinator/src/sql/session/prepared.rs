@@ -9,12 +9,12 @@ use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::Schema;
 use binder::{Environment, bind_expression};
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::semantics::to_error;
+use functions::error::to_error;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn, Prepared, SqlSession, Statement as WireStatement};
 use sqlparser::ast::{Expr, Ident, Statement};
 use std::sync::Arc;
+use types::PgType;
 
 /// The statement inside is shown by the text of the whole PREPARE.
 pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<str>) -> Result<Outcome> {

@@ -2,7 +2,7 @@
 
 use crate::sql::pgcatalog::acl;
 use catalog::{CatalogState, Database, Grantee, Grants, Privilege, Right, Rights, Securable};
-use engine::TableDef;
+use definitions::TableDef;
 use proto::{ColumnId, Error, NodeName, SqlState, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -10,16 +10,16 @@ use arrow::compute::concat_batches;
 
 use catalog::{CatalogState, Relation as Found};
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::plan::{Bindable, Engine, ExplainOptions, Explained, Memory, Prepared, QueryContext};
-use engine::resources::bytes_of;
-use engine::resources::interrupt::stop_if_interrupted;
-use engine::semantics::to_error;
+use functions::error::to_error;
 use futures::{StreamExt, TryStreamExt, stream};
+use planner::{Bindable, Engine, ExplainOptions, Explained, Memory, Prepared, QueryContext};
 use proto::{Error, Result, SqlState};
+use resources::bytes_of;
+use resources::interrupt::stop_if_interrupted;
 use service::{Notice, Outcome, OutputColumn, RowStream, Tag};
 use sqlparser::ast::Statement;
 use std::sync::Arc;
+use types::PgType;
 
 /// Rows that come one by one are kept in batches of at least so many.
 const KEPT_ROWS_MIN: usize = 1024;
@@ -119,7 +119,7 @@ fn warn_once(session: &mut Session, warning: &Error) {
     }
 }
 
-fn output_column(catalog: &CatalogState, column: &engine::plan::OutputColumn) -> OutputColumn {
+fn output_column(catalog: &CatalogState, column: &planner::OutputColumn) -> OutputColumn {
     let place = column.table.zip(column.column).and_then(|(table, id)| {
         let Found::Table(def) = catalog.relation_by_id(table)? else { return None };
         def.columns.iter().position(|column| column.id == id)

@@ -4,10 +4,10 @@
 use super::parse::Direction;
 use arrow::array::{RecordBatch, UInt64Array};
 use arrow::compute::take_record_batch;
-use engine::plan::Memory;
 use futures::stream::Fuse;
 use futures::{StreamExt, TryStreamExt};
 use parking_lot::Mutex;
+use planner::Memory;
 use proto::{Error, Result};
 use service::RowStream;
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use super::parse::qualified_name;
 use super::relations::find;
 use catalog::{CatalogState, Privilege, Relation, SequenceDef, SequencePosition};
 use cluster::txn::Cluster;
-use engine::functions::sequences::Sequences;
+use functions::sequences::Sequences;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState, TableId};
 use std::collections::HashMap;

@@ -12,7 +12,6 @@ use crate::sql::pgcatalog::quote_ident;
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::Schema;
 use catalog::CatalogState;
-use engine::PgType;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use service::{Notice, Outcome, OutputColumn, OwnSettings, Tag};
@@ -20,6 +19,7 @@ use sqlparser::ast::{
     ContextModifier, DiscardObject, Expr, Ident, Reset, ResetStatement, Set, SetSessionAuthorizationParamKind,
 };
 use std::sync::Arc;
+use types::PgType;
 
 pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
     let is_local = matches!(

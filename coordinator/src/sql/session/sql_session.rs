@@ -8,12 +8,11 @@ use super::setting_statements::check_carried;
 use super::statement_cache::{self, CacheKey, SharedPlan};
 use super::{Session, copy, parse, temporary, write};
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::plan::Memory;
-use engine::resources::interrupt;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
+use planner::Memory;
 use proto::{Error, Result, SqlState};
+use resources::interrupt;
 use service::{
     BatchSink, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings, Prepared,
     SqlSession, Statement, Statements, TcpSettings, TransactionStatus,
@@ -22,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-use types::TimeContext;
+use types::{PgType, TimeContext};
 
 impl SqlSession for Session {
     fn ended(&self) -> CancellationToken {

@@ -13,13 +13,13 @@ use crate::sql::pgcatalog::{
     Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor,
     PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View,
 };
+use ::definitions::{ChunkDef, Replica, TableDef};
 use catalog::{
     CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition,
     everybody, predefined,
 };
 use cluster::txn::locks::Object;
 use cluster::txn::{ListedReplica, ListedTransaction};
-use engine::{ChunkDef, Replica, TableDef};
 use parking_lot::Mutex;
 use proto::{ChunkStats, ReplicaId, TableId};
 use service::Statements;

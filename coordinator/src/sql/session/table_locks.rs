@@ -7,7 +7,7 @@
 use super::Session;
 use super::block::{Isolation, State};
 use cluster::txn::locks::{Mode, Object, Wanted};
-use engine::{ColumnDef, ColumnSource, TableDef};
+use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
 
 impl Session {

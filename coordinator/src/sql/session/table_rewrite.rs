@@ -7,9 +7,9 @@ use super::write::RowCoercion;
 use binder::BoundQuery;
 use catalog::CatalogChange;
 use cluster::txn::locks::Mode;
-use engine::TableDef;
-use engine::plan::Bindable;
+use definitions::TableDef;
 use futures::StreamExt;
+use planner::Bindable;
 use proto::{ColumnId, Error, Result};
 use std::sync::Arc;
 use tree::{Builder, Column, Expr, FromItem, RelationName, Stored, StoredColumn};
@@ -62,7 +62,7 @@ impl Session {
         changes: Vec<CatalogChange>,
     ) -> Result<u64> {
         self.exclude_writers(table, Mode::AccessExclusive).await?;
-        let would_lose = |aggregate: &Arc<engine::continuous::ContinuousDef>| {
+        let would_lose = |aggregate: &Arc<definitions::continuous::ContinuousDef>| {
             aggregate.materialized_only
                 || !aggregate.coverage.archived.is_empty()
                 || aggregate.coverage.kept_from.is_some()

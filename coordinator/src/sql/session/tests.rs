@@ -3,10 +3,10 @@
 
 use super::{SqlServer, SqlServerOptions};
 use cluster::txn::testing::World;
-use engine::exec::EngineOptions;
-use engine::plan::Engine;
+use exec::EngineOptions;
 use frontend::pg::testing::{Message, Raw, V3, kinds, message, startup};
 use frontend::pg::{ServeOptions, serve};
+use planner::Engine;
 use proto::{Error, SqlState, SystemClock, SystemRng};
 use service::Cancels;
 use service::Startup;

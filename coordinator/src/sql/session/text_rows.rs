@@ -2,11 +2,11 @@
 
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::Schema;
-use engine::PgType;
 use futures::StreamExt;
 use proto::{Error, Result};
 use service::{Outcome, OutputColumn, Tag};
 use std::sync::Arc;
+use types::PgType;
 
 /// One text column.
 pub(super) fn text_rows(name: &str, values: Vec<String>, tag: &'static str) -> Result<Outcome> {

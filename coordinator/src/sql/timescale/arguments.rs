@@ -1,9 +1,9 @@
 //! The arguments of one call of a built-in function, by the names that its signature gives them.
 
 use crate::sql::pgcatalog::{Row, Value};
-use engine::PgType;
 use proto::{Error, Result, SqlState};
 use tree::Builtin;
+use types::PgType;
 
 /// An untyped literal has become a text where the parameter takes any type.
 pub(crate) struct Argument {

@@ -5,7 +5,7 @@ use super::host::Host;
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::{CatalogChange, NodeAlteration, ReplicaChange};
 use cluster::txn::ReplicaGoal;
-use engine::TableDef;
+use definitions::TableDef;
 use proto::{Error, NodeName, Result, SqlState};
 use service::Notice;
 

@@ -5,10 +5,11 @@ use super::host::Host;
 use super::value::boundary;
 use crate::sql::pgcatalog::{Row, Value, chunk_oid};
 use catalog::CatalogChange;
-use engine::{ChunkDef, Hypertable, PgType, TableDef};
+use definitions::{ChunkDef, Hypertable, TableDef};
 use proto::{Error, Result, SqlState};
 use service::{Notice, Severity};
 use std::sync::Arc;
+use types::PgType;
 
 struct Window {
     /// Chunks that end at or before it.

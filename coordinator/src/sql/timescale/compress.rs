@@ -10,7 +10,7 @@ use super::chunks::object;
 use super::host::Host;
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::CatalogChange;
-use engine::{ChunkDef, Compression, Hypertable, TableDef};
+use definitions::{ChunkDef, Compression, Hypertable, TableDef};
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 use service::Notice;
 use std::collections::BTreeMap;

@@ -2,11 +2,12 @@
 
 use super::options::{OptionKey, PREFIX, TimescaleOptions};
 use crate::sql::session::fold;
-use engine::{ColumnDef, Compression, Ordering, PgType, TableDef};
+use definitions::{ColumnDef, Compression, Ordering, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{Expr, Ident, OrderByExpr, OrderBySort};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
+use types::PgType;
 
 /// What a statement said; `None`: nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -163,8 +164,9 @@ fn column<'a>(table: &'a TableDef, name: &Ident, option: &str) -> Result<&'a Col
 mod tests {
     use super::*;
     use crate::sql::session::TableOption;
-    use engine::{ColumnSource, PgType};
+    use definitions::ColumnSource;
     use proto::TableId;
+    use types::PgType;
 
     fn table() -> TableDef {
         let column = |(n, name): (usize, &str)| ColumnDef {

@@ -6,7 +6,7 @@ use super::value::boundary;
 use crate::sql::pgcatalog::Row;
 use crate::sql::session::{Refresh, Upkeep};
 use catalog::CatalogChange;
-use engine::continuous::ContinuousDef;
+use definitions::continuous::ContinuousDef;
 use proto::{Error, Result, SqlState, TimeRanges};
 use std::sync::Arc;
 

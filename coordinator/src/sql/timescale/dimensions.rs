@@ -5,9 +5,10 @@ use super::host::Host;
 use super::value::width;
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::CatalogChange;
-use engine::{ColumnDef, Dimension, Hypertable, Partitioning, PgType, SpaceDimension, TableDef};
+use definitions::{ColumnDef, Dimension, Hypertable, Partitioning, SpaceDimension, TableDef};
 use proto::{Error, Result, SqlState, TimeSlicing};
 use service::Notice;
+use types::PgType;
 
 /// What TimescaleDB takes. More than there are hash slots make no further chunks.
 const PARTITIONS_MAX: u16 = i16::MAX as u16;

@@ -7,11 +7,12 @@ use crate::sql::pgcatalog::{Row, Value, chunk_oid};
 use crate::sql::session::{Session, System, Upkeep};
 use catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef, Relation};
 use cluster::txn::ReplicaGoal;
-use engine::{ChunkDef, Hypertable, PgType, TableDef};
+use definitions::{ChunkDef, Hypertable, TableDef};
 use proto::{Error, NodeName, Result, SqlState, TableId};
 use service::Notice;
 use std::sync::Arc;
 use tree::signatures::Kind as FunctionKind;
+use types::PgType;
 
 /// Functions that have nothing to say of a relation that is not there.
 const OF_SIZES: &[&str] = &[

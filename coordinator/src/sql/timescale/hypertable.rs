@@ -7,7 +7,7 @@ use super::replicas;
 use super::value::default_width;
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::{CatalogChange, ColumnAlteration};
-use engine::{Hypertable, TableDef};
+use definitions::{Hypertable, TableDef};
 use proto::{Error, NodeName, Result, SqlState, TimeSlicing};
 use service::{NO_USAGE_ON_NODES, Notice};
 

@@ -6,10 +6,11 @@ use super::policies::{check_interval, time_zone};
 use super::value::{instant, interval, span};
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::{Action, Age, Call, CatalogChange, Job, Span};
-use engine::{PgType, TableDef};
+use definitions::TableDef;
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::sync::Arc;
+use types::PgType;
 
 const MINUTE_US: i64 = 60_000_000;
 

@@ -5,7 +5,7 @@ use super::dimensions::column;
 use super::{Arguments, CompressionOptions, Host};
 use crate::sql::pgcatalog::Value;
 use catalog::CatalogChange;
-use engine::{Hypertable, Ordering, Partitioning, TableDef};
+use definitions::{Hypertable, Ordering, Partitioning, TableDef};
 use proto::{Error, Result, SqlState};
 use serde::{Deserialize, Serialize};
 
@@ -35,7 +35,7 @@ pub(crate) struct AggregateLabel {
     pub materialized_only: bool,
     /// Only the dumps of earlier releases have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reading: Option<engine::semantics::Reading>,
+    pub reading: Option<definitions::DateParsingContext>,
 }
 
 impl HypertableLabel {

@@ -1,10 +1,10 @@
 //! The functions as `\df` and `pg_proc` list them: those that manage hypertables, and those that the engine computes.
 
 use crate::sql::pgcatalog::{ListedArgument, ListedFunction};
-use engine::PgType;
 use std::sync::LazyLock;
 use tree::Builtin;
 use tree::signatures::{Kind, Parameter, Place};
+use types::PgType;
 
 /// Functions of other schemas than `public`, and those whose dimension type has no form here.
 const UNLISTED: &[&str] = &[

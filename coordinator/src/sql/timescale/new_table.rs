@@ -10,9 +10,10 @@ use super::policies;
 use crate::sql::pgcatalog::Value;
 use crate::sql::session::TableOption;
 use catalog::CatalogChange;
-use engine::{ColumnDef, PgType, TableDef};
+use definitions::{ColumnDef, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
+use types::PgType;
 
 const ALLOWED: &[OptionKey] = &[
     OptionKey::Hypertable,

@@ -5,10 +5,9 @@ use super::arguments::Argument;
 use super::value::width;
 use crate::sql::pgcatalog::{Interval, Value};
 use crate::sql::session::TableOption;
-use engine::PgType;
 use proto::{Error, Result, SqlState, TimeSlicing};
 use std::sync::Arc;
-use types::parse_interval;
+use types::{PgType, parse_interval};
 
 pub(super) const PREFIX: &str = "timescaledb.";
 

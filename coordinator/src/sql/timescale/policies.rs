@@ -6,11 +6,11 @@ use super::host::Host;
 use super::value::{instant, span};
 use crate::sql::pgcatalog::{Row, Value};
 use catalog::{Action, Age, CatalogChange, Job, Span};
-use engine::{Hypertable, PgType, TableDef};
+use definitions::{Hypertable, TableDef};
 use proto::{Error, Result, SqlState};
 use service::{Notice, Severity};
 use std::sync::Arc;
-use types::TimeZone;
+use types::{PgType, TimeZone};
 
 const MINUTE_US: i64 = 60_000_000;
 const DAY_US: i64 = 24 * 60 * MINUTE_US;

@@ -7,7 +7,7 @@ use crate::sql::pgcatalog::{Row, Value};
 use crate::sql::session::Session;
 use catalog::{CatalogChange, ChunkKey, ReplicaChange};
 use cluster::txn::ReplicaGoal;
-use engine::{ChunkDef, Replica, ReplicaState, TableDef};
+use definitions::{ChunkDef, Replica, ReplicaState, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use super::arguments::Arguments;
 use super::dimensions::column;
 use super::host::Host;
 use crate::sql::pgcatalog::{Row, Value};
-use engine::{ColumnDef, Hypertable};
+use definitions::{ColumnDef, Hypertable};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 

@@ -4,11 +4,10 @@ use super::arguments::Argument;
 use crate::sql::pgcatalog::{Interval, Value};
 use catalog::Span;
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::functions::scalar_value::parse_scalar;
+use functions::scalar_value::parse_scalar;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
-use types::{TimeContext, parse_interval};
+use types::{PgType, TimeContext, parse_interval};
 
 const DAY_US: i64 = 86_400_000_000;
 /// TimescaleDB's month, where a fixed width is needed.

@@ -9,7 +9,7 @@ use anyhow::{Context, bail};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::TimestampMicrosecondType;
 use bytes::Bytes;
-use engine::{ChunkDef, TableDef};
+use definitions::{ChunkDef, TableDef};
 use futures::SinkExt;
 use proto::{CommitSeq, ReplicaId};
 use std::io::{IsTerminal, Write};
@@ -103,7 +103,7 @@ fn described(chunk: &ChunkDef, table: &TableDef) -> String {
 /// All rows, with the columns that the table had in the end.
 fn scan(store: &Store, chunk: ReplicaId, table: &TableDef) -> anyhow::Result<ChunkScan> {
     let columns = table.columns.iter().map(|column| {
-        let missing = column.missing.is_some().then(|| anyhow::Ok(column.missing_value()?.to_array()?)).transpose()?;
+        let missing = column.missing_value()?;
         Ok(ScanColumn { id: column.id, field: column.field().with_nullable(true), missing })
     });
     let columns = columns.collect::<anyhow::Result<Vec<_>>>()?;

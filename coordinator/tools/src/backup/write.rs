@@ -7,7 +7,7 @@ use super::{Backup, prune, verify};
 use anyhow::{Context, anyhow, ensure};
 use catalog::BackupId;
 use cluster::txn::CatalogBackup;
-use engine::ChunkDef;
+use definitions::ChunkDef;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::{ClusterId, CommitSeq, Rng, SystemRng};
 use std::collections::BTreeMap;

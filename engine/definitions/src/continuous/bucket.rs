@@ -5,32 +5,29 @@
 //! week every seven days, so that a new row does not make a month or a year dirty. Near the ends of time, where buckets cannot be
 //! computed, ranges grow to be unbounded.
 
-use super::times::{DAY_US, time_of};
-use crate::functions::time_bucket::{ORIGIN_US, Width};
-use crate::semantics::{Zone, is_finite};
 use arrow::datatypes::DataType;
-use datafusion::common::ScalarValue;
-use datafusion::logical_expr::Expr;
 use proto::{TimeRange, TimeRanges, TimeSlicing};
 use serde::{Deserialize, Serialize};
-use types::TimeZone;
+use types::bucket::{ORIGIN_US, Width};
+use types::calendar::US_PER_DAY;
+use types::{TimeZone, Zone, is_finite};
 
-const WEEK_US: i64 = 7 * DAY_US;
+const WEEK_US: i64 = 7 * US_PER_DAY;
 /// A zone's offsets are looked at for so long a time at most.
-const LOOKED_AT_US_MAX: u64 = 40 * 366 * DAY_US as u64;
+const LOOKED_AT_US_MAX: u64 = 40 * 366 * US_PER_DAY as u64;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Bucket {
-    width: Width,
+    pub width: Width,
     /// On the wall clock.
-    origin: i64,
+    pub origin: i64,
     /// The elapsed time by which all buckets start later.
-    offset: i64,
-    clock: WallClock,
+    pub offset: i64,
+    pub clock: WallClock,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-enum WallClock {
+pub enum WallClock {
     Integers,
     Utc,
     /// As an argument names it.
@@ -40,79 +37,23 @@ enum WallClock {
 }
 
 impl Bucket {
-    /// Of an analyzed call of `time_bucket`, with the time that it is given. `None` for anything else, and for buckets that depend on
-    /// the session.
-    pub(crate) fn of(expr: &Expr) -> Option<(Bucket, &Expr)> {
-        let Expr::ScalarFunction(call) = expr else { return None };
-        let ("time_bucket", [width, time, rest @ ..]) = (call.name(), &call.args[..]) else {
-            return None;
-        };
-        let mut bucket = match width.as_literal()? {
-            ScalarValue::IntervalMonthDayNano(width) => Bucket::plain(Width::new((*width)?).ok()?),
-            width => {
-                let width = Width::Us(time_of(width).filter(|width| *width > 0)?);
-                Bucket { width, origin: 0, offset: 0, clock: WallClock::Integers }
-            }
-        };
-        for argument in rest {
-            let has_zone = matches!(bucket.clock, WallClock::Zone(_));
-            match argument.as_literal()? {
-                value if value.is_null() && has_zone => {}
-                ScalarValue::Utf8(Some(zone)) => {
-                    bucket.clock = Zone::parse(zone).ok().map(|_| WallClock::Zone(zone.clone()))?
-                }
-                // Without a zone, the days of an offset are those of the session; with one, they have 24 hours.
-                ScalarValue::IntervalMonthDayNano(Some(by)) if by.months == 0 && (by.days == 0 || has_zone) => {
-                    bucket.offset = i64::from(by.days).checked_mul(DAY_US)?.checked_add(by.nanoseconds / 1000)?;
-                }
-                origin => bucket.origin = bucket.zone().to_local(time_of(origin).filter(|time| is_finite(*time))?),
-            }
-        }
-        let time = match time {
-            // To the type of the width.
-            Expr::Cast(cast) if bucket.clock == WallClock::Integers => &cast.expr,
-            time => time,
-        };
-        Some((bucket, time))
-    }
-
-    /// Of `date_trunc(unit, time)`, for a time of this type.
-    pub(crate) fn of_truncation<'a>(expr: &'a Expr, ty: &DataType, session_zone: &str) -> Option<(Bucket, &'a Expr)> {
-        let Expr::ScalarFunction(call) = expr else { return None };
-        let ("date_trunc", [unit, time]) = (call.name(), &call.args[..]) else { return None };
-        let mut bucket = Bucket::plain(match unit.as_literal()?.try_as_str()??.to_ascii_lowercase().as_str() {
-            "second" => Width::Us(1_000_000),
-            "minute" => Width::Us(60_000_000),
-            "hour" => Width::Us(3_600_000_000),
-            "day" => Width::Us(DAY_US),
-            "week" => Width::Us(WEEK_US),
-            "month" => Width::Months(1),
-            "quarter" => Width::Months(3),
-            "year" => Width::Months(12),
-            _ => return None,
-        });
-        if matches!(ty, DataType::Timestamp(_, Some(_))) {
-            bucket.clock = WallClock::Session(session_zone.to_owned());
-        }
-        Some((bucket, time))
-    }
-
     /// The buckets of `time_bucket(width, time, zone)`.
-    pub(crate) fn in_zone(width: Width, zone: &str) -> Bucket {
+    pub fn in_zone(width: Width, zone: &str) -> Bucket {
         Bucket { clock: WallClock::Zone(zone.to_owned()), ..Bucket::plain(width) }
     }
 
-    fn plain(width: Width) -> Bucket {
+    pub fn plain(width: Width) -> Bucket {
         Bucket { width, origin: ORIGIN_US, offset: 0, clock: WallClock::Utc }
     }
 
     /// Whether the ranges that it computes hold for a column of this type: a date has no hours to be moved by.
-    pub(crate) fn suits(&self, ty: &DataType) -> bool {
-        ty.is_integer() == (self.clock == WallClock::Integers) && (*ty != DataType::Date32 || self.offset % DAY_US == 0)
+    pub fn suits(&self, ty: &DataType) -> bool {
+        ty.is_integer() == (self.clock == WallClock::Integers)
+            && (*ty != DataType::Date32 || self.offset % US_PER_DAY == 0)
     }
 
     /// A query that names a zone which has left the tz database fails before it gets here.
-    fn zone(&self) -> Zone {
+    pub fn zone(&self) -> Zone {
         match &self.clock {
             WallClock::Integers | WallClock::Utc => Zone::UTC,
             WallClock::Zone(name) => Zone::parse(name).unwrap_or(Zone::UTC),
@@ -124,7 +65,7 @@ impl Bucket {
     pub fn length(&self) -> i64 {
         match self.width {
             Width::Us(length) => length,
-            Width::Months(months) => months.saturating_mul(30 * DAY_US),
+            Width::Months(months) => months.saturating_mul(30 * US_PER_DAY),
         }
     }
 
@@ -133,7 +74,7 @@ impl Bucket {
     }
 
     /// Whether every bucket is one span.
-    pub(crate) fn is_uncut(&self) -> bool {
+    pub fn is_uncut(&self) -> bool {
         !self.is_long() && self.zone().is_utc()
     }
 
@@ -184,13 +125,13 @@ impl Bucket {
     }
 
     /// A function from a time to its span.
-    pub(super) fn spans(&self) -> impl Fn(i64) -> Option<TimeRange> {
+    pub fn spans(&self) -> impl Fn(i64) -> Option<TimeRange> {
         let zone = self.zone();
         move |time| self.span_at(zone, time)
     }
 
     /// `zone` is its own, which the caller has looked up once.
-    pub(crate) fn span_at(&self, zone: Zone, time: i64) -> Option<TimeRange> {
+    pub fn span_at(&self, zone: Zone, time: i64) -> Option<TimeRange> {
         let east_us = self.east_us(zone, time);
         let (local_start, local_end) = self.local_bucket(time.checked_add(east_us)?)?;
         let (mut start, mut end) = (local_start.checked_sub(east_us)?, local_end.checked_sub(east_us)?);
@@ -217,13 +158,13 @@ impl Bucket {
 
     /// Where the call may answer otherwise than it did under the rule of TimescaleDB 2.13, which applied the offset on the wall
     /// clock and moved no start back. Covers at least the buckets at these times. The bounds are those of spans under both rules.
-    pub(crate) fn changed_by_rule(&self, times: &TimeRanges) -> TimeRanges {
+    pub fn changed_by_rule(&self, times: &TimeRanges) -> TimeRanges {
         let zone = self.zone();
         if zone.is_utc() {
             return TimeRanges::default();
         }
         let around = |start: i64, end: i64, by: i64| TimeRange::new(start.saturating_sub(by), end.saturating_add(by));
-        let margin = self.offset.saturating_abs().saturating_add(DAY_US);
+        let margin = self.offset.saturating_abs().saturating_add(US_PER_DAY);
         let reach = margin.saturating_add(self.length()).saturating_add(WEEK_US);
         let mut changed = Vec::new();
         for range in times.iter().filter_map(|range| around(range.start(), range.end(), reach)) {
@@ -239,13 +180,13 @@ impl Bucket {
     }
 
     /// Whether its buckets may start at other times than under the former rule, so that `time_in_bucket` is needed.
-    pub(super) fn has_moved_starts(&self) -> bool {
+    pub fn has_moved_starts(&self) -> bool {
         self.offset != 0 && self.is_zoned()
     }
 
     /// A function from the stored start of a partial to a time in its bucket. That is the start itself, except for history that
     /// was stored under the former rule: after clocks were set forward, its bucket now starts later than it does.
-    pub(super) fn time_in_bucket(&self) -> impl Fn(i64) -> i64 {
+    pub fn time_in_bucket(&self) -> impl Fn(i64) -> i64 {
         let zone = self.zone();
         move |start| {
             let local = zone.to_local(start);
@@ -255,7 +196,7 @@ impl Bucket {
         }
     }
 
-    pub(crate) fn is_zoned(&self) -> bool {
+    pub fn is_zoned(&self) -> bool {
         !self.zone().is_utc()
     }
 
@@ -265,7 +206,7 @@ impl Bucket {
     }
 
     /// The spans that have no other times.
-    pub(crate) fn spans_within(&self, times: &TimeRanges) -> TimeRanges {
+    pub fn spans_within(&self, times: &TimeRanges) -> TimeRanges {
         self.spans_around(&times.complement()).complement()
     }
 
@@ -285,7 +226,7 @@ impl Bucket {
     }
 
     /// At least the times for which the call returns one of these.
-    pub(crate) fn times_of(&self, starts: &TimeRanges) -> TimeRanges {
+    pub fn times_of(&self, starts: &TimeRanges) -> TimeRanges {
         self.widened(&self.buckets_around(&self.widened(starts)))
     }
 
@@ -293,17 +234,17 @@ impl Bucket {
     fn widened(&self, times: &TimeRanges) -> TimeRanges {
         let zone = self.zone();
         let moved = |time: i64, by: i64| {
-            let near = [-DAY_US, DAY_US].map(|by| self.east_us(zone, time.saturating_add(by)));
+            let near = [-US_PER_DAY, US_PER_DAY].map(|by| self.east_us(zone, time.saturating_add(by)));
             if near[0] == near[1] { time } else { time.saturating_add(by) }
         };
         times
             .iter()
-            .filter_map(|range| TimeRange::new(moved(range.start(), -DAY_US), moved(range.end(), DAY_US)))
+            .filter_map(|range| TimeRange::new(moved(range.start(), -US_PER_DAY), moved(range.end(), US_PER_DAY)))
             .collect()
     }
 
     /// Whether every span of `finer` at these times lies in one of its buckets.
-    pub(crate) fn is_made_of(&self, finer: &Bucket, times: &TimeRanges) -> bool {
+    pub fn is_made_of(&self, finer: &Bucket, times: &TimeRanges) -> bool {
         let (zone, spans) = (self.zone(), finer.spans());
         if self == finer || (zone.is_utc() && !finer.is_zoned()) {
             return self.is_aligned_with(finer, 0);
@@ -321,7 +262,7 @@ impl Bucket {
                     || (matches!(finer.width, Width::Us(fine) if jump % fine == 0) && starts_span(change))
             };
             let reach =
-                self.offset.saturating_abs().saturating_add(finer.offset.saturating_abs()).saturating_add(DAY_US);
+                self.offset.saturating_abs().saturating_add(finer.offset.saturating_abs()).saturating_add(US_PER_DAY);
             let near = |range: TimeRange| {
                 TimeRange::new(range.start().saturating_sub(reach), range.end().saturating_add(reach))
             };
@@ -336,7 +277,7 @@ impl Bucket {
     fn is_aligned_with(&self, finer: &Bucket, ahead: i64) -> bool {
         let divides = match (self.width, finer.width) {
             (Width::Us(own), Width::Us(fine)) | (Width::Months(own), Width::Months(fine)) => own % fine == 0,
-            (Width::Months(_), Width::Us(fine)) => DAY_US % fine == 0,
+            (Width::Months(_), Width::Us(fine)) => US_PER_DAY % fine == 0,
             (Width::Us(_), Width::Months(_)) => false,
         };
         let same_months = matches!(finer.width, Width::Us(_)) || (self.offset, ahead) == (finer.offset, 0);
@@ -359,8 +300,8 @@ fn around(times: &TimeRanges, whole: impl Fn(i64) -> Option<TimeRange>) -> TimeR
 /// The times within the range, but for its start, from which the zone has another offset. No zone changes twice in a day.
 fn offset_changes(zone: Zone, range: TimeRange) -> impl Iterator<Item = i64> {
     let last = if zone.is_utc() { range.start() } else { range.end() - 1 };
-    (range.start()..last).step_by(DAY_US as usize).filter_map(move |mut before| {
-        let (offset, mut after) = (zone.offset_at(before), before.saturating_add(DAY_US).min(last));
+    (range.start()..last).step_by(US_PER_DAY as usize).filter_map(move |mut before| {
+        let (offset, mut after) = (zone.offset_at(before), before.saturating_add(US_PER_DAY).min(last));
         if zone.offset_at(after) == offset {
             return None;
         }
@@ -439,7 +380,7 @@ mod tests {
     #[test]
     fn history_of_the_former_rule_stays_in_its_day() {
         let us = |text: &str| chrono::DateTime::parse_from_rfc3339(text).unwrap().timestamp_micros();
-        let bucket = Bucket { offset: 360 * MINUTE_US, ..Bucket::in_zone(Width::Us(DAY_US), "Europe/Vienna") };
+        let bucket = Bucket { offset: 360 * MINUTE_US, ..Bucket::in_zone(Width::Us(US_PER_DAY), "Europe/Vienna") };
         let day_of = |start: &str| bucket.start_at(bucket.zone(), bucket.time_in_bucket()(us(start)));
         assert_eq!(day_of("2025-03-30T06:00:00+02:00"), Some(us("2025-03-30T07:00:00+02:00")));
         assert_eq!(day_of("2025-03-30T03:00:00+02:00"), Some(us("2025-03-29T06:00:00+01:00")));

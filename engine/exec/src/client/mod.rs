@@ -9,17 +9,15 @@ mod rows;
 
 pub use rows::ClientRows;
 
-use crate::PgType;
-use crate::error::reveal;
-use crate::functions::cast::convert;
-use crate::semantics::Zone;
 use arrow::array::{Array, ArrayRef, AsArray, StringBuilder};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Field, TimeUnit, TimestampMicrosecondType, TimestampNanosecondType};
+use functions::cast::convert;
+use functions::error::from_datafusion;
 use proto::{Error, Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use types::{ColumnText, TimeContext, numeric};
+use types::{ColumnText, PgType, TimeContext, Zone, numeric};
 
 /// Names the PostgreSQL type of a column, as Flight SQL has it.
 const TYPE_NAME: &str = "ARROW:FLIGHT:SQL:TYPE_NAME";
@@ -85,7 +83,7 @@ pub fn outgoing(array: &ArrayRef, ty: &PgType, context: &TimeContext, forms: For
         return Ok(Arc::new(builder.finish()));
     }
     if wanted == DataType::Float64 {
-        return convert(array, &wanted, Zone::UTC, 0).map_err(reveal);
+        return convert(array, &wanted, Zone::UTC, 0).map_err(from_datafusion);
     }
     if let DataType::Timestamp(TimeUnit::Nanosecond, _) = wanted {
         let outside = |_| Error::new(SqlState::new("22008"), "a time before 1677 or after 2262 has no nanoseconds");
@@ -127,7 +125,7 @@ pub fn incoming(array: &ArrayRef, ty: &PgType, context: &TimeContext) -> Result<
     }
     check_assignable(array.data_type(), ty)?;
     let zone = Zone::of(context.zone).with_styles(context.styles);
-    convert(array, &wanted, zone, context.now_us).map_err(reveal)
+    convert(array, &wanted, zone, context.now_us).map_err(from_datafusion)
 }
 
 /// The type of a table's column that is to hold a client's column.

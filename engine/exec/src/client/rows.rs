@@ -1,7 +1,6 @@
 //! The rows of a result as a client gets them, by whoever sends them: the coordinator, or the data node that has them.
 
 use super::{Forms, client_field, outgoing};
-use crate::PgType;
 use crate::fragment::answer::cut_short;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{Schema, SchemaRef};
@@ -11,7 +10,7 @@ use futures::{StreamExt, stream};
 use proto::{Error, FragmentMessage, FragmentRequest, FragmentStream, Result};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use types::{Styles, TimeContext, TimeZone};
+use types::{PgType, Styles, TimeContext, TimeZone};
 
 /// The columns of a result, and in which forms a client reads them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -1,20 +1,17 @@
 //! A fragment's plan as bytes. DataFusion encodes its own operators; this file adds our leaves, `GapFillExec` and `AsOfMergeExec`, told
-//! apart by how many inputs they have, and `Slot`. `functions` says how functions travel.
+//! apart by how many inputs they have, and `Slot`. `function_codec` says how functions travel.
 //!
 //! A leaf on the wire: `u32` length (little-endian) of a JSON header, the header, then an Arrow IPC body with one
 //! row, whose fields are the leaf's (made nullable) and whose values are the columns' `missing` values for `ChunkScan`, NULL
 //! for `ShuffledRows`.
 //! `GapFillExec` on the wire: its `Filling` as JSON; `AsOfMergeExec`: its `Matching`.
 
-use crate::as_of::AsOfMergeExec;
-use crate::error::{hide, reveal};
-use crate::fragment::functions;
+use crate::fragment::function_codec;
 use crate::fragment::parameter::Slot;
 use crate::fragment::resort::resorted;
 use crate::fragment::scan::{ChunkScan, ScannedColumn};
 use crate::fragment::shuffled_rows::ShuffledRows;
 use crate::fragment::time_limit::TimeLimit;
-use crate::gapfill::GapFillExec;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::datatypes::{Field, Schema};
 use bytes::Bytes;
@@ -33,21 +30,24 @@ use datafusion_proto::physical_plan::{
     PhysicalPlanNodeExt, PhysicalProtoConverterExtension,
 };
 use datafusion_proto::protobuf::{PhysicalExprNode, PhysicalPlanNode};
+use functions::error::{from_datafusion, to_datafusion};
 use proto::{ColumnId, Error, LastPoint, ipc};
+use semantics::as_of::AsOfMergeExec;
+use semantics::gapfill::GapFillExec;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// # Errors
 /// When an operator or expression of the plan cannot travel.
-pub(crate) fn encode(plan: &Arc<dyn ExecutionPlan>) -> proto::Result<Bytes> {
-    if plan.exists(|node| Ok(has_only_empty_grouping_sets(node))).map_err(reveal)? {
+pub fn encode(plan: &Arc<dyn ExecutionPlan>) -> proto::Result<Bytes> {
+    if plan.exists(|node| Ok(has_only_empty_grouping_sets(node))).map_err(from_datafusion)? {
         return Err(Error::unsupported("sending grouping sets without columns to a data node"));
     }
-    let node = PhysicalPlanNode::try_from_physical_plan(Arc::clone(plan), &ScanCodec).map_err(reveal)?;
+    let node = PhysicalPlanNode::try_from_physical_plan(Arc::clone(plan), &ScanCodec).map_err(from_datafusion)?;
     let mut bytes = Vec::new();
-    node.try_encode(&mut bytes).map_err(reveal)?;
+    node.try_encode(&mut bytes).map_err(from_datafusion)?;
     // Protobuf decoders limit nesting; better to learn it here than on every node.
-    PhysicalPlanNode::try_decode(&bytes).map_err(reveal)?;
+    PhysicalPlanNode::try_decode(&bytes).map_err(from_datafusion)?;
     Ok(bytes.into())
 }
 
@@ -59,9 +59,9 @@ fn has_only_empty_grouping_sets(node: &Arc<dyn ExecutionPlan>) -> bool {
 
 /// # Errors
 /// `PROTOCOL_VIOLATION`-like internal errors for bytes that another build wrote.
-pub(crate) fn decode(bytes: &[u8], context: &TaskContext) -> proto::Result<Arc<dyn ExecutionPlan>> {
-    let node = PhysicalPlanNode::try_decode(bytes).map_err(reveal)?;
-    node.try_into_physical_plan_with_converter(context, &ScanCodec, &NamedTypes).map_err(reveal)
+pub fn decode(bytes: &[u8], context: &TaskContext) -> proto::Result<Arc<dyn ExecutionPlan>> {
+    let node = PhysicalPlanNode::try_decode(bytes).map_err(from_datafusion)?;
+    node.try_into_physical_plan_with_converter(context, &ScanCodec, &NamedTypes).map_err(from_datafusion)
 }
 
 /// DataFusion sends the Arrow type of what a call returns, and not the PostgreSQL type that its field names: that a text is JSON,
@@ -138,7 +138,7 @@ struct Column {
 }
 
 pub(super) fn damaged(what: impl std::fmt::Display) -> datafusion::error::DataFusionError {
-    hide(Error::internal(format!("damaged operator in a fragment: {what}")))
+    to_datafusion(Error::internal(format!("damaged operator in a fragment: {what}")))
 }
 
 fn write_leaf(leaf: &Leaf, fields: Vec<Field>, values: Vec<ArrayRef>, buffer: &mut Vec<u8>) -> Result<()> {
@@ -147,7 +147,7 @@ fn write_leaf(leaf: &Leaf, fields: Vec<Field>, values: Vec<ArrayRef>, buffer: &m
     let row = RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), values, &options)?;
     buffer.extend_from_slice(&u32::try_from(json.len()).map_err(damaged)?.to_le_bytes());
     buffer.extend_from_slice(&json);
-    buffer.extend_from_slice(&ipc::encode_body(&row).map_err(hide)?);
+    buffer.extend_from_slice(&ipc::encode_body(&row).map_err(to_datafusion)?);
     Ok(())
 }
 
@@ -173,7 +173,7 @@ impl PhysicalExtensionCodec for ScanCodec {
             return write_leaf(&leaf, fields.collect(), nulls, buffer);
         }
         let Some(scan) = plan.downcast_ref::<ChunkScan>() else {
-            return Err(hide(Error::unsupported(format!("sending {} to a data node", plan.name()))));
+            return Err(to_datafusion(Error::unsupported(format!("sending {} to a data node", plan.name()))));
         };
         let schema = scan.schema();
         let columns = scan.columns.iter().zip(schema.fields());
@@ -207,7 +207,7 @@ impl PhysicalExtensionCodec for ScanCodec {
         let (length, rest) = buffer.split_first_chunk::<4>().ok_or_else(|| damaged("too short"))?;
         let (json, body) = rest.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or_else(|| damaged("cut"))?;
         let leaf = serde_json::from_slice(json).map_err(damaged)?;
-        let row = ipc::decode_body(Bytes::copy_from_slice(body)).map_err(hide)?;
+        let row = ipc::decode_body(Bytes::copy_from_slice(body)).map_err(to_datafusion)?;
         let header: Header = match leaf {
             Leaf::Scan(header) => header,
             Leaf::Shuffled { input, partitions, nullable } => {
@@ -235,27 +235,27 @@ impl PhysicalExtensionCodec for ScanCodec {
     }
 
     fn try_encode_udf(&self, function: &ScalarUDF, buffer: &mut Vec<u8>) -> Result<()> {
-        functions::encode_scalar(function, buffer)
+        function_codec::encode_scalar(function, buffer)
     }
 
     fn try_decode_udf(&self, name: &str, buffer: &[u8]) -> Result<Arc<ScalarUDF>> {
-        functions::decode_scalar(name, buffer)
+        function_codec::decode_scalar(name, buffer)
     }
 
     fn try_encode_udaf(&self, function: &AggregateUDF, buffer: &mut Vec<u8>) -> Result<()> {
-        functions::encode_aggregate(function, buffer)
+        function_codec::encode_aggregate(function, buffer)
     }
 
     fn try_decode_udaf(&self, name: &str, buffer: &[u8]) -> Result<Arc<AggregateUDF>> {
-        functions::decode_aggregate(name, buffer)
+        function_codec::decode_aggregate(name, buffer)
     }
 
     fn try_encode_udwf(&self, function: &WindowUDF, buffer: &mut Vec<u8>) -> Result<()> {
-        functions::encode_window(function, buffer)
+        function_codec::encode_window(function, buffer)
     }
 
     fn try_decode_udwf(&self, name: &str, buffer: &[u8]) -> Result<Arc<WindowUDF>> {
-        functions::decode_window(name, buffer)
+        function_codec::decode_window(name, buffer)
     }
 
     fn try_encode_expr(
@@ -265,7 +265,7 @@ impl PhysicalExtensionCodec for ScanCodec {
         _: &PhysicalExprEncodeCtx<'_>,
     ) -> Result<()> {
         let slot = expr.downcast_ref::<Slot>();
-        let slot = slot.ok_or_else(|| hide(Error::unsupported(format!("sending {expr} to a data node"))))?;
+        let slot = slot.ok_or_else(|| to_datafusion(Error::unsupported(format!("sending {expr} to a data node"))))?;
         buffer.extend_from_slice(&slot.encode()?);
         Ok(())
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 /// How a node answered, as the coordinator saw it.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Answer {
+pub struct Answer {
     pub metrics: FragmentMetrics,
     /// The coordinator had nothing to do with this answer but to wait for more of it.
     pub waited_us: u64,
@@ -24,7 +24,7 @@ impl Answer {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct FragmentMetrics {
+pub struct FragmentMetrics {
     /// From the request's arrival to its last row.
     pub elapsed_us: u64,
     /// In pre-order, as `explain` walks the fragment's plan.
@@ -32,7 +32,7 @@ pub(crate) struct FragmentMetrics {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct OperatorMetrics {
+pub struct OperatorMetrics {
     pub name: String,
     pub rows: Option<u64>,
     /// Summed over partitions.

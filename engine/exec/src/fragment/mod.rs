@@ -1,18 +1,18 @@
-//! A fragment as it travels: the part of a plan that one node runs. The coordinator makes it (`plan`), nodes run it (`exec`);
-//! what both have to know is here, and neither is imported.
+//! A fragment as it travels: the part of a plan that one node runs. The planner makes it and nodes run it;
+//! what both have to know is here.
 //!
-//! `codec` turns it into bytes, and `functions` the functions that it calls. Its leaves are `scan` (rows of a table) and
+//! `codec` turns it into bytes, and `function_codec` the functions that it calls. Its leaves are `scan` (rows of a table) and
 //! `shuffled_rows` (rows of other fragments); `time_limit` says how much of a scan is of use, `parameter` which constants
 //! travel beside the plan, `shards` where its rows are. Back come batches (`answer`) and, at the end, `metrics`.
 
-pub(crate) mod answer;
-pub(crate) mod codec;
-mod functions;
-pub(crate) mod metrics;
-pub(crate) mod narrow;
-pub(crate) mod parameter;
+pub mod answer;
+pub mod codec;
+mod function_codec;
+pub mod metrics;
+pub mod narrow;
+pub mod parameter;
 pub(crate) mod resort;
-pub(crate) mod scan;
-pub(crate) mod shards;
-pub(crate) mod shuffled_rows;
-pub(crate) mod time_limit;
+pub mod scan;
+pub mod shards;
+pub mod shuffled_rows;
+pub mod time_limit;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 type Plan = Arc<dyn ExecutionPlan>;
 
 /// The same in one partition.
-pub(crate) fn narrow(plan: Plan) -> Result<Plan> {
+pub fn narrow(plan: Plan) -> Result<Plan> {
     let narrowed = plan.transform_up(|node| {
         if let Some(scan) = node.downcast_ref::<ChunkScan>() {
             return Ok(Transformed::yes(Arc::new(scan.clone().in_one_partition()) as Plan));

@@ -4,7 +4,6 @@
 //!
 //! Only literals in filters and projections are marked in a plan that is used again; `template` sees to that.
 
-use crate::error::hide;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
 use bytes::Bytes;
@@ -17,6 +16,7 @@ use datafusion::physical_expr::expressions::{InListExpr, Literal};
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
+use functions::error::to_datafusion;
 use proto::{Error, Scalar, ipc};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,17 +30,17 @@ type Exchange<'a> = dyn Fn(usize, &Arc<dyn PhysicalExpr>) -> Result<Arc<dyn Phys
 type Leaf<'a> = dyn FnMut(&Arc<dyn ExecutionPlan>) -> Result<Option<Arc<dyn ExecutionPlan>>> + 'a;
 
 /// The literal of parameter `number`.
-pub(crate) fn marked(number: usize, value: ScalarValue) -> Expr {
+pub fn marked(number: usize, value: ScalarValue) -> Expr {
     let mark = BTreeMap::from([(MARK.to_owned(), number.to_string())]);
     Expr::Literal(value, Some(FieldMetadata::from(mark)))
 }
 
-pub(crate) fn is_mark(metadata: &FieldMetadata) -> bool {
+pub fn is_mark(metadata: &FieldMetadata) -> bool {
     metadata.inner().contains_key(MARK)
 }
 
 /// Marked literals in a logical expression get their values.
-pub(crate) fn valued(expr: &Expr, values: &[ScalarValue]) -> Result<Expr> {
+pub fn valued(expr: &Expr, values: &[ScalarValue]) -> Result<Expr> {
     let exchanged = expr.clone().transform_up(|expr| {
         let Expr::Literal(_, Some(metadata)) = &expr else { return Ok(Transformed::no(expr)) };
         let number = metadata.inner().get(MARK).and_then(|number| number.parse::<usize>().ok());
@@ -63,7 +63,7 @@ pub(crate) fn number(expr: &Arc<dyn PhysicalExpr>) -> Option<usize> {
 }
 
 /// The numbers of all marked literals in `expr`.
-pub(crate) fn numbers(expr: &Arc<dyn PhysicalExpr>) -> Vec<usize> {
+pub fn numbers(expr: &Arc<dyn PhysicalExpr>) -> Vec<usize> {
     let mut found = Vec::new();
     let look = |part: &Arc<dyn PhysicalExpr>| {
         found.extend(number(part));
@@ -95,7 +95,7 @@ fn exchanged(expr: &Arc<dyn PhysicalExpr>, schema: &Schema, with: &Exchange<'_>)
 }
 
 /// The expressions in which an operator may have parameters.
-pub(crate) fn places(plan: &dyn ExecutionPlan) -> Vec<&Arc<dyn PhysicalExpr>> {
+pub fn places(plan: &dyn ExecutionPlan) -> Vec<&Arc<dyn PhysicalExpr>> {
     if let Some(filter) = plan.downcast_ref::<FilterExec>() {
         return vec![filter.predicate()];
     }
@@ -129,7 +129,7 @@ fn exchanged_in(plan: Arc<dyn ExecutionPlan>, with: &Exchange<'_>) -> Result<Arc
 
 /// A plan of its own to be executed once: `leaf` exchanges leaves, parameters get `values`, and what other runs left in
 /// operators is gone.
-pub(crate) fn instance(
+pub fn instance(
     plan: &Arc<dyn ExecutionPlan>,
     values: &dyn Values,
     leaf: &mut Leaf<'_>,
@@ -172,7 +172,7 @@ fn valued_literal(number: usize, old: &Arc<dyn PhysicalExpr>, values: &dyn Value
 }
 
 /// The values of one run: as planned, or as they came beside a plan.
-pub(crate) trait Values {
+pub trait Values {
     /// # Errors
     /// When there is none of that number, or it is of another type.
     fn value(&self, number: usize, ty: &DataType) -> Result<ScalarValue>;
@@ -193,7 +193,7 @@ impl Values for Vec<Option<Scalar>> {
 }
 
 /// `plan` as it travels: with slots in the place of marked literals.
-pub(crate) fn with_slots(plan: &Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+pub fn with_slots(plan: &Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     let slots = Arc::clone(plan).transform_up(|node| {
         let slotted = exchanged_in(Arc::clone(&node), &|number, old| {
             Ok(Arc::new(Slot { number, ty: old.data_type(&Schema::empty())? }))
@@ -204,7 +204,7 @@ pub(crate) fn with_slots(plan: &Arc<dyn ExecutionPlan>) -> Result<Arc<dyn Execut
 }
 
 /// The values that the parameters of `plan` have in it, by number.
-pub(crate) fn values_in(plan: &Arc<dyn ExecutionPlan>) -> Result<Vec<ScalarValue>> {
+pub fn values_in(plan: &Arc<dyn ExecutionPlan>) -> Result<Vec<ScalarValue>> {
     let mut values = Vec::new();
     plan.apply(|node| {
         for place in places(node.as_ref()) {
@@ -227,7 +227,7 @@ pub(crate) fn values_in(plan: &Arc<dyn ExecutionPlan>) -> Result<Vec<ScalarValue
 ///
 /// # Errors
 /// For a value of a type that is not [`travels`].
-pub(crate) fn encode(values: &[ScalarValue]) -> Result<Bytes> {
+pub fn encode(values: &[ScalarValue]) -> Result<Bytes> {
     if values.is_empty() {
         return Ok(Bytes::new());
     }
@@ -250,16 +250,16 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Vec<Option<Scalar>>> {
 }
 
 fn broken(what: impl fmt::Display) -> DataFusionError {
-    hide(Error::internal(format!("damaged values of a fragment: {what}")))
+    to_datafusion(Error::internal(format!("damaged values of a fragment: {what}")))
 }
 
 /// Whether the value can be sent.
-pub(crate) fn travels(value: &ScalarValue) -> bool {
+pub fn travels(value: &ScalarValue) -> bool {
     scalar(value).is_some()
 }
 
 /// A value as scans and the wire know it; NULL is none.
-pub(crate) fn scalar(value: &ScalarValue) -> Option<Scalar> {
+pub fn scalar(value: &ScalarValue) -> Option<Scalar> {
     Some(match value {
         ScalarValue::Boolean(Some(v)) => Scalar::Int((*v).into()),
         ScalarValue::Int16(Some(v)) => Scalar::Int((*v).into()),
@@ -316,16 +316,16 @@ impl Slot {
         let options = RecordBatchOptions::new().with_row_count(Some(1));
         let null = arrow::array::new_null_array(&self.ty, 1);
         let row = RecordBatch::try_new_with_options(Arc::new(Schema::new(vec![field])), vec![null], &options)?;
-        ipc::encode_body(&row).map_err(hide)
+        ipc::encode_body(&row).map_err(to_datafusion)
     }
 
     /// # Errors
     /// For bytes that another build wrote.
     pub fn decode(bytes: &[u8]) -> Result<Arc<dyn PhysicalExpr>> {
-        let row = ipc::decode_body(Bytes::copy_from_slice(bytes)).map_err(hide)?;
+        let row = ipc::decode_body(Bytes::copy_from_slice(bytes)).map_err(to_datafusion)?;
         let schema = row.schema();
         let field = schema.fields().first().and_then(|field| Some((field.name().parse().ok()?, field.data_type())));
-        let (number, ty) = field.ok_or_else(|| hide(Error::internal("damaged parameter in a fragment")))?;
+        let (number, ty) = field.ok_or_else(|| to_datafusion(Error::internal("damaged parameter in a fragment")))?;
         Ok(Arc::new(Slot { number, ty: ty.clone() }))
     }
 }
@@ -346,7 +346,7 @@ impl PhysicalExpr for Slot {
     }
 
     fn evaluate(&self, _: &RecordBatch) -> Result<ColumnarValue> {
-        Err(hide(Error::internal(format!("parameter {} has no value", self.number))))
+        Err(to_datafusion(Error::internal(format!("parameter {} has no value", self.number))))
     }
 
     fn children(&self) -> Vec<&Arc<dyn PhysicalExpr>> {

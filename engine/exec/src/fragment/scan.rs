@@ -6,9 +6,7 @@
 //!
 //! Invariant: its partitioning is unknown, never `Hash`. DataFusion would take our slots for its own hash.
 
-use crate::error::hide;
 use crate::fragment::time_limit::TimeLimit;
-use crate::{ChunkDef, TableDef};
 use arrow::datatypes::{Field, SchemaRef};
 use datafusion::common::stats::Precision;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -22,10 +20,12 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, EmptyRecordBatchStream, ExecutionPlan, ExecutionPlanProperties, Partitioning,
     PlanProperties, SendableRecordBatchStream,
 };
+use definitions::{ChunkDef, TableDef};
+use functions::error::to_datafusion;
 use proto::{ColumnId, ColumnPredicate, Error, LastPoint};
 use std::fmt;
 use std::sync::Arc;
-pub(crate) use tree::RelationName;
+pub use tree::RelationName;
 
 /// Rows of a chunk and of a plain table as the planner guesses them: it need only know that a plain table beside a
 /// hypertable is the one to build a join's hash table of.
@@ -34,7 +34,7 @@ const ROWS_PER_TABLE: usize = 1_000;
 
 /// A column of the scan's output. Its field is the schema's at the same place.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct ScannedColumn {
+pub struct ScannedColumn {
     pub id: ColumnId,
     /// As `ColumnDef::missing`, parsed: what rows written before the column existed hold.
     pub missing: datafusion::common::ScalarValue,
@@ -42,7 +42,7 @@ pub(crate) struct ScannedColumn {
 
 /// The coordinator's side of a scan.
 #[derive(Debug, Clone)]
-pub(crate) struct ScanSource {
+pub struct ScanSource {
     pub table: Arc<TableDef>,
     pub chunks: Vec<Arc<ChunkDef>>,
     /// How many chunks the table has; the others were excluded.
@@ -54,7 +54,7 @@ pub(crate) struct ScanSource {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct ChunkScan {
+pub struct ChunkScan {
     /// Its number in the plan.
     pub scan: u32,
     pub columns: Vec<ScannedColumn>,
@@ -190,7 +190,7 @@ impl ExecutionPlan for ChunkScan {
         if self.source.as_ref().is_some_and(|source| source.chunks.is_empty()) {
             return Ok(Box::pin(EmptyRecordBatchStream::new(self.schema())));
         }
-        Err(hide(Error::internal(format!("scan {} was not bound to chunks", self.scan))))
+        Err(to_datafusion(Error::internal(format!("scan {} was not bound to chunks", self.scan))))
     }
 }
 
@@ -198,10 +198,10 @@ impl ExecutionPlan for ChunkScan {
 ///
 /// # Errors
 /// `XX000` that names the leaf.
-pub(crate) fn leaves_declare_no_hash(plan: &dyn ExecutionPlan) -> Result<()> {
+pub fn leaves_declare_no_hash(plan: &dyn ExecutionPlan) -> Result<()> {
     let children = plan.children();
     if children.is_empty() && matches!(plan.output_partitioning(), Partitioning::Hash(..)) {
-        return Err(hide(Error::internal(format!("{} declares hash partitioning", plan.name()))));
+        return Err(to_datafusion(Error::internal(format!("{} declares hash partitioning", plan.name()))));
     }
     children.into_iter().try_for_each(|child| leaves_declare_no_hash(child.as_ref()))
 }

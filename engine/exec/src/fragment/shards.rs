@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 /// The rows of a subplan, spread over data nodes.
 #[derive(Debug, Clone)]
-pub(crate) struct Shards {
+pub struct Shards {
     pub nodes: BTreeSet<NodeName>,
     /// Which slots each node holds; `Err` says why equal space values may lie on several nodes.
     pub homes: Result<Arc<Homes>, String>,
@@ -130,12 +130,12 @@ fn mapped(columns: &BTreeSet<usize>, outputs: &[Option<usize>]) -> BTreeSet<usiz
 }
 
 /// The node that reads a chunk.
-pub(crate) fn home(chunk: &crate::ChunkDef) -> &NodeName {
+pub fn home(chunk: &definitions::ChunkDef) -> &NodeName {
     &chunk.preferred().node
 }
 
 /// `name@3` as users know it.
-pub(crate) fn plain(expr: &str) -> String {
+pub fn plain(expr: &str) -> String {
     let mut text = String::with_capacity(expr.len());
     let mut rest = expr;
     while let Some((before, after)) = rest.split_once('@') {
@@ -155,12 +155,12 @@ pub(crate) fn copied(expr: &Arc<dyn PhysicalExpr>, schema: &Schema) -> Option<us
     matches!((from, to), (Int16, Int32 | Int64) | (Int32, Int64)).then_some(index)
 }
 
-pub(crate) fn column(expr: &Arc<dyn PhysicalExpr>) -> Option<usize> {
+pub fn column(expr: &Arc<dyn PhysicalExpr>) -> Option<usize> {
     expr.downcast_ref::<Column>().map(Column::index)
 }
 
 /// For each output column, the input column it is a copy of.
-pub(crate) fn outputs(plan: &dyn ExecutionPlan) -> Vec<Option<usize>> {
+pub fn outputs(plan: &dyn ExecutionPlan) -> Vec<Option<usize>> {
     let below = plan.children().first().map_or_else(|| plan.schema(), |input| input.schema());
     let index = |expr: &Arc<dyn PhysicalExpr>| copied(expr, &below);
     if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {

@@ -3,7 +3,6 @@
 //!
 //! Invariant: its partitioning is unknown, as a scan's. What its partitions hold, `cut` knows.
 
-use crate::error::hide;
 use crate::fragment::shards::Shards;
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
@@ -14,12 +13,13 @@ use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
+use functions::error::to_datafusion;
 use proto::Error;
 use std::fmt;
 use std::sync::Arc;
 
 #[derive(Debug, Clone)]
-pub(crate) struct ShuffledRows {
+pub struct ShuffledRows {
     /// Its number in the plan.
     pub input: u32,
     /// `None` on a node.
@@ -29,7 +29,7 @@ pub(crate) struct ShuffledRows {
 
 /// The coordinator's side of it.
 #[derive(Debug, Clone)]
-pub(crate) struct ShuffledFrom {
+pub struct ShuffledFrom {
     /// A `RemoteExec` whose fragment publishes.
     pub producer: Arc<dyn ExecutionPlan>,
     /// Whom the rows go to.
@@ -102,6 +102,9 @@ impl ExecutionPlan for ShuffledRows {
     }
 
     fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        Err(hide(Error::internal(format!("shuffled rows {} were not bound to those who publish them", self.input))))
+        Err(to_datafusion(Error::internal(format!(
+            "shuffled rows {} were not bound to those who publish them",
+            self.input
+        ))))
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Of a scan's rows only the first ones in time are of use.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) struct TimeLimit {
+pub struct TimeLimit {
     pub time: ColumnId,
     /// The latest come first.
     pub descending: bool,
@@ -17,7 +17,7 @@ pub(crate) struct TimeLimit {
 
 /// How many rows are of use; of those that pass the filters.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Enough {
+pub enum Enough {
     Rows(usize),
     /// All rows of so many buckets.
     Buckets {

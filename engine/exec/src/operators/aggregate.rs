@@ -1,7 +1,7 @@
 //! Hash aggregation in all its stages. Over raw rows it looks a group up once per run of rows, and gives the accumulators whole
 //! runs. Stands for an `AggregateExec`, of which it has groups, accumulators, schema and states.
 
-use super::codes::{is_coded, over_codes};
+use super::dictionary::{is_coded, over_codes};
 use super::groups::Groups;
 use super::keys::{Grouped, Keys};
 use super::overflow::{merged, states_schema};

@@ -1,9 +1,8 @@
-//! Texts as places in the dictionary of their page, from the scan to the groups: an expression over one text column is computed
-//! once for each entry of a dictionary, groups are found by numbers (`groups`), and a text is made where somebody wants
-//! it as such.
+//! Text columns stay dictionary-encoded from the scan to the groups. An expression over one text column is computed once for each
+//! dictionary entry, groups are found by numbers (`groups`), and a text is decoded only where it is needed.
 
 use super::{Plan, SieveExec, SubstituteExec};
-use crate::exec::bind::BoundScan;
+use crate::bind::BoundScan;
 use arrow::array::{
     Array, ArrayRef, AsArray, DictionaryArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array,
 };

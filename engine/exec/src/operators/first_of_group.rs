@@ -1,9 +1,8 @@
 //! Leaves out rows that cannot be among the first of their group: as many as are wanted came before them in the order. What is left
 //! holds the first rows of each group, and others that were met early.
 
-use super::codes::values_or_codes;
+use super::dictionary::values_or_codes;
 use super::groups::Groups;
-use crate::functions::first_of_group::{BEFORE_KEYS, FIRST_OF_GROUP};
 use arrow::array::{ArrayRef, BooleanArray, RecordBatch};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::SortOptions;
@@ -14,6 +13,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use functions::first_of_group::{BEFORE_KEYS, FIRST_OF_GROUP};
 use parking_lot::Mutex;
 use std::collections::BinaryHeap;
 use std::fmt;

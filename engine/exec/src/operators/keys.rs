@@ -1,9 +1,7 @@
 //! The group keys of a batch: which rows follow each other with equal keys, and the keys of each such run. Rows of one run
 //! agree in every key; neighbouring runs may agree too, so that a comparison may err on the side of more runs.
 
-use super::codes::{is_each_once, texts};
-use crate::error::hide;
-use crate::functions::bucket_ranges::Buckets;
+use super::dictionary::{is_each_once, texts};
 use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, PrimitiveArray, RecordBatch, TimestampMicrosecondArray, UInt32Array,
     downcast_primitive_array,
@@ -14,6 +12,8 @@ use arrow::datatypes::{ArrowNativeTypeOp, DataType, Schema, TimeUnit, TimestampM
 use datafusion::common::Result;
 use datafusion::physical_expr::expressions::Literal;
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use functions::bucket_ranges::Buckets;
+use functions::error::to_datafusion;
 use std::sync::Arc;
 
 /// Batches with shorter runs, on average, are better looked up row by row.
@@ -117,7 +117,7 @@ impl Keys {
             let Key::Bucket { buckets, data_type, .. } = key else { return Ok(firsts) };
             let starts = firsts.as_primitive::<TimestampMicrosecondType>();
             let starts: TimestampMicrosecondArray =
-                starts.try_unary(|us| buckets.around(us).map(|(start, _)| start).map_err(hide))?;
+                starts.try_unary(|us| buckets.around(us).map(|(start, _)| start).map_err(to_datafusion))?;
             Ok(Arc::new(starts.with_data_type(data_type.clone())) as ArrayRef)
         });
         Ok(Some(Grouped { keys: keys.collect::<Result<_>>()?, ends: Some(ends) }))
@@ -225,7 +225,7 @@ fn split_buckets(times: &[i64], buckets: &Buckets, ends: &[u32]) -> Result<Vec<u
     let (mut split, mut at) = (Vec::with_capacity(ends.len()), 0);
     for end in ends.iter().map(|end| *end as usize) {
         while at < end {
-            let (first, last) = buckets.around(times[at]).map_err(hide)?;
+            let (first, last) = buckets.around(times[at]).map_err(to_datafusion)?;
             at += within(&times[at..end], first, last);
             split.push(at as u32);
         }

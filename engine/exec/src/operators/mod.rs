@@ -5,12 +5,12 @@
 //! operator relies on that order.
 //!
 //! `substitute` puts an operator into another's place · `aggregate` groups rows, with `keys`, `groups` and `states` · `sort` ·
-//! `overflow` hands both over to operators that spill · `window_functions` · `projection` · `codes` texts by their places in a
+//! `overflow` hands both over to operators that spill · `window_functions` · `projection` · `dictionary` texts by their places in a
 //! dictionary · `sieve` filters, `in_turn` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
 
 mod aggregate;
-mod codes;
+mod dictionary;
 mod first_of_group;
 mod groups;
 mod in_turn;
@@ -26,17 +26,16 @@ mod top_rows;
 mod window_functions;
 mod windows;
 
-pub(crate) use codes::coded_type;
+pub(crate) use dictionary::coded_type;
 pub(crate) use sequence::{SequenceExec, stretches};
 pub(crate) use sieve::with_schema;
-pub(crate) use substitute::SubstituteExec;
+pub use substitute::SubstituteExec;
 pub(crate) use top_rows::SortBound;
 pub(crate) use windows::{Lead, Verdict, Window, Windows};
 
-use crate::exec::bind::BoundScan;
+use crate::bind::BoundScan;
 use crate::fragment::parameter::{self, Values};
 use aggregate::Aggregation;
-use codes::coded;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::physical_plan::aggregates::AggregateExec;
@@ -44,6 +43,7 @@ use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
+use dictionary::coded;
 use first_of_group::FirstOfGroup;
 use in_turn::in_turn;
 use projection::Projection;
@@ -96,7 +96,7 @@ pub(crate) fn on_node(plan: Plan) -> Result<Plan> {
 }
 
 /// Puts our operators into what a coordinator runs. Some of them may run several times.
-pub(crate) fn on_coordinator(plan: Plan) -> Result<Plan> {
+pub fn on_coordinator(plan: Plan) -> Result<Plan> {
     let substituted = plan.transform_down(|node| {
         // What a fragment takes along may have to be cut again.
         if node.name() == "RemoteExec" {
@@ -115,7 +115,7 @@ pub(crate) fn on_coordinator(plan: Plan) -> Result<Plan> {
 }
 
 /// The conditions of a coordinator's filters: see `in_turn`.
-pub(crate) fn conditions_in_turn(plan: Plan) -> Result<Plan> {
+pub fn conditions_in_turn(plan: Plan) -> Result<Plan> {
     plan.transform_up(|node| {
         let Some(filter) = node.downcast_ref::<FilterExec>() else { return Ok(Transformed::no(node)) };
         let predicate = in_turn(filter.predicate());

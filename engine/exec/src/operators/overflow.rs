@@ -84,9 +84,8 @@ impl PartitionStream for Once {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::exec::EngineOptions;
-    use crate::exec::executor::runtime;
-    use crate::resources::Spill;
+    use crate::EngineOptions;
+    use crate::executor::runtime;
     use arrow::array::{AsArray, Int64Array, RecordBatch};
     use arrow::datatypes::{DataType, Field, Int64Type, Schema};
     use datafusion::datasource::memory::MemorySourceConfig;
@@ -95,6 +94,7 @@ mod tests {
     use datafusion::physical_expr::expressions::col;
     use datafusion::physical_plan::aggregates::PhysicalGroupBy;
     use datafusion::physical_plan::collect;
+    use resources::Spill;
     use std::collections::BTreeMap;
 
     const GROUPS: i64 = 50_000;

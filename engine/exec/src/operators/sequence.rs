@@ -4,7 +4,7 @@
 //! nothing before it has read everything.
 
 use super::SieveExec;
-use crate::exec::bind::BoundScan;
+use crate::bind::BoundScan;
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::TaskContext;

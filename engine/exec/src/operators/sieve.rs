@@ -1,7 +1,7 @@
 //! A filter that copies no batch which passes whole, as most do: their predicates were held against them already where the store
 //! could. In place of `FilterExec`, which gathers all its output into full batches, and is slow to make for each run of a plan.
 
-use super::codes::{is_coded, over_codes, texts};
+use super::dictionary::{is_coded, over_codes, texts};
 use super::first_of_group::FirstOfGroup;
 use super::in_turn::in_turn;
 use super::substitute::{Operator, Run};

@@ -4,7 +4,6 @@
 
 use super::overflow::handed_over;
 use super::substitute::{Operator, Run};
-use crate::resources::bytes_of;
 use arrow::array::RecordBatch;
 use arrow::compute::interleave_record_batch;
 use arrow::row::{RowConverter, Rows, SortField};
@@ -16,6 +15,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
 use futures::{StreamExt, TryStreamExt, stream};
+use resources::bytes_of;
 use std::sync::Arc;
 
 /// Sorting them takes about a second, in which nobody can cancel it.

@@ -237,7 +237,6 @@ fn extreme_of<N: Copy + PartialEq>(values: &[N], pick: impl Fn(N, N) -> N) -> (N
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::functions::FUNCTIONS;
     use arrow::array::{
         BooleanArray, Date32Array, Decimal128Array, Float32Array, Float64Array, Int16Array, Int32Array,
         TimestampMicrosecondArray,
@@ -246,6 +245,7 @@ mod tests {
     use datafusion::logical_expr::EmitTo;
     use datafusion::physical_expr::aggregate::AggregateExprBuilder;
     use datafusion::physical_expr::expressions::col;
+    use functions::FUNCTIONS;
 
     struct Chance(u64);
 

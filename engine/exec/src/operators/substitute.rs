@@ -45,7 +45,7 @@ impl Run {
     }
 }
 
-pub(crate) struct SubstituteExec {
+pub struct SubstituteExec {
     /// Its own input is never run.
     original: Plan,
     input: Plan,
@@ -60,7 +60,7 @@ impl SubstituteExec {
     }
 
     /// Whether `plan` is one; `is` would look at the original.
-    pub(crate) fn is(plan: &Plan) -> bool {
+    pub fn is(plan: &Plan) -> bool {
         (plan.as_ref() as &dyn Any).is::<SubstituteExec>()
     }
 }

@@ -3,7 +3,6 @@
 
 use super::sequence::{over, source};
 use crate::fragment::parameter;
-use crate::functions::canonical::original;
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::Result;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
@@ -12,6 +11,7 @@ use datafusion::physical_expr::expressions::{BinaryExpr, Column, DynamicFilterPh
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
+use functions::canonical::original;
 use parking_lot::Mutex;
 use proto::{ColumnId, MovingBound, PredicateKind, Scalar};
 use std::sync::Arc;

@@ -5,9 +5,9 @@
 //! Windows lie next to each other and have no gap, so that every row belongs to one. Where rows lie is only used to choose
 //! how large they are, and which chunks have rows in them.
 
-use crate::exec::cursor::ChunkQueue;
+use crate::cursor::ChunkQueue;
 use crate::fragment::time_limit::{Enough, TimeLimit};
-use crate::functions::bucket_ranges::Buckets;
+use functions::bucket_ranges::Buckets;
 use parking_lot::Mutex;
 use proto::{ColumnPredicate, PredicateKind, ReplicaId, Scalar};
 use std::cmp::Reverse;

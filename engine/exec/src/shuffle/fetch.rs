@@ -3,10 +3,9 @@
 //! It asks when its rows are wanted and not before, so that a connection carries what is being read. One that ends without
 //! having asked says so to those who publish, or they would keep the rows.
 
-use crate::error::hide;
-use crate::exec::shuffle::publish::{Exchanges, Rows};
 use crate::fragment::answer::{conformed, cut_short};
 use crate::fragment::shuffled_rows::ShuffledRows;
+use crate::shuffle::publish::{Exchanges, Rows};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -19,6 +18,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
+use functions::error::to_datafusion;
 use futures::stream::{self, select_all};
 use futures::{StreamExt, TryStreamExt};
 use proto::{
@@ -31,7 +31,7 @@ use tokio::runtime::Handle;
 
 /// Where published rows are: here, and on nodes that `publishers` finds.
 #[derive(Clone)]
-pub(crate) struct Sources {
+pub struct Sources {
     pub exchanges: Arc<Exchanges>,
     pub publishers: Arc<dyn Publishers>,
 }
@@ -64,10 +64,12 @@ struct Wanted {
 impl Wanted {
     async fn stream(&self, source: &Source, schema: &SchemaRef) -> Result<Rows> {
         match source {
-            Source::Here => self.sources.exchanges.take(self.snapshot, self.exchange, self.partition).map_err(hide),
+            Source::Here => {
+                self.sources.exchanges.take(self.snapshot, self.exchange, self.partition).map_err(to_datafusion)
+            }
             Source::Peer(node) => {
                 let name = node.identity.name.clone();
-                let failed = move |error: Error| hide(error.on_node(&name));
+                let failed = move |error: Error| to_datafusion(error.on_node(&name));
                 let messages = self.fetch(node).await.map_err(&failed)?;
                 Ok(rows(messages, Arc::clone(schema)).map_err(failed).boxed())
             }
@@ -145,7 +147,7 @@ impl FetchExec {
         if input.partitions.len() != leaf.partitions() && !input.sources.is_empty() {
             let text =
                 format!("{} partitions for the {} of input {}", input.partitions.len(), leaf.partitions(), input.input);
-            return Err(hide(Error::new(SqlState::PROTOCOL_VIOLATION, text)));
+            return Err(to_datafusion(Error::new(SqlState::PROTOCOL_VIOLATION, text)));
         }
         let (input, properties) = (input.clone(), Arc::clone(leaf.properties()));
         Ok(FetchExec { sources, snapshot, input, properties, metrics: ExecutionPlanMetricsSet::new() })

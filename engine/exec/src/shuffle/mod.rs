@@ -1,8 +1,9 @@
-//! Rows that nodes send each other, as `plan::shuffle` describes it: `publish` spreads the rows of a fragment over numbered
+//! Rows that nodes send each other, as `planner::shuffle` describes it: `publish` spreads the rows of a fragment over numbered
 //! partitions and holds them, `fetch` reads a partition from all who publish.
 
 mod fetch;
 mod publish;
 
-pub(crate) use fetch::{FetchExec, Sources};
+pub(crate) use fetch::FetchExec;
+pub use fetch::Sources;
 pub(crate) use publish::publish;

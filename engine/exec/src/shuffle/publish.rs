@@ -1,12 +1,12 @@
 //! Rows a node holds for others: the output of fragments that publish, partition by partition, until it is fetched.
 
-use crate::error::hide;
 use arrow::array::RecordBatch;
 use datafusion::common::Result;
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, SendableRecordBatchStream};
+use functions::error::to_datafusion;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use parking_lot::Mutex;
@@ -18,7 +18,7 @@ use tokio::sync::{mpsc, watch};
 
 /// Everything that is published at the moment.
 #[derive(Default)]
-pub(crate) struct Exchanges {
+pub struct Exchanges {
     open: Mutex<HashMap<Key, Partitions>>,
 }
 
@@ -55,7 +55,7 @@ impl Published {
                 biased;
                 batch = rows.next() => Some((batch?, (rows, open))),
                 _ = open.changed() => {
-                    let ended = Err(hide(Error::internal("the query that published these rows has ended")));
+                    let ended = Err(to_datafusion(Error::internal("the query that published these rows has ended")));
                     Some((ended, (stream::empty().boxed(), open)))
                 }
             }
@@ -79,7 +79,6 @@ impl Exchanges {
             .ok_or_else(|| Error::internal("the rows to be fetched are gone: the query that published them has ended"))
     }
 
-    #[cfg(test)]
     pub fn is_empty(&self) -> bool {
         self.open.lock().is_empty()
     }
@@ -115,7 +114,7 @@ pub(crate) fn publish(
     // Results of subqueries that came along are above it.
     let exchange = if plan.is::<ScalarSubqueryExec>() { plan.children()[0] } else { plan };
     if !exchange.is::<RepartitionExec>() {
-        return Err(hide(Error::new(
+        return Err(to_datafusion(Error::new(
             SqlState::PROTOCOL_VIOLATION,
             "a fragment that publishes must end in an exchange",
         )));
@@ -130,7 +129,7 @@ pub(crate) fn publish(
     let key = (snapshot.epoch(), number);
     let mut all = exchanges.open.lock();
     if all.contains_key(&key) {
-        return Err(hide(Error::internal(format!("exchange {number} is published already"))));
+        return Err(to_datafusion(Error::internal(format!("exchange {number} is published already"))));
     }
     all.insert(key, partitions);
     drop(all);

@@ -1,16 +1,19 @@
 //! Our errors through DataFusion's, and back out unchanged.
 
-use crate::semantics::to_error;
+mod translation;
+
+pub use translation::to_error;
+
 use datafusion::error::DataFusionError;
 use proto::Error;
 
-/// Hides one of our errors in DataFusion's type.
-pub(crate) fn hide(error: Error) -> DataFusionError {
+/// Wraps one of our errors in DataFusion's type.
+pub fn to_datafusion(error: Error) -> DataFusionError {
     DataFusionError::External(Box::new(error))
 }
 
 /// The error a client sees: ours if one of ours is at the root, else the translation of DataFusion's.
-pub(crate) fn reveal(error: DataFusionError) -> Error {
+pub fn from_datafusion(error: DataFusionError) -> Error {
     let mut source: Option<&(dyn std::error::Error + 'static)> = Some(&error);
     while let Some(current) = source {
         if let Some(ours) = current.downcast_ref::<Error>() {
@@ -34,7 +37,7 @@ mod tests {
     #[test]
     fn our_error_survives_every_wrapping() {
         let ours = Error::new(SqlState::DISK_FULL, "no space");
-        let wrapped = DataFusionError::Shared(Arc::new(hide(ours.clone()).context("while scanning")));
-        assert_eq!(reveal(DataFusionError::Context("join".into(), Box::new(wrapped))), ours);
+        let wrapped = DataFusionError::Shared(Arc::new(to_datafusion(ours.clone()).context("while scanning")));
+        assert_eq!(from_datafusion(DataFusionError::Context("join".into(), Box::new(wrapped))), ours);
     }
 }

@@ -3,8 +3,7 @@
 use super::aggregates::{AGGREGATES, Aggregate, Group, ROLLUP_OF_HISTORY, find};
 use super::arguments::{Row, settled};
 use super::summary::{Overlap, Summary};
-use crate::functions::raise;
-use crate::semantics::Zone;
+use crate::raise;
 use arrow::array::{ArrayRef, AsArray};
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
@@ -13,6 +12,7 @@ use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Sign
 use proto::Error;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use types::Zone;
 
 /// The aggregates whose result is the same with and without DISTINCT.
 const IGNORE_DUPLICATES: [&str; 2] = ["hyperloglog", "approx_count_distinct"];

@@ -9,11 +9,21 @@ use super::percentiles::{Digest, UddSketch};
 use super::statistics::{Moments, PairMoments};
 use super::summary::{Kind, Point, Purpose, Samples, Summary, Transitions, unlike};
 use super::timeline::Heartbeats;
-use crate::continuous::Accuracy::{self, Exact, Rounded, ViewsOnly};
+use Accuracy::{Exact, Rounded, ViewsOnly};
 
-pub(crate) const ROLLUP: &str = "rollup";
+pub const ROLLUP: &str = "rollup";
 /// With `Overlap::LongerWins`.
-pub(crate) const ROLLUP_OF_HISTORY: &str = "rollup_of_history";
+pub const ROLLUP_OF_HISTORY: &str = "rollup_of_history";
+
+/// How a merged result compares with one over all rows at once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Accuracy {
+    Exact,
+    /// It differs as it may between two runs: in the last digits of floats, or in which of equal rows wins.
+    Rounded,
+    /// It may differ by more, or its states are as large as the rows: only views are answered from them.
+    ViewsOnly,
+}
 
 /// The summary of a group so far.
 #[derive(Debug, Default)]
@@ -137,7 +147,7 @@ pub fn find(name: &str) -> Option<&'static Aggregate> {
 }
 
 /// `None` for a function whose results `rollup` does not take.
-pub(crate) fn accuracy_of(name: &str) -> Option<Accuracy> {
+pub fn accuracy_of(name: &str) -> Option<Accuracy> {
     find(name)?.accuracy
 }
 

@@ -1,16 +1,16 @@
 //! The parameters of hyperfunctions, and their values in one row.
 
 use super::summary::Summary;
-use crate::functions::date_arithmetic::shift;
-use crate::functions::raise;
-use crate::functions::scalar::no_function;
-use crate::functions::types::{Class, INTERVAL, class, timestamptz};
-use crate::semantics::Zone;
+use crate::date_arithmetic::shift;
+use crate::raise;
+use crate::scalar::no_function;
+use crate::types::{Class, INTERVAL, class, timestamptz};
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::{DataType, Float64Type, Int64Type, IntervalMonthDayNanoType, TimestampMicrosecondType};
 use datafusion::common::ScalarValue;
 use proto::{Error, SqlState};
 use serde::{Deserialize, Serialize};
+use types::Zone;
 
 /// Why a function has no value.
 #[derive(Debug)]

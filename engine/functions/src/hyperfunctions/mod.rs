@@ -25,8 +25,9 @@ mod time_weight;
 mod timeline;
 
 pub(crate) use accumulator::aggregates;
-pub(crate) use aggregates::{ROLLUP, ROLLUP_OF_HISTORY, accuracy_of};
-pub(crate) use scalars::{is_accessor, list_functions, returns_items, scalars};
+pub use aggregates::{Accuracy, ROLLUP, ROLLUP_OF_HISTORY, accuracy_of};
+pub(crate) use scalars::scalars;
+pub use scalars::{is_accessor, list_functions, returns_items};
 
 pub fn is_hyperfunction(name: &str) -> bool {
     aggregates::find(name).is_some() || accessors::find(name).is_some()

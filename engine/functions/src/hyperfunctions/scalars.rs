@@ -2,7 +2,7 @@
 
 use super::accessors::{ACCESSORS, Accessor, Reader, find};
 use super::arguments::{Row, Type, settled};
-use crate::functions::scalar::session_zone;
+use crate::scalar::session_zone;
 use arrow::array::{ArrayRef, Float64Array, ListArray, new_empty_array};
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::DataType;
@@ -25,18 +25,18 @@ pub(crate) fn scalars() -> Vec<Arc<ScalarUDF>> {
 }
 
 /// For an accessor that returns rows, the function that makes the list of each column.
-pub(crate) fn list_functions(name: &str) -> Option<Vec<String>> {
+pub fn list_functions(name: &str) -> Option<Vec<String>> {
     let Reader::Rows(columns, _) = find(name)?.reader else { return None };
     Some(columns.iter().map(|(column, _)| format!("{name} as list {column}")).collect())
 }
 
 /// Whether the rows of an accessor begin with the values in the summary. Its last argument then tells their type.
-pub(crate) fn returns_items(name: &str) -> bool {
+pub fn returns_items(name: &str) -> bool {
     find(name).is_some_and(|accessor| matches!(accessor.reader, Reader::Rows([(_, Type::Any), ..], _)))
 }
 
 /// Whether it is one that does not count days by the session's zone.
-pub(crate) fn is_accessor(name: &str) -> bool {
+pub fn is_accessor(name: &str) -> bool {
     find(name).is_some_and(|Accessor { parameters, .. }| {
         !parameters.0.contains(&Type::Interval) && !parameters.1.contains(&Type::Interval)
     })

@@ -1,26 +1,20 @@
 //! JSON paths: `jsonb_path_query` and its kin, `@?` and `@@`. `tokens` and `parse` read a path, `run` follows it through a document.
 
-mod parse;
-mod run;
-mod tokens;
-
 use super::json::jsonb;
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
 use super::text::text_at;
 use super::types::{Class, class, is_textual};
-use crate::PgType;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, ListArray, NullBufferBuilder};
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
-use parse::{Path, parse};
+use patterns::json_path::{Path, Run, Stop, parse};
 use proto::{Error, SqlState};
-use run::{Run, Stop};
 use std::rc::Rc;
 use std::sync::Arc;
-use types::JsonValue;
+use types::{JsonValue, PgType};
 
 /// What `jsonb_path_query` returns, as a list.
 pub const FOUND: &str = "json_path_list";
@@ -80,8 +74,8 @@ struct Found {
 }
 
 impl Found {
-    /// The values, unless an error is to be told.
-    fn told(self) -> Result<Vec<JsonValue>, Error> {
+    /// The values, unless an error is to be raised.
+    fn into_values(self) -> Result<Vec<JsonValue>, Error> {
         match self.stopped.filter(|_| !self.silent) {
             Some(error) => Err(error),
             None => Ok(self.values),
@@ -144,7 +138,7 @@ fn exists(found: Found) -> Result<Option<bool>, Error> {
 
 fn matches(found: Found) -> Result<Option<bool>, Error> {
     let silent = found.silent;
-    match found.told()?.as_slice() {
+    match found.into_values()?.as_slice() {
         [JsonValue::Bool(truth)] => Ok(Some(*truth)),
         [JsonValue::Null] => Ok(None),
         _ if silent => Ok(None),
@@ -155,7 +149,7 @@ fn matches(found: Found) -> Result<Option<bool>, Error> {
 fn texts(call: &Call, text: fn(Vec<JsonValue>) -> Option<JsonValue>) -> Result<ArrayRef> {
     let mut output = Output::new(call);
     each(call, false, |found| {
-        let value = found.map(Found::told).transpose().map_err(raise)?.and_then(text);
+        let value = found.map(Found::into_values).transpose().map_err(raise)?.and_then(text);
         output.append_option(value.map(|value| value.to_string()))
     })?;
     output.texts()
@@ -176,7 +170,7 @@ fn list(call: &Call) -> Result<ArrayRef> {
     let (mut elements, mut lengths, mut nulls) = (Output::new(call), Vec::new(), NullBufferBuilder::new(call.rows));
     each(call, false, |found| {
         nulls.append(found.is_some());
-        let values = found.map(Found::told).transpose().map_err(raise)?.unwrap_or_default();
+        let values = found.map(Found::into_values).transpose().map_err(raise)?.unwrap_or_default();
         lengths.push(values.len());
         values.iter().try_for_each(|value| elements.append_option(Some(value.to_string())))
     })?;

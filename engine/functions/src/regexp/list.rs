@@ -1,8 +1,8 @@
 //! Regular expressions whose results are arrays: `regexp_match`, `regexp_matches`, `regexp_split_to_array`.
 
 use super::{Rows, TEXT, each_match, invalid, optional, refuse_global, whole};
-use crate::functions::scalar::{Call, Function, Overload, raise};
-use crate::functions::text::text_at;
+use crate::scalar::{Call, Function, Overload, raise};
+use crate::text::text_at;
 use arrow::array::{ArrayBuilder, ArrayRef, ListBuilder, StringBuilder};
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::Result;

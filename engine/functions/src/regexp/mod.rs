@@ -1,10 +1,6 @@
-//! Regular expressions: the operators `~` and `~*`, and functions. `pattern` reads PostgreSQL's syntax, `set` are its sets of
-//! characters, `search` finds matches; `list` has the functions that return arrays.
+//! Regular expressions over columns: the operators `~` and `~*`, and functions. `list` has the functions that return arrays.
 
 mod list;
-mod pattern;
-mod search;
-mod set;
 
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise};
@@ -13,10 +9,8 @@ use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array};
 use arrow::datatypes::{DataType, Int32Type};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{Expr, Like, ScalarUDF, lit};
-pub(super) use pattern::Options;
+use patterns::regexp::{Groups, Options, Regex, Steps};
 use proto::{Error, SqlState};
-use search::Groups;
-pub(super) use search::{Regex, Steps};
 use std::ops::Range;
 use std::sync::Arc;
 

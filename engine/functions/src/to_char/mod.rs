@@ -9,7 +9,6 @@ use super::date_arithmetic::{DAY_US, timestamp_out_of_range};
 use super::scalar::{Call, Function, Overload, raise};
 use super::to_char_number::{float_text, number_text};
 use super::types::{Class, INTERVAL, NUMERIC, TIMESTAMP, class, timestamptz};
-use crate::semantics::{Zone, is_finite};
 use arrow::array::{Array, ArrayRef, AsArray, Date32Array, PrimitiveArray, StringBuilder};
 use arrow::datatypes::{DataType, Float32Type, Float64Type, IntervalMonthDayNanoType, TimestampMicrosecondType};
 use datafusion::common::Result;
@@ -17,8 +16,8 @@ use datafusion::logical_expr::ScalarUDF;
 use read::Read;
 use std::sync::Arc;
 use template::{Piece, pieces};
-use types::TimeLimits;
 use types::numeric::Numeric;
+use types::{TimeLimits, Zone, is_finite};
 use write::Fields;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {

@@ -8,15 +8,7 @@
 
 mod lazy;
 
-use crate::Settings;
-use crate::error::reveal;
-use crate::functions::row_text::reshaped;
-use crate::functions::sequences::SequenceAccess;
-use crate::host;
 use crate::lower;
-use crate::plan::{Engine, QueryContext};
-use crate::resources::stack::roomy;
-use crate::semantics::{SqlOptions, config};
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_empty_array};
 use arrow::datatypes::{DataType, SchemaRef};
 use datafusion::common::DFSchemaRef;
@@ -28,24 +20,36 @@ use datafusion::logical_expr::simplify::{ExprSimplifyResult, SimplifyContext};
 use datafusion::logical_expr::{Expr, Volatility};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use datafusion::physical_expr::{PhysicalExpr, create_physical_expr};
+use definitions::Settings;
+use functions::error::from_datafusion;
+use functions::options::{QueryMemory, SqlOptions, config};
+use functions::row_text::reshaped;
+use functions::sequences::{SequenceAccess, Sequences};
 use proto::Result;
+use semantics::host::{self, Host};
 use std::collections::HashSet;
 use std::sync::Arc;
+use tree::stack::with_large_stack;
 
 /// What functions know of their statement: the zone, the styles, `now()`, the sequences and the host.
 #[derive(Debug, Clone)]
 pub struct Surroundings(pub(crate) Arc<ConfigOptions>);
 
 impl Surroundings {
-    /// The host answers for as long as the caller keeps `context`.
-    pub fn of(engine: &Engine, context: &QueryContext) -> Surroundings {
-        let mut config = config(&context.settings);
+    /// The `host` answers for as long as the caller keeps it.
+    pub fn new(
+        settings: &Settings,
+        memory: QueryMemory,
+        sequences: Option<Arc<dyn Sequences>>,
+        host: Option<Arc<dyn Host>>,
+    ) -> Surroundings {
+        let mut config = config(settings);
         let options = config.options_mut();
-        options.extensions.insert(engine.query_memory());
-        if let Some(sequences) = context.relations.sequences() {
+        options.extensions.insert(memory);
+        if let Some(sequences) = sequences {
             options.extensions.insert(SequenceAccess(sequences));
         }
-        if let Some(host) = context.relations.host() {
+        if let Some(host) = host {
             host::attach(options, host);
         }
         Surroundings(Arc::clone(config.options()))
@@ -96,7 +100,7 @@ impl Evaluator {
         exprs.iter().for_each(|expr| expr.visit(&mut |part| read.extend(part.as_column())));
         let (positions, inputs): (Vec<_>, Vec<_>) =
             inputs.iter().cloned().enumerate().filter(|(_, column)| read.contains(&column.id)).unzip();
-        let (schema, lowered) = roomy(|| lowered(exprs, &inputs, &around.0)).map_err(reveal)?;
+        let (schema, lowered) = with_large_stack(|| lowered(exprs, &inputs, &around.0)).map_err(from_datafusion)?;
         // The session's sequences must not outlive its statement.
         let mut options = ConfigOptions::new();
         options.extensions.insert(around.0.extensions.get::<SqlOptions>().cloned().unwrap_or_default());
@@ -119,7 +123,7 @@ impl Evaluator {
     }
 
     /// For many batches of one statement.
-    pub(crate) fn ready(&self, around: &Surroundings) -> Result<Ready> {
+    pub fn ready(&self, around: &Surroundings) -> Result<Ready> {
         if around.zone_and_styles() != self.lowered_in.zone_and_styles() {
             let anew = Evaluator::new_in(&self.exprs, &self.inputs, around)?.ready(around)?;
             return Ok(Ready { positions: self.positions.clone(), ..anew });
@@ -129,14 +133,16 @@ impl Evaluator {
         let physical = |expr| {
             lazy::rewritten(create_physical_expr(expr, &self.schema, &props, &PhysicalPlanningContext::default())?)
         };
-        let physical = roomy(|| self.lowered.iter().map(physical).collect::<datafusion::common::Result<Vec<_>>>());
-        let exprs = physical.map_err(reveal)?.into_iter().zip(self.exprs.iter().map(|expr| expr.ty.arrow())).collect();
+        let physical =
+            with_large_stack(|| self.lowered.iter().map(physical).collect::<datafusion::common::Result<Vec<_>>>());
+        let exprs =
+            physical.map_err(from_datafusion)?.into_iter().zip(self.exprs.iter().map(|expr| expr.ty.arrow())).collect();
         Ok(Ready { exprs, schema: Arc::clone(self.schema.inner()), positions: self.positions.clone() })
     }
 }
 
 /// An [`Evaluator`] in the surroundings of one statement.
-pub(crate) struct Ready {
+pub struct Ready {
     exprs: Vec<(Arc<dyn PhysicalExpr>, DataType)>,
     schema: SchemaRef,
     positions: Vec<usize>,
@@ -149,13 +155,14 @@ impl Ready {
             return Ok(self.exprs.iter().map(|(_, ty)| new_empty_array(ty)).collect());
         }
         let columns = self.positions.iter().zip(self.schema.fields());
-        let columns = columns.map(|(position, field)| reshaped(&input(*position)?, field.data_type()).map_err(reveal));
+        let columns =
+            columns.map(|(position, field)| reshaped(&input(*position)?, field.data_type()).map_err(from_datafusion));
         let (columns, options) =
             (columns.collect::<Result<_>>()?, RecordBatchOptions::new().with_row_count(Some(rows_count)));
         let batch = RecordBatch::try_new_with_options(Arc::clone(&self.schema), columns, &options);
-        let batch = batch.map_err(|error| reveal(error.into()))?;
+        let batch = batch.map_err(|error| from_datafusion(error.into()))?;
         let values = self.exprs.iter().map(|(expr, ty)| reshaped(&expr.evaluate(&batch)?.into_array(rows_count)?, ty));
-        values.collect::<datafusion::common::Result<_>>().map_err(reveal)
+        values.collect::<datafusion::common::Result<_>>().map_err(from_datafusion)
     }
 }
 

@@ -3,10 +3,10 @@
 use super::Relations;
 use super::context::{Columns, Statement};
 
-use crate::functions::raise;
 use datafusion::common::{DFSchema, DFSchemaRef, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan};
+use functions::raise;
 use proto::Error;
 use std::collections::HashMap;
 use std::sync::Arc;

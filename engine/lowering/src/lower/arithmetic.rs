@@ -8,12 +8,12 @@ use super::calls::registered;
 use super::casts::reshape;
 use super::operators::{Operand, chained};
 use super::value::Value;
-use crate::functions::money::{CENTS, OF_CENTS};
-use crate::functions::types::{NUMERIC, as_decimal};
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
 use datafusion::common::Result;
 use datafusion::logical_expr::binary::BinaryTypeCoercer;
 use datafusion::logical_expr::{Expr, Operator, binary_expr};
+use functions::money::{CENTS, OF_CENTS};
+use functions::types::{NUMERIC, as_decimal};
 use types::PgType;
 
 /// `function` is the implementation that the signature names.

@@ -6,11 +6,11 @@ use super::calls::{called, registered};
 use super::casts::convert;
 use super::scalar::alike;
 use super::value::Value;
-use crate::functions::arrays::{ARRAY_SUBSCRIPT, innermost};
-use crate::functions::canonical::CANONICAL;
-use crate::functions::element_keys::{JSONB_KEYS, NUMERIC_KEYS};
-use crate::functions::scalar::{no_function, raise};
 use datafusion::common::Result;
+use functions::arrays::{ARRAY_SUBSCRIPT, innermost};
+use functions::canonical::CANONICAL;
+use functions::element_keys::{JSONB_KEYS, NUMERIC_KEYS};
+use functions::scalar::{no_function, raise};
 use proto::Error;
 use types::PgType;
 

@@ -4,14 +4,14 @@
 use super::casts::convert;
 use super::value::{Value, holds};
 use super::{Context, array_calls, conditionals, host, routines, timescale};
-use crate::functions::escapes::{LIKE_ESCAPE, SIMILAR, like_text};
-use crate::functions::scalar::{no_function, raise};
-use crate::functions::types::{NUMERIC, TIME, TIMESTAMP};
-use crate::functions::{FUNCTIONS, variadic};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
 use datafusion::logical_expr::{ScalarUDF, TypeSignature};
+use functions::escapes::{LIKE_ESCAPE, SIMILAR, like_text};
+use functions::scalar::{no_function, raise};
+use functions::types::{NUMERIC, TIME, TIMESTAMP};
+use functions::{FUNCTIONS, variadic};
 use proto::Error;
 use std::sync::Arc;
 

@@ -5,22 +5,21 @@
 
 use super::value::{Value, is_plain_text};
 use super::{Context, objects, rows};
-use crate::functions::arrays::innermost;
-use crate::functions::cast::{cast_call, convert_scalar};
-use crate::functions::row_text::as_records;
-use crate::functions::scalar::{raise, session_zone, type_name};
-use crate::functions::typed_text::CHECK_LENGTH;
-use crate::functions::types::{Class, NUMERIC, as_decimal, class};
-use crate::functions::{json_edit, money};
-use crate::semantics::Zone;
-use crate::semantics::casts::{CANNOT_COERCE, differs_from_arrow};
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs};
+use functions::arrays::innermost;
+use functions::cast::{cast_call, convert_scalar};
+use functions::row_text::as_records;
+use functions::scalar::{raise, session_zone, type_name};
+use functions::typed_text::CHECK_LENGTH;
+use functions::types::{Class, NUMERIC, as_decimal, class};
+use functions::{json_edit, money};
 use proto::Error;
+use semantics::rules::casts::{CANNOT_COERCE, differs_from_arrow};
 use std::sync::Arc;
 use tree::Coercion;
-use types::PgType;
+use types::{PgType, Zone};
 
 /// Casts `value`, which is of the type `from`.
 pub(super) fn cast(value: Value, from: &PgType, to: &PgType, coercion: Coercion, context: &Context) -> Result<Value> {

@@ -4,10 +4,10 @@ use super::Context;
 use super::calls::{called, registered};
 use super::scalar::{alike, comparable};
 use super::value::Value;
-use crate::functions::scalar::raise;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Expr;
 use datafusion::logical_expr::expr::Case;
+use functions::scalar::raise;
 use proto::Error;
 use types::PgType;
 

@@ -3,11 +3,11 @@
 use super::value::Value;
 use super::{Relations, scalar, subquery};
 
-use crate::functions::raise;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{DFSchema, ExprSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::{Expr, LogicalPlan, SortExpr};
+use functions::raise;
 use proto::Error;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{HashMap, HashSet};

@@ -3,21 +3,20 @@
 use super::context::{Around, Input};
 use super::names::{self, Names};
 use super::{function_rows, nodes, query};
-use crate::as_of;
-use crate::functions::raise;
-use crate::plan::{is_catalog_plan, narrowed_catalog_plan};
-use crate::resources::stack::roomy;
-use datafusion::common::{JoinConstraint, JoinType, NullEquality, Result, TableReference};
-use datafusion::logical_expr::{Expr, Join, LogicalPlan, lit};
+use datafusion::common::{DFSchema, JoinConstraint, JoinType, NullEquality, Result, TableReference};
+use datafusion::logical_expr::{EmptyRelation, Expr, Join, LogicalPlan, LogicalPlanBuilder, TableType, lit};
+use functions::raise;
 use proto::Error;
+use semantics::as_of;
 use std::borrow::Cow;
 use std::sync::Arc;
+use tree::stack::with_large_stack;
 use tree::{FromItem, JoinKind, Rows};
 
 pub(super) fn item(item: &FromItem, around: Around) -> Result<Input> {
     match item {
         FromItem::Source(own) => source(own, around),
-        FromItem::Join(own) => roomy(|| join(own, around)),
+        FromItem::Join(own) => with_large_stack(|| join(own, around)),
     }
 }
 
@@ -102,4 +101,23 @@ pub(super) fn joined(
     let condition = condition.or_else(|| (kind != JoinType::Inner).then(|| lit(true)));
     let (left, right, equality) = (Arc::new(left), Arc::new(right), NullEquality::NullEqualsNothing);
     Join::try_new(left, right, Vec::new(), condition, kind, JoinConstraint::On, equality, false).map(LogicalPlan::Join)
+}
+
+/// Whether the plan reads a catalog. Only these tables call themselves views, and one that is always empty has no scan.
+fn is_catalog_plan(plan: &LogicalPlan) -> bool {
+    match plan {
+        LogicalPlan::TableScan(scan) => scan.source.table_type() == TableType::View,
+        plan => matches!(plan, LogicalPlan::EmptyRelation(_)),
+    }
+}
+
+/// Such a plan with only the columns at these positions. Catalogs are wide, and each pass over a plan pays for each column.
+fn narrowed_catalog_plan(plan: LogicalPlan, positions: Vec<usize>) -> Result<LogicalPlan> {
+    if let LogicalPlan::TableScan(scan) = plan {
+        return LogicalPlanBuilder::scan(scan.table_name, scan.source, Some(positions))?.build();
+    }
+    let fields = positions.into_iter().map(|position| plan.schema().qualified_field(position));
+    let fields = fields.map(|(qualifier, field)| (qualifier.cloned(), Arc::clone(field))).collect();
+    let schema = Arc::new(DFSchema::new_with_metadata(fields, plan.schema().metadata().clone())?);
+    Ok(LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema }))
 }

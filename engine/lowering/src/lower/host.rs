@@ -1,11 +1,11 @@
-//! Calls that the coordinator or the session answers (`crate::host`).
+//! Calls that the coordinator or the session answers (`semantics::host`).
 
 use super::rows;
 use super::set_returning::List;
 use super::value::Value;
-use crate::host::{Callee, HostFunction, Target};
 use datafusion::common::Result;
 use datafusion::logical_expr::ScalarUDF;
+use semantics::host::{Callee, HostFunction, Target};
 use std::sync::Arc;
 use tree::Builtin;
 use types::PgType;

@@ -4,10 +4,10 @@
 use super::context::{Around, Columns, Context};
 use super::names::Names;
 use super::{nodes, scalar};
-use crate::functions::{RAISE_ERROR, call, raise};
 use arrow::datatypes::DataType;
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::logical_expr::{Expr, Limit, LogicalPlan, SortExpr, cast, lit, when};
+use functions::{RAISE_ERROR, call, raise};
 use proto::{Error, SqlState};
 use std::sync::Arc;
 use tree::{ExprKind, Volatility};

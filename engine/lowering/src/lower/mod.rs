@@ -49,7 +49,7 @@ mod vectors;
 mod windows;
 mod with;
 
-pub(crate) use names::{numbered_name, without_numbers};
+pub use names::{numbered_name, without_numbers};
 
 use context::{Context, Statement};
 use datafusion::common::Result;
@@ -59,7 +59,7 @@ use std::sync::Arc;
 use types::PgType;
 
 /// The tables and views that a statement reads.
-pub(crate) trait Relations {
+pub trait Relations {
     /// A scan, or the plan of a view. Its columns are those that the binder saw, in the same order.
     fn plan(&self, name: &tree::RelationName) -> Result<LogicalPlan>;
 }
@@ -68,12 +68,7 @@ pub(crate) trait Relations {
 ///
 /// # Errors
 /// `0A000` for what the engine cannot run, the errors of constant expressions, and `57014` when interrupted.
-pub(crate) fn lower(
-    query: &tree::Query,
-    relations: &dyn Relations,
-
-    config: &Arc<ConfigOptions>,
-) -> Result<LogicalPlan> {
+pub fn lower(query: &tree::Query, relations: &dyn Relations, config: &Arc<ConfigOptions>) -> Result<LogicalPlan> {
     query::query(query, Statement::new(relations, config).of_query(query).outermost())
 }
 
@@ -82,7 +77,7 @@ pub(crate) fn lower(
 ///
 /// # Errors
 /// `0A000` for values that cannot be shown.
-pub(crate) fn for_client(
+pub fn for_client(
     plan: LogicalPlan,
     query: &tree::Query,
     relations: &dyn Relations,

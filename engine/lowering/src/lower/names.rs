@@ -12,12 +12,12 @@ const COUNTER: char = '\u{2063}';
 const NAME_BYTES_MAX: usize = 1024;
 
 /// `name` for the planner, where it knows another of that name; a client sees `name`.
-pub(crate) fn numbered_name(name: &str, number: usize) -> String {
+pub fn numbered_name(name: &str, number: usize) -> String {
     format!("{name}{COUNTER}{number}")
 }
 
 /// A text with names in it, as a client may see it.
-pub(crate) fn without_numbers(text: &str) -> String {
+pub fn without_numbers(text: &str) -> String {
     let mut parts = text.split(COUNTER);
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |text, part| text + part.trim_start_matches(|c: char| c.is_ascii_digit()))

@@ -2,13 +2,13 @@
 
 use super::names::named;
 use super::value::Value;
-use crate::functions::FUNCTIONS;
 use datafusion::common::{Column, DFSchema, Result, Spans, TableReference};
 use datafusion::logical_expr::expr::WindowFunction;
 use datafusion::logical_expr::{
     EmptyRelation, Expr, ExprFunctionExt, Filter, LogicalPlan, Projection, Sort, SortExpr, Subquery, SubqueryAlias,
     Window, WindowFunctionDefinition,
 };
+use functions::FUNCTIONS;
 use std::sync::Arc;
 
 /// One row without columns.

@@ -3,8 +3,8 @@
 
 use super::value::Value;
 use super::{Context, casts, host, rows};
-use crate::functions::raise;
 use datafusion::common::{Result, ScalarValue};
+use functions::raise;
 use proto::Error;
 use std::borrow::Cow;
 use tree::signatures::{Argument, CallForm, Signature, resolve_function};

@@ -2,11 +2,12 @@
 
 use super::context::{Around, Input};
 use super::{limit, nodes, select, sets, values, with};
-use crate::functions::raise;
-use crate::resources::{interrupt, stack::roomy};
 use datafusion::common::Result;
 use datafusion::logical_expr::{LogicalPlan, SortExpr};
+use functions::raise;
+use resources::interrupt;
 use tree::Body;
+use tree::stack::with_large_stack;
 
 /// The rows of a query before they are sorted. The columns of the result come first; the keys may read further ones.
 pub(super) struct Unsorted {
@@ -17,7 +18,7 @@ pub(super) struct Unsorted {
 /// The plan has the columns of the query, in their order.
 pub(super) fn query(query: &tree::Query, around: Around) -> Result<LogicalPlan> {
     interrupt::check().map_err(raise)?;
-    roomy(|| with::around(&query.with, around, &|| limited(query, around)))
+    with_large_stack(|| with::around(&query.with, around, &|| limited(query, around)))
 }
 
 fn limited(query: &tree::Query, around: Around) -> Result<LogicalPlan> {

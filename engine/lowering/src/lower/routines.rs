@@ -2,8 +2,8 @@
 
 use super::value::Value;
 use super::{Context, host, scalar};
-use crate::host::{Callee, Target};
 use datafusion::common::Result;
+use semantics::host::{Callee, Target};
 use tree::signatures::Function;
 use types::PgType;
 

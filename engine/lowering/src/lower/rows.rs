@@ -2,10 +2,10 @@
 
 use super::value::Value;
 use super::{Context, casts};
-use crate::functions::row_text::{CAST_ROWS, MAKE_ROW, OF_STRUCT, ROW_FIELD, as_records, described};
-use crate::functions::{call, raise};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
+use functions::row_text::{CAST_ROWS, MAKE_ROW, OF_STRUCT, ROW_FIELD, as_records, described};
+use functions::{call, raise};
 use proto::Error;
 use std::sync::Arc;
 use tree::Coercion;

@@ -2,17 +2,17 @@
 
 use super::value::{Value, holds};
 use super::{Context, arrays, calls, casts, comparisons, constants, objects, operators, rows, vectors};
-use crate::functions::call;
-use crate::functions::canonical::CANONICAL;
-use crate::functions::row_text::as_records;
-use crate::functions::types::{Class, class};
-use crate::resources::stack::roomy;
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::expr::Case;
 use datafusion::logical_expr::{Expr, Operator, binary_expr, lit};
+use functions::call;
+use functions::canonical::CANONICAL;
+use functions::row_text::as_records;
+use functions::types::{Class, class};
 use std::borrow::Cow;
 use tree::signatures::Kind;
+use tree::stack::with_large_stack;
 use tree::{ExprKind, Test};
 use types::PgType;
 
@@ -23,7 +23,7 @@ pub(super) use super::constants::constant_value;
 const CHAIN_OPERANDS_MAX: usize = 32;
 
 pub(super) fn expression(expr: &tree::Expr, context: &Context) -> Result<Value> {
-    roomy(|| lowered(expr, context))
+    with_large_stack(|| lowered(expr, context))
 }
 
 pub(super) fn expressions<'a>(

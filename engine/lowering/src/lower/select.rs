@@ -19,7 +19,7 @@ pub(super) fn select(select: &tree::Select, query: &tree::Query, needs_keys: boo
     };
     input = filtered(input, select.filter.as_ref(), around)?;
     if select.is_barrier {
-        input.plan = crate::security::with_barrier(input.plan);
+        input.plan = semantics::security::with_barrier(input.plan);
     }
     if let Some(grouping) = &select.grouping {
         input = grouping::grouped(input, grouping, query, around)?;

@@ -8,13 +8,6 @@ use super::casts::{cast, convert};
 use super::scalar::expression;
 use super::value::Value;
 use super::{Context, vectors};
-use crate::functions::arrays::FLATTEN;
-use crate::functions::catalog_forms::OPTION_COLUMNS;
-use crate::functions::json_rows::{ELEMENT_TEXTS, ELEMENTS, FIELD, NAMES, VALUE_TEXTS, VALUES};
-use crate::functions::scalar::{raise, session_zone};
-use crate::functions::series::{Series, series_types};
-use crate::functions::subscripts::SUBSCRIPTS;
-use crate::hyperfunctions;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use datafusion::catalog::streaming::StreamingTable;
@@ -26,6 +19,13 @@ use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
+use functions::arrays::FLATTEN;
+use functions::catalog_forms::OPTION_COLUMNS;
+use functions::hyperfunctions;
+use functions::json_rows::{ELEMENT_TEXTS, ELEMENTS, FIELD, NAMES, VALUE_TEXTS, VALUES};
+use functions::scalar::{raise, session_zone};
+use functions::series::{Series, series_types};
+use functions::subscripts::SUBSCRIPTS;
 use proto::Error;
 use std::sync::Arc;
 use tree::{Coercion, Column, ExprKind, SetCall};
@@ -78,7 +78,7 @@ pub(super) fn stream(set: &SetCall, context: &Context) -> Result<Option<LogicalP
         return Ok(None);
     }
     let args = set.call.args.iter().map(|arg| expression(arg, context)).collect::<Result<Vec<_>>>()?;
-    if args.iter().any(|arg| crate::host::is_called(&arg.expr)) {
+    if args.iter().any(|arg| semantics::host::is_called(&arg.expr)) {
         return Ok(None);
     }
     let types = series_types(&args.iter().map(|arg| arg.data_type().clone()).collect::<Vec<_>>());

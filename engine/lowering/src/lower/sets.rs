@@ -6,10 +6,10 @@
 use super::context::Around;
 use super::names::{self, Names};
 use super::{nodes, query, scalar, values};
-use crate::functions::call;
-use crate::functions::identity::IDENTITY;
 use datafusion::common::{JoinConstraint, JoinType, NullEquality, Result};
 use datafusion::logical_expr::{Distinct, Join, LogicalPlan, Union, lit};
+use functions::call;
+use functions::identity::IDENTITY;
 use std::sync::Arc;
 use tree::{Body, ExprKind, SetOperation, SetOperator, Volatility};
 

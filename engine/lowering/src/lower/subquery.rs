@@ -1,15 +1,15 @@
-//! Sub-queries within expressions, in the forms that the analyzer's first rule takes out again (`crate::subquery`). That rule
+//! Sub-queries within expressions, in the forms that the analyzer's first rule takes out again (`planner::subquery`). That rule
 //! compares as Arrow does, so both sides of IN, ANY and ALL are made comparable here.
 
 use super::context::{Context, Input};
 use super::value::Value;
 use super::{aggregates, nodes, query, scalar};
-use crate::functions::subquery::ARRAY_OF_ROWS;
-use crate::functions::{call, raise};
 use datafusion::common::Result;
 use datafusion::functions::core::expr_fn::r#struct;
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison, SetQuantifier};
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Operator};
+use functions::subquery::ARRAY_OF_ROWS;
+use functions::{call, raise};
 use proto::Error;
 use std::sync::Arc;
 use tree::signatures::{Argument, CallForm, resolve_function};
@@ -29,7 +29,7 @@ pub(super) fn value(subquery: &tree::Subquery, context: &Context) -> Result<Valu
     Value::new(expr, context.schema())
 }
 
-/// `array_agg` of the one column. The analyzer keeps the order that it sees (`semantics::order`).
+/// `array_agg` of the one column. The analyzer keeps the order that it sees (`semantics::rules::order`).
 fn collected(plan: LogicalPlan, column: &tree::Column, context: &Context) -> Result<LogicalPlan> {
     let resolved = resolve_function("array_agg", &[Argument { name: None, ty: &column.ty }], CallForm::default());
     let resolved = resolved.map_err(|_| raise(Error::unsupported(format!("ARRAY(SELECT …) of type {}", column.ty))))?;

@@ -3,15 +3,15 @@
 //! DataFusion walks a whole expression each time it is asked for its type. A [`Value`] keeps the answer, so that lowering
 //! takes time in proportion to the size of a statement.
 
-use crate::functions::call;
-use crate::functions::column_type::COLUMN_TYPE;
-use crate::functions::row_text::as_records;
-use crate::functions::types::{Class, class};
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::metadata::FieldMetadata;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::{Cast, Placeholder};
 use datafusion::logical_expr::{Expr, ExprSchemable, lit};
+use functions::call;
+use functions::column_type::COLUMN_TYPE;
+use functions::row_text::as_records;
+use functions::types::{Class, class};
 use std::sync::Arc;
 use types::{PG_TYPE, PgType};
 

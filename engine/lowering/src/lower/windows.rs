@@ -1,24 +1,23 @@
-//! Calls over windows, and their frames. The analyzer wraps each call later (`semantics::windows`), and finds the rows of a
-//! RANGE frame with a distance (`semantics::frames`).
+//! Calls over windows, and their frames. The analyzer wraps each call later (`semantics::rules::windows`), and finds the rows of a
+//! RANGE frame with a distance (`semantics::rules::frames`).
 
 use super::Context;
 use super::aggregates::{Accumulation, Finish, Lowered};
 use super::aggregates::{accumulation, null_treatment, require_constants, result_of, sort_key};
 use super::scalar::{alike, constant_value, expression};
 use super::value::Value;
-use crate::functions::{FUNCTIONS, excluded, raise};
-use crate::semantics::Zone;
-use crate::semantics::text_form::to_text;
 use datafusion::common::{DFSchema, Dependency, Result, ScalarValue};
 use datafusion::logical_expr::expr::{Sort, WindowFunction, WindowFunctionParams};
 use datafusion::logical_expr::{
     Expr, WindowFrame, WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition, lit, when,
 };
+use functions::text_form::to_text;
+use functions::{FUNCTIONS, excluded, raise};
 use proto::{Error, SqlState};
 use std::sync::Arc;
 use tree::signatures::Kind;
 use tree::{Exclusion, FrameBound, FrameUnits};
-use types::PgType;
+use types::{PgType, Zone};
 
 /// The aggregates that ignore a row whose first argument is NULL.
 #[rustfmt::skip]
@@ -150,7 +149,7 @@ fn frame(frame: &tree::Frame, context: &Context) -> Result<WindowFrame> {
     Ok(WindowFrame::new_bounds(units, start, end))
 }
 
-/// A count of rows or groups. For RANGE it is an interval or the text of a number, which `semantics::frames` checks.
+/// A count of rows or groups. For RANGE it is an interval or the text of a number, which `semantics::rules::frames` checks.
 fn offset(expr: &tree::Expr, units: FrameUnits, side: &str, context: &Context) -> Result<ScalarValue> {
     let Some(value) = constant_value(expr, context)? else {
         return Err(raise(Error::unsupported("a parameter as the distance of a window frame")));

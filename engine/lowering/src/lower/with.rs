@@ -4,7 +4,6 @@ use super::context::{Around, Input};
 use super::names::{Names, numbered_name};
 use super::value::Value;
 use super::{casts, nodes, query, values};
-use crate::functions::raise;
 use arrow::datatypes::{Field, Schema};
 use datafusion::common::{Result, TableReference};
 use datafusion::datasource::cte_worktable::CteWorkTable;
@@ -13,6 +12,7 @@ use datafusion::logical_expr::logical_plan::{
     MaterializedCte, MaterializedCteId, MaterializedCtePlan, MaterializedCteScan,
 };
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, RecursiveQuery};
+use functions::raise;
 use proto::Error;
 use std::sync::Arc;
 use tree::{Body, Cte};

@@ -6,10 +6,10 @@
 use super::expression::{Computation, Expression};
 use super::frame::{Flow, Frame};
 use crate::Surroundings;
-use crate::resources::{abandon, interrupt};
 use arrow::array::{ArrayRef, BooleanArray, new_empty_array};
 use datafusion::logical_expr::ColumnarValue;
 use proto::{Error, Result, SqlState};
+use resources::{abandon, interrupt};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use tree::Program;

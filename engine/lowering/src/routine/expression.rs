@@ -2,9 +2,9 @@
 
 use super::direct::Direct;
 use super::frame::Frame;
-use crate::error::reveal;
 use crate::evaluator::{Evaluator, Ready, Surroundings};
 use datafusion::logical_expr::ColumnarValue;
+use functions::error::from_datafusion;
 use proto::{Error, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -99,7 +99,7 @@ impl Computation {
         });
         let differs = *is_volatile || reads.iter().any(|slot| matches!(frame.values[*slot], ColumnarValue::Array(_)));
         let rows_count = if differs { frame.rows.len() } else { 1 };
-        let input = |position: usize| frame.values[reads[position]].to_array(rows_count).map_err(reveal);
+        let input = |position: usize| frame.values[reads[position]].to_array(rows_count).map_err(from_datafusion);
         Frame::held(ready.evaluate(input, rows_count)?.swap_remove(0))
     }
 }

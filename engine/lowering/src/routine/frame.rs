@@ -1,13 +1,13 @@
 //! The slots of rows that are at the same step, and what each step does to them.
 
 use super::{held_as, null};
-use crate::error::reveal;
-use crate::functions::row_text::reshaped;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int32Array, StructArray};
 use arrow::compute::{FilterBuilder, interleave};
 use arrow::datatypes::Int32Type;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::ColumnarValue;
+use functions::error::from_datafusion;
+use functions::row_text::reshaped;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use tree::program::{Raise, Range, Step, Target};
@@ -42,7 +42,7 @@ impl Frame {
         for (input, ty) in inputs.into_iter().zip(types) {
             frame.values.push(match input {
                 ColumnarValue::Scalar(value) if value.data_type() == ty.arrow() => ColumnarValue::Scalar(value),
-                ColumnarValue::Scalar(value) => only(&held_as(&value.to_array().map_err(reveal)?, ty)?)?,
+                ColumnarValue::Scalar(value) => only(&held_as(&value.to_array().map_err(from_datafusion)?, ty)?)?,
                 ColumnarValue::Array(values) => Frame::held(held_as(&values, ty)?)?,
             });
         }
@@ -58,7 +58,7 @@ impl Frame {
     pub fn value(&self, slot: usize) -> Result<ScalarValue> {
         match &self.values[slot] {
             ColumnarValue::Scalar(value) => Ok(value.clone()),
-            ColumnarValue::Array(values) => ScalarValue::try_from_array(values, 0).map_err(reveal),
+            ColumnarValue::Array(values) => ScalarValue::try_from_array(values, 0).map_err(from_datafusion),
         }
     }
 
@@ -151,7 +151,7 @@ impl Frame {
             }
             return Ok(Flow::Next);
         }
-        let [next, last, by] = slots.map(|slot| self.values[slot].to_array(self.rows.len()).map_err(reveal));
+        let [next, last, by] = slots.map(|slot| self.values[slot].to_array(self.rows.len()).map_err(from_datafusion));
         let (next, last, by) = (next?, last?, by?);
         let [nexts, lasts, bys] = [&next, &last, &by].map(|values| values.as_primitive::<Int32Type>().iter());
         let rows = nexts.zip(lasts).zip(bys).map(|((next, last), by)| advanced(next, last, by, range.reverse));
@@ -189,7 +189,7 @@ impl Frame {
             frame.values.push(match value {
                 ColumnarValue::Scalar(_) => value.clone(),
                 ColumnarValue::Array(values) => {
-                    Frame::held(filter.filter(values).map_err(|error| reveal(error.into()))?)?
+                    Frame::held(filter.filter(values).map_err(|error| from_datafusion(error.into()))?)?
                 }
             });
         }
@@ -221,14 +221,14 @@ impl Frame {
             }
             let parts = frames.iter().map(|frame| frame.array(slot, ty)).collect::<Result<Vec<_>>>()?;
             let parts = parts.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>();
-            interleave(&parts, &places).map(ColumnarValue::Array).map_err(|error| reveal(error.into()))
+            interleave(&parts, &places).map(ColumnarValue::Array).map_err(|error| from_datafusion(error.into()))
         };
         let values = types.iter().enumerate().map(merged).collect::<Result<_>>()?;
         Ok(Frame { at: frames[0].at, rows: places.iter().map(|(at, row)| frames[*at].rows[*row]).collect(), values })
     }
 
     pub(super) fn array(&self, slot: usize, ty: &PgType) -> Result<ArrayRef> {
-        held_as(&self.values[slot].to_array(self.rows.len()).map_err(reveal)?, ty)
+        held_as(&self.values[slot].to_array(self.rows.len()).map_err(from_datafusion)?, ty)
     }
 
     /// `values` has one for each row, or one for all.
@@ -238,7 +238,7 @@ impl Frame {
 }
 
 fn only(values: &ArrayRef) -> Result<ColumnarValue> {
-    ScalarValue::try_from_array(values, 0).map(ColumnarValue::Scalar).map_err(reveal)
+    ScalarValue::try_from_array(values, 0).map(ColumnarValue::Scalar).map_err(from_datafusion)
 }
 
 /// The value after `next`, which is NULL if it would overflow; `None` if the loop is over.
@@ -256,11 +256,13 @@ fn advanced(next: Option<i32>, last: Option<i32>, by: Option<i32>, reverse: bool
 fn with_field(record: &ColumnarValue, name: &str, value: &ColumnarValue, rows_count: usize) -> Result<ArrayRef> {
     let is_constant = matches!((record, value), (ColumnarValue::Scalar(_), ColumnarValue::Scalar(_)));
     let rows_count = if is_constant { 1 } else { rows_count };
-    let record = record.to_array(rows_count).map_err(reveal)?;
+    let record = record.to_array(rows_count).map_err(from_datafusion)?;
     let found = record.as_struct_opt().and_then(|record| Some((record, record.fields().find(name)?)));
     let (record, (position, field)) = found.ok_or_else(|| Error::internal("a record has lost a field"))?;
     let mut columns = record.flatten().1;
     columns[position] =
-        value.to_array(rows_count).and_then(|value| reshaped(&value, field.data_type())).map_err(reveal)?;
-    Ok(Arc::new(StructArray::try_new(record.fields().clone(), columns, None).map_err(|error| reveal(error.into()))?))
+        value.to_array(rows_count).and_then(|value| reshaped(&value, field.data_type())).map_err(from_datafusion)?;
+    Ok(Arc::new(
+        StructArray::try_new(record.fields().clone(), columns, None).map_err(|error| from_datafusion(error.into()))?,
+    ))
 }

@@ -15,12 +15,12 @@ mod udf;
 pub use batch::Routine;
 pub use expression::{Computation, Expression};
 pub use frame::{Flow, Frame};
-pub(crate) use udf::{RoutineFunction, function};
+pub use udf::{RoutineFunction, function};
 
-use crate::error::reveal;
-use crate::functions::row_text::reshaped;
 use arrow::array::ArrayRef;
 use datafusion::common::ScalarValue;
+use functions::error::from_datafusion;
+use functions::row_text::reshaped;
 use proto::Result;
 use types::PgType;
 
@@ -29,7 +29,7 @@ use types::PgType;
 /// # Errors
 /// If they are not of that type.
 pub fn held_as(values: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
-    reshaped(values, &ty.arrow()).map_err(reveal)
+    reshaped(values, &ty.arrow()).map_err(from_datafusion)
 }
 
 pub fn null(ty: &PgType) -> ScalarValue {

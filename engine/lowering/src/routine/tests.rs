@@ -1,9 +1,10 @@
 //! Direct evaluation against the evaluator.
 
 use super::*;
-use crate::functions::scalar_value::parse_scalar;
-use crate::{Settings, Surroundings};
+use crate::Surroundings;
 use datafusion::logical_expr::ColumnarValue;
+use definitions::Settings;
+use functions::scalar_value::parse_scalar;
 use std::sync::Arc;
 
 struct NoCatalog;

@@ -3,7 +3,6 @@
 use super::batch::Routine;
 use super::frame::Frame;
 use crate::Surroundings;
-use crate::functions::raise;
 use crate::lower::numbered_name;
 use arrow::array::{Array, BooleanArray};
 use arrow::buffer::BooleanBuffer;
@@ -12,12 +11,13 @@ use datafusion::common::Result;
 use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+use functions::raise;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 use tree::Program;
 
 #[derive(Debug)]
-pub(crate) struct RoutineFunction {
+pub struct RoutineFunction {
     routine: Routine,
     /// It differs from that of every built-in function, which the optimizer knows by name.
     name: String,
@@ -25,7 +25,7 @@ pub(crate) struct RoutineFunction {
     signature: Signature,
 }
 
-pub(crate) fn function(program: &Arc<Program>) -> ScalarUDF {
+pub fn function(program: &Arc<Program>) -> ScalarUDF {
     // It is never immutable, because its casts may read the session's zone.
     let is_volatile = program.expressions.iter().any(|expr| expr.volatility() == tree::Volatility::Volatile);
     ScalarUDF::from(RoutineFunction {

@@ -1,7 +1,7 @@
 //! The language of JSON paths: `strict $.readings[*] ? (@.value > $limit).time`.
 
 use super::tokens::{Token, syntax, tokens};
-use crate::functions::regexp::{Options, Regex};
+use crate::regexp::{Options, Regex};
 use proto::{Error, Result, SqlState};
 use types::JsonValue;
 

@@ -2,7 +2,7 @@
 //! something else, and passes over what is not there.
 
 use super::parse::{Accessor, Arithmetic, Comparison, Method, Node, Path, Predicate};
-use crate::functions::regexp::Steps;
+use crate::regexp::Steps;
 use proto::{Error, Result, SqlState};
 use std::rc::Rc;
 use types::JsonValue;

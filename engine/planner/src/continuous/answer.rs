@@ -10,14 +10,9 @@ use super::grouping::{Grouping, SOURCE, Step, replaced};
 use super::layout::Layout;
 use super::matching::Match;
 use super::{Freshness, Rewriter};
-use crate::continuous::{ContinuousDef, in_ranges};
-use crate::error::hide;
-use crate::functions::scalar::cast_to;
-use crate::lower::numbered_name;
-use crate::plan::Relation;
-use crate::plan::provider::HypertableProvider;
-use crate::plan::references::{name_of, reference};
-use crate::{ChunkDef, TableDef};
+use crate::Relation;
+use crate::provider::HypertableProvider;
+use crate::references::{name_of, reference};
 use datafusion::common::Result;
 use datafusion::common::metadata::FieldMetadata;
 use datafusion::datasource::provider_as_source;
@@ -26,7 +21,13 @@ use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{
     Aggregate, Expr, Filter, LogicalPlan, LogicalPlanBuilder, Projection, Union, ident, not,
 };
+use definitions::continuous::ContinuousDef;
+use definitions::{ChunkDef, TableDef};
+use functions::error::to_datafusion;
+use functions::scalar::cast_to;
+use lowering::lower::numbered_name;
 use proto::{ChunkId, Error, TimeRanges};
+use semantics::continuous::in_ranges;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tree::RelationName;
@@ -189,7 +190,7 @@ type Table = (Arc<TableDef>, Arc<Vec<Arc<ChunkDef>>>);
 fn table(relation: Option<Relation>) -> Result<Table> {
     match relation {
         Some(Relation::Table { def, chunks }) => Ok((def, chunks)),
-        _ => Err(hide(Error::internal("a continuous aggregate has lost a table"))),
+        _ => Err(to_datafusion(Error::internal("a continuous aggregate has lost a table"))),
     }
 }
 

@@ -3,7 +3,6 @@
 //!
 //! Only operators that treat each row of the source by itself are looked through. The rows may therefore be grouped before them.
 
-use crate::lower::numbered_name;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, DFSchemaRef, JoinType, NullEquality, TableReference};
 use datafusion::execution::SessionState;
@@ -11,6 +10,7 @@ use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Aggregate, Between, Expr, Join, LogicalPlan, Projection, ident};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
+use lowering::lower::numbered_name;
 use std::sync::Arc;
 
 /// The relation of the source's columns. Those of joined tables have none.

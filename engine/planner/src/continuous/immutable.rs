@@ -2,10 +2,11 @@
 //! follow the session's zone and styles, so their types decide.
 
 use super::grouping::any_part;
-use crate::functions::types::{Class, class};
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Expr, ExprSchemable, Volatility};
+use functions::types::{Class, class};
+use semantics::continuous::bucket_of;
 
 /// They take or give a `timestamptz`, and do not ask the session.
 const OF_ANY_ZONE: &[&str] =
@@ -41,11 +42,7 @@ fn ignores_session(call: &Expr, name: &str, arguments: &[Expr], classes: &[Class
         ("time_add" | "time_sub", [_, Expr::Literal(ScalarValue::IntervalMonthDayNano(Some(by)), _)]) => {
             by.months == 0 && by.days == 0
         }
-        _ => {
-            OF_ANY_ZONE.contains(&name)
-                || crate::continuous::Bucket::of(call).is_some()
-                || crate::hyperfunctions::is_accessor(name)
-        }
+        _ => OF_ANY_ZONE.contains(&name) || bucket_of(call).is_some() || functions::hyperfunctions::is_accessor(name),
     }
 }
 

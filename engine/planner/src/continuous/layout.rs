@@ -8,23 +8,25 @@
 use super::grouping::{Grouping, Rows, any_part, is_of_source, source_column};
 use super::immutable::is_immutable;
 use super::{Aggregates, Rewriter, unsealed};
-use crate::continuous::{Bucket, ContinuousDef, States, rows_count};
-use crate::error::{hide, reveal};
-use crate::plan::context::Scope;
-use crate::plan::prepare::Planner;
-use crate::plan::references::name_of;
-use crate::plan::{QueryContext, Relation, Relations};
-use crate::resources::stack::roomy;
-use crate::semantics::{QueryMemory, session_state};
-use crate::{PgType, Settings};
+use crate::context::Scope;
+use crate::prepare::Planner;
+use crate::references::name_of;
+use crate::state::session_state;
+use crate::{QueryContext, Relation, Relations};
 use arrow::datatypes::{DataType, Fields};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchema, DataFusionError, Result};
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
-use parking_lot::Mutex;
+use definitions::Settings;
+use definitions::continuous::{Bucket, ContinuousDef};
+use functions::error::{from_datafusion, to_datafusion};
+use functions::options::QueryMemory;
 use proto::{Error, SqlState, TableId, TimeRanges};
+use semantics::continuous::{States, bucket_of, rows_count};
 use std::sync::Arc;
 use tree::RelationName;
+use tree::stack::with_large_stack;
+use types::PgType;
 
 #[derive(Debug, PartialEq)]
 pub struct Layout {
@@ -42,16 +44,6 @@ pub struct Layout {
     source: Fields,
 }
 
-/// The layout as it was last derived. Versions of one definition share it.
-#[derive(Debug, Clone, Default)]
-pub struct KnownLayout(Arc<Mutex<Option<Arc<Layout>>>>);
-
-impl PartialEq for KnownLayout {
-    fn eq(&self, _: &KnownLayout) -> bool {
-        true
-    }
-}
-
 impl Layout {
     /// Positions among `columns`.
     pub const START: usize = 0;
@@ -64,14 +56,15 @@ impl Layout {
     /// TimescaleDB's for a query that cannot be one.
     pub fn of_view(view: TableId, source: TableId, context: &QueryContext) -> proto::Result<Layout> {
         let derived = |settings: Settings| {
-            roomy(|| derive(view, source, &QueryContext { settings, ..context.clone() })).map_err(reveal)
+            with_large_stack(|| derive(view, source, &QueryContext { settings, ..context.clone() }))
+                .map_err(from_datafusion)
         };
         let (layout, _) = derived(context.settings.clone())?;
         // Constants are folded by now. Those that were none show in another session.
         let (time_zone, now_us) = ("ODD-13:47".to_owned(), context.settings.now_us - 47_123_456_789_012);
         let (other, _) = derived(Settings { time_zone, now_us, user: String::new(), ..context.settings.clone() })?;
         if !layout.stores_as(&other) {
-            return Err(reveal(mutable()));
+            return Err(from_datafusion(mutable()));
         }
         Ok(layout)
     }
@@ -108,7 +101,7 @@ impl Layout {
         }
         // Such a call may be about any column, so that no span is known to be unaffected.
         let has_zoned_call =
-            |expr: &Expr| any_part(expr, |part| Bucket::of(part).is_some_and(|(bucket, _)| bucket.is_zoned()));
+            |expr: &Expr| any_part(expr, |part| bucket_of(part).is_some_and(|(bucket, _)| bucket.is_zoned()));
         if self.keys.iter().chain(&self.filters).chain(&self.states).any(has_zoned_call) {
             return self.bucket.starts_of(stored);
         }
@@ -123,7 +116,7 @@ impl Layout {
         let (schema, mut keys) = (&grouping.schema, grouping.source_keys());
         let time_type = time.get_type(schema)?;
         let bucket_of = |key| {
-            Bucket::of(key).filter(|(bucket, of)| **of == time && bucket.suits(&time_type)).map(|(bucket, _)| bucket)
+            bucket_of(key).filter(|(bucket, of)| **of == time && bucket.suits(&time_type)).map(|(bucket, _)| bucket)
         };
         let Some((bucket_key, bucket)) = grouping.keys.iter().find_map(|key| Some((key.clone(), bucket_of(key)?)))
         else {
@@ -131,7 +124,7 @@ impl Layout {
                 SqlState::new("XX000"),
                 "continuous aggregate view must include a valid time bucket function",
             );
-            return Err(hide(error.hint("Group by time_bucket() of the time column, with constant arguments. An offset of days needs a time zone; one of months is an origin.")));
+            return Err(to_datafusion(error.hint("Group by time_bucket() of the time column, with constant arguments. An offset of days needs a time zone; one of months is an origin.")));
         };
         keys.retain(|key| *key != bucket_key);
         if !grouping.calls.iter().all(is_of_source) {
@@ -196,12 +189,12 @@ impl Rewriter<'_> {
     }
 
     pub(super) fn layout(&self, aggregate: &ContinuousDef, source: &LogicalPlan) -> Result<Arc<Layout>> {
-        let known = aggregate.layout.0.lock().clone();
+        let known = aggregate.layout.get::<Layout>();
         if let Some(known) = known.filter(|known| known.source == *source.schema().fields()) {
             return Ok(known);
         }
         let layout = Arc::new(self.stored_layout(aggregate)?.0);
-        *aggregate.layout.0.lock() = Some(Arc::clone(&layout));
+        aggregate.layout.set(&layout);
         Ok(layout)
     }
 }
@@ -216,7 +209,7 @@ fn derive(view: TableId, source: TableId, context: &QueryContext) -> Result<(Lay
         return Err(invalid("Its view is gone."));
     };
     let plan = Planner::new(&state, &scope).and_then(|planner| planner.view(view, &query));
-    let plan = unsealed(plan.map_err(hide)?, &state)?;
+    let plan = unsealed(plan.map_err(to_datafusion)?, &state)?;
     let (mut found, mut has_groups) = (None, false);
     plan.apply_with_subqueries(|node| {
         if let LogicalPlan::Aggregate(groups) = node {
@@ -229,7 +222,7 @@ fn derive(view: TableId, source: TableId, context: &QueryContext) -> Result<(Lay
         true => invalid("Below its GROUP BY there may be conditions, inner joins and left joins with the hypertable on the left: no volatile functions, windows, limits or grouping sets."),
         false => {
             let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query");
-            hide(error.hint("Include at least one aggregate function and a GROUP BY clause with time bucket."))
+            to_datafusion(error.hint("Include at least one aggregate function and a GROUP BY clause with time bucket."))
         }
     })?;
     let time = match (&grouping.source, rewriter.aggregates.all().get(&source)) {
@@ -271,13 +264,13 @@ fn stored_type(expr: &Expr, schema: &DFSchema) -> Result<PgType> {
 }
 
 pub(super) fn invalid(detail: impl Into<String>) -> DataFusionError {
-    hide(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query").detail(detail))
+    to_datafusion(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query").detail(detail))
 }
 
 fn mutable() -> DataFusionError {
     let error =
         Error::new(SqlState::FEATURE_NOT_SUPPORTED, "only immutable functions supported in continuous aggregate view");
-    hide(error.hint("Keys, conditions and arguments must not depend on the current time, nor on the session's time zone: name one with AT TIME ZONE."))
+    to_datafusion(error.hint("Keys, conditions and arguments must not depend on the current time, nor on the session's time zone: name one with AT TIME ZONE."))
 }
 
 /// Planning a definition reads no row.

@@ -3,15 +3,16 @@
 use super::Rewriter;
 use super::answer::{filtered, grouped, numbered, projected};
 use super::layout::Layout;
-use crate::continuous::{ContinuousDef, in_ranges, span_start};
-use crate::functions::scalar::cast_to;
-use crate::plan::context::Scope;
-use crate::plan::provider::HypertableProvider;
-use crate::plan::target::ADDRESS;
+use crate::context::Scope;
+use crate::provider::HypertableProvider;
+use crate::target::ADDRESS;
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, ident};
+use definitions::continuous::ContinuousDef;
+use functions::scalar::cast_to;
 use proto::{ChunkId, TimeRanges};
+use semantics::continuous::{in_ranges, span_start};
 use std::collections::BTreeSet;
 
 pub enum Maintenance {
@@ -32,12 +33,7 @@ pub enum Maintenance {
 
 impl Maintenance {
     /// Analyzed.
-    pub(in crate::plan) fn plan(
-        &self,
-        aggregate: &ContinuousDef,
-        state: &SessionState,
-        scope: &Scope,
-    ) -> Result<LogicalPlan> {
+    pub(crate) fn plan(&self, aggregate: &ContinuousDef, state: &SessionState, scope: &Scope) -> Result<LogicalPlan> {
         let (rewriter, none) = (Rewriter::new(state, scope)?, TimeRanges::default());
         let (layout, source) = rewriter.stored_layout(aggregate)?;
         match self {

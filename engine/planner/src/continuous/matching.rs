@@ -2,10 +2,10 @@
 
 use super::grouping::{Grouping, is_of_source, replaced};
 use super::layout::Layout;
-use crate::continuous::{Bucket, States, compared_times, time_in_bucket};
-use crate::functions::scalar::cast_to;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, ident};
+use functions::scalar::cast_to;
 use proto::TimeRanges;
+use semantics::continuous::{States, bucket_of, bucket_of_truncation, compared_times, time_in_bucket};
 
 pub(super) struct Match {
     /// The grouping's `source_keys`, each with the same over the partials.
@@ -95,7 +95,7 @@ impl Columns<'_> {
             if part == bucket_key && bucket.is_uncut() {
                 return self.column(Layout::START, part);
             }
-            let (own, of) = Bucket::of(part).or_else(|| Bucket::of_truncation(part, &time_type, self.time_zone))?;
+            let (own, of) = bucket_of(part).or_else(|| bucket_of_truncation(part, &time_type, self.time_zone))?;
             // Any time of a span tells its bucket then, and so does the first.
             let first = || self.column(Layout::START, time).map(|start| time_in_bucket(start, bucket));
             (of == time && own.suits(&time_type) && own.is_made_of(bucket, self.times))

@@ -1,4 +1,4 @@
-//! Plans that read continuous aggregates (`crate::continuous`), and those that keep them up.
+//! Plans that read continuous aggregates (`definitions::continuous`), and those that keep them up.
 //!
 //! Between analysis and optimization, `rewritten` looks at each GROUP BY. `grouping` brings it into a normal form over the rows of
 //! one source. The `layout` of an aggregate is that form of its own definition. `matching` says whether the one can be computed
@@ -15,16 +15,13 @@ mod maintenance;
 mod matching;
 mod unions;
 
-pub use layout::{KnownLayout, Layout};
+pub use layout::Layout;
 pub use maintenance::Maintenance;
 pub(super) use unions::aggregated_apart;
 
-use crate::AggregateUse;
-use crate::continuous::{Accuracy, ContinuousDef};
-use crate::error::hide;
-use crate::plan::Relation;
-use crate::plan::context::Scope;
-use crate::plan::references::name_of;
+use crate::Relation;
+use crate::context::Scope;
+use crate::references::name_of;
 use crate::subquery::Seal;
 use answer::Answer;
 use datafusion::common::Result;
@@ -32,6 +29,10 @@ use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecu
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{Aggregate, LogicalPlan};
 use datafusion::optimizer::{Analyzer, AnalyzerRule};
+use definitions::AggregateUse;
+use definitions::continuous::ContinuousDef;
+use functions::error::to_datafusion;
+use functions::hyperfunctions::Accuracy;
 use grouping::Grouping;
 use matching::Match;
 use proto::{Error, TableId, TimeRanges};
@@ -110,7 +111,7 @@ impl<'a> Rewriter<'a> {
             .context
             .relations
             .aggregates()
-            .ok_or_else(|| hide(Error::unsupported("continuous aggregates here")))?;
+            .ok_or_else(|| to_datafusion(Error::unsupported("continuous aggregates here")))?;
         Ok(Rewriter { state, scope, aggregates, has_matched: Cell::new(false) })
     }
 

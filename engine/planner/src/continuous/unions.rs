@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-pub(in crate::plan) fn aggregated_apart(plan: Plan) -> Result<Plan> {
+pub(crate) fn aggregated_apart(plan: Plan) -> Result<Plan> {
     plan.transform_up(|node| {
         let is_first_step =
             node.downcast_ref::<AggregateExec>().is_some_and(|groups| *groups.mode() == AggregateMode::Partial);

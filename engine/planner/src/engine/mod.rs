@@ -2,36 +2,23 @@
 
 mod preparing;
 
-use crate::continuous::ContinuousDef;
-use crate::error::reveal;
-use crate::exec::executor::{EngineOptions, PARTITIONS_MAX, runtime, task};
-use crate::exec::operators::{conditions_in_turn, on_coordinator};
-use crate::functions::cast::convert_scalar;
-use crate::host;
-use crate::plan::bindable::Bindable;
-use crate::plan::context::{QueryContext, Scope};
-use crate::plan::continuous::{self, Maintenance};
-use crate::plan::cut::fragment;
-use crate::plan::dependencies::{Dependencies, FoldedSettings};
-use crate::plan::direct::Direct;
-use crate::plan::explain::{self, Analyzed, ExplainOptions, Explained};
-use crate::plan::join_fallback;
-use crate::plan::output::{OutputColumn, with_record_fields};
-use crate::plan::plan_cache::constants::{self, Marks};
-use crate::plan::plan_cache::template::{Instance, Template, Templates};
-use crate::plan::prepare::Planner;
-use crate::plan::provider::holds_rows;
-use crate::plan::statement_memory::{Memory, StatementMemory};
-use crate::plan::target::narrowed;
-use crate::plan::time_limit;
-use crate::plan::{last_point, ranked_rows};
-use crate::resources::cooperative::{Scheduling, interruptible};
-use crate::resources::stack::{roomy, roomy_future};
-use crate::resources::workers::Rows;
-use crate::resources::workers::Workers;
-use crate::semantics::Zone;
-use crate::semantics::{QueryMemory, Reading, config, session_state, with_session};
-use crate::{PgType, Settings};
+use crate::bindable::Bindable;
+use crate::context::{QueryContext, Scope};
+use crate::continuous::{self, Maintenance};
+use crate::cut::fragment;
+use crate::dependencies::{Dependencies, FoldedSettings};
+use crate::direct::Direct;
+use crate::explain::{self, Analyzed, ExplainOptions, Explained};
+use crate::output::{OutputColumn, with_record_fields};
+use crate::plan_cache::constants::{self, Marks};
+use crate::plan_cache::template::{Instance, Template, Templates};
+use crate::prepare::Planner;
+use crate::provider::holds_rows;
+use crate::row_by_row::waits_for_session;
+use crate::state::{session_state, with_session};
+use crate::statement_memory::{Memory, StatementMemory};
+use crate::target::narrowed;
+use crate::{join_fallback, last_point, ranked_rows, time_limit};
 use arrow::array::RecordBatch;
 use datafusion::common::ParamValues;
 use datafusion::common::ScalarValue;
@@ -43,10 +30,22 @@ use datafusion::execution::{SessionState, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::SessionConfig;
+use definitions::continuous::ContinuousDef;
+use definitions::{DateParsingContext, Settings};
+use exec::executor::{EngineOptions, PARTITIONS_MAX, runtime, task};
+use exec::operators::{conditions_in_turn, on_coordinator};
+use functions::cast::convert_scalar;
+use functions::error::from_datafusion;
+use functions::options::{QueryMemory, config};
 use futures::stream::BoxStream;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Clock, Error, Result, SqlState};
+use resources::cooperative::{Scheduling, interruptible};
+use resources::workers::{Rows, Workers};
+use semantics::host;
 use std::sync::Arc;
+use tree::stack::{with_large_stack, with_large_stack_async};
+use types::{PgType, Zone};
 
 /// A statement whose names and types are known. `run` plans it anew when its relations have changed, or when the plan holds
 /// settings or a time that are not those of the run.
@@ -61,7 +60,7 @@ pub struct Prepared {
     fresh: Option<Arc<Scope>>,
     templates: Arc<Templates>,
     /// How its constants are read; `None`: as whoever runs it reads them.
-    reading: Option<Reading>,
+    reading: Option<DateParsingContext>,
     /// Those under which `plan` was made.
     settings: FoldedSettings,
     /// The `now()` under which `plan` was made, if that matters.
@@ -87,7 +86,7 @@ impl Prepared {
     }
 
     /// How its constants are read; `None` once it is shared.
-    pub fn reading(&self) -> Option<&Reading> {
+    pub fn reading(&self) -> Option<&DateParsingContext> {
         self.reading.as_ref()
     }
 
@@ -183,9 +182,9 @@ impl Engine {
     ) -> Result<QueryResult> {
         let planned = match self.planned_before(prepared, params, context)? {
             Some(planned) => planned,
-            None => roomy_future(self.plan(prepared, params, context, Joins::Hashed)).await?,
+            None => with_large_stack_async(self.plan(prepared, params, context, Joins::Hashed)).await?,
         };
-        if host::waits_for_session(&planned.plan) {
+        if waits_for_session(&planned.plan) {
             let stream = host::workers()?.carry(planned.interruptible()?.rows(), &self.runtime.memory_pool);
             let stream = with_record_fields(stream, &prepared.columns);
             return Ok(QueryResult { columns: prepared.columns.clone(), stream, direct: None, calls_session: true });
@@ -198,8 +197,8 @@ impl Engine {
             let (engine, prepared, context) = (self.clone(), prepared.clone(), context.clone());
             let params = params.to_vec();
             rows = join_fallback::or_else(rows, move || async move {
-                let planned = roomy_future(engine.plan(&prepared, &params, &context, Joins::Merged)).await?;
-                match join_fallback::merges(&planned.plan).map_err(reveal)? {
+                let planned = with_large_stack_async(engine.plan(&prepared, &params, &context, Joins::Merged)).await?;
+                match join_fallback::merges(&planned.plan).map_err(from_datafusion)? {
                     true => Ok(planned.interruptible()?.rows()),
                     false => Err(Error::unsupported("a merge join by these keys")),
                 }
@@ -242,7 +241,7 @@ impl Engine {
         options: &ExplainOptions,
     ) -> Result<Explained> {
         let started = self.clock.elapsed();
-        let planned = roomy_future(self.plan(prepared, params, context, Joins::Hashed)).await?;
+        let planned = with_large_stack_async(self.plan(prepared, params, context, Joins::Hashed)).await?;
         let planned = planned.interruptible()?;
         let plan = Arc::clone(&planned.plan);
         let planning = self.clock.elapsed() - started;
@@ -250,7 +249,7 @@ impl Engine {
         let mut analyzed = None;
         if options.analyze {
             let started = self.clock.elapsed();
-            let mut stream = match host::waits_for_session(&plan) {
+            let mut stream = match waits_for_session(&plan) {
                 true => host::workers()?.carry(planned.rows(), &self.runtime.memory_pool),
                 false => self.carried(planned.rows(), false),
             };
@@ -260,7 +259,7 @@ impl Engine {
             }
             analyzed = Some(Analyzed { rows, execution: self.clock.elapsed() - started });
         }
-        let mut explained = explain::explained(plan.as_ref(), planning, analyzed.as_ref(), options);
+        let mut explained = explain::explanation(plan.as_ref(), planning, analyzed.as_ref(), options);
         if !notes.is_empty() {
             explained.root.tell("Continuous Aggregate", explain::Value::List(notes));
         }
@@ -285,7 +284,7 @@ impl Engine {
         }
         let mut config = configured(config(&context.settings), &scope);
         config.options_mut().extensions.insert(QueryMemory::of(&self.runtime));
-        let instance = template.instance(&values, &scope, config.options()).map_err(reveal)?;
+        let instance = template.instance(&values, &scope, config.options()).map_err(from_datafusion)?;
         Ok(instance.map(|Instance { plan, small }| {
             let task = task(config, &self.runtime, self.scheduling());
             Planned { plan, task, small }
@@ -315,17 +314,17 @@ impl Engine {
             false => self.planned_anew(prepared, &state, &scope)?,
         };
         let used = scope.used();
-        let catalogs_count = used.iter().filter(|(_, used)| matches!(used, crate::plan::Relation::Catalog(_))).count();
+        let catalogs_count = used.iter().filter(|(_, used)| matches!(used, crate::Relation::Catalog(_))).count();
         if catalogs_count > 0 && catalogs_count == used.len() {
             // No node takes part, and there are too few rows to divide among threads.
             state.config_mut().options_mut().execution.target_partitions = 1;
         }
         let params = typed(prepared, params)?;
         if !continuous::candidates(&scope).is_empty() {
-            let filled =
-                narrowed(filled_in(logical.clone(), params.clone(), &prepared.params)?, &scope).map_err(reveal)?;
+            let filled = narrowed(filled_in(logical.clone(), params.clone(), &prepared.params)?, &scope)
+                .map_err(from_datafusion)?;
             // What is dirty differs from run to run: it leaves no template.
-            if let Some(analyzed) = continuous::rewritten(filled, &state, &scope).map_err(reveal)? {
+            if let Some(analyzed) = continuous::rewritten(filled, &state, &scope).map_err(from_datafusion)? {
                 return self.over_partials(analyzed, &state, &scope).await;
             }
         }
@@ -340,8 +339,9 @@ impl Engine {
                 (physical(filled_in(analyzed, params, &prepared.params)?, &state).await?, Some(marks))
             }
             None => {
-                let logical = narrowed(filled_in(logical, params, &prepared.params)?, &scope).map_err(reveal)?;
-                (state.create_physical_plan(&logical).await.map_err(reveal)?, None)
+                let logical =
+                    narrowed(filled_in(logical, params, &prepared.params)?, &scope).map_err(from_datafusion)?;
+                (state.create_physical_plan(&logical).await.map_err(from_datafusion)?, None)
             }
         };
         let (planned, template) = self.cut(plan, marks, &state, &scope)?;
@@ -361,13 +361,13 @@ impl Engine {
     ) -> Result<BoxStream<'static, Result<RecordBatch>>> {
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &self.runtime);
-        let analyzed = roomy(|| query.plan(aggregate, &state, &scope)).map_err(reveal)?;
-        let planned = roomy_future(self.over_partials(analyzed, &state, &scope)).await?;
+        let analyzed = with_large_stack(|| query.plan(aggregate, &state, &scope)).map_err(from_datafusion)?;
+        let planned = with_large_stack_async(self.over_partials(analyzed, &state, &scope)).await?;
         Ok(self.carried(planned.interruptible()?.rows(), false))
     }
 
     async fn over_partials(&self, analyzed: LogicalPlan, state: &SessionState, scope: &Scope) -> Result<Planned> {
-        let plan = continuous::aggregated_apart(physical(analyzed, state).await?).map_err(reveal)?;
+        let plan = continuous::aggregated_apart(physical(analyzed, state).await?).map_err(from_datafusion)?;
         Ok(self.cut(plan, None, state, scope)?.0)
     }
 
@@ -382,17 +382,17 @@ impl Engine {
             true => ranked_rows::mark(plan, state.config_options())
                 .and_then(last_point::mark)
                 .and_then(time_limit::mark)
-                .map_err(reveal)?,
+                .map_err(from_datafusion)?,
             false => plan,
         };
         let task = task(state.config().clone(), &self.runtime, self.scheduling());
         let template = marks.and_then(|marks| Template::new(Arc::clone(&plan), marks, scope));
-        let plan = fragment(plan, scope, state.config_options()).map_err(reveal)?;
+        let plan = fragment(plan, scope, state.config_options()).map_err(from_datafusion)?;
         Ok((Planned { plan, task, small: false }, template))
     }
 
     fn planned_anew(&self, prepared: &Prepared, state: &SessionState, scope: &Scope) -> Result<LogicalPlan> {
-        let reading = prepared.reading.clone().unwrap_or_else(|| Reading::of(&scope.context.settings));
+        let reading = prepared.reading.clone().unwrap_or_else(|| DateParsingContext::of(&scope.context.settings));
         let planned = Planner::reading_as(state, scope, &reading)?.plan(&*prepared.query)?;
         let same_shape = |a: &OutputColumn, b: &OutputColumn| a.name == b.name && a.ty == b.ty;
         let same = planned.columns.len() == prepared.columns.len()
@@ -421,12 +421,13 @@ struct Planned {
 impl Planned {
     fn interruptible(self) -> Result<Planned> {
         let plan = conditions_in_turn(self.plan).and_then(on_coordinator).and_then(interruptible);
-        Ok(Planned { plan: plan.map_err(reveal)?, ..self })
+        Ok(Planned { plan: plan.map_err(from_datafusion)?, ..self })
     }
 
     /// Begins when the first is asked for, on the runtime of whoever asks.
     fn rows(self) -> Rows {
-        let begun = async move { Ok(execute_stream(self.plan, self.task).map_err(reveal)?.map_err(reveal)) };
+        let begun =
+            async move { Ok(execute_stream(self.plan, self.task).map_err(from_datafusion)?.map_err(from_datafusion)) };
         futures::stream::once(begun).try_flatten().boxed()
     }
 }
@@ -456,8 +457,8 @@ fn configured(mut config: SessionConfig, scope: &Arc<Scope>) -> SessionConfig {
 }
 
 async fn physical(analyzed: LogicalPlan, state: &SessionState) -> Result<Arc<dyn ExecutionPlan>> {
-    let optimized = state.optimizer().optimize(analyzed, state, |_, _| {}).map_err(reveal)?;
-    state.query_planner().create_physical_plan(&optimized, state).await.map_err(reveal)
+    let optimized = state.optimizer().optimize(analyzed, state, |_, _| {}).map_err(from_datafusion)?;
+    state.query_planner().create_physical_plan(&optimized, state).await.map_err(from_datafusion)
 }
 
 /// Marks the plan's exchangeable constants, if it is one that can be used again.
@@ -468,7 +469,7 @@ fn marked(
     scope: &Scope,
 ) -> Result<Option<(LogicalPlan, Marks)>> {
     let analyzed = state.analyzer().execute_and_check(plan.clone(), state.config_options(), |_, _| {});
-    constants::mark(analyzed.map_err(reveal)?, params, scope).map_err(reveal)
+    constants::mark(analyzed.map_err(from_datafusion)?, params, scope).map_err(from_datafusion)
 }
 
 /// A value such as a `jsonb` is a text to Arrow, so it takes its type along as a constant does.
@@ -481,7 +482,7 @@ fn filled_in(plan: LogicalPlan, params: Vec<ScalarValue>, types: &[PgType]) -> R
         true => Ok(plan),
         false => plan
             .with_param_values(ParamValues::List(params.into_iter().zip(types).map(typed).collect()))
-            .map_err(reveal),
+            .map_err(from_datafusion),
     }
 }
 
@@ -506,7 +507,7 @@ fn typed(prepared: &Prepared, values: &[ScalarValue]) -> Result<Vec<ScalarValue>
         PgType::Numeric(_) => convert_scalar(value, &ty.arrow(), Zone::UTC, 0),
         _ => value.cast_to(&ty.arrow()),
     });
-    typed.collect::<datafusion::common::Result<Vec<_>>>().map_err(reveal)
+    typed.collect::<datafusion::common::Result<Vec<_>>>().map_err(from_datafusion)
 }
 
 #[cfg(test)]

@@ -1,16 +1,16 @@
 //! Binding and preparing: all that the engine does with a statement before it has values and a snapshot.
 
 use super::{Engine, Prepared, state};
-use crate::plan::bindable::{Bindable, Written};
-use crate::plan::context::{QueryContext, Scope};
-use crate::plan::dependencies::{Dependencies, FoldedSettings};
-use crate::plan::prepare::Planner;
-use crate::resources::stack::roomy;
-use crate::semantics::Reading;
+use crate::bindable::{Bindable, Written};
+use crate::context::{QueryContext, Scope};
+use crate::dependencies::{Dependencies, FoldedSettings};
+use crate::prepare::Planner;
 use binder::Environment;
+use definitions::DateParsingContext;
 use proto::Result;
 use sqlparser::ast::Statement;
 use std::sync::Arc;
+use tree::stack::with_large_stack;
 use types::PgType;
 
 impl Engine {
@@ -24,7 +24,7 @@ impl Engine {
         param_types: &[Option<PgType>],
         context: &QueryContext,
     ) -> Result<Prepared> {
-        self.prepare_as(statement, param_types, Reading::of(&context.settings), context)
+        self.prepare_as(statement, param_types, DateParsingContext::of(&context.settings), context)
     }
 
     /// As [`Engine::prepare`], for a query that was written in another zone or style than the session has.
@@ -35,10 +35,10 @@ impl Engine {
         &self,
         statement: &Statement,
         param_types: &[Option<PgType>],
-        reading: Reading,
+        reading: DateParsingContext,
         context: &QueryContext,
     ) -> Result<Prepared> {
-        let statement = Arc::new(roomy(|| statement.clone()));
+        let statement = Arc::new(with_large_stack(|| statement.clone()));
         let written = |parameters| Arc::new(Written { statement: Arc::clone(&statement), parameters });
         let prepared = self.prepared(written(param_types.to_vec()), reading, context)?;
         // The client has been told the types of the parameters, so they stay.
@@ -48,7 +48,7 @@ impl Engine {
     /// # Errors
     /// As [`Engine::prepare`].
     pub fn prepare_bindable(&self, query: Arc<dyn Bindable>, context: &QueryContext) -> Result<Prepared> {
-        self.prepared(query, Reading::of(&context.settings), context)
+        self.prepared(query, DateParsingContext::of(&context.settings), context)
     }
 
     /// Calls the binder with the context's catalog.
@@ -70,14 +70,19 @@ impl Engine {
     ) -> Result<(T, Dependencies)> {
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &self.runtime);
-        let bound = roomy(|| bind(&Planner::new(&state, &scope)?.environment()))?;
+        let bound = with_large_stack(|| bind(&Planner::new(&state, &scope)?.environment()))?;
         Ok((bound, Dependencies::of(&scope)))
     }
 
-    fn prepared(&self, query: Arc<dyn Bindable>, reading: Reading, context: &QueryContext) -> Result<Prepared> {
+    fn prepared(
+        &self,
+        query: Arc<dyn Bindable>,
+        reading: DateParsingContext,
+        context: &QueryContext,
+    ) -> Result<Prepared> {
         let scope = Arc::new(Scope::new(context));
         let state = state(&scope, &self.runtime);
-        roomy(|| {
+        with_large_stack(|| {
             let expressions_count = query.expressions_count();
             let _memory = self.statements.for_planning(expressions_count, &[])?;
             let planned = Planner::reading_as(&state, &scope, &reading)?.plan(&*query)?;

@@ -14,10 +14,14 @@ pub(crate) async fn run_collecting_builds(
     let optimizer = &mut state.config_mut().options_mut().optimizer;
     optimizer.hash_join_single_partition_threshold = usize::MAX;
     optimizer.hash_join_single_partition_threshold_rows = usize::MAX;
-    let plan = state.create_physical_plan(&prepared.plan).await.map_err(reveal)?;
-    let plan = fragment(plan, &scope, state.config_options()).map_err(reveal)?;
+    let plan = state.create_physical_plan(&prepared.plan).await.map_err(from_datafusion)?;
+    let plan = fragment(plan, &scope, state.config_options()).map_err(from_datafusion)?;
     let task = task(state.config().clone(), &engine.runtime, engine.scheduling());
-    let rows = execute_stream(Arc::clone(&plan), task).map_err(reveal)?.try_collect().await.map_err(reveal)?;
+    let rows = execute_stream(Arc::clone(&plan), task)
+        .map_err(from_datafusion)?
+        .try_collect()
+        .await
+        .map_err(from_datafusion)?;
     Ok((plan, rows))
 }
 

@@ -1,9 +1,9 @@
 //! Cost, rows and width in the style of PostgreSQL. There are no statistics: the numbers only grow with the plan.
 
-use crate::fragment::scan::ChunkScan;
-use crate::plan::exchange::RemoteExec;
+use crate::exchange::RemoteExec;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::aggregates::AggregateExec;
+use exec::fragment::scan::ChunkScan;
 
 const ROWS_PER_CHUNK: usize = 1000;
 

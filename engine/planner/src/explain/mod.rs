@@ -51,7 +51,7 @@ pub(crate) struct Analyzed {
 }
 
 /// A plan that was cut. A filled `analyzed` means it has run.
-pub(crate) fn explained(
+pub(crate) fn explanation(
     plan: &dyn ExecutionPlan,
     planning: Duration,
     analyzed: Option<&Analyzed>,

@@ -1,10 +1,10 @@
 //! Where time and rows went, out of what operators measured.
 
 use super::tree::Value;
-use crate::exec::metrics::operator_metrics;
-use crate::fragment::metrics::{Answer, FragmentMetrics, OperatorMetrics};
-use crate::plan::exchange::RemoteExec;
+use crate::exchange::RemoteExec;
 use datafusion::physical_plan::ExecutionPlan;
+use exec::fragment::metrics::{Answer, FragmentMetrics, OperatorMetrics};
+use exec::metrics::operator_metrics;
 use std::time::Duration;
 
 /// Operators of `plan`, itself included.

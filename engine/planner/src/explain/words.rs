@@ -1,12 +1,7 @@
 //! What operators and what they do are called.
 
 use super::tree::{Title, Value};
-use crate::fragment::scan::ChunkScan;
-use crate::fragment::shards::plain;
-use crate::functions::canonical::original;
-use crate::lower::without_numbers;
-use crate::plan::exchange::RemoteExec;
-use crate::resources::cooperative;
+use crate::exchange::RemoteExec;
 use chrono::DateTime;
 use datafusion::common::JoinType;
 use datafusion::common::tree_node::{Transformed, TreeNode};
@@ -19,6 +14,11 @@ use datafusion::physical_plan::joins::HashJoinExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
 use datafusion::scalar::ScalarValue;
+use exec::fragment::scan::ChunkScan;
+use exec::fragment::shards::plain;
+use functions::canonical::original;
+use lowering::lower::without_numbers;
+use resources::cooperative;
 use std::sync::Arc;
 
 /// What only brings rows from here to there.

@@ -6,13 +6,7 @@
 //! same in each run too, because an optimizer may drop them in favour of one that is not. What is left must
 //! be the same in the next run: it names no parameter without being bound to its value, no clock, and no day.
 
-use crate::fragment::parameter;
-use crate::functions::arrays::innermost;
-use crate::functions::cast::TIME_CASTS;
-use crate::functions::in_set::LIST_ITEMS_MAX;
-use crate::functions::types::{Class, class};
-use crate::plan::context::{Relation, Scope};
-use crate::semantics::order::is_in_order;
+use crate::context::{Relation, Scope};
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, ExprSchema, Result, ScalarValue};
@@ -23,6 +17,12 @@ use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable, Filter, LogicalPlan, Operator, Projection, UserDefinedLogicalNode, Volatility,
 };
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
+use exec::fragment::parameter;
+use functions::arrays::innermost;
+use functions::cast::TIME_CASTS;
+use functions::in_set::LIST_ITEMS_MAX;
+use functions::types::{Class, class};
+use semantics::rules::order::is_in_order;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -58,7 +58,7 @@ pub(crate) fn mark(plan: LogicalPlan, params: &[ScalarValue], scope: &Scope) -> 
         Relation::Rows(_) | Relation::Catalog(_) | Relation::Changed { .. } => false,
     });
     // An operator of our own may hold what it found in a condition.
-    let is_plain = |node: &dyn UserDefinedLogicalNode| is_in_order(node) || crate::security::is_barrier(node);
+    let is_plain = |node: &dyn UserDefinedLogicalNode| is_in_order(node) || semantics::security::is_barrier(node);
     if !tables || plan.exists(|node| Ok(matches!(node, LogicalPlan::Extension(own) if !is_plain(own.node.as_ref()))))? {
         return Ok(None);
     }
@@ -82,14 +82,14 @@ pub(crate) fn mark(plan: LogicalPlan, params: &[ScalarValue], scope: &Scope) -> 
     let exchanged = marker.exchanged;
     let mut fixed = Vec::new();
     for id in plan.data.get_parameter_names()? {
-        let Some(position) = crate::plan::prepare::position(&id) else { return Ok(None) };
+        let Some(position) = crate::prepare::position(&id) else { return Ok(None) };
         let Some(value) = params.get(position) else { return Ok(None) };
         fixed.push((position, value.clone()));
     }
     // Analysis has settled all types; a value of another (a `bigint` beside a count of rows) would need it again.
     let unsettled = any_expr(&plan.data, |part, _| match part {
         Expr::Placeholder(Placeholder { id, field }) => {
-            let value = crate::plan::prepare::position(id).and_then(|position| params.get(position));
+            let value = crate::prepare::position(id).and_then(|position| params.get(position));
             value.map(ScalarValue::data_type) != field.as_ref().map(|field| field.data_type().clone())
         }
         _ => false,
@@ -307,7 +307,7 @@ pub(crate) fn values_of(exprs: &[Expr], params: &[ScalarValue], scope: &Scope) -
 
 /// What a constant is in this run. NULL is none: planners know what becomes of a comparison with it.
 fn value_of(expr: &Expr, params: &[ScalarValue], scope: &Scope) -> Option<ScalarValue> {
-    let param = |placeholder: &Placeholder| params.get(crate::plan::prepare::position(&placeholder.id)?).cloned();
+    let param = |placeholder: &Placeholder| params.get(crate::prepare::position(&placeholder.id)?).cloned();
     let value = match expr {
         Expr::Placeholder(placeholder) => param(placeholder)?,
         other => {
@@ -318,9 +318,9 @@ fn value_of(expr: &Expr, params: &[ScalarValue], scope: &Scope) -> Option<Scalar
                 },
                 _ => Ok(Transformed::no(part)),
             });
-            let mut config = crate::semantics::config(&scope.context.settings);
+            let mut config = functions::options::config(&scope.context.settings);
             if let Some(host) = scope.context.relations.host() {
-                crate::host::attach(config.options_mut(), host);
+                semantics::host::attach(config.options_mut(), host);
             }
             let context = SimplifyContext::builder().with_config_options(Arc::clone(config.options())).build();
             match ExprSimplifier::new(context).simplify(filled.ok()?.data).ok()? {

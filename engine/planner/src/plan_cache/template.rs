@@ -1,31 +1,29 @@
 //! Plans that are used again. Planning a small query costs more than running it, and what differs from one run to the
 //! next are mostly constants that columns are compared with. A [`Template`] is a physical plan made with the values of
-//! one run; these constants are marked (`fragment::parameter`), so that another run puts its own in their places, excludes chunks
+//! one run; these constants are marked (`exec::fragment::parameter`), so that another run puts its own in their places, excludes chunks
 //! anew, and takes the cut plan and its bytes as they are when the same chunks are left.
 //!
 //! What is true of a plan only because of a value must not be in a template. So `constants` chooses few constants; each must be
 //! found again in a filter or projection of the finished plan and nowhere else, for an optimizer that made use of a value has replaced
 //! it; all other parameters and settings that planning depends on are part of what a template is looked up by.
 
-use crate::fragment::narrow::narrow;
-use crate::fragment::parameter;
-use crate::fragment::scan::RelationName;
-use crate::fragment::scan::{ChunkScan, ScanSource};
-use crate::fragment::shards::home;
-use crate::plan::bounds;
-use crate::plan::context::{Relation, Scope};
-use crate::plan::continuous;
-use crate::plan::cut::{can_travel, fragment, ids_on};
-use crate::plan::dependencies::FoldedSettings;
-use crate::plan::exchange::{RemoteExec, Run};
-use crate::plan::plan_cache::constants::{Marks, values_of};
-use crate::plan::small_query::Load;
-use crate::{ChunkDef, Settings};
+use crate::context::{Relation, Scope};
+use crate::cut::{can_travel, fragment, ids_on};
+use crate::dependencies::FoldedSettings;
+use crate::exchange::{RemoteExec, Run};
+use crate::plan_cache::constants::{Marks, values_of};
+use crate::small_query::Load;
+use crate::{bounds, continuous};
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Expr;
 use datafusion::physical_plan::ExecutionPlan;
+use definitions::{ChunkDef, Settings};
+use exec::fragment::narrow::narrow;
+use exec::fragment::parameter;
+use exec::fragment::scan::{ChunkScan, RelationName, ScanSource};
+use exec::fragment::shards::home;
 use parking_lot::Mutex;
 use proto::{ColumnPredicate, NodeName, ScanChunks};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,7 +54,7 @@ pub(crate) struct Template {
     settings: FoldedSettings,
     push_down: bool,
     /// The continuous aggregates that could not answer it, and under which setting.
-    aggregates: (Vec<proto::TableId>, crate::AggregateUse),
+    aggregates: (Vec<proto::TableId>, definitions::AggregateUse),
     /// Values of parameters that the plan was made for.
     fixed: Vec<(usize, ScalarValue)>,
     /// What gives the values of the marked constants.

@@ -1,14 +1,11 @@
 //! Which joins are shuffled, and what becomes of their plan then.
 
 use super::ExchangeInput;
-use crate::fragment::shards::{Shards, column, plain};
-use crate::fragment::shuffled_rows::{ShuffledFrom, ShuffledRows};
-use crate::plan::build_side::CollectedExec;
-use crate::plan::cut::{Cutter, Piece, cannot_travel};
-use crate::plan::exchange::{Fragment, RemoteExec};
-use crate::plan::join::{Join, Side};
-use crate::plan::join_cut::Input;
-use crate::settings::Shuffling;
+use crate::build_side::CollectedExec;
+use crate::cut::{Cutter, Piece, cannot_travel};
+use crate::exchange::{Fragment, RemoteExec};
+use crate::join::{Join, Side};
+use crate::join_cut::Input;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
 use datafusion::physical_expr::PhysicalExpr;
@@ -17,6 +14,9 @@ use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::{
     Distribution, ExecutionPlan, ExecutionPlanProperties, Partitioning, replace_children_if_necessary,
 };
+use definitions::Shuffling;
+use exec::fragment::shards::{Shards, column, plain};
+use exec::fragment::shuffled_rows::{ShuffledFrom, ShuffledRows};
 use proto::NodeName;
 use std::collections::BTreeSet;
 use std::sync::Arc;

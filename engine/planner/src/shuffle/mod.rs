@@ -1,7 +1,7 @@
 //! Joins whose rows meet on the data nodes although nobody placed them together: every node sends the rows of both sides
 //! to the node that the hash of their keys names, and each node joins what it got.
 //!
-//! 1. `cut` decides, and puts two leaves under the join (`fragment::shuffled_rows`); what was below them are fragments of their own,
+//! 1. `cut` decides, and puts two leaves under the join (`exec::fragment::shuffled_rows`); what was below them are fragments of their own,
 //!    which publish their rows. `start` has the nodes run these, before the join's own fragment leaves.
 //! 2. On a node, `exec::shuffle::publish` spreads the rows of a fragment over numbered partitions, by DataFusion's own exchange, and
 //!    holds them for whoever fetches them.

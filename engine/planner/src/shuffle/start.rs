@@ -1,13 +1,13 @@
 //! The coordinator's part while a statement runs: it has the nodes publish, then tells whoever reads where.
 
-use crate::error::hide;
-use crate::plan::build_side::{CollectedExec, Seen};
-use crate::plan::context::Scope;
-use crate::plan::exchange::{RemoteExec, request};
-use crate::plan::runtime_inputs::Settled;
+use crate::build_side::{CollectedExec, Seen};
+use crate::context::Scope;
+use crate::exchange::{RemoteExec, request};
+use crate::runtime_inputs::Settled;
 use datafusion::common::runtime::SpawnedTask;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::physical_plan::ExecutionPlan;
+use functions::error::to_datafusion;
 use futures::StreamExt;
 use futures::future::try_join_all;
 use proto::{Error, FragmentMessage, FragmentStream, NodeAddress, NodeName, Shuffle, ShuffledInput, Source};
@@ -95,10 +95,11 @@ pub(crate) async fn start(input: &ExchangeInput, settled: Arc<Settled>, scope: &
     let remote = input.producer();
     let names = parts.iter().map(|part| part.node.clone()).collect::<Vec<_>>();
     let sources = scope.context.nodes.addresses(&names);
-    let sources = sources.ok_or_else(|| hide(Error::internal("nodes that do not find each other were to shuffle")))?;
+    let sources =
+        sources.ok_or_else(|| to_datafusion(Error::internal("nodes that do not find each other were to shuffle")))?;
     let exchange = EXCHANGES.fetch_add(1, Ordering::Relaxed);
     let publishing = parts.iter().enumerate().map(|(at, part)| async move {
-        let failed = |error: Error| hide(error.on_node(&part.node));
+        let failed = |error: Error| to_datafusion(error.on_node(&part.node));
         let inputs = inputs.iter().map(|input| input.for_node(&part.node)).collect();
         let shuffle = Shuffle { publishes: Some(exchange), inputs };
         let request = request(bytes.clone(), remote.fragment.values.clone(), part.scans.clone(), shuffle, scope);

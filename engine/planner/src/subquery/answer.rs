@@ -5,10 +5,10 @@
 
 use super::outer::used;
 use super::{MARK, projected};
-use crate::functions::FUNCTIONS;
 use datafusion::common::{Column, DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{Aggregate, Expr, Limit, LogicalPlan, Operator, binary_expr, lit, when};
+use functions::FUNCTIONS;
 use std::sync::Arc;
 
 /// What is asked of a sub-query's rows.

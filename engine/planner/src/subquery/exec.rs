@@ -5,7 +5,6 @@ use super::memo::{Key, Memo};
 use super::node::{Apply, Kind};
 use super::outer::OuterRows;
 use super::runs::Runs;
-use crate::functions::raise;
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array};
 use arrow::compute::{interleave, take_record_batch};
 use arrow::datatypes::{Schema, SchemaRef};
@@ -24,6 +23,7 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, InputDistributionRequirements, Partitioning, PlanProperties,
     SendableRecordBatchStream,
 };
+use functions::raise;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::Error;
 use std::collections::{HashMap, VecDeque};

@@ -6,14 +6,14 @@ use super::guard::{Tried, asked, both};
 use super::node::{Apply, Kind, Parts};
 use super::outer::{bound, from_inside, once, used};
 use super::unnest::{self, Numbers, is_repeatable};
-use crate::functions::raise;
-use crate::semantics::coerced;
+use crate::state::coerced;
 use arrow::datatypes::{Field, Schema};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, DFSchema, ExprSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::{Case, InSubquery, SetComparison, SetQuantifier, in_subquery_tuple_values};
 use datafusion::logical_expr::{BinaryExpr, Expr, LogicalPlan, Operator, Subquery};
+use functions::raise;
 use proto::Error;
 use std::sync::Arc;
 
@@ -74,7 +74,7 @@ pub fn inside(condition: Expr, left: &DFSchema, right: &DFSchema) -> Result<Expr
 
 impl<'a> Lifter<'a> {
     pub fn new(config: &'a ConfigOptions) -> Lifter<'a> {
-        let options = config.extensions.get::<crate::semantics::SqlOptions>();
+        let options = config.extensions.get::<functions::options::SqlOptions>();
         Lifter { config, numbers: Numbers::default(), unnest: options.is_none_or(|options| options.unnest) }
     }
 

@@ -5,8 +5,6 @@ use super::expression::{Asked, Lifter, Place, has, inside};
 use super::node::{Apply, Kind};
 use super::outer::{from_inside, from_outside, used};
 use super::{filtered, narrowed, projected, unnest};
-use crate::as_of;
-use crate::functions::raise;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, JoinType, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
@@ -14,7 +12,9 @@ use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{EmptyRelation, Expr, Extension, Filter, Join, LogicalPlan, Union, Values};
 use datafusion::optimizer::AnalyzerRule;
+use functions::raise;
 use proto::Error;
+use semantics::as_of;
 use std::sync::Arc;
 
 #[derive(Debug)]

@@ -1,5 +1,5 @@
 //! Sub-queries with PostgreSQL's meaning. DataFusion never sees one that it could misread: its own rules for them are
-//! switched off (`semantics::optimizer`), and what none of the ways below takes ends as "not supported".
+//! switched off (`semantics::rules::optimizer`), and what none of the ways below takes ends as "not supported".
 //!
 //! The life of a sub-query: [`Lift`] (the first analyzer rule) takes it out of its expression, innermost first, and puts
 //! what it yields there instead.
@@ -7,7 +7,7 @@
 //!   value of EXISTS, IN, ANY and ALL).
 //! - `unnest` makes an ordinary join of it where both are provably the same.
 //! - All others become an [`Apply`](node::Apply) below the operator that asks, and a column of it. [`Seal`] (the last
-//!   analyzer rule) hides its inner plan from the optimizer, [`Planner`] plans that by itself, and [`ApplyExec`] (`exec`)
+//!   analyzer rule) hides its inner plan from the optimizer, [`ApplyPlanner`] plans that by itself, and [`ApplyExec`] (`exec`)
 //!   runs it once for each distinct set of outer values (`runs`, `memo`).
 //!
 //! Inside an inner plan an outer column is a scalar sub-query over a relation of one row (`outer`): expressions, fragments

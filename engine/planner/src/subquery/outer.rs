@@ -2,7 +2,6 @@
 //! over a relation of one row, [`OuterRow`], whose values [`OuterRows`] has for each run.
 
 use super::MARK;
-use crate::functions::raise;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -20,6 +19,7 @@ use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream,
 };
 use datafusion::prelude::SessionConfig;
+use functions::raise;
 use proto::Error;
 use std::collections::HashMap;
 use std::fmt;

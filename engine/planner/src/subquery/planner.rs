@@ -4,7 +4,6 @@
 use super::exec::ApplyExec;
 use super::node::Apply;
 use super::runs::{Inner, Runs};
-use crate::functions::raise;
 use datafusion::catalog::Session;
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
@@ -12,6 +11,7 @@ use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext
 use datafusion::logical_expr::{LogicalPlan, UserDefinedLogicalNode};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
+use functions::raise;
 use futures::future::BoxFuture;
 use proto::Error;
 use std::sync::Arc;

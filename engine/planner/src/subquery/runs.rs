@@ -4,8 +4,7 @@
 //! with joins serve once.
 
 use super::outer::OuterRows;
-use crate::functions::raise;
-use crate::plan::{is_reusable, planned_inner};
+use crate::{is_reusable, planned_inner};
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use datafusion::common::Result;
@@ -14,6 +13,7 @@ use datafusion::execution::{SessionState, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::execution_plan::reset_plan_states;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use functions::raise;
 use futures::StreamExt;
 use parking_lot::Mutex;
 use proto::{Error, SqlState};

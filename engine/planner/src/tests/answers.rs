@@ -4,17 +4,17 @@
 //! `! SQLSTATE message`; then an empty line. Floats are compared as numbers (the last digit depends on the order of
 //! additions). The files were recorded with `\gdesc` and `VERBOSITY verbose`, with `TimeZone` as the file's first line says.
 
-use super::{Zone, text_form};
-use crate::exec::EngineOptions;
-use crate::plan::{Engine, Nodes, OutputColumn, QueryContext, Relation, Relations};
-use crate::{PgType, Settings};
+use crate::{Engine, Nodes, OutputColumn, QueryContext, Relation, Relations};
 use arrow::array::{ArrayRef, AsArray, RecordBatch};
+use definitions::Settings;
+use exec::EngineOptions;
+use functions::text_form;
 use futures::TryStreamExt;
 use proto::{CommitSeq, DataNode, Error, NodeName, QueryId, SystemClock};
 use std::fmt::Write;
 use std::sync::Arc;
 use syntax::{check_depth, syntax_error};
-use types::TimeZone;
+use types::{PgType, TimeZone, Zone};
 
 pub(crate) struct Answer {
     pub names: Vec<String>,

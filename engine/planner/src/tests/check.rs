@@ -1,7 +1,6 @@
 //! A plan that would join wrongly is refused.
 
-use crate::error::reveal;
-use crate::plan::check::scans_declare_no_hash;
+use crate::check::scans_declare_no_hash;
 use arrow::datatypes::Schema;
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -12,6 +11,7 @@ use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType, Repla
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, Partitioning, PlanProperties, SendableRecordBatchStream,
 };
+use functions::error::from_datafusion;
 use proto::SqlState;
 use std::fmt;
 use std::sync::Arc;
@@ -72,7 +72,7 @@ fn above(partitioning: Partitioning) -> CoalescePartitionsExec {
 #[test]
 fn a_scan_that_declares_hash_partitioning_is_refused() {
     scans_declare_no_hash(&above(Partitioning::UnknownPartitioning(4))).unwrap();
-    let error = reveal(scans_declare_no_hash(&above(Partitioning::Hash(vec![], 4))).unwrap_err());
+    let error = from_datafusion(scans_declare_no_hash(&above(Partitioning::Hash(vec![], 4))).unwrap_err());
     assert_eq!(error.code, SqlState::INTERNAL_ERROR);
     assert_eq!(error.message, "Leaf declares hash partitioning");
 }

@@ -1,11 +1,7 @@
 //! Two tables over a few nodes that keep chunks as record batches.
 
-use crate::exec::{ChunkRequest, ChunkRows, ChunkStore, EngineOptions, Executor};
-use crate::placement::slots_of;
-use crate::plan::target::Narrowing;
-use crate::plan::{Engine, ExplainOptions, Explained, Nodes, QueryContext, Relation, Relations};
-use crate::view::ViewQuery;
-use crate::{ChunkDef, ColumnDef, ColumnSource, Hypertable, PgType, Settings, Shuffling, SpaceDimension, TableDef};
+use crate::target::Narrowing;
+use crate::{Engine, ExplainOptions, Explained, Nodes, QueryContext, Relation, Relations};
 use arrow::array::{
     Array, ArrayRef, Float64Array, Int32Array, Int64Array, RecordBatch, RecordBatchOptions, StringArray,
 };
@@ -14,6 +10,10 @@ use arrow::compute::{cast, concat_batches, take_record_batch};
 use arrow::datatypes::{DataType, Schema};
 use arrow::util::pretty::pretty_format_batches;
 use async_trait::async_trait;
+use definitions::placement::slots_of;
+use definitions::view::ViewQuery;
+use definitions::{ChunkDef, ColumnDef, ColumnSource, Hypertable, Settings, Shuffling, SpaceDimension, TableDef};
+use exec::{ChunkRequest, ChunkRows, ChunkStore, EngineOptions, Executor};
 use futures::TryStreamExt;
 use parking_lot::Mutex;
 use proto::data_node::FIELD_ID;
@@ -27,6 +27,7 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use tree::{RelationName, StoredQuery};
+use types::PgType;
 
 pub const DAY_US: i64 = 86_400_000_000;
 /// 2019-01-01 00:00 UTC.
@@ -370,7 +371,7 @@ impl Cluster {
                 table: def.id,
                 time: hypertable.slicing.slice(start),
                 slots: SlotSet::partition(part, names.len()),
-                replicas: vec![crate::Replica::new(names[part].clone(), id)],
+                replicas: vec![definitions::Replica::new(names[part].clone(), id)],
                 created_us: 0,
                 compressed: false,
             }));
@@ -387,7 +388,7 @@ impl Cluster {
             table: def.id,
             time: TimeRange::ALL,
             slots: SlotSet::ALL,
-            replicas: vec![crate::Replica::new(node.into(), ReplicaId(id * 1000 + 1))],
+            replicas: vec![definitions::Replica::new(node.into(), ReplicaId(id * 1000 + 1))],
             created_us: 0,
             compressed: false,
         };

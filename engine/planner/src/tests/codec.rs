@@ -1,21 +1,21 @@
 //! Plans on the wire.
 
 use super::cluster::Cluster;
-use crate::PgType;
-use crate::fragment::codec::{decode, encode};
-use crate::fragment::scan::{ChunkScan, ScannedColumn};
 use arrow::datatypes::Schema;
 use datafusion::common::ScalarValue;
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::ExecutionPlan;
+use exec::fragment::codec::{decode, encode};
+use exec::fragment::scan::{ChunkScan, ScannedColumn};
 use proto::ColumnId;
 use std::sync::Arc;
+use types::PgType;
 
 #[test]
 fn a_scan_keeps_everything_but_its_chunks_and_predicates() {
     let device = super::cluster::column(2, "device", PgType::Int4);
     let note = super::cluster::column(9, "note", PgType::Varchar(Some(7)));
-    let required = crate::ColumnDef { nullable: false, ..device };
+    let required = definitions::ColumnDef { nullable: false, ..device };
     let schema = Arc::new(Schema::new(vec![required.field(), note.field()]));
     let columns = vec![
         ScannedColumn { id: ColumnId(2), missing: ScalarValue::Int32(None) },

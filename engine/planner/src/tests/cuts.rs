@@ -1,15 +1,15 @@
 //! What runs on the nodes and what does not.
 
 use super::cluster::{Cluster, hypertable, rows, statement};
-use crate::Shuffling;
-use crate::fragment::scan::ChunkScan;
-use crate::plan::context::Scope;
-use crate::plan::engine::tests::physical_plan;
-use crate::plan::exchange::RemoteExec;
+use crate::context::Scope;
+use crate::engine::tests::physical_plan;
+use crate::exchange::RemoteExec;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::physical_optimizer::sanity_checker::check_plan_tree_sanity;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties, Partitioning};
+use definitions::Shuffling;
+use exec::fragment::scan::ChunkScan;
 use std::sync::Arc;
 
 /// Names of the operators, aggregates with their mode; top-down.
@@ -110,14 +110,14 @@ async fn other_groups_are_united_per_node_and_finished_above() {
 async fn a_slot_on_two_nodes_forbids_complete_groups() {
     let cluster = Cluster::new(&["dn1", "dn2"]);
     let relation = cluster.relations.lock().get("conditions").cloned().unwrap();
-    let crate::plan::Relation::Table { def, chunks } = relation else { panic!("a table") };
-    let mut moved: Vec<_> = chunks.iter().map(|chunk| crate::ChunkDef::clone(chunk)).collect();
+    let crate::Relation::Table { def, chunks } = relation else { panic!("a table") };
+    let mut moved: Vec<_> = chunks.iter().map(|chunk| definitions::ChunkDef::clone(chunk)).collect();
     let other = if moved[0].replicas[0].node.as_str() == "dn1" { "dn2" } else { "dn1" };
     let rows = cluster.stores[&moved[0].replicas[0].node].chunks.lock().remove(&moved[0].replicas[0].id).unwrap();
     cluster.stores[&other.into()].chunks.lock().insert(moved[0].replicas[0].id, rows);
     moved[0].replicas[0].node = other.into();
     let chunks = Arc::new(moved.into_iter().map(Arc::new).collect::<Vec<_>>());
-    cluster.relations.lock().insert("conditions".into(), crate::plan::Relation::Table { def, chunks });
+    cluster.relations.lock().insert("conditions".into(), crate::Relation::Table { def, chunks });
 
     let sql = "SELECT device, count(*) FROM conditions GROUP BY device";
     let cut = cut(&cluster, sql).await;

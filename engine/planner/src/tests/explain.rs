@@ -1,7 +1,7 @@
 //! The text of EXPLAIN.
 
 use super::cluster::Cluster;
-use crate::plan::ExplainOptions;
+use crate::ExplainOptions;
 use serde_json::Value;
 use std::sync::Arc;
 

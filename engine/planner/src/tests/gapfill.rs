@@ -1,7 +1,7 @@
 //! Gap filling through the whole engine, against joins with a series.
 
 use super::cluster::{Cluster, statement, text};
-use crate::plan::QueryResult;
+use crate::QueryResult;
 use arrow::array::RecordBatch;
 use datafusion::common::ScalarValue;
 use futures::TryStreamExt;

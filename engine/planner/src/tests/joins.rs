@@ -1,14 +1,14 @@
 //! Joins of every kind against a naive twin, and where they run.
 
 use super::cluster::{Cluster, WAYS, hypertable, rows, statement, text};
-use crate::Shuffling;
-use crate::plan::engine::tests::run_collecting_builds;
-use crate::plan::exchange::RemoteExec;
-use crate::plan::runtime_inputs::values;
+use crate::engine::tests::run_collecting_builds;
+use crate::exchange::RemoteExec;
+use crate::runtime_inputs::values;
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::datatypes::{Float64Type, Int32Type, TimestampMicrosecondType};
 use datafusion::physical_plan::displayable;
+use definitions::Shuffling;
 use futures::StreamExt;
 use proto::{Error, NodeName, SqlState};
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! Which statements need last rows only.
 
 use super::cluster::{Cluster, statement};
-use crate::fragment::scan::ChunkScan;
-use crate::plan::engine::tests::physical_plan;
-use crate::plan::exchange::RemoteExec;
+use crate::engine::tests::physical_plan;
+use crate::exchange::RemoteExec;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use exec::fragment::scan::ChunkScan;
 use std::sync::Arc;
 
 /// For each scan that travels, how many columns tell its series apart, if only their last rows are wanted.

@@ -1,5 +1,6 @@
 //! The planner against a cluster of in-memory nodes.
 
+mod answers;
 mod check;
 mod cluster;
 mod codec;

@@ -1,13 +1,13 @@
 //! Names, views, parameter and result types.
 
 use super::cluster::{Cluster, statement, text};
-use crate::PgType;
-use crate::plan::{Prepared, QueryContext, Relation};
-use crate::semantics::Reading;
+use crate::{Prepared, QueryContext, Relation};
 use arrow::array::RecordBatch;
+use definitions::DateParsingContext;
 use futures::TryStreamExt;
 use proto::{ColumnId, SqlState, TableId};
 use std::sync::Arc;
+use types::PgType;
 
 fn prepare(cluster: &Arc<Cluster>, sql: &str, types: &[Option<PgType>]) -> proto::Result<Prepared> {
     cluster.engine.prepare(&statement(sql), types, &cluster.context(true))
@@ -95,7 +95,7 @@ async fn a_prepared_statement_keeps_its_times_and_a_shared_one_reads_them_again(
     assert_eq!(value(&cluster, &prepared, &tokyo).await, "86400");
     assert_eq!(value(&cluster, &prepared.shared().unwrap(), &tokyo).await, "54000");
 
-    let (utc, reading) = (cluster.context(true), Reading::of(&tokyo.settings));
+    let (utc, reading) = (cluster.context(true), DateParsingContext::of(&tokyo.settings));
     let written_in_tokyo = cluster.engine.prepare_as(&statement(sql), &[], reading, &utc).unwrap();
     assert_eq!(value(&cluster, &written_in_tokyo, &utc).await, "54000");
     cluster.define_view("v", sql, &tokyo);

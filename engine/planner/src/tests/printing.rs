@@ -1,10 +1,10 @@
 //! The printed text of a stored query binds to the same tree again, in any session.
 
 use super::cluster::Cluster;
-use crate::PgType;
-use crate::plan::QueryContext;
+use crate::QueryContext;
 use std::convert::Infallible;
 use tree::{Coercion, Expr, ExprKind, Query, Rows, StoredQuery};
+use types::PgType;
 
 /// The tree without what printing may change: names within it, the context of casts, and the nesting of AND and OR.
 fn meaning(stored: &StoredQuery) -> Query {
@@ -86,14 +86,14 @@ fn check<'a>(statements: impl Iterator<Item = &'a str>, all_bind: bool) {
 #[tokio::test]
 async fn printed_expressions_bind_to_the_same_trees() {
     let files = [
-        include_str!("../../semantics/answers/berlin.txt"),
-        include_str!("../../semantics/answers/functions.txt"),
-        include_str!("../../semantics/answers/json.txt"),
-        include_str!("../../semantics/answers/more.txt"),
-        include_str!("../../semantics/answers/times.txt"),
-        include_str!("../../semantics/answers/timescale.txt"),
-        include_str!("../../semantics/answers/utc.txt"),
-        include_str!("../../semantics/answers/values.txt"),
+        include_str!("answers/berlin.txt"),
+        include_str!("answers/functions.txt"),
+        include_str!("answers/json.txt"),
+        include_str!("answers/more.txt"),
+        include_str!("answers/times.txt"),
+        include_str!("answers/timescale.txt"),
+        include_str!("answers/utc.txt"),
+        include_str!("answers/values.txt"),
     ];
     // These leave a call in the tree that nothing reads, and that is not printed.
     let has_unread_call = |line: &&str| line.contains("pg_typeof(ntile") || line.contains("DESC))[1]");

@@ -2,15 +2,11 @@
 //! that the encoding drops is lost without any error.
 
 use super::cluster::{Cluster, statement, text};
-use crate::Settings;
-use crate::as_of::{AsOfMergeExec, Columns, Matching};
-use crate::fragment::codec::{decode, encode};
-use crate::plan::bindable::Written;
-use crate::plan::context::Scope;
-use crate::plan::cut::TRAVELLING;
-use crate::plan::prepare::Planner;
-use crate::resources::stack::{roomy, roomy_future};
-use crate::semantics::{QueryMemory, session_state};
+use crate::bindable::Written;
+use crate::context::Scope;
+use crate::cut::TRAVELLING;
+use crate::prepare::Planner;
+use crate::state::session_state;
 use arrow::compute::{SortOptions, concat_batches};
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::execution::SessionState;
@@ -27,8 +23,13 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, Partitioning, collect, displayable};
+use definitions::Settings;
+use exec::fragment::codec::{decode, encode};
+use functions::options::QueryMemory;
+use semantics::as_of::{AsOfMergeExec, Columns, Matching};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tree::stack::{with_large_stack, with_large_stack_async};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -76,9 +77,9 @@ fn state(prefers_hash_join: bool) -> SessionState {
 async fn planned(sql: &str, state: &SessionState) -> Plan {
     let scope = Scope::new(&Arc::new(Cluster::empty(&[])).context(true));
     let written = Written { statement: statement(&sql.replace("$m", ROWS)).into(), parameters: Vec::new() };
-    let planned = roomy(|| Planner::new(state, &scope)?.plan(&written));
+    let planned = with_large_stack(|| Planner::new(state, &scope)?.plan(&written));
     let logical = planned.unwrap_or_else(|error| panic!("{sql}: {error}")).plan;
-    roomy_future(state.create_physical_plan(&logical)).await.unwrap_or_else(|error| panic!("{sql}: {error}"))
+    with_large_stack_async(state.create_physical_plan(&logical)).await.unwrap_or_else(|error| panic!("{sql}: {error}"))
 }
 
 /// Operators that the planner makes only of some statements, with other properties than their defaults.

@@ -1,8 +1,7 @@
 //! Streams, errors, cancellation, parameters.
 
 use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, statement, text};
-use crate::PgType;
-use crate::plan::Relation;
+use crate::Relation;
 use arrow::array::AsArray;
 use arrow::datatypes::Int64Type;
 use datafusion::common::ScalarValue;
@@ -10,6 +9,7 @@ use futures::{StreamExt, TryStreamExt};
 use proto::{Error, NodeName, SqlState};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use types::PgType;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropping_the_stream_stops_the_scans() {
@@ -144,8 +144,8 @@ async fn a_query_beyond_the_memory_limit_fails_alone() {
     let mut small = Cluster::empty(&["dn1"]);
     let def = hypertable(1, "conditions", &["dn1"], 7);
     small.load(def.clone(), &rows(&def, 1000, 10, 1));
-    let options = crate::exec::EngineOptions { memory_bytes: 10_000, ..Default::default() };
-    small.engine = crate::plan::Engine::new(&options, Arc::new(proto::SystemClock::new()));
+    let options = exec::EngineOptions { memory_bytes: 10_000, ..Default::default() };
+    small.engine = crate::Engine::new(&options, Arc::new(proto::SystemClock::new()));
     let small = Arc::new(small);
     let error = small.query("SELECT time, temp FROM conditions ORDER BY temp", false).await.unwrap_err();
     assert_eq!(error.code, SqlState::OUT_OF_MEMORY);

@@ -2,16 +2,9 @@
 //! in none, with NULLs everywhere, filters, and no rows at all.
 
 use super::cluster::{Chance, Cluster, DAY_US, START_US, column, hypertable, statement, text};
-use crate::PgType;
-use crate::exec::bind::bind;
-use crate::exec::executor::runtime;
-use crate::exec::shuffle::Sources;
-use crate::exec::{ChunkStore, EngineOptions};
-use crate::fragment::codec::decode;
-use crate::functions::FUNCTIONS;
-use crate::plan::engine::tests::physical_plan;
-use crate::plan::exchange::RemoteExec;
-use crate::plan::tests::cluster::Stored;
+use crate::engine::tests::physical_plan;
+use crate::exchange::RemoteExec;
+use crate::tests::cluster::Stored;
 use arrow::array::AsArray;
 use arrow::array::{
     ArrayRef, BooleanArray, Date32Array, Decimal128Array, Float32Array, Float64Array, Int32Array, Int64Array,
@@ -21,8 +14,15 @@ use arrow::datatypes::Int64Type;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::execution::TaskContext;
 use datafusion::physical_plan::{ExecutionPlan, collect};
+use exec::bind::bind;
+use exec::executor::runtime;
+use exec::fragment::codec::decode;
+use exec::shuffle::Sources;
+use exec::{ChunkStore, EngineOptions};
+use functions::FUNCTIONS;
 use proto::{Clock, CommitSeq, FragmentRequest, NodeName, QueryId, SystemClock};
 use std::sync::Arc;
+use types::PgType;
 
 /// A call of every aggregate function there is. Sums are of quarters, so that they are exact in any order. A FILTER
 /// goes at the `@`, or at the end.
@@ -265,12 +265,13 @@ async fn on_first_node(cluster: &Arc<Cluster>, sql: &str) -> Option<Arc<dyn Exec
             shuffle: Default::default(),
             is_brief: false,
         };
-        let task = TaskContext::from(&crate::semantics::session_state(&crate::Settings::default(), Default::default()));
+        let task =
+            TaskContext::from(&crate::state::session_state(&definitions::Settings::default(), Default::default()));
         let plan = decode(&request.plan, &task).unwrap();
         let bound = bind(&plan, &request, &store, &clock, None, &Sources::default())?;
         bound.apply(|node| {
             if node.name() == "AggregateExec" {
-                found = Some(Arc::clone(node)).filter(crate::exec::operators::SubstituteExec::is);
+                found = Some(Arc::clone(node)).filter(exec::operators::SubstituteExec::is);
             }
             Ok(TreeNodeRecursion::Continue)
         })
@@ -303,7 +304,8 @@ async fn partial_groups_that_do_not_fit_into_memory_go_out_early() {
     // Too little for any group at all is an error.
     for memory_bytes in [1 << 30, 40_000, 32_000, 25_000, 20_000, 16_000, 12_000] {
         let operator = on_first_node(&cluster, sql).await.unwrap();
-        let task = TaskContext::from(&crate::semantics::session_state(&crate::Settings::default(), Default::default()));
+        let task =
+            TaskContext::from(&crate::state::session_state(&definitions::Settings::default(), Default::default()));
         let task = Arc::new(task.with_runtime(runtime(&EngineOptions { memory_bytes, spill: None })));
         let Ok(batches) = collect(operator, task).await else { break };
         let counts = batches.iter().flat_map(|batch| batch.column(2).as_primitive::<Int64Type>().values().to_vec());

@@ -1,7 +1,7 @@
 //! Joins over rows that nodes send each other: where they run, and what is left behind when they end.
 
 use super::cluster::{Cluster, hypertable, rows, statement, text};
-use crate::Shuffling;
+use definitions::Shuffling;
 use futures::StreamExt;
 use proto::{Error, NodeName, SqlState};
 use std::sync::Arc;

@@ -1,8 +1,5 @@
 //! Exchanges that find no memory.
 
-use crate::exec::executor::{EngineOptions, runtime, task};
-use crate::resources::cooperative::Scheduling;
-use crate::resources::spill::Spill;
 use arrow::array::{Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Schema};
 use datafusion::datasource::memory::MemorySourceConfig;
@@ -11,8 +8,11 @@ use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::{ExecutionPlan, Partitioning};
 use datafusion::prelude::SessionConfig;
+use exec::executor::{EngineOptions, runtime, task};
 use futures::TryStreamExt;
 use proto::SystemClock;
+use resources::cooperative::Scheduling;
+use resources::spill::Spill;
 use std::sync::Arc;
 use std::time::Duration;
 

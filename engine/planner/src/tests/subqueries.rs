@@ -1,7 +1,7 @@
 //! Sub-queries over several nodes: as joins and run for each row they answer alike, and are run no more often than needed.
 
 use super::cluster::{Cluster, WAYS, statement, text};
-use crate::plan::ExplainOptions;
+use crate::ExplainOptions;
 use arrow::compute::concat_batches;
 use futures::TryStreamExt;
 use std::sync::Arc;

@@ -1,19 +1,20 @@
 //! The relations behind statements that change rows.
 
 use super::cluster::{Cluster, statement};
-use crate::plan::target::{ADDRESS, Narrowing};
-use crate::plan::{Bindable, Relation};
-use crate::{PgType, TableDef};
+use crate::target::{ADDRESS, Narrowing};
+use crate::{Bindable, Relation};
 use arrow::array::{ArrayRef, AsArray, Int32Array, RecordBatch};
 use arrow::compute::concat_batches;
 use arrow::datatypes::{Int32Type, Int64Type, Schema};
 use binder::{BoundQuery, Environment, bind_query};
+use definitions::TableDef;
 use futures::TryStreamExt;
 use proto::{Result, SqlState, TableId};
 use sqlparser::ast::Statement;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tree::{Body, Builder, Computed, RelationName, Rows};
+use types::PgType;
 
 /// `SELECT c.device FROM conditions AS c <rest>`, with the table as a target and the address in front.
 struct Addressed(TableId, String);

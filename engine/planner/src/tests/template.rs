@@ -2,15 +2,15 @@
 
 use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, statement, text};
 use super::equality::QUERIES;
-use crate::PgType;
-use crate::plan::engine::tests::templates_count;
-use crate::plan::{Prepared, QueryContext, Relation};
+use crate::engine::tests::templates_count;
+use crate::{Prepared, QueryContext, Relation};
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use arrow::datatypes::Schema;
 use datafusion::common::ScalarValue;
 use futures::TryStreamExt;
 use std::sync::Arc;
+use types::PgType;
 
 async fn run(cluster: &Cluster, prepared: &Prepared, values: &[ScalarValue], context: &QueryContext) -> RecordBatch {
     let result = cluster.engine.run(prepared, values, context).await.unwrap();

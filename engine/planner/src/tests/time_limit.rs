@@ -1,12 +1,12 @@
 //! Rows and buckets at one end of time: which statements ask for them, and that reading from that end on changes no answer.
 
 use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, statement, text};
-use crate::fragment::scan::ChunkScan;
-use crate::fragment::time_limit::{Enough, TimeLimit};
-use crate::plan::engine::tests::physical_plan;
-use crate::plan::exchange::RemoteExec;
+use crate::engine::tests::physical_plan;
+use crate::exchange::RemoteExec;
 use arrow::array::{Int32Array, RecordBatch, TimestampMicrosecondArray};
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use exec::fragment::scan::ChunkScan;
+use exec::fragment::time_limit::{Enough, TimeLimit};
 use proto::ColumnId;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

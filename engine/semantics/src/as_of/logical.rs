@@ -1,40 +1,15 @@
 //! From a join with a marker to an as-of join. The marker's first condition compares the times; its others are the *tolerance*: the
 //! nearest row counts only if they hold.
 
-use crate::functions::scalar::{Call, Function, Overload};
-use crate::functions::{call, raise};
-use arrow::array::{ArrayRef, AsArray};
-use arrow::compute::nullif;
-use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, JoinConstraint, JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
-    AsOfJoin, AsOfMatch, BinaryExpr, Expr, Filter, Join, LogicalPlan, Operator, Projection, ScalarUDF,
+    AsOfJoin, AsOfMatch, BinaryExpr, Expr, Filter, Join, LogicalPlan, Operator, Projection,
 };
+use functions::as_of::{MARKER, NULL_WHEN};
+use functions::{call, raise};
 use proto::{Error, SqlState};
 use std::sync::Arc;
-
-const MARKER: &str = "as_of_match";
-/// `(value, condition)`. Unlike CASE it keeps the value's PostgreSQL type.
-const NULL_WHEN: &str = "as_of_null_when";
-
-pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    let marker = Function::new(
-        MARKER,
-        |types| (types.len() == 1).then(|| Overload::new([DataType::Boolean], DataType::Boolean)),
-        |_| Err(raise(Error::unsupported("an ASOF JOIN here"))),
-    );
-    let resolve = |types: &[DataType]| {
-        matches!(types, [_, DataType::Boolean]).then(|| Overload::new(types.to_vec(), types[0].clone()))
-    };
-    let null_when = Function::new(NULL_WHEN, resolve, null_when)
-        .field(|args| Ok(args.arg_fields.first().map(|value| Arc::new(value.as_ref().clone().with_nullable(true)))));
-    vec![marker.udf(), null_when.udf()]
-}
-
-fn null_when(call: &Call) -> Result<ArrayRef> {
-    Ok(nullif(&call.array(0)?, call.array(1)?.as_boolean())?)
-}
 
 pub fn marker(conditions: Expr) -> Expr {
     call(MARKER, vec![conditions])

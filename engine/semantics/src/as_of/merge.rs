@@ -2,7 +2,6 @@
 //! with the rows.
 
 use super::exec::{Columns, Matching};
-use crate::resources::bytes_of;
 use arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, make_comparator, new_null_array};
 use arrow::compute::interleave;
 use arrow::datatypes::{Schema, SchemaRef};
@@ -13,6 +12,7 @@ use datafusion::physical_plan::aggregates::group_values::{GroupValues, new_group
 use datafusion::physical_plan::aggregates::order::GroupClustering;
 use datafusion::physical_plan::metrics::BaselineMetrics;
 use futures::TryStreamExt;
+use resources::bytes_of;
 use std::cmp::Ordering;
 use std::sync::Arc;
 

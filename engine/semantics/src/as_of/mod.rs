@@ -13,8 +13,6 @@ mod logical;
 mod merge;
 mod planner;
 
-pub(crate) use exec::AsOfMergeExec;
-#[cfg(test)]
-pub(crate) use exec::{Columns, Matching};
-pub(crate) use logical::{functions, is_marked, joined, marker};
-pub(crate) use planner::{AsOfPlanner, with_own_nodes};
+pub use exec::{AsOfMergeExec, Columns, Matching};
+pub use logical::{is_marked, joined, marker};
+pub use planner::{AsOfPlanner, with_own_nodes};

@@ -1,106 +1,16 @@
-//! What a continuous aggregate is and what it stores. `plan::continuous` plans with it; the coordinator refreshes it.
+//! What a continuous aggregate stores, and the functions that its plans call. `definitions::continuous` explains the terms.
 //!
-//! A continuous aggregate is a view whose lowest GROUP BY is answered from *partials*: rows of a hypertable of its own, each with the
-//! mergeable states of one group over one *span* of time. A span is a bucket, or a part of a long one (`bucket`). Spans whose rows
-//! may have changed since their partials were computed are *dirty*: readers aggregate the source's rows there.
-//!
-//! `bucket` buckets and spans · `times` time values as numbers · `states` which states a call stores, and how they merge ·
-//! `state_functions` and `scalar_functions` what plans call for that.
-//!
-//! Invariants
-//! - All ranges of a `Coverage` are whole spans.
-//! - A group has one *live* partial in a span that is not dirty, which equals the aggregate of its rows there.
-//! - Partials of rows that retention has dropped are *history*: those in `archived` spans whose column `late` is false. Only a forced
-//!   refresh changes them: it removes them. Live partials in these spans have `late` set.
+//! `buckets` finds the bucket of a call, and `times` reads time values as numbers. `states` says which states a call stores and
+//! how they merge. `state_functions` and `scalar_functions` are what plans call for that.
 
-mod bucket;
+mod buckets;
 mod scalar_functions;
 mod state_functions;
 mod states;
 mod times;
 
-pub use bucket::Bucket;
-pub(crate) use scalar_functions::{PartialsScalar, in_ranges, ranges_of, span_start, time_in_bucket};
-pub(crate) use state_functions::StateAggregate;
-pub(crate) use states::{Accuracy, States, rows_count};
-pub(crate) use times::compared_times;
-pub use times::{time_of, times_of};
-
-use crate::plan::KnownLayout;
-use crate::semantics::Reading;
-use proto::{CommitSeq, TableId, TimeRanges};
-use serde::{Deserialize, Serialize};
-
-/// Beyond so many, neighbours among stale or dirty ranges are joined.
-pub const RANGES_MAX: usize = 1000;
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct ContinuousDef {
-    pub view: TableId,
-    /// What it groups: `hypertable`, or the view of a lower aggregate.
-    pub source: TableId,
-    pub hypertable: TableId,
-    pub partials: TableId,
-    pub bucket: Bucket,
-    /// Those of the aggregates between the hypertable and this one, the lowest first.
-    pub lower_buckets: Vec<Bucket>,
-    /// Which column of the view is the bucket. `None`: its rows depend on more than their bucket's, so that no aggregate can be
-    /// built on it.
-    pub bucket_column: Option<usize>,
-    pub materialized_only: bool,
-    /// How the times in its view are read, where an earlier release stored that as text.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reading: Option<Reading>,
-    pub coverage: Coverage,
-    #[serde(skip)]
-    pub layout: KnownLayout,
-}
-
-/// What the partials stand for. It changes in the transaction that changes them.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Coverage {
-    /// Counts the changes, so that of two concurrent ones only one commits.
-    pub version: u64,
-    /// The refresh point: outside of `stale`, the partials are those of this snapshot.
-    pub refreshed: CommitSeq,
-    pub stale: TimeRanges,
-    /// Where live partials may have been computed under TimescaleDB 2.13's rule for buckets in a zone: everywhere in a catalog
-    /// that lacks the field. `Layout::outdated` says where that matters, and the first refresh narrows the field down to that.
-    #[serde(default = "TimeRanges::all")]
-    pub former_rule: TimeRanges,
-    /// Where there is history.
-    pub archived: TimeRanges,
-    /// Where a group may have several partials: history and a live one, or history of several drops.
-    pub split: TimeRanges,
-    /// Retention on the aggregate itself: what is before is neither shown nor refreshed.
-    pub kept_from: Option<i64>,
-    /// Rows that refreshes have aggregated, and partials that they have made of them.
-    pub rows_count: u64,
-    pub partials_count: u64,
-}
-
-impl ContinuousDef {
-    /// The spans that rows of the hypertable at these times count in.
-    pub fn spans_of(&self, times: &TimeRanges) -> TimeRanges {
-        self.bucket.spans_around(&self.lower_buckets.iter().fold(times.clone(), |times, lower| lower.starts_of(&times)))
-    }
-}
-
-impl Coverage {
-    pub fn kept(&self) -> TimeRanges {
-        TimeRanges::between(self.kept_from.unwrap_or(i64::MIN), i64::MAX)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_coverage_of_an_earlier_release_has_partials_of_the_former_rule() {
-        let mut stored = serde_json::to_value(Coverage::default()).unwrap();
-        assert!(serde_json::from_value::<Coverage>(stored.clone()).unwrap().former_rule.is_empty());
-        stored.as_object_mut().unwrap().remove("former_rule");
-        assert_eq!(serde_json::from_value::<Coverage>(stored).unwrap().former_rule, TimeRanges::all());
-    }
-}
+pub use buckets::{bucket_of, bucket_of_truncation};
+pub use scalar_functions::{PartialsScalar, in_ranges, ranges_of, span_start, time_in_bucket};
+pub use state_functions::StateAggregate;
+pub use states::{States, rows_count};
+pub use times::{compared_times, time_of};

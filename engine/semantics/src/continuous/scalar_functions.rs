@@ -1,9 +1,7 @@
 //! The scalar functions of plans over partials. No statement can call them, and they travel with their constants.
 
-use super::Bucket;
 use super::state_functions::Aggregation;
-use super::times::{column_of, times_of};
-use crate::error::hide;
+use super::times::column_of;
 use arrow::array::{ArrayRef, BooleanArray, Int64Array};
 use arrow::buffer::BooleanBuffer;
 use arrow::compute::{max, min};
@@ -12,6 +10,8 @@ use datafusion::common::Result;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, lit,
 };
+use definitions::continuous::{Bucket, times_of};
+use functions::error::to_datafusion;
 use proto::{TimeRange, TimeRanges};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, LazyLock};
@@ -20,7 +20,7 @@ use std::sync::{Arc, LazyLock};
 pub(super) static ANY_ARGUMENTS: LazyLock<Signature> = LazyLock::new(|| Signature::variadic_any(Volatility::Immutable));
 
 #[derive(Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) enum PartialsScalar {
+pub enum PartialsScalar {
     InRanges(TimeRanges),
     SpanStart(Bucket),
     /// `Bucket::time_in_bucket`.
@@ -30,7 +30,7 @@ pub(crate) enum PartialsScalar {
 }
 
 /// A condition on a time that is never NULL.
-pub(crate) fn in_ranges(time: Expr, ranges: &TimeRanges) -> Expr {
+pub fn in_ranges(time: Expr, ranges: &TimeRanges) -> Expr {
     match ranges {
         none if none.is_empty() => lit(false),
         all if *all == TimeRanges::all() => lit(true),
@@ -39,18 +39,18 @@ pub(crate) fn in_ranges(time: Expr, ranges: &TimeRanges) -> Expr {
 }
 
 /// What `in_ranges` was given.
-pub(crate) fn ranges_of(condition: &Expr) -> Option<(&Expr, &TimeRanges)> {
+pub fn ranges_of(condition: &Expr) -> Option<(&Expr, &TimeRanges)> {
     let Expr::ScalarFunction(call) = condition else { return None };
     let PartialsScalar::InRanges(ranges) = PartialsScalar::of(&call.func)? else { return None };
     Some((call.args.first()?, ranges))
 }
 
-pub(crate) fn span_start(time: Expr, bucket: &Bucket) -> Expr {
+pub fn span_start(time: Expr, bucket: &Bucket) -> Expr {
     ScalarUDF::from(PartialsScalar::SpanStart(bucket.clone())).call(vec![time])
 }
 
 /// A time that lies in the bucket of the partial that has this `start`.
-pub(crate) fn time_in_bucket(start: Expr, bucket: &Bucket) -> Expr {
+pub fn time_in_bucket(start: Expr, bucket: &Bucket) -> Expr {
     match bucket.has_moved_starts() {
         true => ScalarUDF::from(PartialsScalar::TimeInBucket(bucket.clone())).call(vec![start]),
         false => start,
@@ -58,7 +58,7 @@ pub(crate) fn time_in_bucket(start: Expr, bucket: &Bucket) -> Expr {
 }
 
 impl PartialsScalar {
-    pub(crate) fn of(function: &ScalarUDF) -> Option<&PartialsScalar> {
+    pub fn of(function: &ScalarUDF) -> Option<&PartialsScalar> {
         (function.inner().as_ref() as &dyn std::any::Any).downcast_ref()
     }
 }
@@ -88,7 +88,7 @@ impl ScalarUDFImpl for PartialsScalar {
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let arguments =
             call.args.iter().map(|argument| argument.to_array(call.number_rows)).collect::<Result<Vec<_>>>()?;
-        let times = || times_of(&arguments[0]).map_err(hide);
+        let times = || times_of(&arguments[0]).map_err(to_datafusion);
         Ok(ColumnarValue::Array(match self {
             PartialsScalar::InRanges(ranges) => contained(&times()?, ranges),
             PartialsScalar::SpanStart(bucket) => column_of(&span_starts(&times()?, bucket), arguments[0].data_type())?,

@@ -2,8 +2,6 @@
 //! No statement can call them, and they travel with a description of the function that they stand for.
 
 use super::scalar_functions::ANY_ARGUMENTS;
-use crate::PgType;
-use crate::functions::FUNCTIONS;
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::compute::kernels::zip::zip;
 use arrow::compute::{SortOptions, cast, is_null, nullif};
@@ -14,12 +12,14 @@ use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Emit
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{GroupsAccumulatorAdapter, PhysicalExpr, PhysicalSortExpr};
+use functions::FUNCTIONS;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use types::PgType;
 
 /// An aggregate function as it is called, without the values.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Aggregation {
+pub struct Aggregation {
     pub name: String,
     pub arguments: Vec<PgType>,
     pub distinct: bool,
@@ -70,14 +70,14 @@ impl Aggregation {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct StateAggregate {
+pub struct StateAggregate {
     pub aggregation: Aggregation,
     /// Which field of the state it returns, and as what. `None`: it merges states.
     pub field: Option<(usize, PgType)>,
 }
 
 impl StateAggregate {
-    pub(crate) fn of(function: &AggregateUDF) -> Option<&StateAggregate> {
+    pub fn of(function: &AggregateUDF) -> Option<&StateAggregate> {
         (function.inner().as_ref() as &dyn std::any::Any).downcast_ref()
     }
 

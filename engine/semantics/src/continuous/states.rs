@@ -11,30 +11,20 @@
 
 use super::scalar_functions::PartialsScalar;
 use super::state_functions::{Aggregation, StateAggregate};
-use crate::PgType;
-use crate::error::hide;
-use crate::functions::FUNCTIONS;
-use crate::functions::cast::cast_call;
-use crate::functions::types::NUMERIC;
-use crate::hyperfunctions::{ROLLUP, ROLLUP_OF_HISTORY, accuracy_of};
 use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::expr::AggregateFunction;
 use datafusion::logical_expr::{AggregateUDF, Expr, ExprSchemable, ScalarUDF, cast, lit};
+use functions::FUNCTIONS;
+use functions::cast::cast_call;
+use functions::error::to_datafusion;
+use functions::hyperfunctions::{Accuracy, ROLLUP, ROLLUP_OF_HISTORY, accuracy_of};
+use functions::types::NUMERIC;
 use proto::Error;
 use std::sync::Arc;
+use types::PgType;
 
-/// How a merged result compares with one over all rows at once.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Accuracy {
-    Exact,
-    /// It differs as it may between two runs: in the last digits of floats, or in which of equal rows wins.
-    Rounded,
-    /// It may differ by more, or its states are as large as the rows: only views are answered from them.
-    ViewsOnly,
-}
-
-pub(crate) struct States {
+pub struct States {
     /// Calls of aggregate functions over the source's rows.
     pub calls: Vec<Expr>,
     pub accuracy: Accuracy,
@@ -48,7 +38,7 @@ enum Merge {
 }
 
 /// `count(*)`.
-pub(crate) fn rows_count() -> Expr {
+pub fn rows_count() -> Expr {
     registered("count").call(vec![lit(1_i64)])
 }
 
@@ -203,5 +193,5 @@ fn stored(ty: Option<PgType>, name: &str) -> Result<PgType> {
 
 fn unstorable(name: &str) -> datafusion::error::DataFusionError {
     let hint = "Its states cannot be stored. Leave ORDER BY out of the call, or use first() and last().";
-    hide(Error::unsupported(format!("this call of {name} in a continuous aggregate")).hint(hint))
+    to_datafusion(Error::unsupported(format!("this call of {name} in a continuous aggregate")).hint(hint))
 }

@@ -38,7 +38,7 @@ impl GapFillExec {
         let columns = input.schema().fields().len();
         let named = filling.groups.iter().chain(filling.fills.iter().map(|fill| &fill.column)).chain([&filling.time]);
         if named.copied().any(|column| column >= columns) {
-            return Err(crate::functions::raise(proto::Error::internal("gaps of columns that are not there")));
+            return Err(functions::raise(proto::Error::internal("gaps of columns that are not there")));
         }
         let keys = filling.groups.iter().chain([&filling.time]);
         // As ORDER BY has it.

@@ -4,12 +4,12 @@
 use super::filling::{Filling, How};
 use super::grid::Starts;
 use super::made::{Made, Point};
-use crate::functions::raise;
 use arrow::array::{Array, ArrayRef, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::{cast, concat_batches, take_record_batch};
 use arrow::datatypes::{DataType, SchemaRef};
 use arrow::row::{OwnedRow, RowConverter, Rows, SortField};
 use datafusion::common::Result;
+use functions::raise;
 use std::iter::Peekable;
 use std::sync::Arc;
 

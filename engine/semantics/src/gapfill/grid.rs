@@ -6,12 +6,12 @@
 //! clock may come twice.
 
 use super::invalid;
-use crate::continuous::Bucket;
-use crate::functions::date_arithmetic::DAY_US;
-use crate::functions::time_bucket::{Width, bucket};
-use crate::semantics::Zone;
+use definitions::continuous::Bucket;
+use functions::date_arithmetic::DAY_US;
 use proto::Error;
 use serde::{Deserialize, Serialize};
+use types::Zone;
+use types::bucket::{Width, bucket};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Grid {

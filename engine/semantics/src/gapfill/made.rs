@@ -2,7 +2,6 @@
 
 use super::filler::Work;
 use super::filling::{Filling, How};
-use crate::functions::raise;
 use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, Int64Array, PrimitiveArray, RecordBatch, UInt32Array,
     new_null_array,
@@ -10,6 +9,7 @@ use arrow::array::{
 use arrow::compute::{cast, take};
 use arrow::datatypes::{DataType, Float32Type, Float64Type, Int16Type, Int32Type, Int64Type, SchemaRef};
 use datafusion::common::Result;
+use functions::raise;
 use proto::Error;
 use std::sync::Arc;
 

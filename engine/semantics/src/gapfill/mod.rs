@@ -4,7 +4,7 @@
 //! The life of such a statement: `rewrite` (the last analyzer rule) finds the aggregation, makes it one by `time_bucket`
 //! and puts a `GapFill` (`node`) over it and its HAVING; calls of `locf` and `interpolate` above become columns of that
 //! node. `range` reads start and finish out of WHERE. `planner` evaluates the constants into a `Filling` (`filling`) and plans a
-//! [`GapFillExec`] (`exec`), which a data node may run as well (`plan::codec`). There `filler` decides which rows come
+//! [`GapFillExec`] (`exec`), which a data node may run as well (`exec::fragment::codec`). There `filler` decides which rows come
 //! next and `made` turns them into arrays; `grid` knows where buckets start.
 //!
 //! It is not a join with a series: gaps are made while sorted groups pass, a batch at a time and only when somebody asks
@@ -28,7 +28,7 @@ mod rewrite;
 mod tests;
 
 pub use exec::GapFillExec;
-pub use planner::Planner;
+pub use planner::GapFillPlanner;
 pub use rewrite::FillGaps;
 
 use proto::{Error, SqlState};

@@ -5,60 +5,26 @@ use super::filling::Filling;
 use super::grid::Grid;
 use super::node::{Bound, GapFill};
 use super::{RANGE_HINT, invalid};
-use crate::as_of::{AsOfPlanner, with_own_nodes};
-use crate::functions::cast::convert_scalar;
-use crate::functions::raise;
-use crate::functions::scalar::{session_now, session_zone};
-use crate::functions::time_bucket::Width;
-use crate::functions::types::{Class, class};
-use crate::security::{BarrierPlanner, without_barriers};
-use crate::semantics::{is_finite, order};
-use crate::subquery::ApplyPlanner;
+use crate::rules::order;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::{DataType, Schema};
 use datafusion::catalog::Session;
 use datafusion::common::{DFSchema, Result, ScalarValue};
-use datafusion::execution::context::QueryPlanner;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNode};
 use datafusion::physical_plan::ExecutionPlan;
-use datafusion::physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, PhysicalPlanner};
+use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
+use functions::cast::convert_scalar;
+use functions::raise;
+use functions::scalar::{session_now, session_zone};
+use functions::types::{Class, class};
 use futures::future::{BoxFuture, ready};
 use proto::Error;
 use std::sync::Arc;
+use types::bucket::Width;
+use types::is_finite;
 
-/// DataFusion's planner, with our nodes.
-#[derive(Debug)]
-pub struct Planner;
-
-impl QueryPlanner for Planner {
-    fn create_physical_plan<'a, 'b, 'c, 'future>(
-        &'a self,
-        plan: &'b LogicalPlan,
-        session: &'c dyn Session,
-    ) -> BoxFuture<'future, Result<Arc<dyn ExecutionPlan>>>
-    where
-        'a: 'future,
-        'b: 'future,
-        'c: 'future,
-    {
-        planned(plan, session)
-    }
-}
-
-fn planned<'a>(plan: &'a LogicalPlan, session: &'a dyn Session) -> BoxFuture<'a, Result<Arc<dyn ExecutionPlan>>> {
-    Box::pin(async move {
-        let planner = DefaultPhysicalPlanner::with_extension_planners(vec![
-            Arc::new(GapFillPlanner),
-            Arc::new(ApplyPlanner),
-            Arc::new(AsOfPlanner),
-            Arc::new(BarrierPlanner),
-        ]);
-        without_barriers(planner.create_physical_plan(with_own_nodes(plan)?.as_ref(), session).await?)
-    })
-}
-
-struct GapFillPlanner;
+pub struct GapFillPlanner;
 
 impl ExtensionPlanner for GapFillPlanner {
     fn plan_extension<'a, 'b, 'c, 'd, 'e, 'f, 'g, 'h, 'future>(

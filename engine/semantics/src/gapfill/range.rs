@@ -2,11 +2,11 @@
 //! groups, in inner joins of its FROM, and in sub-queries that pass the column on.
 
 use super::node::Bound;
-use crate::functions::types::{Class, class};
 use datafusion::common::Column;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Between, BinaryExpr, Expr, JoinType, LogicalPlan, Operator};
+use functions::types::{Class, class};
 
 /// All bounds found.
 #[derive(Debug, Default)]

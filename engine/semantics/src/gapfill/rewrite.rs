@@ -5,9 +5,7 @@ use super::filling::{Fill, How};
 use super::node::{Bound, GapFill};
 use super::range::{bounds, column_of, is_null, is_simple};
 use super::{RANGE_HINT, invalid};
-use crate::functions::gapfill::{BUCKET, INTERPOLATE, LOCF, zone_and_range};
-use crate::functions::{call, raise};
-use crate::semantics::with_schema_anew;
+use crate::rules::with_schema_anew;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
@@ -16,6 +14,8 @@ use datafusion::logical_expr::{
     Aggregate, Expr, ExprSchemable, Extension, Filter, JoinType, LogicalPlan, Projection, Sort, Window, when,
 };
 use datafusion::optimizer::AnalyzerRule;
+use functions::gapfill::{BUCKET, INTERPOLATE, LOCF, zone_and_range};
+use functions::{call, raise};
 use proto::{Error, SqlState};
 use std::sync::Arc;
 

@@ -1,8 +1,6 @@
 //! A call of the host as a function of DataFusion's, and how that finds the host of its statement.
 
 use super::{Answer, Callee, Host, HostCall};
-use crate::functions::raise;
-use crate::functions::row_text::reshaped;
 use arrow::array::{Array, ArrayRef, BooleanArray, ListArray, StructArray, UInt32Array, new_empty_array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::{filter, take};
@@ -13,6 +11,8 @@ use datafusion::common::{DataFusionError, Result, ScalarValue};
 use datafusion::logical_expr::{
     self, ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
 };
+use functions::raise;
+use functions::row_text::reshaped;
 use proto::Error;
 use std::any::Any;
 use std::hash::{Hash, Hasher};
@@ -36,7 +36,7 @@ pub struct Target {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct HostFunction {
+pub struct HostFunction {
     target: Target,
     /// What the host answers with. Several columns are the fields of a row.
     columns: Vec<PgType>,
@@ -93,7 +93,7 @@ impl HostFunction {
         self.target.volatility == Volatility::Volatile
     }
 
-    pub(super) fn may_write(&self) -> bool {
+    pub fn may_write(&self) -> bool {
         self.has_effects() && matches!(self.target.callee, Callee::Routine(_))
     }
 
@@ -205,7 +205,7 @@ pub(super) fn calls(expr: &Expr, is_one: fn(&HostFunction) -> bool) -> bool {
 }
 
 /// Whether the expression calls the host.
-pub(crate) fn is_called(expr: &Expr) -> bool {
+pub fn is_called(expr: &Expr) -> bool {
     calls(expr, |_| true)
 }
 

@@ -11,7 +11,7 @@
 //! **A `session` function or a routine** has effects or waits, and may run whole statements. Its life:
 //! 1. `rules` keeps the optimizer from dropping the call, and from computing it while it plans. A stable call that reads no
 //!    column and stands in a condition becomes a sub-query, which runs once and whose result reaches the scans.
-//! 2. `operators` feeds the calling operator one row at a time. So the calls of one row come before those of the next, CASE, AND
+//! 2. The planner's `row_by_row` feeds the calling operator one row at a time. So the calls of one row come before those of the next, CASE, AND
 //!    and OR make only the calls that they need, and LIMIT stops them.
 //! 3. The plan runs on the threads of `waiting`, not on the query workers. There the host sends the call to the session's task,
 //!    and blocks in [`wait`].
@@ -24,16 +24,12 @@
 //! - A waiting call holds no thread that any other plan needs.
 
 mod function;
-mod operators;
 mod rules;
 mod waiting;
 
-pub(crate) use function::{HostFunction, is_called};
-pub use function::{Target, attach, calls_session};
-pub(crate) use operators::{row_by_row, waits_for_session};
-pub(crate) use rules::{KeepEffects, PlaceCalls};
-pub(crate) use waiting::workers;
-pub use waiting::{WAITING_MAX, blocking, wait};
+pub use function::{HostFunction, Target, attach, calls_session, is_called};
+pub use rules::{KeepEffects, PlaceCalls};
+pub use waiting::{WAITING_MAX, blocking, wait, workers};
 
 use arrow::array::ArrayRef;
 use proto::Result;

@@ -1,8 +1,7 @@
 //! Two analyzer rules for plans that call the session. They leave all other plans as they are.
 
 use super::function::{HostFunction, calls, calls_session};
-use crate::functions::scalar::{Function, Overload};
-use crate::semantics::order::in_order;
+use crate::rules::order::in_order;
 use arrow::array::BooleanArray;
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::config::ConfigOptions;
@@ -14,16 +13,17 @@ use datafusion::logical_expr::{
     lit, scalar_subquery,
 };
 use datafusion::optimizer::AnalyzerRule;
+use functions::scalar::{Function, Overload};
 use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Moves calls to where they are made as often as they should be. It comes before sub-queries are lifted.
 #[derive(Debug)]
-pub(crate) struct PlaceCalls;
+pub struct PlaceCalls;
 
 /// Keeps calls with effects, and their order. It comes after sorts have been moved below such calls.
 #[derive(Debug)]
-pub(crate) struct KeepEffects;
+pub struct KeepEffects;
 
 impl AnalyzerRule for PlaceCalls {
     fn name(&self) -> &str {

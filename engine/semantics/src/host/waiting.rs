@@ -4,10 +4,10 @@
 //! the threads that their callers hold. This pool starts another thread for each call that waits, and refuses a call before it
 //! would run out of them.
 
-use crate::resources::workers::{Rows, Workers};
 use datafusion::execution::memory_pool::MemoryPool;
 use futures::{StreamExt, stream};
 use proto::{Error, Result, SqlState};
+use resources::workers::{Rows, Workers};
 use std::sync::{Arc, LazyLock};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -24,7 +24,7 @@ static WORKERS: LazyLock<std::io::Result<Workers>> =
     LazyLock::new(|| Workers::named(THREAD_NAME, COMPUTING_THREADS, WAITING_MAX + SPARE_THREADS));
 static WAITING: Semaphore = Semaphore::const_new(WAITING_MAX);
 
-pub(crate) struct Pool(&'static Workers);
+pub struct Pool(&'static Workers);
 
 impl Pool {
     /// Computes the rows here. It begins when the first is asked for, because the session listens only then.
@@ -36,7 +36,7 @@ impl Pool {
 
 /// # Errors
 /// `53400` when the system gives no threads.
-pub(crate) fn workers() -> Result<Pool> {
+pub fn workers() -> Result<Pool> {
     let failed =
         |error| Error::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, format!("could not start threads: {error}"));
     WORKERS.as_ref().map(Pool).map_err(failed)

@@ -1,16 +1,16 @@
 //! `time_bucket(w, t) = x` also says something about `t` alone. This rule adds that to the filter, because chunks and row
 //! groups are pruned by conditions on bare columns.
 
-use super::Zone;
-use crate::functions::bucket_ranges::{implied_range, plain_call};
-use crate::functions::cast::{TIME_CASTS, convert_scalar};
-use crate::functions::scalar::{session_now, session_zone};
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use datafusion::optimizer::AnalyzerRule;
+use functions::bucket_ranges::{implied_range, plain_call};
+use functions::cast::{TIME_CASTS, convert_scalar};
+use functions::scalar::{session_now, session_zone};
+use types::Zone;
 
 #[derive(Debug)]
 pub struct BucketRanges;

@@ -1,15 +1,15 @@
-//! Which casts of Arrow mean what PostgreSQL's do, and casts of single values outside a query. `lower::casts` puts casts
+//! Which casts of Arrow mean what PostgreSQL's do, and casts of single values outside a query. Lowering puts casts
 //! into plans.
 
-use super::{Zone, to_error};
-use crate::functions::cast::convert_scalar;
-use crate::functions::scalar::type_name;
-use crate::functions::types::{Class, NUMERIC, class};
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{LogicalPlan, Union};
+use functions::cast::convert_scalar;
+use functions::error::to_error;
+use functions::scalar::type_name;
+use functions::types::{Class, NUMERIC, class};
 use proto::{Error, SqlState};
-use types::{PgType, TimeContext};
+use types::{PgType, TimeContext, Zone};
 
 pub const CANNOT_COERCE: SqlState = SqlState::new("42846");
 

@@ -1,8 +1,6 @@
 //! Long constants of a select list, and those that aggregates take. DataFusion writes a constant into every row of a batch;
 //! one of 100 MB would take the process down. Here it becomes a call that asks for memory first.
 
-use crate::functions::lengthening::LONG_CONSTANT;
-use crate::functions::{LARGE_BYTES, call};
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::expr::Alias;
@@ -10,6 +8,8 @@ use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::optimizer::ApplyOrder;
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use functions::padding::LONG_CONSTANT;
+use functions::{LARGE_BYTES, call};
 
 #[derive(Debug, Default)]
 pub struct LongConstants;

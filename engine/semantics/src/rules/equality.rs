@@ -6,16 +6,6 @@
 //! key orders the ties, or where ties are peers, and only there do floats get a key.
 
 use super::numerics::{NUMERIC_KEY, numeric_key};
-use crate::PgType;
-use crate::functions::canonical::{CANONICAL, has_intervals};
-use crate::functions::enumeration::ENUM_KEY;
-use crate::functions::money::CENTS;
-use crate::functions::nested_keys::NESTED_KEY;
-use crate::functions::network::INET_KEY;
-use crate::functions::row_text::described;
-use crate::functions::time_with_zone::TIMETZ_KEY;
-use crate::functions::types::{NUMERIC, is_exact};
-use crate::functions::{FUNCTIONS, call, raise};
 use arrow::datatypes::Field;
 use datafusion::common::float_semantics::has_float_leaf;
 use datafusion::common::metadata::FieldMetadata;
@@ -29,31 +19,18 @@ use datafusion::logical_expr::{
     Aggregate, Distinct, Expr, ExprSchemable, GroupingSet, LogicalPlan, Projection, lit, when,
 };
 use datafusion::optimizer::AnalyzerRule;
+use functions::canonical::{CANONICAL, has_intervals};
+use functions::enumeration::ENUM_KEY;
+use functions::money::CENTS;
+use functions::nested_keys::{NESTED_KEY, key_function};
+use functions::network::INET_KEY;
+use functions::row_text::described;
+use functions::time_with_zone::TIMETZ_KEY;
+use functions::types::{NUMERIC, is_exact};
+use functions::{FUNCTIONS, call, raise};
 use proto::Error;
 use std::sync::Arc;
-
-/// The function that gives the key of a value of this type, for types that need one.
-pub fn key_function(ty: &PgType) -> Option<&'static str> {
-    match ty.unlimited() {
-        PgType::Interval => Some("interval_key"),
-        PgType::Array(element) if *element.unlimited() == PgType::Interval => Some(CANONICAL),
-        PgType::Jsonb => Some("jsonb_key"),
-        PgType::Inet | PgType::Cidr => Some(INET_KEY),
-        PgType::Enum(_) => Some(ENUM_KEY),
-        PgType::Money => Some(CENTS),
-        PgType::Timetz => Some(TIMETZ_KEY),
-        ty @ (PgType::Array(_) | PgType::Composite(_)) if has_keyed_part(ty) => Some(NESTED_KEY),
-        _ => None,
-    }
-}
-
-/// Whether an element or a field needs a key.
-fn has_keyed_part(ty: &PgType) -> bool {
-    match ty.innermost().0 {
-        PgType::Composite(fields) => fields.iter().any(|(_, ty)| has_keyed_part(ty)),
-        ty => ty.arrow() == NUMERIC || key_function(ty).is_some(),
-    }
-}
+use types::PgType;
 
 /// Whether equal values are written alike, so that a key is needed only where they are sorted.
 pub fn orders_only(key: &str) -> bool {

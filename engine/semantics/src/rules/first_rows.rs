@@ -5,13 +5,13 @@
 //! Each column has a call of its own. An order by chance, as in `ORDER BY device, random()`, is drawn once for all of them:
 //! else they would come from different rows.
 
-use crate::functions::FUNCTIONS;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{Column, DFSchema, Result};
 use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment, Sort};
 use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, Projection};
 use datafusion::optimizer::optimizer::ApplyOrder;
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use functions::FUNCTIONS;
 use std::sync::Arc;
 
 /// Begins the names of columns that order by chance.

@@ -1,16 +1,16 @@
 //! RANGE frames with a distance. Lowering leaves each distance as an interval or as the text of a number; here it is checked
 //! against the sort key. DataFusion is given a wider frame in its place, which holds the rows that `functions::ranged` needs.
 
-use super::SqlOptions;
-use crate::functions::date_arithmetic::DAY_US;
-use crate::functions::range_frame::{Bound, Distance, RangeFrame};
-use crate::functions::scalar::{raise, session_zone, type_name};
-use crate::functions::types::{Class, class};
 use arrow::datatypes::{DataType, IntervalMonthDayNano};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::expr::WindowFunctionParams;
 use datafusion::logical_expr::{ExprSchemable, WindowFrame, WindowFrameBound, WindowFrameUnits};
+use functions::date_arithmetic::DAY_US;
+use functions::options::SqlOptions;
+use functions::range_frame::{Bound, Distance, RangeFrame};
+use functions::scalar::{raise, session_zone, type_name};
+use functions::types::{Class, class};
 use proto::{Error, SqlState};
 use types::numeric::Numeric;
 

@@ -1,13 +1,13 @@
 //! Rules of the analyzer and the optimizer that first ask whether their statement is still wanted.
 
-use crate::error::hide;
-use crate::resources::interrupt;
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
 use datafusion::config::ConfigOptions;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::optimizer::ApplyOrder;
 use datafusion::optimizer::{AnalyzerRule, OptimizerConfig, OptimizerRule};
+use functions::error::to_datafusion;
+use resources::interrupt;
 use std::sync::Arc;
 
 type Analyzer = Arc<dyn AnalyzerRule + Send + Sync>;
@@ -16,11 +16,11 @@ type Optimizer = Arc<dyn OptimizerRule + Send + Sync>;
 #[derive(Debug)]
 struct Interruptible<R>(R);
 
-pub(super) fn analyzer_rules(rules: Vec<Analyzer>) -> Vec<Analyzer> {
+pub fn analyzer_rules(rules: Vec<Analyzer>) -> Vec<Analyzer> {
     rules.into_iter().map(|rule| Arc::new(Interruptible(rule)) as Analyzer).collect()
 }
 
-pub(super) fn optimizer_rules(rules: Vec<Optimizer>) -> Vec<Optimizer> {
+pub fn optimizer_rules(rules: Vec<Optimizer>) -> Vec<Optimizer> {
     rules.into_iter().map(|rule| Arc::new(Interruptible(rule)) as Optimizer).collect()
 }
 
@@ -30,7 +30,7 @@ impl AnalyzerRule for Interruptible<Analyzer> {
     }
 
     fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> Result<LogicalPlan> {
-        interrupt::check().map_err(hide)?;
+        interrupt::check().map_err(to_datafusion)?;
         self.0.analyze(plan, config)
     }
 }
@@ -45,7 +45,7 @@ impl OptimizerRule for Interruptible<Optimizer> {
     }
 
     fn rewrite(&self, plan: LogicalPlan, config: &dyn OptimizerConfig) -> Result<Transformed<LogicalPlan>> {
-        interrupt::check().map_err(hide)?;
+        interrupt::check().map_err(to_datafusion)?;
         self.0.rewrite(plan, config)
     }
 }

@@ -1,6 +1,5 @@
 //! Long lists of constants become sets (`functions::in_set`), before any other rule of the optimizer copies or compares them.
 
-use crate::functions::in_set::{LIST_ITEMS_MAX, in_set};
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::InList;
@@ -11,6 +10,7 @@ use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::optimizer::ApplyOrder;
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use functions::in_set::{LIST_ITEMS_MAX, in_set};
 use std::sync::Arc;
 
 #[derive(Debug)]

@@ -3,11 +3,11 @@
 
 use super::order::in_order;
 use super::sets_after_sort::through;
-use crate::functions::sequences::is_of_sequences;
 use crate::host::HostFunction;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::logical_expr::{Expr, LogicalPlan, Projection, ScalarUDF, Sort};
+use functions::sequences::is_of_sequences;
 use std::sync::Arc;
 
 /// The plan with such sorts below what draws numbers.

@@ -2,9 +2,9 @@
 //! and their sums, differences and products. All others, and columns without limits, are numerics that know their scale value
 //! by value (`types::numeric`); to compare them takes [`numeric_key`].
 
-use crate::functions::call;
 use arrow::datatypes::DataType;
 use datafusion::logical_expr::Expr;
+use functions::call;
 
 /// The decimal type that holds all values of two others, if there is one.
 pub fn common_decimal(left: &DataType, right: &DataType) -> Option<DataType> {

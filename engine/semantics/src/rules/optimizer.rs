@@ -7,7 +7,6 @@ use super::constants::LongConstants;
 use super::first_rows::FirstRows;
 use super::long_lists::LongLists;
 use super::volatile_filters::PushDownStableFilters;
-use crate::functions::canonical::has_intervals;
 use crate::security::PastBarrier;
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
@@ -16,6 +15,7 @@ use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, Proj
 use datafusion::optimizer::optimizer::{ApplyOrder, Optimizer};
 use datafusion::optimizer::single_distinct_to_groupby::SingleDistinctToGroupBy;
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
+use functions::canonical::has_intervals;
 use std::sync::Arc;
 
 #[derive(Debug, Default)]

@@ -134,7 +134,7 @@ fn below(plan: &LogicalPlan, seen: Seen) -> Vec<Seen> {
 }
 
 /// Whether the result of an aggregate has the order of its rows.
-pub(crate) fn collects(expr: &Expr) -> bool {
+pub fn collects(expr: &Expr) -> bool {
     match expr {
         Expr::Alias(alias) => collects(&alias.expr),
         Expr::AggregateFunction(call) => {
@@ -149,7 +149,7 @@ pub(crate) fn in_order(sort: LogicalPlan) -> LogicalPlan {
 }
 
 /// Whether it is the node that keeps a sort; it holds nothing of its own.
-pub(crate) fn is_in_order(node: &dyn UserDefinedLogicalNode) -> bool {
+pub fn is_in_order(node: &dyn UserDefinedLogicalNode) -> bool {
     node.as_any().is::<InOrder>()
 }
 
@@ -209,7 +209,7 @@ pub(crate) fn physical(
 }
 
 /// A finished plan without the operators that kept its sorts.
-pub(crate) fn settled(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+pub fn settled(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     plan.transform_up(|node| match node.downcast_ref::<InOrderExec>() {
         Some(kept) => Ok(Transformed::yes(Arc::clone(&kept.input))),
         None => Ok(Transformed::no(node)),

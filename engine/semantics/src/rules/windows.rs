@@ -2,9 +2,6 @@
 //! distance becomes one of `functions::ranged`. Running the rule twice changes nothing.
 
 use super::frames;
-use crate::functions::excluded::is_excluding;
-use crate::functions::ranged::{Ranged, RangedOptions};
-use crate::functions::windowed::{WindowedAggregate, WindowedFunction};
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{DFSchema, Result};
 use datafusion::config::ConfigOptions;
@@ -12,6 +9,9 @@ use datafusion::logical_expr::expr::{NullTreatment, WindowFunction};
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{AggregateUDF, Expr, LogicalPlan, WindowFunctionDefinition, WindowUDF};
 use datafusion::optimizer::AnalyzerRule;
+use functions::excluded::is_excluding;
+use functions::ranged::{Ranged, RangedOptions};
+use functions::windowed::{WindowedAggregate, WindowedFunction};
 use std::sync::Arc;
 
 #[derive(Debug)]

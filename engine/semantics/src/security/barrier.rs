@@ -3,7 +3,6 @@
 //!
 //! It stands in the logical and in the physical plan while they are optimized, and never runs.
 
-use crate::functions::raise;
 use datafusion::catalog::Session;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DFSchemaRef, Result};
@@ -19,6 +18,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use datafusion::physical_planner::{ExtensionPlanner, PhysicalPlanner};
+use functions::raise;
 use futures::future::{BoxFuture, ready};
 use proto::Error;
 use std::fmt;
@@ -31,11 +31,11 @@ const NAME: &str = "SecurityBarrier";
 #[derive(Debug, PartialEq, Eq, PartialOrd, Hash)]
 struct Barrier(LogicalPlan);
 
-pub(crate) fn with_barrier(input: LogicalPlan) -> LogicalPlan {
+pub fn with_barrier(input: LogicalPlan) -> LogicalPlan {
     LogicalPlan::Extension(Extension { node: Arc::new(Barrier(input)) })
 }
 
-pub(crate) fn is_barrier(node: &dyn UserDefinedLogicalNode) -> bool {
+pub fn is_barrier(node: &dyn UserDefinedLogicalNode) -> bool {
     node.as_any().is::<Barrier>()
 }
 
@@ -117,7 +117,7 @@ fn is_leakproof(condition: &Expr) -> bool {
     matches!(leaks, Ok(false))
 }
 
-pub(crate) struct BarrierPlanner;
+pub struct BarrierPlanner;
 
 impl ExtensionPlanner for BarrierPlanner {
     fn plan_extension<'a, 'b, 'c, 'd, 'e, 'f, 'g, 'h, 'future>(
@@ -145,7 +145,7 @@ impl ExtensionPlanner for BarrierPlanner {
 }
 
 /// Of a plan that is optimized.
-pub(crate) fn without_barriers(plan: Plan) -> Result<Plan> {
+pub fn without_barriers(plan: Plan) -> Result<Plan> {
     let bare = plan.transform_up(|node| match node.downcast_ref::<BarrierExec>() {
         Some(BarrierExec(input)) => Ok(Transformed::yes(Arc::clone(input))),
         None => Ok(Transformed::no(node)),

@@ -9,13 +9,13 @@ use std::collections::HashMap;
 use tree::{ColumnRef, Query, RelationName, Rows};
 
 /// The columns of one relation that a role may not read.
-pub(crate) struct HiddenColumns {
-    pub(super) positions: Vec<usize>,
-    /// As [`Restricted::shown_as`](super::Restricted::shown_as).
-    pub(super) shown_as: String,
+pub struct HiddenColumns {
+    pub positions: Vec<usize>,
+    /// How messages name the relation.
+    pub shown_as: String,
 }
 
-pub(super) fn with_nulls(plan: LogicalPlan, hidden: &HiddenColumns) -> datafusion::common::Result<LogicalPlan> {
+pub fn with_nulls(plan: LogicalPlan, hidden: &HiddenColumns) -> datafusion::common::Result<LogicalPlan> {
     let mut items = Vec::new();
     for (position, (column, field)) in plan.schema().columns().into_iter().zip(plan.schema().fields()).enumerate() {
         if !hidden.positions.contains(&position) {
@@ -30,7 +30,7 @@ pub(super) fn with_nulls(plan: LogicalPlan, hidden: &HiddenColumns) -> datafusio
 
 /// # Errors
 /// `42501` if the query reads a hidden column.
-pub(crate) fn check_columns(query: &Query, hidden: &HashMap<RelationName, HiddenColumns>) -> Result<()> {
+pub fn check_columns(query: &Query, hidden: &HashMap<RelationName, HiddenColumns>) -> Result<()> {
     if hidden.values().all(|columns| columns.positions.is_empty()) {
         return Ok(());
     }

@@ -4,12 +4,13 @@
 //! names the Postgres type where the Arrow type alone does not; it survives projection, and where an expression loses
 //! it the value falls back to the Arrow type's own Postgres type.
 
+mod spelling;
+
 use super::enumeration::Enumeration;
 use super::limits::TimeLimits;
 use super::numeric;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, IntervalUnit, TimeUnit};
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::sync::Arc;
 
 /// Metadata key naming a field's Postgres type, in `format_type` spelling.
@@ -424,112 +425,6 @@ impl PgType {
             }
             _ => return None,
         })
-    }
-
-    /// Reads a type name as SQL spells it (`int`, `timestamptz`, `varchar(20)`, `numeric(10,2)`, `float8[]`).
-    pub fn parse(name: &str) -> Option<PgType> {
-        let name = name.trim();
-        if let Some(element) = name.strip_suffix("[]") {
-            return Some(PgType::Array(Box::new(PgType::parse(element)?)));
-        }
-        if let Some(own) = Enumeration::parse(name) {
-            return Some(PgType::Enum(Box::new(own)));
-        }
-        if let Some(limited) = parse_limited(name) {
-            return Some(limited);
-        }
-        let (base, modifiers) = match name.split_once('(') {
-            Some((base, rest)) => (base.trim(), Some(rest.strip_suffix(')')?)),
-            None => (name, None),
-        };
-        let modifier = |text: &str| text.trim().parse::<u32>().ok();
-        // `_int4` is the catalog's name of an array.
-        if let Some(element) = base.strip_prefix('_').filter(|_| modifiers.is_none()) {
-            let element = TYPES.iter().find(|row| row.4 == element && row.2 != 0)?;
-            return Some(PgType::Array(Box::new(element.0.clone())));
-        }
-        let plain = match base.to_ascii_lowercase().as_str() {
-            "\"char\"" => PgType::Char,
-            "int" => PgType::Int4,
-            "float" | "double" => PgType::Float8,
-            "decimal" => PgType::Numeric(None),
-            "char" => PgType::Bpchar(Some(1)),
-            "string" => PgType::Text,
-            lower => TYPES.iter().find(|row| row.3 == lower || row.4 == lower)?.0.clone(),
-        };
-        Some(match (plain, modifiers) {
-            (PgType::Varchar(_), Some(text)) => PgType::Varchar(Some(modifier(text)?)),
-            (PgType::Bpchar(_), Some(text)) => PgType::Bpchar(Some(modifier(text)?)),
-            (PgType::Numeric(_), Some(text)) => {
-                let (precision, scale) = text.split_once(',').unwrap_or((text, "0"));
-                PgType::Numeric(Some((u16::try_from(modifier(precision)?).ok()?, scale.trim().parse().ok()?)))
-            }
-            (PgType::Timetz, Some(_)) => return None,
-            (ty, _) => ty,
-        })
-    }
-}
-
-/// `timestamp(3) with time zone`, `timestamptz(3)`, `interval day to second(2)`.
-fn parse_limited(name: &str) -> Option<PgType> {
-    let lower = name.to_ascii_lowercase();
-    let (base, precision, zone) = match lower.split_once('(') {
-        Some((base, rest)) => {
-            let (digits, zone) = rest.split_once(')')?;
-            (base.trim(), Some(digits.trim().parse::<u64>().ok()?), zone.trim())
-        }
-        None => (lower.as_str(), None, ""),
-    };
-    let precise = precision.map_or(TimeLimits::default(), TimeLimits::precision);
-    if let Some(fields) = base.strip_prefix("interval").filter(|_| zone.is_empty()) {
-        let fields = fields.trim();
-        let limits = match fields.is_empty() {
-            true => precise,
-            false => TimeLimits { fields: Some(TimeLimits::fields_named(fields)?), ..precise },
-        };
-        return Some(PgType::Interval.limited(limits));
-    }
-    let ty = match (base, zone) {
-        ("time", "" | "without time zone") => PgType::Time,
-        ("timetz", "") | ("time", "with time zone") if precision.is_none_or(|digits| digits >= 6) => {
-            return Some(PgType::Timetz);
-        }
-        ("timestamp", "" | "without time zone") => PgType::Timestamp,
-        ("timestamptz", "") | ("timestamp", "with time zone") => PgType::Timestamptz,
-        _ => return None,
-    };
-    Some(ty.limited(precise))
-}
-
-/// `format_type` spelling: `character varying(20)`, `double precision[]`.
-impl fmt::Display for PgType {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            // However many dimensions it has.
-            PgType::Array(element) if matches!(**element, PgType::Array(_)) => write!(f, "{element}"),
-            PgType::Array(element) => write!(f, "{element}[]"),
-            PgType::Enum(ty) => f.write_str(&ty.name),
-            PgType::Varchar(Some(n)) => write!(f, "character varying({n})"),
-            PgType::Bpchar(Some(n)) => write!(f, "character({n})"),
-            PgType::Numeric(Some((precision, scale))) => write!(f, "numeric({precision},{scale})"),
-            PgType::Limited(ty, limits) => {
-                let (name, zone) = match **ty {
-                    PgType::Time => ("time", " without time zone"),
-                    PgType::Timestamp => ("timestamp", " without time zone"),
-                    PgType::Timestamptz => ("timestamp", " with time zone"),
-                    _ => ("interval", ""),
-                };
-                f.write_str(name)?;
-                if limits.fields.is_some() {
-                    write!(f, " {}", limits.fields_name())?;
-                }
-                if let Some(digits) = limits.precision {
-                    write!(f, "({digits})")?;
-                }
-                f.write_str(zone)
-            }
-            other => f.write_str(other.row().3),
-        }
     }
 }
 

@@ -24,7 +24,7 @@ use super::record::{Machine, Record};
 use super::transaction::Transaction;
 use crate::ingest::{NewChunks, Stage};
 use catalog::{CatalogChange, CatalogState};
-use engine::{ChunkDef, KeyDef};
+use definitions::{ChunkDef, KeyDef};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;

@@ -3,7 +3,7 @@
 //! A replica is removed only when what takes its place is in sync: a node that is thought gone may be back first.
 
 use catalog::{CatalogChange, CatalogState, Placement, ReplicaChange};
-use engine::{ChunkDef, Replica, ReplicaState};
+use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{CommitSeq, NodeName, ReplicaId};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -6,7 +6,7 @@
 
 use crate::txn::{Cluster, Link, Snapshot};
 use catalog::{ChunkKey, ReplicaChange, errors};
-use engine::{ChunkDef, Replica, ReplicaState};
+use definitions::{ChunkDef, Replica, ReplicaState};
 use futures::{StreamExt, TryStreamExt};
 use proto::metrics::METRICS;
 use proto::{CommitSeq, DataNode, Error, Result, SqlState};

@@ -5,7 +5,7 @@
 use super::holders::Touched;
 use crate::txn::{Cluster, Transaction};
 use catalog::{CatalogState, ChunkKey};
-use engine::{ChunkDef, Replica};
+use definitions::{ChunkDef, Replica};
 use proto::{NodeName, Result};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

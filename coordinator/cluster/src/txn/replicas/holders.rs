@@ -10,7 +10,7 @@ use crate::txn::savepoint::Noted;
 use crate::txn::{Link, Transaction};
 use catalog::{CatalogChange, CatalogState, ChunkKey, ReplicaChange};
 use consensus::ELECTION_TICKS;
-use engine::{ChunkDef, Replica};
+use definitions::{ChunkDef, Replica};
 use futures::TryStreamExt;
 use proto::{ChunkId, ChunkWrite, DataNode, Error, NodeName, Reaction, Result, SqlState};
 use std::collections::BTreeMap;

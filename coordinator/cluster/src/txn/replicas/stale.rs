@@ -8,7 +8,7 @@ use crate::txn::handshake::core::check_identity;
 use crate::txn::handshake::within;
 use crate::txn::{Cluster, Link};
 use catalog::{CatalogChange, CatalogState, NodeDef, ReplicaChange};
-use engine::{ChunkDef, Replica, ReplicaState};
+use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{CommitSeq, DataNode, Error, NodeName, ReplicaId, Result, SqlState};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use crate::txn::Cluster;
 use catalog::{ChunkKey, errors};
-use engine::{ChunkDef, Replica, ReplicaState};
+use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 
 /// A statement stops waiting for a copy that has failed so often.

@@ -4,7 +4,7 @@ use super::balance::Situation;
 use super::catch_up::Lack;
 use crate::txn::Cluster;
 use catalog::CatalogChange;
-use engine::Replica;
+use definitions::Replica;
 use proto::{CommitSeq, NodeName};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -15,7 +15,7 @@ use crate::txn::injected::InSimulation;
 use crate::txn::locks::Owner;
 use catalog::{CatalogChange, CatalogState, NodeAlteration, Role};
 use consensus::simulation::world::World;
-use engine::{ChunkDef, KeyDef};
+use definitions::{ChunkDef, KeyDef};
 use proto::{ChunkId, ChunkWrite, CommitSeq, NodeName, Result, Slot, SqlState, TableId, TxnId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 use arrow::array::{ArrayRef, AsArray, Int32Array, Int64Array, RecordBatch, TimestampMicrosecondArray};
 use arrow::datatypes::{DataType, Field, Int64Type};
 use catalog::{CatalogState, NodeDef};
-use engine::{ColumnDef, ColumnSource, Hypertable, KeyDef, KeyKind, SpaceDimension, TableDef};
+use definitions::{ColumnDef, ColumnSource, Hypertable, KeyDef, KeyKind, SpaceDimension, TableDef};
 use proto::{
     ClusterId, ColumnId, CommitSeq, NodeName, ReplicaId, SlotSet, TableId, TimeSlicing, TxnId, data_node::FIELD_ID,
 };

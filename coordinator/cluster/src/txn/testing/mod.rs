@@ -8,7 +8,7 @@ use super::{Cluster, ClusterOptions, NewNode, NodeConnector, Timeouts, Transacti
 use arrow::array::{ArrayRef, Float64Array, Int32Array, RecordBatch, TimestampMicrosecondArray};
 use catalog::CatalogChange;
 use catalog::testing::conditions;
-use engine::TableDef;
+use definitions::TableDef;
 use network::Network;
 pub use network::{Death, FakeNode};
 use proto::{Clock, CommitSeq, NodeName, Result, Rng, TxnId};

@@ -2,7 +2,7 @@
 
 use crate::txn::Cluster;
 use crate::txn::testing::{DEVICES, Death, World, begin_insert, devices_of, rows};
-use engine::TableDef;
+use definitions::TableDef;
 use futures::future::join;
 use proto::{CommitSeq, Result, SqlState};
 use std::sync::Arc;

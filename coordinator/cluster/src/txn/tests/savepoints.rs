@@ -3,7 +3,7 @@
 use crate::txn::testing::{DEVICES, Death, NEW_YEAR_US, WEEK_US, World, devices_of, insert, rows};
 use crate::txn::{Savepoint, Transaction};
 use catalog::CatalogChange;
-use engine::TableDef;
+use definitions::TableDef;
 use proto::{CommitSeq, Error, Result, SqlState};
 
 /// One row of each device, so many weeks after new year.

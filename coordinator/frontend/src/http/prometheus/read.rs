@@ -10,7 +10,7 @@ use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::{Float64Type, TimestampMicrosecondType};
 use axum::response::{IntoResponse, Response};
 use datafusion::scalar::ScalarValue;
-use engine::client::incoming;
+use exec::client::incoming;
 use proto::wire::prometheus::{
     Comparison, Label, Matcher, Message, Query, QueryResult, ReadRequest, ReadResponse, Sample, Series,
 };

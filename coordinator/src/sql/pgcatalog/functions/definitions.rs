@@ -5,9 +5,10 @@ use crate::sql::pgcatalog::relations::{Index, Parameter, indexes, oids, paramete
 use crate::sql::pgcatalog::schema::column_of;
 use crate::sql::pgcatalog::{Catalogs, ListedFunction, Value, quote_ident};
 use catalog::FunctionDef;
-use engine::{CheckDef, ColumnDef, IndexItem, PgType, ReferenceAction, TableDef};
+use definitions::{CheckDef, ColumnDef, IndexItem, ReferenceAction, TableDef};
 use proto::{ColumnId, Result};
 use std::sync::Arc;
+use types::PgType;
 
 pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("pg_get_expr", |catalogs, args| {
@@ -125,7 +126,7 @@ fn check_condition(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<Str
 }
 
 fn relation_name(catalogs: &Catalogs, oid: &Value, only_if_needed: bool) -> String {
-    let regclass = engine::PgType::Regclass;
+    let regclass = types::PgType::Regclass;
     let name = catalogs.object_name(&regclass, oid.as_int().unwrap_or(0));
     if only_if_needed || name.contains('.') {
         return name;

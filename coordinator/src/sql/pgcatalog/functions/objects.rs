@@ -3,8 +3,8 @@
 use super::Eval;
 use crate::sql::pgcatalog::relations::{oids, serial_sequence, tables_with_partials};
 use crate::sql::pgcatalog::{Bytes, Catalogs, Value, acl, schema};
-use engine::PgType;
 use proto::{Error, Result, SqlState, TableId};
+use types::PgType;
 
 pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("pg_table_is_visible", |catalogs, args| visible(catalogs, "pg_class", "relname", "relnamespace", &args[0])),

@@ -6,8 +6,8 @@ use crate::sql::pgcatalog::Catalogs;
 use crate::sql::pgcatalog::quote_ident;
 use crate::sql::pgcatalog::schema::column_of;
 use crate::sql::pgcatalog::value::Value;
-use engine::PgType;
 use proto::{Error, Result, SqlState};
+use types::PgType;
 
 pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("pg_has_role", |catalogs, args| privilege(catalogs, "role", args)),

@@ -6,7 +6,7 @@ use super::standard::yes_or_no;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
-use engine::{ForeignKeyDef, KeyKind, ReferenceAction, TableDef};
+use definitions::{ForeignKeyDef, KeyKind, ReferenceAction, TableDef};
 use proto::ColumnId;
 use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 use crate::sql::pgcatalog::SystemCatalog;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::value::{Row, Value};
-use engine::TableDef;
+use definitions::TableDef;
 use std::sync::Arc;
 
 /// The users' tables, and those of partials, which only TimescaleDB's views show.

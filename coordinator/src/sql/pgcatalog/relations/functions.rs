@@ -7,7 +7,7 @@ use crate::sql::pgcatalog::schema::{self, Filler};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
 use catalog::FunctionDef;
-use engine::PgType;
+use types::PgType;
 
 /// Languages.
 const INTERNAL: i32 = 12;
@@ -97,7 +97,7 @@ pub(super) fn built_in(fill: &Filler) -> Vec<Row> {
         set.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
         rows.push(row);
     }
-    for recorded in schema::static_rows("functions").filter(|recorded| engine::functions::exists(recorded[1])) {
+    for recorded in schema::static_rows("functions").filter(|recorded| functions::exists(recorded[1])) {
         let [oid, name, kind, set, returns, arguments, volatile, strict, defaults, variadic] = recorded[..] else {
             continue;
         };

@@ -5,8 +5,9 @@ use super::objects::int;
 use crate::sql::pgcatalog::schema::{self, Filler};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
-use engine::{IndexItem, KeyKind, PgType};
+use definitions::{IndexItem, KeyKind};
 use std::sync::LazyLock;
+use types::PgType;
 
 pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();

@@ -5,7 +5,7 @@ use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Interval, Row, Value};
 use catalog::{Action, Job};
-use engine::TableDef;
+use definitions::TableDef;
 use std::sync::Arc;
 
 /// With its table, if it is about one.

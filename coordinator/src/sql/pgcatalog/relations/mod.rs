@@ -34,8 +34,7 @@ pub(super) use views::view_definition;
 use super::schema::{self, Filler, PG_CATALOG, RelationDef, is_integer};
 use super::system::SystemCatalog;
 use super::value::{Interval, Row, Value};
-use engine::PgType;
-use types::parse_interval;
+use types::{PgType, parse_interval};
 
 /// Makes the rows of a relation for one statement.
 pub(super) type Maker = fn(&Filler, &dyn SystemCatalog) -> Vec<Row>;

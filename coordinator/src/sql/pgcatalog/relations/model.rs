@@ -3,12 +3,13 @@
 use super::oids;
 use crate::sql::pgcatalog::system::{Schema, SystemCatalog};
 use crate::sql::pgcatalog::{quote_ident, schema};
-use engine::{ChunkDef, ColumnDef, IndexDef, IndexItem, KeyKind, PgType, TableDef};
+use definitions::{ChunkDef, ColumnDef, IndexDef, IndexItem, KeyKind, TableDef};
 use proto::ColumnId;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use tree::signatures::Kind;
 use tree::{Expr, ExprKind};
+use types::PgType;
 
 pub(super) struct Class {
     pub oid: u32,

@@ -7,9 +7,10 @@ use super::{attached, domains, enums, index_rows, oids};
 use crate::sql::pgcatalog::schema::{self, Filler, RelationDef};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
-use engine::{ColumnDef, ColumnSource, KeyDef, KeyKind, PgType, ReferenceAction, TableDef};
+use definitions::{ColumnDef, ColumnSource, KeyDef, KeyKind, ReferenceAction, TableDef};
 use proto::ColumnId;
 use std::sync::Arc;
+use types::PgType;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {

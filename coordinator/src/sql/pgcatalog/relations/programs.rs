@@ -6,7 +6,7 @@ use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
 use catalog::FunctionDef;
-use engine::{TableDef, TriggerDef};
+use definitions::{TableDef, TriggerDef};
 
 /// The type of what a function gives; `None` for a procedure.
 fn result(own: &FunctionDef) -> Option<String> {

@@ -8,8 +8,8 @@ use crate::sql::pgcatalog::acl;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
-use engine::TableDef;
-use engine::security::{PolicyCommand, PolicyDef};
+use definitions::TableDef;
+use definitions::policy::{PolicyCommand, PolicyDef};
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {

@@ -9,10 +9,11 @@ use crate::sql::pgcatalog::value::{Row, Value};
 use arrow::array::{BooleanArray, Int64Array, RecordBatch};
 use arrow::datatypes::Schema;
 use catalog::{SequenceDef, SequencePosition};
-use engine::plan::Relation;
-use engine::{ColumnDef, ColumnSource, PgType};
+use definitions::{ColumnDef, ColumnSource};
+use planner::Relation;
 use proto::TableId;
 use std::sync::Arc;
+use types::PgType;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {

@@ -7,9 +7,10 @@ use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
 use catalog::SequenceDef;
-use engine::{ColumnSource, PgType};
+use definitions::ColumnSource;
 use proto::{ColumnId, TableId};
 use std::sync::Arc;
+use types::PgType;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {

@@ -7,10 +7,11 @@ use crate::sql::pgcatalog::quote_ident;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::{Bytes, DataNodeServer, SystemCatalog};
 use crate::sql::pgcatalog::value::{Interval, Row, Value};
-use engine::functions::size_pretty;
-use engine::{ColumnDef, Compression, Hypertable, Ordering, Partitioning, PgType, TableDef};
+use definitions::{ColumnDef, Compression, Hypertable, Ordering, Partitioning, TableDef};
+use functions::size_pretty;
 use proto::ColumnId;
 use std::sync::Arc;
+use types::PgType;
 
 /// The TimescaleDB whose surface we serve; clients switch features on by it.
 pub(crate) const TIMESCALEDB_VERSION: &str = "2.13.1";

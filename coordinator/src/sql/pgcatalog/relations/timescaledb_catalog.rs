@@ -53,11 +53,11 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("column_type", int(column.ty.oid())),
             ]);
             match dimension.partitioning {
-                engine::Partitioning::Range(width) => {
+                definitions::Partitioning::Range(width) => {
                     fill.set(&mut row, "aligned", Value::Bool(true));
                     fill.set(&mut row, "interval_length", int(width));
                 }
-                engine::Partitioning::Hash(count) => {
+                definitions::Partitioning::Hash(count) => {
                     fill.set(&mut row, "num_slices", int(i64::from(count)));
                     fill.set(&mut row, "partitioning_func_schema", Value::text(FUNCTIONS));
                     fill.set(&mut row, "partitioning_func", Value::text("get_partition_hash"));

@@ -2,10 +2,11 @@
 
 use super::super::*;
 use catalog::EnumDef;
-use engine::{ChunkDef, ColumnDef, ColumnSource, Hypertable, PgType, SpaceDimension, TableDef};
+use definitions::{ChunkDef, ColumnDef, ColumnSource, Hypertable, SpaceDimension, TableDef};
 use proto::{ChunkId, ColumnId, NodeName, SlotSet, TableId, TimeRange, TimeSlicing};
 use std::sync::Arc;
 use tree::{Constant, Expr, Stored};
+use types::PgType;
 
 pub(crate) const CONDITIONS: u32 = 16433;
 pub(crate) const DEVICES: u32 = 16449;
@@ -222,7 +223,7 @@ impl SystemCatalog for Tutorial {
                 table,
                 time: TimeRange::new(start, start + WEEK_US).unwrap(),
                 slots: SlotSet::partition(*partition, 2),
-                replicas: vec![engine::Replica::new(NodeName::from(*node), proto::ReplicaId(*id))],
+                replicas: vec![definitions::Replica::new(NodeName::from(*node), proto::ReplicaId(*id))],
                 created_us: 0,
                 compressed: false,
             })

@@ -8,12 +8,12 @@ mod tutorial;
 use super::*;
 use ::arrow::array::RecordBatch;
 use datafusion::common::ScalarValue;
-use engine::exec::EngineOptions;
-use engine::host::{Answer, Callee, Host, HostCall};
-use engine::plan::{Engine, Nodes, Prepared, QueryContext, Relation, Relations};
+use exec::EngineOptions;
 use fake::Tutorial;
 use futures::TryStreamExt;
+use planner::{Engine, Nodes, Prepared, QueryContext, Relation, Relations};
 use proto::{CommitSeq, DataNode, Error, NodeName, QueryId, Result};
+use semantics::host::{Answer, Callee, Host, HostCall};
 use std::sync::Arc;
 use tree::RelationName;
 use types::{ColumnText, Formatter, PgType};
@@ -85,7 +85,7 @@ fn try_run_with(catalog: &Tutorial, sql: &str, params: &[ScalarValue]) -> Result
     let catalogs = Arc::new(Catalogs::new(Arc::new(catalog.clone())));
     let reader = Arc::new(Reader(Arc::clone(&catalogs), Arc::new(Functions(catalogs))));
     let context = QueryContext {
-        settings: engine::Settings::default(),
+        settings: definitions::Settings::default(),
         relations: reader.clone(),
         nodes: reader,
         snapshot: CommitSeq(0),

@@ -100,6 +100,6 @@ fn every_relation_can_be_read() {
 fn a_key_limits_the_rows_that_are_made() {
     let catalogs = Arc::new(Catalogs::new(Arc::new(Tutorial::finished())));
     let Some(Relation::Catalog(table)) = relation(None, "pg_attribute", &catalogs) else { panic!("it is a catalog") };
-    let key = engine::plan::Key { column: 0, values: vec![fake::DEVICES.into()] };
+    let key = planner::Key { column: 0, values: vec![fake::DEVICES.into()] };
     assert_eq!(table.rows(&[0], &[key]).unwrap().last().unwrap().num_rows(), 4);
 }

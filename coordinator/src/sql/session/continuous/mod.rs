@@ -1,4 +1,4 @@
-//! Continuous aggregates kept up (`engine::continuous` says what they are; `ddl::continuous` makes them).
+//! Continuous aggregates kept up (`definitions::continuous` says what they are; `ddl::continuous` makes them).
 //!
 //! `refresh` replaces dirty partials · `retention` turns those of dropped rows into history · `partials` the writing that both do.
 //!

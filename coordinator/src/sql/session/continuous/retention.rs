@@ -4,8 +4,8 @@
 use super::{Commits, Partials, Refresh};
 use crate::sql::session::Session;
 use catalog::CatalogChange;
-use engine::ChunkDef;
-use engine::plan::Maintenance;
+use definitions::ChunkDef;
+use planner::Maintenance;
 use proto::{ChunkId, Result, TableId, TimeRanges};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use crate::sql::session::Session;
 use crate::sql::session::parse::{TableOption, fold};
 use crate::sql::timescale::{CompressionOptions, OptionKey, TimescaleOptions};
 use catalog::{CatalogChange, Relation, errors};
-use engine::{CheckDef, KeyKind, TableDef};
+use definitions::{CheckDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{
     AlterColumnOperation, AlterTable, AlterTableOperation, DataType, DropBehavior, Expr, Ident, Owner,

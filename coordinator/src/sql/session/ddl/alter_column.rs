@@ -10,7 +10,7 @@ use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use catalog::{CatalogChange, ColumnAlteration};
 use cluster::txn::locks::Mode;
-use engine::{ColumnDef, ColumnSource, TableDef};
+use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Ident};
@@ -156,7 +156,7 @@ pub async fn change_column(
                 return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, text));
             }
             let partitioning = table.hypertable.as_ref().and_then(|hypertable| hypertable.partitioning_of(column.id));
-            if matches!(partitioning, Some(engine::Partitioning::Range(_))) {
+            if matches!(partitioning, Some(definitions::Partitioning::Range(_))) {
                 let text = "cannot drop not-null constraint from a time-partitioned column";
                 return Err(Error::new(SqlState::NOT_NULL_TIME_COLUMN, text));
             }

@@ -7,7 +7,7 @@ use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use binder::Definition;
 use catalog::CatalogState;
-use engine::{CheckDef, TableDef};
+use definitions::{CheckDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{CheckConstraint, ColumnDef as ColumnAst, ColumnOption, Expr, TableConstraint};
 use tree::Stored;

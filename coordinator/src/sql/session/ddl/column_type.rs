@@ -8,11 +8,12 @@ use crate::sql::session::definitions::{expression_text, trigger_condition_text};
 use binder::{Definition, Violation};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Object, Part, expressions};
 use cluster::txn::locks::Mode;
-use engine::{ColumnDef, ColumnSource, KeyKind, PgType, TableDef};
+use definitions::{ColumnDef, ColumnSource, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, DataType};
 use tree::signatures::cast_context;
 use tree::{Coercion, Expr, ExprKind, Stored, StoredColumn};
+use types::PgType;
 
 /// `ALTER COLUMN column TYPE ty USING using`.
 pub struct TypeChange<'a> {
@@ -217,7 +218,7 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
     }
     let Some(hypertable) = &table.hypertable else { return Ok(()) };
     let partitioning = hypertable.partitioning_of(column.id);
-    if matches!(partitioning, Some(engine::Partitioning::Hash(_))) {
+    if matches!(partitioning, Some(definitions::Partitioning::Hash(_))) {
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot change the type of a hash-partitioned column"));
     }
     let same_axis = (is_whole(ty) && is_whole(&column.ty)) || (is_time(ty) && is_time(&column.ty));

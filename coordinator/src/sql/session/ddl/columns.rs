@@ -7,11 +7,12 @@ use crate::sql::session::parse::{SequenceSetting, fold};
 use crate::sql::session::{Session, user_types};
 use binder::{DefinedTable, Definition};
 use catalog::{CatalogState, DomainDef};
-use engine::{ColumnDef, ColumnSource, PgType, TableDef};
+use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{ArrayElemTypeDef, ColumnDef as ColumnAst, ColumnOption, DataType, Expr};
 use std::sync::Arc;
 use tree::{Constant, ExprKind, Stored};
+use types::PgType;
 
 /// Longest identifier PostgreSQL keeps; longer ones are cut there and refused here.
 const NAME_BYTES_MAX: usize = 63;

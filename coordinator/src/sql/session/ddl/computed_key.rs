@@ -7,10 +7,12 @@ use crate::sql::session::Session;
 use binder::Environment;
 use catalog::{CatalogChange, CatalogState};
 use cluster::txn::locks::Mode;
-use engine::computed_key::{ComputedKey, KeyPlan};
-use engine::{IndexDef, IndexItem, KeyDef, KeyKind, PgType, TableDef};
+use definitions::computed_key::ComputedKey;
+use definitions::{IndexDef, IndexItem, KeyDef, KeyKind, TableDef};
+use lowering::KeyPlan;
 use proto::{ColumnId, Error, Result, SqlState};
 use tree::{ColumnRef, Expr, ExprKind, Stored};
+use types::PgType;
 
 /// Whether the nodes cannot check it by the table's columns alone.
 pub fn is_needed_for(index: &IndexDef) -> bool {

@@ -8,15 +8,17 @@ use crate::sql::session::{Session, TableOption, query, temporary};
 use crate::sql::timescale::{OptionKey, TimescaleOptions};
 use arrow::array::new_null_array;
 use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, ViewDef};
-use engine::continuous::{ContinuousDef, Coverage};
-use engine::plan::{ExplainOptions, Layout, Maintenance};
-use engine::semantics::Reading;
-use engine::{ColumnDef, ColumnSource, Compression, Hypertable, Ordering, PgType, SpaceDimension, TableDef};
+use definitions::continuous::{ContinuousDef, Coverage};
+use definitions::{
+    ColumnDef, ColumnSource, Compression, DateParsingContext, Hypertable, Ordering, SpaceDimension, TableDef,
+};
 use futures::TryStreamExt;
+use planner::{ExplainOptions, Layout, Maintenance};
 use proto::{ColumnId, CommitSeq, Error, Result, SqlState, TableId, TimeRanges, TimeSlicing};
 use service::Notice;
 use sqlparser::ast::CreateView;
 use std::sync::Arc;
+use types::PgType;
 
 /// Partials are few: their time slices are so many times as wide as the hypertable's.
 const SLICES_FACTOR: i64 = 10;
@@ -104,7 +106,7 @@ pub async fn adopt(
     session: &mut Session,
     name: &(Option<String>, String),
     materialized_only: bool,
-    reading: Option<Reading>,
+    reading: Option<DateParsingContext>,
 ) -> Result<()> {
     session.check_writable("SECURITY LABEL")?;
     let catalog = session.catalog().await;

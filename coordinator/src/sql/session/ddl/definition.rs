@@ -4,11 +4,12 @@ use crate::sql::session::relations::LocalRelations;
 use crate::sql::session::{Session, query, temporary};
 use binder::{DefinedTable, Definition, Environment, bind_definition};
 
-use engine::{PgType, TableDef};
+use definitions::TableDef;
 use proto::{Error, Result};
 use sqlparser::ast;
 use tree::signatures::Place;
 use tree::{Expr, ExprKind, Stored, StoredColumn, Volatility};
+use types::PgType;
 
 pub fn of_table(table: &TableDef) -> DefinedTable<'_> {
     let columns = table.columns.iter().map(|column| (column.id, column.name.as_str(), &column.ty));

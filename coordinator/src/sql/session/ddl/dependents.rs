@@ -3,7 +3,7 @@
 use super::{drop, foreign_keys};
 use crate::sql::session::Session;
 use catalog::{CatalogChange, Object};
-use engine::{ColumnDef, TableDef};
+use definitions::{ColumnDef, TableDef};
 use proto::Result;
 use service::Notice;
 

@@ -8,7 +8,7 @@ use crate::sql::session::Session;
 use crate::sql::session::parse::RelationChange;
 use binder::DefinedTable;
 use catalog::{CatalogChange, DomainDef};
-use engine::CheckDef;
+use definitions::CheckDef;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{ColumnOption, CreateTable, DropBehavior, DropDomain};
 use std::sync::Arc;

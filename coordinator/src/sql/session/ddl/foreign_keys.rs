@@ -8,7 +8,7 @@ use crate::sql::session::parse::fold;
 use binder::{Violation, are_comparable};
 use catalog::{CatalogChange, CatalogState, Privilege, Relation, Securable};
 use cluster::txn::locks::Mode;
-use engine::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};
+use definitions::{ColumnDef, ForeignKeyDef, ReferenceAction, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::Notice;
 use sqlparser::ast::{
@@ -95,7 +95,7 @@ pub async fn resolved(session: &mut Session, table: &TableDef, wanted: &ForeignK
     if referred.len() != columns.len() {
         return Err(invalid("number of referencing and referenced columns for foreign key disagree".to_owned()));
     }
-    let is_key = |key: &engine::KeyDef| {
+    let is_key = |key: &definitions::KeyDef| {
         key.columns.len() == referred.len() && key.columns.iter().all(|column| referred.contains(column))
     };
     if !referenced.keys.iter().any(is_key) {
@@ -235,7 +235,7 @@ pub async fn truncated_with(session: &mut Session, tables: &mut Vec<TableId>, ca
 }
 
 /// Whether others refer to one of these columns by this key, and no other would do.
-pub fn needs_key(catalog: &CatalogState, table: &TableDef, key: &engine::KeyDef) -> bool {
+pub fn needs_key(catalog: &CatalogState, table: &TableDef, key: &definitions::KeyDef) -> bool {
     let others = table.referenced_by.iter().filter_map(|id| catalog.table_by_id(*id));
     let mut keys = others.flat_map(|other| &other.foreign_keys).filter(|other| other.references == table.id);
     let same =
@@ -250,7 +250,7 @@ pub fn needs_key(catalog: &CatalogState, table: &TableDef, key: &engine::KeyDef)
 pub async fn dropping_column(
     session: &mut Session,
     table: &TableDef,
-    column: &engine::ColumnDef,
+    column: &definitions::ColumnDef,
     cascade: bool,
 ) -> Result<Vec<CatalogChange>> {
     let catalog = session.catalog().await;

@@ -4,14 +4,13 @@ use super::view::columns_of;
 use crate::sql::session::{Session, query};
 use binder::{Catalog, Environment};
 use catalog::{CatalogChange, CatalogState, ColumnNames, Relation, ViewDef};
-use engine::semantics::Reading;
-use engine::view::{UnboundQuery, ViewQuery};
-use engine::{ColumnDef, PgType};
+use definitions::view::{UnboundQuery, ViewQuery};
+use definitions::{ColumnDef, DateParsingContext};
 use proto::{Error, Result, TableId};
 use sqlparser::ast::Statement;
 use std::collections::BTreeMap;
 use tree::{Reader, RelationName, StoredQuery, StoredRelation};
-use types::Enumeration;
+use types::{Enumeration, PgType};
 
 /// Such a text names each relation by its oid, in this schema.
 const SCHEMA_OF_OIDS: &str = "\0";
@@ -55,7 +54,11 @@ fn unbound(catalog: &CatalogState, relation: TableId) -> Option<(&UnboundQuery, 
     }
 }
 
-fn bind_former(text: &UnboundQuery, reading: Option<&Reading>, environment: &Environment) -> Result<StoredQuery> {
+fn bind_former(
+    text: &UnboundQuery,
+    reading: Option<&DateParsingContext>,
+    environment: &Environment,
+) -> Result<StoredQuery> {
     let statements = syntax::statements(&text.bound).map_err(|error| syntax::syntax_error(error, &text.bound))?;
     let [Statement::Query(query)] = &statements[..] else {
         return Err(Error::internal("the text of a view is not one query"));

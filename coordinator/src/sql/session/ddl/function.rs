@@ -15,7 +15,6 @@ use crate::sql::session::settings::{needs_superuser, spelled};
 use crate::sql::session::temporary;
 
 use catalog::{ArgumentDef, CatalogChange, CatalogState, FunctionDef, Relation, row_fields};
-use engine::PgType;
 use proto::{Error, Result, SqlState, TableId};
 use sqlparser::ast::{
     AlterFunction, AlterFunctionAction, AlterFunctionOperation, ArgMode, CreateFunction, CreateFunctionBody, DataType,
@@ -24,6 +23,7 @@ use sqlparser::ast::{
 };
 use std::sync::Arc;
 use syntax::print;
+use types::PgType;
 
 /// PostgreSQL's limit, too.
 const ARGUMENTS_MAX: usize = 100;

@@ -6,7 +6,7 @@ use super::table::{column_of, owned};
 use crate::sql::session::Session;
 use crate::sql::session::parse::{IdentityChange, SequenceChange, SequenceCommand};
 use catalog::{CatalogChange, ColumnAlteration};
-use engine::{ColumnDef, ColumnSource, TableDef};
+use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
 
 /// # Errors

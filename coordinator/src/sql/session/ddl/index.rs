@@ -10,7 +10,7 @@ use super::{computed_key, foreign_keys, keys, no_relation, object_name, skip_or}
 use crate::sql::session::Session;
 use binder::Definition;
 use catalog::{CatalogChange, CatalogState};
-use engine::{IndexDef, IndexItem, KeyKind, TableDef};
+use definitions::{IndexDef, IndexItem, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use sqlparser::ast::{CreateIndex, Expr, OrderByExpr, OrderBySort};

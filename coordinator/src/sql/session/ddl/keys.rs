@@ -9,9 +9,10 @@ use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use binder::Violation;
 use catalog::{CatalogChange, CatalogState, errors};
-use engine::{KeyDef, KeyKind, PgType, TableDef};
+use definitions::{KeyDef, KeyKind, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{ColumnDef as ColumnAst, ColumnOption, Expr, IndexColumn, NullsDistinctOption, TableConstraint};
+use types::PgType;
 
 /// PostgreSQL's limit on the columns of an index.
 pub const COLUMNS_MAX: usize = 32;

@@ -9,8 +9,8 @@ use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use binder::Definition;
 use catalog::{CatalogChange, Grantee};
-use engine::TableDef;
-use engine::security::{PolicyCommand, PolicyDef};
+use definitions::TableDef;
+use definitions::policy::{PolicyCommand, PolicyDef};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{
     AlterPolicy, AlterPolicyOperation, AlterTableOperation, CreatePolicy, CreatePolicyCommand, CreatePolicyType,

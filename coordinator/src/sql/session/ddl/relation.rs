@@ -5,7 +5,7 @@ use super::{domain, enumeration, index, no_relation, skip_or};
 use crate::sql::session::Session;
 use crate::sql::session::parse::{RelationChange, RelationKind};
 use catalog::{CatalogChange, Relation};
-use engine::{CheckDef, ForeignKeyDef, IndexDef, KeyDef, TableDef};
+use definitions::{CheckDef, ForeignKeyDef, IndexDef, KeyDef, TableDef};
 use proto::{Error, Result, SqlState};
 
 pub async fn alter(

@@ -9,7 +9,7 @@ use catalog::{
     CatalogChange, CatalogState, DefaultGrant, DomainDef, EnumDef, FunctionDef, Grant, Grantee, Object, Privilege,
     Relation, Right,
 };
-use engine::security::PolicyDef;
+use definitions::policy::PolicyDef;
 use proto::{Error, Result, SqlState};
 use service::Outcome;
 

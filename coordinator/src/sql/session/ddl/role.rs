@@ -8,14 +8,14 @@ use crate::sql::session::parse::fold;
 use crate::sql::session::settings::{check_settable, needs_superuser};
 use catalog::{CatalogChange, Role, RoleAlteration, SettingScope};
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::functions::scalar_value::parse_scalar;
+use functions::scalar_value::parse_scalar;
 use proto::{Error, Result, SqlState};
 use service::scram::Verifier;
 use sqlparser::ast::{
     AlterRoleOperation, CreateRole, Expr, Ident, ObjectName, Password, ResetConfig, RoleOption, SetConfigValue,
     Value as Literal,
 };
+use types::PgType;
 
 pub async fn create(session: &mut Session, create: &CreateRole) -> Result<&'static str> {
     session.check_writable("CREATE ROLE")?;

@@ -9,11 +9,12 @@ use crate::sql::session::Session;
 use crate::sql::session::parse::{SequenceChange, SequenceCommand, SequenceSetting, qualified_name};
 use crate::sql::session::temporary;
 use catalog::{CatalogChange, CatalogState, Object, Relation, SequenceDef, SequencePosition};
-use engine::{ColumnDef, ColumnSource, PgType, TableDef};
+use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::Notice;
 use sqlparser::ast::{DataType, Expr, GeneratedAs, SequenceOptions, UnaryOperator, Value as Literal};
 use std::sync::Arc;
+use types::PgType;
 
 /// What `serial` in the place of a type stands for.
 pub fn serial_type(ast: &DataType) -> Option<PgType> {

@@ -11,12 +11,13 @@ use crate::sql::session::temporary;
 use crate::sql::session::write::RowCoercion;
 use crate::sql::timescale::{Host, NewHypertable, with_host};
 use catalog::{CatalogChange, Privilege, Relation, SequenceDef};
-use engine::{CheckDef, ColumnDef, ColumnSource, PgType, TableDef};
+use definitions::{CheckDef, ColumnDef, ColumnSource, TableDef};
 use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, Outcome};
 use sqlparser::ast::{CascadeOption, CreateTable, OnCommit, Statement, Truncate, TruncateIdentityOption};
 use std::sync::Arc;
+use types::PgType;
 
 /// PostgreSQL's own limit.
 const COLUMNS_COUNT_MAX: usize = 1600;

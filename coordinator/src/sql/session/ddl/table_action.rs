@@ -6,7 +6,7 @@ use super::{check_exist, index};
 use crate::sql::session::Session;
 use crate::sql::session::parse::TableAction;
 use catalog::CatalogChange;
-use engine::{ForeignKeyDef, TableDef};
+use definitions::{ForeignKeyDef, TableDef};
 use proto::{Error, Result, SqlState};
 
 /// # Errors

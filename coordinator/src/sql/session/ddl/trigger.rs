@@ -9,7 +9,7 @@ use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use binder::Definition;
 use catalog::CatalogChange;
-use engine::TriggerDef;
+use definitions::TriggerDef;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{
     CreateTrigger, DataType, DropTrigger, Expr, FunctionDesc, OperateFunctionArg, TriggerEvent, TriggerObject,

@@ -9,8 +9,7 @@ use crate::sql::session::Session;
 use crate::sql::session::server::{Shared, SqlServer};
 use binder::{DefinedTable, Definition, Environment, bind_definition};
 use catalog::{CatalogChange, CatalogState, DomainDef, Part, expressions};
-use engine::TableDef;
-use engine::semantics::Reading;
+use definitions::{DateParsingContext, TableDef};
 use proto::{Error, Result, TableId};
 use service::{SqlSession, Startup};
 use std::collections::{BTreeMap, BTreeSet};
@@ -175,7 +174,7 @@ async fn bind_text(
     table: DefinedTable<'_>,
     text: &str,
     definition: Definition<'_>,
-    reading: Option<&Reading>,
+    reading: Option<&DateParsingContext>,
 ) -> Result<Stored> {
     let written = parsed(text)?;
     let bind = |environment: &Environment| {

@@ -6,7 +6,7 @@ use crate::sql::session::{Session, query};
 use arrow::array::{AsArray, RecordBatch};
 use binder::{BoundQuery, Violation, bind_value, bind_violation};
 use cluster::txn::locks::Mode;
-use engine::{CheckDef, ColumnDef, TableDef};
+use definitions::{CheckDef, ColumnDef, TableDef};
 use futures::TryStreamExt;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;

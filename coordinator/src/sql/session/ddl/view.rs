@@ -7,14 +7,15 @@ use crate::sql::session::parse::{ViewChange, fold, is_on};
 use crate::sql::session::relations::LocalRelations;
 use crate::sql::session::{Session, query, temporary};
 use catalog::{CatalogChange, CatalogState, Relation, ViewDef, errors};
-use engine::view::ViewQuery;
-use engine::{ColumnDef, ColumnSource, PgType};
+use definitions::view::ViewQuery;
+use definitions::{ColumnDef, ColumnSource};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::Notice;
 use sqlparser::ast::{CreateTableOptions, CreateView, SqlOption};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tree::{CheckOption, StoredQuery};
+use types::PgType;
 
 pub async fn create(session: &mut Session, create: &CreateView) -> Result<&'static str> {
     session.check_writable("CREATE VIEW")?;

@@ -56,10 +56,10 @@ pub use table_action::TableAction;
 
 use super::notifications::ChannelCommand;
 use cluster::ingest::copy::{Clauses, CopySetting};
-use engine::plan::{Engine, Memory};
-use engine::resources::interrupt;
+use planner::{Engine, Memory};
 use position::{byte_offset, named_token, near, parser_error, position, quoted_literal, slice, syntax, token_at};
 use proto::{Error, Result, SqlState};
+use resources::interrupt;
 use spelling::{RelationName, Spelled};
 use sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, Owner, Statement};
 use sqlparser::keywords::Keyword;

@@ -2,8 +2,8 @@
 
 use super::relation::{self, RelationChange};
 use super::words::Words;
-use engine::PgType;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use types::PgType;
 
 /// An option of CREATE and ALTER SEQUENCE, and of identity columns.
 #[derive(Debug, Clone, PartialEq, Eq)]

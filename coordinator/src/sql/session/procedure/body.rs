@@ -3,10 +3,10 @@
 use super::site::Site;
 use super::statement::Statement;
 use binder::{Conflict, Variable, Variables};
-use engine::PgType;
 use proto::Result;
 use std::sync::OnceLock;
 use tree::program::{Raise, Step};
+use types::PgType;
 
 #[derive(Default)]
 pub(super) struct Body {

@@ -5,11 +5,11 @@ use super::compiler::{Around, Compiler, LATER, Returns};
 use super::site::{Source, Wanted};
 use crate::sql::session::parse::procedure::{Block, Declaration, Query, Step as Written, parse_block};
 use catalog::FunctionDef;
-use engine::PgType;
 use proto::{Error, Result, SqlState};
 use std::sync::OnceLock;
 use tree::Expr;
 use tree::program::{Raise, Range, Step, Target};
+use types::PgType;
 
 pub(super) fn anonymous(block: &Block) -> Body {
     Compiler::new(None, []).finish(block, "function")

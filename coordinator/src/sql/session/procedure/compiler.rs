@@ -3,10 +3,10 @@
 use super::body::{Body, Operation, Slot, Visible};
 use super::site::{Site, Source, Wanted};
 use crate::sql::session::parse::procedure::Name;
-use engine::PgType;
 use proto::{Error, Result, SqlState};
 use tree::Expr;
 use tree::program::{Step, Target};
+use types::PgType;
 
 /// The target of a jump that is filled in later.
 pub(super) const LATER: usize = usize::MAX;

@@ -10,15 +10,15 @@ use crate::sql::session::{Session, savepoint};
 use arrow::array::{Array, ArrayRef, StructArray, new_null_array};
 use arrow::datatypes::DataType;
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::plan::Memory;
-use engine::routine::held_as;
-use engine::semantics::to_error;
+use functions::error::to_error;
+use lowering::routine::held_as;
+use planner::Memory;
 use proto::{Error, Result, SqlState};
 use service::{Notice, Severity};
 use sqlparser::ast;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use types::PgType;
 
 /// Rows as records, to be read one by one.
 pub(super) struct Cursor {

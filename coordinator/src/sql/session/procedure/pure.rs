@@ -7,8 +7,7 @@ use super::site::{Meaning, Site, Source, Wanted, named_type};
 use crate::sql::session::parse::procedure::parse_expression;
 use binder::Environment;
 use catalog::FunctionDef;
-use engine::PgType;
-use engine::functions::sequences::is_of_sequences;
+use functions::sequences::is_of_sequences;
 use proto::SqlState;
 use sqlparser::ast;
 use std::ops::ControlFlow;
@@ -16,6 +15,7 @@ use std::sync::Arc;
 use syntax::walk::visit_expressions;
 use tree::program::Step;
 use tree::{Expr, ExprKind, Program};
+use types::PgType;
 
 /// The function as a program for any node, if it is one. It may still call routines and functions of the coordinator.
 pub fn program(def: &FunctionDef, environment: &Environment) -> Option<Arc<Program>> {

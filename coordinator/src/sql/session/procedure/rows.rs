@@ -8,11 +8,11 @@ use crate::sql::session::Session;
 use arrow::array::{Array, ArrayRef, new_empty_array};
 use arrow::compute::concat;
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::plan::Memory;
-use engine::routine::held_as;
-use engine::semantics::to_error;
+use functions::error::to_error;
+use lowering::routine::held_as;
+use planner::Memory;
 use proto::{Error, Result, SqlState};
+use types::PgType;
 
 /// Small pieces are joined when there are this many.
 const PIECES_MAX: usize = 1024;

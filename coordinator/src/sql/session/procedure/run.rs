@@ -7,12 +7,12 @@ use super::values::Sites;
 use crate::sql::session::Session;
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::routine::{Flow, Frame};
 use futures::future::BoxFuture;
+use lowering::routine::{Flow, Frame};
 use proto::{Error, Result};
 use std::collections::HashMap;
 use tree::program::Step;
+use types::PgType;
 
 /// A statement can be cancelled only while it waits, so a loop yields after this much work. A direct step counts 1.
 const WORK_PER_YIELD: usize = 4096;

@@ -9,19 +9,20 @@ use arrow::compute::concat;
 use binder::{BoundQuery, Environment, Variables, bind_query};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
-use engine::plan::{Bindable, Memory};
-use engine::routine::{Computation, Expression, Frame, held_as};
-use engine::semantics::to_error;
-use engine::{PgType, Surroundings};
+use functions::error::to_error;
 use futures::StreamExt;
 use futures::future::BoxFuture;
+use lowering::Surroundings;
+use lowering::routine::{Computation, Expression, Frame, held_as};
 use parking_lot::Mutex;
+use planner::{Bindable, Memory};
 use proto::{Error, Result};
 use service::{Outcome, OutputColumn, Prepared, Statement as Text};
 use sqlparser::ast;
 use std::sync::Arc;
 use tree::program::assigned;
 use tree::{Expr, ExprKind};
+use types::PgType;
 
 pub struct Statement {
     parsed: Parsed,

@@ -11,14 +11,15 @@ use arrow::datatypes::DataType;
 use catalog::FunctionDef;
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
-use engine::routine::{Computation, Expression, Frame, Routine, held_as, null};
-use engine::semantics::to_error;
-use engine::{PgType, TableDef, TriggerDef};
+use definitions::{TableDef, TriggerDef};
+use functions::error::to_error;
+use lowering::routine::{Computation, Expression, Frame, Routine, held_as, null};
 use proto::{Error, Result};
 use std::sync::Arc;
 use tree::program::field;
 use tree::signatures::Place;
 use tree::{Expr, ExprKind, StoredColumn, Test};
+use types::PgType;
 
 #[derive(Clone)]
 pub struct TriggerBody {

@@ -10,14 +10,14 @@ use binder::Variables;
 use catalog::CatalogState;
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
-use engine::plan::QueryContext;
-use engine::routine::{Computation, Expression, Frame, held_as, null};
-use engine::semantics::to_error;
-use engine::{PgType, Surroundings};
+use functions::error::to_error;
 use futures::StreamExt;
+use lowering::Surroundings;
+use lowering::routine::{Computation, Expression, Frame, held_as, null};
+use planner::QueryContext;
 use proto::{Error, Result, SqlState};
 use std::sync::{Arc, Weak};
-use types::Styles;
+use types::{PgType, Styles};
 
 /// What the meaning of an expression or a statement depends on, apart from the types of variables.
 pub(super) struct Epoch {
@@ -62,7 +62,7 @@ impl Scope {
     pub async fn of(session: &mut Session) -> Result<Scope> {
         let catalog = session.catalog().await;
         let (context, relations) = query::context(session, &catalog, &LocalRelations::default()).await?;
-        Ok(Scope { around: Surroundings::of(&session.server.engine, &context), context, relations })
+        Ok(Scope { around: session.server.engine.surroundings(&context), context, relations })
     }
 
     /// The value of an expression that calls the session.
@@ -74,7 +74,8 @@ impl Scope {
     ) -> Result<ColumnarValue> {
         let (mut computation, frame, around) =
             (Computation::new(Arc::clone(expression)), frame.clone(), self.around.clone());
-        host::served(session, &self.relations, engine::host::blocking(move || computation.value(&frame, &around))).await
+        host::served(session, &self.relations, semantics::host::blocking(move || computation.value(&frame, &around)))
+            .await
     }
 }
 

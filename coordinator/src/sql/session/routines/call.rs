@@ -6,15 +6,15 @@ use crate::sql::session::{Session, dispatch, query};
 use arrow::array::ArrayRef;
 use binder::{BoundQuery, Environment, Variables, bind_call_with, bind_procedure_call};
 use datafusion::common::ScalarValue;
-use engine::PgType;
-use engine::resources::roomy_future;
-use engine::routine::held_as;
-use engine::semantics::to_error;
+use functions::error::to_error;
 use futures::TryStreamExt;
+use lowering::routine::held_as;
 use proto::{Error, Result};
 use service::Outcome;
 use sqlparser::ast::Function;
 use std::sync::Arc;
+use tree::stack::with_large_stack_async;
+use types::PgType;
 
 /// The types of the parameters of a CALL.
 ///
@@ -93,5 +93,5 @@ async fn called(
     }
     // The statement is no longer the only one of its transaction.
     session.forget_alone();
-    roomy_future(Box::pin(run(session, oid, values, wanted))).await
+    with_large_stack_async(Box::pin(run(session, oid, values, wanted))).await
 }

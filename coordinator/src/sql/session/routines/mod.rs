@@ -9,7 +9,7 @@ mod run;
 
 use super::procedure::Statement;
 use catalog::FunctionDef;
-use engine::plan::Dependencies;
+use planner::Dependencies;
 use proto::{Error, Result, TableId};
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -8,11 +8,12 @@ use arrow::array::{Array, ArrayRef, AsArray, StringArray, StructArray, new_empty
 use arrow::datatypes::DataType;
 use catalog::FunctionDef;
 use datafusion::common::ScalarValue;
-use engine::routine::held_as;
-use engine::semantics::to_error;
-use engine::{PgType, Surroundings};
+use functions::error::to_error;
+use lowering::Surroundings;
+use lowering::routine::held_as;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use types::PgType;
 
 /// Bodies whose statements a session keeps. With more it begins anew.
 const KEPT_MAX: usize = 1000;

@@ -3,15 +3,14 @@
 //! and VALUES the parameter has the type of the column it goes to.
 
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::functions::scalar_value::parse_scalar;
+use functions::scalar_value::parse_scalar;
 use sqlparser::ast::{
     BinaryOperator, Expr, Insert, Select, SetExpr, Statement, UnaryOperator, Value, ValueWithSpan, Visitor,
 };
 use sqlparser::tokenizer::Location;
 use std::ops::ControlFlow;
 use syntax::walk;
-use types::TimeContext;
+use types::{PgType, TimeContext};
 
 /// More rows of VALUES rarely come in the same number again.
 const ROWS_MAX: usize = 4;

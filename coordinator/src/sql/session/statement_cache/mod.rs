@@ -14,7 +14,6 @@ use super::query::{self, QueryPlan};
 use super::write::{self, WritePlan};
 use catalog::CatalogState;
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
 use exchange::{Constant, Exchanged, exchange};
 use lru::LruCache;
 use parking_lot::Mutex;
@@ -25,7 +24,7 @@ use sqlparser::tokenizer::Token;
 use std::fmt::{self, Write};
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Weak};
-use types::TimeContext;
+use types::{PgType, TimeContext};
 
 /// Shapes that are remembered.
 const SHAPES_MAX: NonZeroUsize = NonZeroUsize::new(256).expect("it is not zero");

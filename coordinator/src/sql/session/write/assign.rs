@@ -3,10 +3,10 @@
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{Schema, SchemaRef};
-use engine::{ColumnDef, PgType, TableDef};
+use definitions::{ColumnDef, TableDef};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
-use types::{ColumnBuilder, TimeContext, limited_column, numeric};
+use types::{ColumnBuilder, PgType, TimeContext, limited_column, numeric};
 
 /// # Errors
 /// `42703` for a column the table does not have, `42701` for one named twice.
@@ -75,7 +75,7 @@ fn fitted_column(column: &ColumnDef, array: &ArrayRef, context: TimeContext) -> 
 /// # Errors
 /// `22001`, `22P02`, … where a value does not fit.
 pub fn fitted_array(name: &str, ty: &PgType, array: &ArrayRef, context: TimeContext) -> Result<ArrayRef> {
-    let (wanted, dimensions) = (ty.arrow(), |ty| engine::functions::arrays::innermost(ty).1);
+    let (wanted, dimensions) = (ty.arrow(), |ty| functions::arrays::innermost(ty).1);
     let array = match array.data_type() == &wanted {
         true => array.clone(),
         // Arrow would make each element a row of its own.

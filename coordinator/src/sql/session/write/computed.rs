@@ -9,7 +9,7 @@ use crate::sql::session::Session;
 use crate::sql::session::server::Shared;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use catalog::FunctionDef;
-use engine::{ColumnDef, ColumnSource, TableDef, TriggerDef};
+use definitions::{ColumnDef, ColumnSource, TableDef, TriggerDef};
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;

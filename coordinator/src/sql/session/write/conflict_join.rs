@@ -3,9 +3,11 @@
 use super::expressions::NUMBER;
 use super::key_lookups::equal;
 use binder::BoundWrite;
-use engine::{ColumnDef, Evaluator, KeyDef, PgType, TableDef};
+use definitions::{ColumnDef, KeyDef, TableDef};
+use lowering::Evaluator;
 use proto::Result;
 use tree::{Builder, Case, Column, Expr, ExprKind, FromItem, Join, JoinKind, RelationName};
+use types::PgType;
 
 /// The incoming rows and the stored ones, with the columns that computed keys store.
 pub(super) struct Sides<'a> {

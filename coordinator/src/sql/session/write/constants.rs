@@ -15,10 +15,11 @@ use arrow::datatypes::SchemaRef;
 use binder::{bare_values, builtin_type, column_positions, is_default};
 use catalog::{CatalogState, Relation};
 use datafusion::scalar::ScalarValue;
-use engine::functions::scalar_value::{append_scalar, parse_scalar};
-use engine::semantics::{assigned, to_error};
-use engine::{ColumnDef, ColumnSource, PgType, TableDef};
+use definitions::{ColumnDef, ColumnSource, TableDef};
+use functions::error::to_error;
+use functions::scalar_value::{append_scalar, parse_scalar};
 use proto::{Error, Result};
+use semantics::rules::assigned;
 use sqlparser::ast::{
     CastKind, DataType, Expr, Function, FunctionArguments, Insert, ObjectNamePart, TableObject, UnaryOperator,
     Value as Literal,
@@ -27,7 +28,7 @@ use std::sync::Arc;
 use syntax::marks::Overriding;
 use tree::{Coercion, Constant, ExprKind};
 use types::numeric::Numeric;
-use types::{ColumnBuilder, DecimalLimits, TimeContext, parse_decimal, parse_float4, parse_float8};
+use types::{ColumnBuilder, DecimalLimits, PgType, TimeContext, parse_decimal, parse_float4, parse_float8};
 
 /// How the rows of one statement become rows of its table.
 pub struct Constants {

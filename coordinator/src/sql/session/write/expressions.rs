@@ -10,12 +10,14 @@ use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch, UInt32Array, new_
 use arrow::compute::{concat_batches, take_record_batch};
 use arrow::datatypes::{FieldRef, Int64Type, Schema};
 use binder::{BoundQuery, inline_expression};
-use engine::plan::Relation;
-use engine::{ColumnDef, Evaluator, PgType, Surroundings, TableDef};
+use definitions::{ColumnDef, TableDef};
 use futures::TryStreamExt;
+use lowering::{Evaluator, Surroundings};
+use planner::Relation;
 use proto::{Error, Result};
 use std::sync::Arc;
 use tree::{Builder, Column, Expr, ExprKind, FromItem, RelationName, Stored, StoredColumn};
+use types::PgType;
 
 /// The name of a row's number. No column of a table can have it.
 pub(super) const NUMBER: &str = "\0n";
@@ -83,7 +85,7 @@ impl RowExpressions {
     async fn for_statement(session: &mut Session, compiled: Arc<Compiled>) -> Result<RowExpressions> {
         let catalog = session.catalog().await;
         let (context, relations) = query::context(session, &catalog, &LocalRelations::default()).await?;
-        Ok(RowExpressions { compiled, surroundings: Surroundings::of(&session.server.engine, &context), relations })
+        Ok(RowExpressions { compiled, surroundings: session.server.engine.surroundings(&context), relations })
     }
 
     /// A column for each expression, in the order of the rows.
@@ -97,7 +99,7 @@ impl RowExpressions {
             }
             Method::Evaluator(evaluator) if evaluator.calls_session() => {
                 let (evaluator, rows, around) = (Arc::clone(evaluator), rows.clone(), self.surroundings.clone());
-                let work = engine::host::blocking(move || evaluator.evaluate(&rows, &around));
+                let work = semantics::host::blocking(move || evaluator.evaluate(&rows, &around));
                 Box::pin(served(session, &self.relations, work)).await
             }
             Method::Evaluator(evaluator) => evaluator.evaluate(rows, &self.surroundings),

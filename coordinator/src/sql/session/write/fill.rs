@@ -7,11 +7,12 @@ use crate::sql::session::Session;
 use crate::sql::session::table_rewrite::value_for;
 use binder::BoundWrite;
 use cluster::txn::locks::Mode;
-use engine::plan::target::ADDRESS;
-use engine::{ColumnDef, PgType, TableDef};
+use definitions::{ColumnDef, TableDef};
+use planner::target::ADDRESS;
 use proto::{ColumnId, Error, Result};
 use std::sync::Arc;
 use tree::{Action, Builder, Change, Write};
+use types::PgType;
 
 impl Session {
     /// The value is the column's default, or what is computed for it. No privilege or policy applies.

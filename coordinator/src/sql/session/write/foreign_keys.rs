@@ -20,7 +20,7 @@ use arrow::error::ArrowError;
 use arrow::row::{OwnedRow, RowConverter, SortField};
 use catalog::CatalogState;
 use cluster::txn::locks::Mode;
-use engine::{ForeignKeyDef, ReferenceAction, TableDef};
+use definitions::{ForeignKeyDef, ReferenceAction, TableDef};
 use parking_lot::Mutex;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use std::collections::HashSet;

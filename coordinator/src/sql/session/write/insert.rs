@@ -18,11 +18,12 @@ use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use binder::BoundWrite;
 use datafusion::scalar::ScalarValue;
-use engine::plan::{PlanNode, Title};
-use engine::security::PolicyCommand;
-use engine::semantics::to_error;
-use engine::{Evaluator, PgType, Surroundings, TableDef};
+use definitions::TableDef;
+use definitions::policy::PolicyCommand;
+use functions::error::to_error;
 use futures::{StreamExt, stream};
+use lowering::Evaluator;
+use planner::{PlanNode, Title};
 use proto::{Error, Result};
 use service::RowStream;
 use sqlparser::ast::Insert;
@@ -30,6 +31,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use tree::signatures::Place;
 use tree::{Body, Builder, Expr, ExprKind, Query};
+use types::PgType;
 
 pub struct InsertPlan {
     pub target: Target,
@@ -231,7 +233,7 @@ async fn source_rows(session: &mut Session, plan: &InsertPlan, params: &[ScalarV
     let inputs = RecordBatch::try_new_with_options(Arc::clone(schema), inputs, &one).map_err(internal)?;
     let catalog = session.catalog().await;
     let (context, _) = query::context(session, &catalog, &LocalRelations::default()).await?;
-    let values = evaluator.evaluate(&inputs, &Surroundings::of(&session.server.engine, &context))?;
+    let values = evaluator.evaluate(&inputs, &session.server.engine.surroundings(&context))?;
     let row = RecordBatch::try_new(RowCoercion::new(&plan.target.table, session.times()?).schema(), values);
     Ok(stream::iter([row.map_err(internal)]).boxed())
 }

@@ -18,7 +18,7 @@ use catalog::CatalogState;
 use cluster::ingest::check_nulls;
 use cluster::txn::locks::Mode;
 use datafusion::scalar::ScalarValue;
-use engine::TableDef;
+use definitions::TableDef;
 use proto::Result;
 use service::{Gathered, Prepared};
 use std::any::Any;

@@ -13,10 +13,10 @@ use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use binder::BoundQuery;
 use datafusion::scalar::ScalarValue;
-use engine::plan::target::ADDRESS;
-use engine::semantics::to_error;
-use engine::{ColumnDef, PgType, TableDef};
+use definitions::{ColumnDef, TableDef};
+use functions::error::to_error;
 use futures::TryStreamExt;
+use planner::target::ADDRESS;
 use proto::{ColumnId, Error, Result};
 use std::sync::Arc;
 use tree::signatures::common_type;
@@ -24,6 +24,7 @@ use tree::{
     Builder, Coercion, Column, Comparison, Expr, ExprKind, FromItem, Join, JoinKind, RelationName, Subquery,
     SubqueryKind,
 };
+use types::PgType;
 
 /// How many prepared queries a session keeps.
 const KEPT_MAX: usize = 32;

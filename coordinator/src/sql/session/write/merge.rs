@@ -18,12 +18,12 @@ use arrow::datatypes::Int32Type;
 use binder::BoundWrite;
 use cluster::ingest::{Addresses, Met};
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::plan::{PlanNode, Title};
 use futures::StreamExt;
+use planner::{PlanNode, Title};
 use proto::{ColumnId, Error, Result, SqlState};
 use std::sync::Arc;
 use tree::{Builder, Case, Column, Expr, ExprKind, Merge, MergeAction, Test};
+use types::PgType;
 
 /// Columns of an address and the clause's number, in front of all others.
 const HEAD: usize = 4;

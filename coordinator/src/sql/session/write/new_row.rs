@@ -6,7 +6,7 @@ use super::constants::{is_value, value};
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::take;
 use datafusion::scalar::ScalarValue;
-use engine::TableDef;
+use definitions::TableDef;
 use proto::{ColumnId, Error, Result};
 use tree::{Column, Expr};
 use types::TimeContext;

@@ -11,11 +11,12 @@ use super::returning::Returning;
 use super::target::{Target, Writing};
 use crate::sql::session::Session;
 use binder::{BoundWrite, Environment, Variables, bind_write};
-use engine::{ColumnDef, PgType, TableDef};
+use definitions::{ColumnDef, TableDef};
 use proto::{Error, Result, SqlState};
 use service::{Notice, OutputColumn};
 use sqlparser::ast::Statement;
 use std::sync::Arc;
+use types::PgType;
 
 pub(in crate::sql::session) struct WritePlan {
     pub(super) has_several_rows: bool,

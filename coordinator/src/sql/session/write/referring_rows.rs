@@ -11,8 +11,8 @@ use crate::sql::session::Session;
 use arrow::array::{RecordBatch, new_null_array};
 use arrow::compute::take_record_batch;
 use cluster::ingest::Addresses;
-use engine::plan::target::ADDRESS;
-use engine::{ForeignKeyDef, TableDef};
+use definitions::{ForeignKeyDef, TableDef};
+use planner::target::ADDRESS;
 use proto::{ColumnId, Result};
 use std::sync::Arc;
 

@@ -6,11 +6,10 @@ use crate::sql::session::{Session, query};
 use binder::Environment;
 use catalog::CatalogState;
 use cluster::txn::locks::Mode;
-use engine::TableDef;
-use engine::plan::Dependencies;
-use engine::resources::interrupt::stop_if_interrupted;
-use engine::semantics::Reading;
+use definitions::{DateParsingContext, TableDef};
+use planner::Dependencies;
 use proto::{Error, Result, SqlState};
+use resources::interrupt::stop_if_interrupted;
 use sqlparser::ast::Statement;
 
 /// Each time somebody else has changed the table, or put another in its place.
@@ -21,7 +20,7 @@ const RENEWALS_MAX: usize = 100;
 pub(in crate::sql::session) struct Basis {
     dependencies: Dependencies,
     /// How its constants were read, if that matters.
-    reading: Option<Reading>,
+    reading: Option<DateParsingContext>,
     /// The time that `'now'` or `'today'` meant.
     now_us: Option<i64>,
 }
@@ -31,7 +30,7 @@ impl Basis {
     pub fn with_time(self, session: &Session, reads_zone: bool, reads_clock: bool) -> Basis {
         let settings = session.settings();
         Basis {
-            reading: reads_zone.then(|| Reading::of(&settings)),
+            reading: reads_zone.then(|| DateParsingContext::of(&settings)),
             now_us: reads_clock.then_some(settings.now_us),
             ..self
         }
@@ -44,7 +43,8 @@ impl Basis {
     pub async fn holds(&self, session: &mut Session) -> Result<bool> {
         let catalog = session.catalog().await;
         let (context, _) = query::context(session, &catalog, &LocalRelations::default()).await?;
-        let has_zone = self.reading.as_ref().is_none_or(|reading| *reading == Reading::of(&context.settings));
+        let has_zone =
+            self.reading.as_ref().is_none_or(|reading| *reading == DateParsingContext::of(&context.settings));
         let has_time = self.now_us.is_none_or(|now_us| now_us == context.settings.now_us);
         Ok(has_zone && has_time && self.dependencies.hold(&context))
     }

@@ -4,7 +4,7 @@
 use crate::sql::session::Session;
 use cluster::txn::Savepoint;
 use cluster::txn::locks::Mode;
-use engine::TableDef;
+use definitions::TableDef;
 use proto::{Error, Result, SqlState};
 use std::time::Duration;
 

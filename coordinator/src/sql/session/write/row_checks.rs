@@ -6,7 +6,7 @@ use super::target::Target;
 use crate::sql::session::policies::Clause;
 use crate::sql::session::{Session, query};
 use arrow::array::{AsArray, RecordBatch};
-use engine::security::PolicyCommand;
+use definitions::policy::PolicyCommand;
 use proto::{Error, Result, SqlState};
 use tree::{Builder, StoredColumn};
 

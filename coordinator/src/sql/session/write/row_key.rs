@@ -4,7 +4,7 @@ use crate::sql::session::Session;
 use crate::sql::session::block::Isolation;
 use cluster::txn::locks::{RowName, RowTurn};
 use datafusion::scalar::ScalarValue;
-use engine::TableDef;
+use definitions::TableDef;
 use proto::{Result, TableId};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use tree::{Column, Comparison, Constant, Expr, ExprKind};

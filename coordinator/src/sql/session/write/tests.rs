@@ -9,10 +9,9 @@ use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::Float64Type;
 use cluster::txn::testing::World;
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::exec::EngineOptions;
-use engine::functions::scalar_value::parse_scalar;
-use engine::plan::Engine;
+use exec::EngineOptions;
+use functions::scalar_value::parse_scalar;
+use planner::Engine;
 use proto::{Clock, Error, Result, Rng};
 use service::Cancels;
 use service::{SqlSession, Startup};
@@ -20,6 +19,7 @@ use sqlparser::ast::Statement;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use types::PgType;
 
 struct StoppedClock;
 

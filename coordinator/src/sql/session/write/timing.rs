@@ -3,7 +3,7 @@
 use super::foreign_keys::check_pending;
 use crate::sql::session::Session;
 use crate::sql::session::block::State;
-use engine::ForeignKeyDef;
+use definitions::ForeignKeyDef;
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::collections::HashMap;

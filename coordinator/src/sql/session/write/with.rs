@@ -13,14 +13,14 @@ use arrow::compute::concat_batches;
 use binder::{Environment, Part, Variables, bind_parts};
 use cluster::txn::locks::Mode;
 use datafusion::scalar::ScalarValue;
-use engine::PgType;
-use engine::plan::{Bindable, ForClient, Memory, Relation};
 use futures::StreamExt;
+use planner::{Bindable, ForClient, Memory, Relation};
 use proto::{Error, Result, SqlState, TableId};
 use service::{Outcome, OutputColumn};
 use sqlparser::ast::Statement;
 use std::sync::Arc;
 use tree::{Column, RelationName};
+use types::PgType;
 
 /// Each time somebody else has changed one of the tables.
 const RENEWALS_MAX: usize = 100;

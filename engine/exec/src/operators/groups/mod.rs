@@ -9,7 +9,7 @@ mod integers;
 mod tests;
 mod texts;
 
-use super::codes;
+use crate::operators::dictionary;
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, Schema};
@@ -52,7 +52,7 @@ enum Column {
 impl Groups {
     /// Texts may come as codes; they leave as texts.
     pub fn new(types: Vec<DataType>) -> Result<Groups> {
-        let types = types.into_iter().map(|ty| if codes::is_coded(&ty) { DataType::Utf8 } else { ty });
+        let types = types.into_iter().map(|ty| if dictionary::is_coded(&ty) { DataType::Utf8 } else { ty });
         let types = types.collect::<Vec<_>>();
         let table = match types.len() {
             1..=PAIRED_KEYS_MAX => Table::Paired {
@@ -69,7 +69,7 @@ impl Groups {
         let (columns, pairs) = match &mut self.table {
             Table::Paired { columns, pairs } => (columns, pairs),
             Table::Wide(table) => {
-                return table.intern(&keys.iter().map(codes::texts).collect::<Result<Vec<_>>>()?, found);
+                return table.intern(&keys.iter().map(dictionary::texts).collect::<Result<Vec<_>>>()?, found);
             }
         };
         let mut numbers = columns[0].numbers(&keys[0])?;

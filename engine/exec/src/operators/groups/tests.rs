@@ -68,7 +68,7 @@ proptest! {
             });
             let keys = keys.collect::<Vec<_>>();
             ours.find(&keys, &mut found).unwrap();
-            twin.intern(&keys.iter().map(|key| codes::texts(key).unwrap()).collect::<Vec<_>>(), &mut wanted).unwrap();
+            twin.intern(&keys.iter().map(|key| dictionary::texts(key).unwrap()).collect::<Vec<_>>(), &mut wanted).unwrap();
             for (found, wanted) in found.iter().zip(&wanted) {
                 prop_assert!(*found < ours.len());
                 prop_assert_eq!(*same.entry(*found).or_insert(*wanted), *wanted);

@@ -1,12 +1,12 @@
 //! Numbers for texts, by open addressing with linear probing. An entry of a dictionary is looked up when a row first has it.
 
-use super::super::codes::{is_each_once, is_same};
+use super::super::dictionary::{is_each_once, is_same};
 use super::{PREFETCH_ROWS, SLOTS_PER_KEY_MIN, slots_count, validity};
-use crate::error::hide;
 use arrow::array::{Array, ArrayRef, AsArray, StringArray, UInt32Array};
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::UInt32Type;
 use datafusion::common::Result;
+use functions::error::to_datafusion;
 use proto::{Error, SqlState};
 use std::hint::black_box;
 use std::sync::Arc;
@@ -137,7 +137,7 @@ impl Texts {
         }
         let start = self.bytes.len();
         let end = i32::try_from(start + text.len()).map_err(|_| {
-            hide(Error::new(
+            to_datafusion(Error::new(
                 SqlState::PROGRAM_LIMIT_EXCEEDED,
                 "the texts that rows are grouped by have more than 2 GiB",
             ))

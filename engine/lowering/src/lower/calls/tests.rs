@@ -55,7 +55,7 @@ fn check(function: Builtin) -> Result<(), String> {
     let call =
         Expr::new(result, ExprKind::Call(Call { function: function.into(), args: args.collect(), variadic: false }));
 
-    let config = Arc::clone(crate::semantics::config(&crate::Settings::default()).options());
+    let config = Arc::clone(functions::options::config(&definitions::Settings::default()).options());
     let statement = Statement::new(&NoRelations, &config);
     let context = statement.outermost().over_columns(&schema, &columns);
     let value = scalar::expression(&call, &context).map_err(|error| error.to_string())?;

@@ -4,10 +4,10 @@
 use super::super::outer::{from_outside, refers};
 use super::super::{extended, projected};
 use super::Numbers;
-use crate::PgType;
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::{Column, Result, ScalarValue};
 use datafusion::logical_expr::{Case, EmptyRelation, Expr, ExprSchemable, LogicalPlan, LogicalPlanBuilder, lit};
+use types::PgType;
 
 /// Each value is picked among all of its column.
 const ROWS_MAX: usize = 256;

@@ -20,11 +20,11 @@ pub use value::looked_up;
 
 use super::outer::{refers, used};
 use super::{MARK, filtered, projected};
-use crate::semantics::order::collects;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, DFSchema, JoinType, Result};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Aggregate, Distinct, Expr, Join, LogicalPlan, SubqueryAlias};
+use semantics::rules::order::collects;
 use std::cell::Cell;
 use std::sync::Arc;
 

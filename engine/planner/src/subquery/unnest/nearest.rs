@@ -8,13 +8,13 @@
 use super::super::filtered;
 use super::super::outer::{refers, used};
 use super::is_repeatable;
-use crate::as_of::marker;
 use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{Column, DFSchema};
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{
     Between, BinaryExpr, Expr, ExprSchemable, FetchType, Filter, LogicalPlan, Operator, SkipType,
 };
+use semantics::as_of::marker;
 
 /// What stands above an operator.
 enum Above {
@@ -33,7 +33,7 @@ pub fn marked(left: &LogicalPlan, right: &LogicalPlan) -> Option<LogicalPlan> {
 
 fn has_many_rows(plan: &LogicalPlan) -> bool {
     match plan {
-        LogicalPlan::TableScan(scan) => crate::plan::is_of_hypertable(scan),
+        LogicalPlan::TableScan(scan) => crate::is_of_hypertable(scan),
         LogicalPlan::Limit(_) | LogicalPlan::Aggregate(_) | LogicalPlan::Distinct(_) => false,
         other => other.inputs().into_iter().any(has_many_rows),
     }

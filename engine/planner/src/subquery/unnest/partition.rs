@@ -8,9 +8,6 @@
 use super::super::outer::from_outside;
 use super::super::{filtered, projected};
 use super::{Numbers, Pulled, Wanted, pulled};
-use crate::PgType;
-use crate::functions::FUNCTIONS;
-use crate::functions::gapfill::BUCKET;
 use arrow::datatypes::DataType;
 use datafusion::common::tree_node::TreeNode;
 use datafusion::common::{Column, DFSchema, ExprSchema, Result};
@@ -19,7 +16,10 @@ use datafusion::logical_expr::{
     Aggregate, BinaryExpr, Distinct, Expr, ExprFunctionExt, ExprSchemable, FetchType, Limit, LogicalPlan, Operator,
     SkipType, Window, WindowFunctionDefinition, lit,
 };
+use functions::FUNCTIONS;
+use functions::gapfill::BUCKET;
 use std::sync::Arc;
+use types::PgType;
 
 /// The sides of the conditions, the inner one first; `None` when they are not equations of exact types.
 pub(super) fn keys(conditions: &[Expr], outer: &DFSchema, inner: &DFSchema) -> Result<Option<Vec<(Column, Expr)>>> {

@@ -4,10 +4,10 @@
 use super::super::narrowed;
 use super::super::outer::from_outside;
 use super::{Numbers, Pulled, Wanted, pulled};
-use crate::as_of;
 use datafusion::common::{JoinType, NullEquality, Result};
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Join, JoinConstraint, LogicalPlan};
+use semantics::as_of;
 use std::sync::Arc;
 
 /// `None`: not this way.

@@ -16,9 +16,7 @@ use super::super::outer::{from_outside, once, used};
 use super::super::{MARK, filtered, projected};
 use super::partition::{is_sorted, keys};
 use super::{Numbers, Pulled, Wanted, exchanged, pulled, sees_order};
-use crate::functions::subquery::SINGLE_ROW;
-use crate::functions::{FUNCTIONS, call as scalar};
-use crate::plan::unique_keys;
+use crate::unique_keys;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Column, JoinType, NullEquality, Result, ScalarValue, TableReference};
 use datafusion::logical_expr::expr::{AggregateFunction, Case, Sort as SortExpr};
@@ -26,6 +24,8 @@ use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{
     Aggregate, BinaryExpr, EmptyRelation, Expr, Join, JoinConstraint, LogicalPlan, SubqueryAlias, lit,
 };
+use functions::subquery::SINGLE_ROW;
+use functions::{FUNCTIONS, call as scalar};
 use std::sync::Arc;
 
 /// `input` with what `inner` yields for each row: a value for each of its columns. `None`: not this way.

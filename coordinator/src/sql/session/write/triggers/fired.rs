@@ -4,7 +4,7 @@ use super::function::{Changed, is_selected};
 use crate::sql::session::Session;
 use crate::sql::session::write::computed::RowRules;
 use arrow::array::RecordBatch;
-use engine::plan::Memory;
+use planner::Memory;
 use proto::Result;
 use std::sync::Arc;
 

@@ -8,11 +8,11 @@ use arrow::compute::{concat, kernels::zip::zip};
 use arrow::error::ArrowError;
 use catalog::FunctionDef;
 use datafusion::logical_expr::ColumnarValue;
-use engine::resources::roomy_future;
-use engine::semantics::to_error;
-use engine::{TableDef, TriggerDef};
+use definitions::{TableDef, TriggerDef};
+use functions::error::to_error;
 use proto::{Error, Result};
 use std::sync::Arc;
+use tree::stack::with_large_stack_async;
 
 #[derive(Clone)]
 pub(super) struct RowFunction {
@@ -98,7 +98,7 @@ impl RowFunction {
         let fired = std::mem::take(&mut *session.fired.lock());
         let returned = match session.enter_function(&self.function) {
             Ok(caller) => {
-                let returned = roomy_future(Box::pin(self.body.run(session, records, row))).await;
+                let returned = with_large_stack_async(Box::pin(self.body.run(session, records, row))).await;
                 session.leave_function(caller).and(returned)
             }
             Err(error) => Err(error),

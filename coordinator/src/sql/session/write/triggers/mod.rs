@@ -17,7 +17,7 @@ use crate::sql::session::procedure::Scope;
 use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{take, take_record_batch};
 use catalog::FunctionDef;
-use engine::{TableDef, TriggerDef};
+use definitions::{TableDef, TriggerDef};
 use function::{Changed, RowFunction, as_rows, internal};
 use proto::{ColumnId, Error, Result};
 use std::sync::Arc;

@@ -2,16 +2,16 @@
 //! alone. One that holds more than a name has a definition beside it, as JSON.
 
 use super::codec::damaged;
-use crate::continuous::{PartialsScalar, StateAggregate};
-use crate::error::hide;
-use crate::functions::FUNCTIONS;
-use crate::functions::in_set::{self, InSet};
-use crate::functions::ranged::{Ranged, RangedOptions};
-use crate::functions::windowed::{WindowedAggregate, WindowedFunction};
-use crate::routine::{self, RoutineFunction};
 use datafusion::common::Result;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowFunctionDefinition, WindowUDF};
+use functions::FUNCTIONS;
+use functions::error::to_datafusion;
+use functions::in_set::{self, InSet};
+use functions::ranged::{Ranged, RangedOptions};
+use functions::windowed::{WindowedAggregate, WindowedFunction};
+use lowering::routine::{self, RoutineFunction};
 use proto::Error;
+use semantics::continuous::{PartialsScalar, StateAggregate};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tree::json;
@@ -42,7 +42,7 @@ pub(super) fn encode_scalar(function: &ScalarUDF, buffer: &mut Vec<u8>) -> Resul
     let definition = match PartialsScalar::of(function) {
         Some(partials) => ScalarDefinition::Partials(partials),
         None if let Some(program) = RoutineFunction::program_of(function) => {
-            ScalarDefinition::Routine(json::encode(program).map_err(hide)?)
+            ScalarDefinition::Routine(json::encode(program).map_err(to_datafusion)?)
         }
         None if let Some(set) = InSet::of(function) => {
             return set.encode().map(|values| buffer.extend_from_slice(&values));
@@ -122,5 +122,5 @@ fn window(name: &str) -> Result<Arc<WindowUDF>> {
 }
 
 fn cannot_travel(name: &str) -> datafusion::error::DataFusionError {
-    hide(Error::unsupported(format!("sending the function {name} to a data node")))
+    to_datafusion(Error::unsupported(format!("sending the function {name} to a data node")))
 }

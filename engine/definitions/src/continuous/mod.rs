@@ -1,0 +1,137 @@
+//! What a continuous aggregate is. The planner answers queries from it, and the coordinator refreshes it.
+//!
+//! A continuous aggregate is a view whose lowest GROUP BY is answered from *partials*: rows of a hypertable of its own, each with the
+//! mergeable states of one group over one *span* of time. A span is a bucket, or a part of a long one (`bucket`). Spans whose rows
+//! may have changed since their partials were computed are *dirty*: readers aggregate the source's rows there.
+//!
+//! Invariants
+//! - All ranges of a `Coverage` are whole spans.
+//! - A group has one *live* partial in a span that is not dirty, which equals the aggregate of its rows there.
+//! - Partials of rows that retention has dropped are *history*: those in `archived` spans whose column `late` is false. Only a forced
+//!   refresh changes them: it removes them. Live partials in these spans have `late` set.
+
+mod bucket;
+
+pub use bucket::{Bucket, WallClock};
+
+use crate::DateParsingContext;
+use arrow::array::{Array, AsArray, Int64Array};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Date32Type, Int64Type, TimeUnit};
+use parking_lot::Mutex;
+use proto::{CommitSeq, Error, Result, TableId, TimeRanges};
+use serde::{Deserialize, Serialize};
+use std::any::Any;
+use std::sync::Arc;
+use types::calendar::US_PER_DAY;
+
+/// Beyond so many, neighbours among stale or dirty ranges are joined.
+pub const RANGES_MAX: usize = 1000;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ContinuousDef {
+    pub view: TableId,
+    /// What it groups: `hypertable`, or the view of a lower aggregate.
+    pub source: TableId,
+    pub hypertable: TableId,
+    pub partials: TableId,
+    pub bucket: Bucket,
+    /// Those of the aggregates between the hypertable and this one, the lowest first.
+    pub lower_buckets: Vec<Bucket>,
+    /// Which column of the view is the bucket. `None`: its rows depend on more than their bucket's, so that no aggregate can be
+    /// built on it.
+    pub bucket_column: Option<usize>,
+    pub materialized_only: bool,
+    /// How the times in its view are read, where an earlier release stored that as text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reading: Option<DateParsingContext>,
+    pub coverage: Coverage,
+    #[serde(skip)]
+    pub layout: KnownLayout,
+}
+
+/// The layout of the partials, as the planner last derived it. Versions of one definition share it. Its type is the planner's.
+#[derive(Debug, Clone, Default)]
+pub struct KnownLayout(Arc<Mutex<Option<Arc<dyn Any + Send + Sync>>>>);
+
+impl KnownLayout {
+    pub fn get<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
+        self.0.lock().clone()?.downcast().ok()
+    }
+
+    pub fn set<T: Any + Send + Sync>(&self, layout: &Arc<T>) {
+        *self.0.lock() = Some(Arc::<T>::clone(layout));
+    }
+}
+
+impl PartialEq for KnownLayout {
+    fn eq(&self, _: &KnownLayout) -> bool {
+        true
+    }
+}
+
+/// What the partials stand for. It changes in the transaction that changes them.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Coverage {
+    /// Counts the changes, so that of two concurrent ones only one commits.
+    pub version: u64,
+    /// The refresh point: outside of `stale`, the partials are those of this snapshot.
+    pub refreshed: CommitSeq,
+    pub stale: TimeRanges,
+    /// Where live partials may have been computed under TimescaleDB 2.13's rule for buckets in a zone: everywhere in a catalog
+    /// that lacks the field. `Layout::outdated` says where that matters, and the first refresh narrows the field down to that.
+    #[serde(default = "TimeRanges::all")]
+    pub former_rule: TimeRanges,
+    /// Where there is history.
+    pub archived: TimeRanges,
+    /// Where a group may have several partials: history and a live one, or history of several drops.
+    pub split: TimeRanges,
+    /// Retention on the aggregate itself: what is before is neither shown nor refreshed.
+    pub kept_from: Option<i64>,
+    /// Rows that refreshes have aggregated, and partials that they have made of them.
+    pub rows_count: u64,
+    pub partials_count: u64,
+}
+
+impl ContinuousDef {
+    /// The spans that rows of the hypertable at these times count in.
+    pub fn spans_of(&self, times: &TimeRanges) -> TimeRanges {
+        self.bucket.spans_around(&self.lower_buckets.iter().fold(times.clone(), |times, lower| lower.starts_of(&times)))
+    }
+}
+
+impl Coverage {
+    pub fn kept(&self) -> TimeRanges {
+        TimeRanges::between(self.kept_from.unwrap_or(i64::MIN), i64::MAX)
+    }
+}
+
+/// Values of a time column in the units of chunks: microseconds, for dates too, or what an integer column counts.
+///
+/// # Errors
+/// `0A000` for a type that no time column can have.
+pub fn times_of(column: &dyn Array) -> Result<Int64Array> {
+    match column.data_type() {
+        DataType::Date32 => {
+            Ok(column.as_primitive::<Date32Type>().unary(|days| i64::from(days).saturating_mul(US_PER_DAY)))
+        }
+        DataType::Timestamp(TimeUnit::Microsecond, _) | DataType::Int16 | DataType::Int32 | DataType::Int64 => {
+            let integers = cast(column, &DataType::Int64).map_err(|error| Error::internal(error.to_string()))?;
+            Ok(integers.as_primitive::<Int64Type>().clone())
+        }
+        other => Err(Error::unsupported(format!("a time column of type {other}"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_coverage_of_an_earlier_release_has_partials_of_the_former_rule() {
+        let mut stored = serde_json::to_value(Coverage::default()).unwrap();
+        assert!(serde_json::from_value::<Coverage>(stored.clone()).unwrap().former_rule.is_empty());
+        stored.as_object_mut().unwrap().remove("former_rule");
+        assert_eq!(serde_json::from_value::<Coverage>(stored).unwrap().former_rule, TimeRanges::all());
+    }
+}

@@ -1,0 +1,29 @@
+//! What the catalog keeps of a relation, and what a statement inherits from its session.
+//!
+//! `table` has columns, keys and partitioning, and `computed_key` the unique indexes that are partial or over expressions.
+//! `chunk` has chunks and their replicas, and `placement` says which hash slot a row belongs to. `view`, `policy` and
+//! `continuous` describe views, row-level policies and continuous aggregates. `settings` are those of a statement.
+//!
+//! It changes nothing and plans nothing: the catalog decides who may change a definition, and the planner reads it.
+//!
+//! Invariants
+//! - The serialized form of a definition is a disk format. A new field must have a default.
+//! - The hash slot of a value never changes.
+
+pub mod chunk;
+pub mod computed_key;
+pub mod continuous;
+mod date_parsing;
+pub mod placement;
+pub mod policy;
+mod settings;
+pub mod table;
+pub mod view;
+
+pub use chunk::{ChunkDef, Replica, ReplicaState};
+pub use date_parsing::DateParsingContext;
+pub use settings::{AggregateUse, Settings, Shuffling};
+pub use table::{
+    CheckDef, ColumnDef, ColumnSource, Compression, Dimension, ForeignKeyDef, Hypertable, IndexDef, IndexItem, KeyDef,
+    KeyKind, Ordering, Partitioning, ReferenceAction, SpaceDimension, TableDef, TriggerDef,
+};

@@ -1,0 +1,105 @@
+//! What a function knows of its statement. It travels in DataFusion's configuration.
+
+use datafusion::common::{Result, extensions_options};
+use datafusion::config::{ConfigEntry, ConfigExtension, ConfigOptions, ExtensionOptions};
+use datafusion::error::DataFusionError;
+use datafusion::execution::memory_pool::MemoryPool;
+use datafusion::execution::runtime_env::RuntimeEnv;
+use datafusion::prelude::SessionConfig;
+use definitions::Settings;
+use std::any::Any;
+use std::sync::{Arc, LazyLock};
+
+extensions_options! {
+    /// What functions need to know of the session. Travels with a plan.
+    pub struct SqlOptions {
+        /// As PostgreSQL spells it; DataFusion's own `execution.time_zone` does not know all of these.
+        pub time_zone: String, default = "UTC".to_owned()
+        /// The transaction's `now()`, microseconds since 1970-01-01 UTC (an i64, bit for bit).
+        pub now_us: u64, default = 0
+        /// Whether sub-queries may become joins.
+        pub unnest: bool, default = true
+        /// `DateStyle` and `IntervalStyle`, as `types::Styles` encodes them.
+        pub styles: u64, default = 0
+    }
+}
+
+impl ConfigExtension for SqlOptions {
+    const PREFIX: &'static str = "seriatim";
+}
+
+/// The memory that all queries of a process share, for functions whose results are large. Without it nothing is counted.
+#[derive(Debug, Clone, Default)]
+pub struct QueryMemory(Option<Arc<dyn MemoryPool>>);
+
+impl QueryMemory {
+    pub fn of(runtime: &RuntimeEnv) -> QueryMemory {
+        QueryMemory(Some(Arc::clone(&runtime.memory_pool)))
+    }
+
+    pub fn pool(&self) -> Option<&Arc<dyn MemoryPool>> {
+        self.0.as_ref()
+    }
+}
+
+impl ConfigExtension for QueryMemory {
+    const PREFIX: &'static str = "seriatim_memory";
+}
+
+/// It has no settings: it only travels with them.
+impl ExtensionOptions for QueryMemory {
+    fn as_any(&self) -> &dyn Any {
+        self
+    }
+
+    fn as_any_mut(&mut self) -> &mut dyn Any {
+        self
+    }
+
+    fn cloned(&self) -> Box<dyn ExtensionOptions> {
+        Box::new(self.clone())
+    }
+
+    fn set(&mut self, key: &str, _value: &str) -> Result<()> {
+        Err(DataFusionError::Configuration(format!("there is no setting {key}")))
+    }
+
+    fn entries(&self) -> Vec<ConfigEntry> {
+        Vec::new()
+    }
+}
+
+/// The configuration of a statement. A node that runs a part of the plan needs the time zone and `SqlOptions` of it.
+pub fn config(settings: &Settings) -> SessionConfig {
+    static CONFIG: LazyLock<SessionConfig> = LazyLock::new(base_config);
+    let mut config = CONFIG.clone();
+    let options = config.options_mut();
+    options.execution.target_partitions = settings.partitions.max(1);
+    options.execution.time_zone = settings.time_zone.parse().ok();
+    if let Some(ours) = options.extensions.get_mut::<SqlOptions>() {
+        ours.now_us = settings.now_us.cast_unsigned();
+        ours.time_zone.clone_from(&settings.time_zone);
+        ours.unnest = settings.unnest;
+        ours.styles = u64::from(settings.styles.code());
+    }
+    if let Some(schema) = settings.search_path.first() {
+        options.catalog.default_schema = schema.clone();
+    }
+    options.catalog.default_catalog = settings.database.clone();
+    config
+}
+
+/// The configuration before any session has changed it.
+pub fn base_config() -> SessionConfig {
+    let mut options = ConfigOptions::new();
+    options.extensions.insert(SqlOptions::default());
+    options.catalog.information_schema = false;
+    options.catalog.create_default_catalog_and_schema = false;
+    // It refuses `SELECT DISTINCT b IS TRUE`: plans disagree about whether that may be NULL.
+    options.execution.skip_physical_aggregate_schema_check = true;
+    // Partitions of one join may run apart from each other, where its fallback would wait for all of them.
+    options.execution.enable_nlj_coordinated_fallback = false;
+    // Rows of one stream stay in their order, as in PostgreSQL: chunks are numbered as an INSERT meets them.
+    options.optimizer.enable_round_robin_repartition = false;
+    SessionConfig::from(options)
+}
