@@ -97,10 +97,51 @@ const CRATES: &[Crate] = &[
     },
     Crate { name: "service", folder: "coordinator/service", edges: &["proto", "types", "engine"] },
     Crate { name: "frontend", folder: "coordinator/frontend", edges: &["proto", "types", "engine", "service"] },
+    Crate { name: "settings", folder: "coordinator/settings", edges: &["proto", "types", "service"] },
+    Crate { name: "jobs", folder: "coordinator/jobs", edges: &["proto", "types", "engine", "catalog", "cluster"] },
     Crate {
-        name: "coordinator",
-        folder: "coordinator",
-        edges: &["proto", "storage", "types", "syntax", "tree", "binder", "engine", "catalog", "cluster", "service"],
+        name: "pgcatalog",
+        folder: "coordinator/pgcatalog",
+        edges: &["proto", "types", "syntax", "tree", "binder", "engine", "catalog", "cluster", "service", "jobs"],
+    },
+    Crate {
+        name: "ddl",
+        folder: "coordinator/ddl",
+        edges: &[
+            "proto",
+            "storage",
+            "types",
+            "syntax",
+            "tree",
+            "binder",
+            "engine",
+            "catalog",
+            "cluster",
+            "service",
+            "settings",
+            "jobs",
+            "pgcatalog",
+        ],
+    },
+    Crate {
+        name: "session",
+        folder: "coordinator/session",
+        edges: &[
+            "proto",
+            "storage",
+            "types",
+            "syntax",
+            "tree",
+            "binder",
+            "engine",
+            "catalog",
+            "cluster",
+            "service",
+            "settings",
+            "jobs",
+            "pgcatalog",
+            "ddl",
+        ],
     },
     Crate {
         name: "tools",
@@ -111,13 +152,14 @@ const CRATES: &[Crate] = &[
 ];
 
 /// Edges for tests alone: those of sessions talk to them through a real front end.
-const TEST_EDGES: &[(&str, &str)] = &[("coordinator", "frontend")];
+const TEST_EDGES: &[(&str, &str)] = &[("session", "frontend")];
 
 /// Crates of others that would carry a layer where it does not belong, and those of ours that may name them.
 const CONFINED: &[(&str, &[&str])] = &[
-    ("datafusion", &["engine", "node", "service", "frontend", "coordinator"]),
+    ("datafusion", &["engine", "node", "service", "frontend", "pgcatalog", "ddl", "session"]),
     ("datafusion-proto", &["engine"]),
-    ("sqlparser", &["syntax", "binder", "engine", "cluster", "coordinator"]),
+    // Others that route statements get the types of the tree from `syntax::ast`, and no parser.
+    ("sqlparser", &["syntax", "binder", "engine", "ddl"]),
     ("raft", &["consensus"]),
     ("tonic", &["proto"]),
     ("prost", &["proto"]),
@@ -147,8 +189,7 @@ fn crate_edges(tree: &Tree) -> Vec<String> {
 }
 
 /// Folders of a crate from the top down. None imports one above it.
-const LAYERS: &[(&str, &[&str])] =
-    &[("coordinator/src/", &["sql", "jobs"]), ("engine/src/", &["plan", "exec", "fragment", "resources"])];
+const LAYERS: &[(&str, &[&str])] = &[("engine/src/", &["plan", "exec", "fragment", "resources"])];
 
 fn layers(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
@@ -191,19 +232,21 @@ const HOMES: &[Home] = &[
         words: &["SqlToRel", "statement_to_plan", "create_logical_plan", "create_logical_expr"],
         homes: &["nowhere"],
     },
+    Home { words: &["VisitorMut", "visit_mut", "visit_expressions_mut"], homes: &["engine/syntax/src/"] },
+    // Only `syntax` drives a parser.
+    Home { words: &["sqlparser::parser", "syntax::parser", "tokenizer::Token"], homes: &["engine/syntax/src/"] },
+    // Only these ask it for statements without `syntax::parse`: recorded answers, and views that earlier releases stored as text.
     Home {
-        words: &["VisitorMut", "visit_mut", "visit_expressions_mut"],
-        homes: &["engine/syntax/src/", "coordinator/src/sql/session/parse/"],
+        words: &["syntax::statements"],
+        homes: &["engine/src/semantics/answers.rs", "coordinator/ddl/src/former_views.rs"],
     },
+    // A syntax tree becomes text again only to be shown, or as the body of a function that is written as `RETURN expression`.
     Home {
-        words: &["syntax::parser", "syntax::parser_of", "syntax::statements"],
+        words: &["syntax::print"],
         homes: &[
-            "engine/binder/src/",
-            "engine/src/semantics/answers.rs",
-            "coordinator/src/sql/session/parse/",
-            "coordinator/src/sql/session/ddl/",
-            "coordinator/src/sql/timescale/compression.rs",
-            "coordinator/cluster/src/ingest/copy/",
+            "coordinator/ddl/src/index.rs",
+            "coordinator/ddl/src/function.rs",
+            "coordinator/session/src/dispatch.rs",
         ],
     },
     Home { words: &["pgwire::"], homes: &["coordinator/frontend/src/pg/"] },

@@ -2,7 +2,7 @@
 
 use crate::http::Condition;
 use cluster::txn::Coordinator;
-use coordinator::sql::session::{Gate, Load};
+use session::{Gate, Load};
 use std::sync::Arc;
 
 /// The gauges of a process with SQL, in this order.

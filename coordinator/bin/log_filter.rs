@@ -2,12 +2,17 @@
 //! one of them, or for a path below it, also applies to those crates.
 
 /// A crate, and the path that it also answers to.
-const PARTS: [(&str, &str); 6] = [
+const PARTS: [(&str, &str); 11] = [
     ("consensus", "coordinator::cluster::raft"),
     ("catalog", "coordinator::cluster::catalog"),
     ("cluster", "coordinator::cluster"),
     ("service", "coordinator::service"),
     ("frontend", "coordinator::frontend"),
+    ("jobs", "coordinator::jobs"),
+    ("settings", "coordinator::sql::session::settings"),
+    ("pgcatalog", "coordinator::sql::pgcatalog"),
+    ("ddl", "coordinator::sql::session::ddl"),
+    ("session", "coordinator::sql::session"),
     ("tools", "seriatim"),
 ];
 
@@ -39,6 +44,10 @@ mod tests {
             "consensus=warn,catalog=warn,cluster=warn,coordinator::cluster=warn"
         );
         let both = with_parts("coordinator::service=warn,coordinator=debug");
-        assert!(both.contains("service=debug,frontend=debug,service=warn,"), "{both}");
+        assert!(
+            both.contains("service=debug,frontend=debug,") && both.contains("session=debug,service=warn,"),
+            "{both}"
+        );
+        assert_eq!(with_parts("coordinator::jobs=debug"), "jobs=debug,coordinator::jobs=debug");
     }
 }

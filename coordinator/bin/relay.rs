@@ -3,10 +3,10 @@
 
 use async_trait::async_trait;
 use cluster::txn::Coordinator;
-use coordinator::sql::session::Gate;
 use frontend::Relay;
 use proto::tls::{Encryption, Origin};
 use proto::wire::{ClientProtocol, Tunnel, Tunneled};
+use session::Gate;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,11 +4,11 @@
 use super::postgres_conf::{self, Setting};
 use crate::serve::Stop;
 use anyhow::bail;
-use coordinator::sql::session::Variables;
 use proto::tls::{ClientPolicy, Tls};
 use service::access;
 use service::access::{Access, Line, Rules, Surroundings};
 use service::{Configuration, ConfigurationFiles, Configured};
+use settings::Variables;
 use std::io::{ErrorKind, IsTerminal};
 use std::net::{IpAddr, ToSocketAddrs};
 use std::os::unix::fs::PermissionsExt;

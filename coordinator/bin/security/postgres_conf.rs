@@ -1,7 +1,7 @@
 //! `postgresql.conf` in the data directory, in PostgreSQL's syntax. What it says of the server's start becomes flags, which those
 //! of the command line overrule; all else is the default of every session.
 
-use coordinator::sql::session::check_setting;
+use settings::check_setting;
 use std::path::{Path, PathBuf};
 
 pub const FILE: &str = "postgresql.conf";

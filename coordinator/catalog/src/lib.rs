@@ -34,8 +34,10 @@ mod publish;
 mod replicas;
 mod restore;
 mod rights;
+pub mod search_path;
 mod sequences;
 mod state;
+pub mod temporary;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;

@@ -1,15 +1,13 @@
 //! ALTER TABLE, but for its columns (`alter_column`): constraints, names, owners, and TimescaleDB's options.
 
 use super::alter_column::{add_column, change_column, drop_columns, rename_column};
-use super::checks;
 use super::column_type::{TypeChange, change_types};
 use super::columns::{checked_name, unserved};
 use super::relation::renamed_part;
 use super::table::{column_of, owned};
-use super::{foreign_keys, keys, object_name, skip_or, validation};
-use crate::sql::session::Session;
-use crate::sql::session::parse::{TableOption, fold};
-use crate::sql::timescale::{CompressionOptions, OptionKey, TimescaleOptions};
+use super::{checks, foreign_keys, keys, skip_or, validation};
+use crate::Context;
+use crate::timescale::{CompressionOptions, OptionKey, TimescaleOptions};
 use catalog::{CatalogChange, Relation, errors};
 use engine::{CheckDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
@@ -17,6 +15,7 @@ use sqlparser::ast::{
     AlterColumnOperation, AlterTable, AlterTableOperation, DataType, DropBehavior, Expr, Ident, Owner,
     RenameTableNameKind, TableConstraint,
 };
+use syntax::parse::{TableOption, fold, object_name};
 
 /// TimescaleDB's options in `ALTER TABLE … SET (…)`.
 const ALTERABLE: &[OptionKey] = &[
@@ -28,7 +27,7 @@ const ALTERABLE: &[OptionKey] = &[
     OptionKey::CompressChunkInterval,
 ];
 
-pub async fn alter(session: &mut Session, alter: &AlterTable) -> Result<&'static str> {
+pub async fn alter(session: &mut dyn Context, alter: &AlterTable) -> Result<&'static str> {
     session.check_writable("ALTER TABLE")?;
     let name = object_name(&alter.name);
     let ordered = in_passes(&alter.operations);
@@ -94,7 +93,7 @@ fn check_stored(table: &TableDef, operation: &AlterTableOperation) -> Result<()>
 
 /// ALTER TABLE gives views and sequences another owner or name, too. `false`: it is something else.
 async fn alter_other(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     operation: &AlterTableOperation,
 ) -> Result<bool> {
@@ -110,7 +109,7 @@ async fn alter_other(
 }
 
 /// `CURRENT_USER` and its like are who asks.
-pub fn owner_name(session: &Session, owner: &Owner) -> String {
+pub fn owner_name(session: &dyn Context, owner: &Owner) -> String {
     match owner {
         Owner::Ident(ident) => fold(ident),
         _ => session.current_user().to_owned(),
@@ -119,7 +118,7 @@ pub fn owner_name(session: &Session, owner: &Owner) -> String {
 
 /// What can be done to a relation of any kind.
 fn of_any_relation(
-    session: &Session,
+    session: &dyn Context,
     found: &Relation<'_>,
     operation: &AlterTableOperation,
 ) -> Option<Result<CatalogChange>> {
@@ -137,7 +136,7 @@ fn of_any_relation(
     }
 }
 
-async fn alter_one(session: &mut Session, table: &TableDef, operation: &AlterTableOperation) -> Result<()> {
+async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &AlterTableOperation) -> Result<()> {
     let catalog = session.catalog().await;
     let relation = catalog.relation_by_id(table.id).ok_or_else(|| Error::internal("the table was found"))?;
     if let Some(change) = of_any_relation(session, &relation, operation) {
@@ -216,7 +215,7 @@ fn no_constraint(table: &TableDef, name: &str) -> Error {
 }
 
 async fn add_constraint(
-    session: &mut Session,
+    session: &mut dyn Context,
     table: &TableDef,
     constraint: &TableConstraint,
     not_valid: bool,
@@ -247,7 +246,7 @@ async fn add_constraint(
 
 /// `ALTER TABLE … SET (…)`: TimescaleDB's options. PostgreSQL's storage parameters are accepted without effect.
 pub async fn set_options(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
     options: &[TableOption],

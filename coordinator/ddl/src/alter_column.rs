@@ -6,17 +6,22 @@ use super::definition::of_table;
 use super::sequence::{self, Numbered, settings};
 use super::table::{column_of, no_column};
 use super::{checks, dependents, foreign_keys, keys, skip_or, validation};
-use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
+use crate::Context;
 use catalog::{CatalogChange, ColumnAlteration};
 use cluster::txn::locks::Mode;
 use engine::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use sqlparser::ast::{AlterColumnOperation, ColumnDef as ColumnAst, Ident};
+use syntax::parse::fold;
 use tree::Volatility;
 
-pub async fn add_column(session: &mut Session, table: &TableDef, ast: &ColumnAst, if_not_exists: bool) -> Result<()> {
+pub async fn add_column(
+    session: &mut dyn Context,
+    table: &TableDef,
+    ast: &ColumnAst,
+    if_not_exists: bool,
+) -> Result<()> {
     let (id, catalog) = (table.next_column, session.catalog().await);
     let column = column(session, &catalog, ast, id)?;
     if if_not_exists && table.column(&column.name).is_some() {
@@ -93,7 +98,7 @@ enum Filling {
     Each,
 }
 
-async fn filling(session: &mut Session, column: &ColumnDef) -> Result<Filling> {
+async fn filling(session: &mut dyn Context, column: &ColumnDef) -> Result<Filling> {
     if matches!(column.source, ColumnSource::Computed(_)) {
         return Ok(Filling::Each);
     }
@@ -106,7 +111,7 @@ async fn filling(session: &mut Session, column: &ColumnDef) -> Result<Filling> {
 }
 
 pub async fn drop_columns(
-    session: &mut Session,
+    session: &mut dyn Context,
     table: &TableDef,
     names: &[Ident],
     if_exists: bool,
@@ -121,7 +126,7 @@ pub async fn drop_columns(
     Ok(())
 }
 
-pub async fn rename_column(session: &mut Session, table: &TableDef, old: &str, new: String) -> Result<()> {
+pub async fn rename_column(session: &mut dyn Context, table: &TableDef, old: &str, new: String) -> Result<()> {
     // RENAME alone does not name the relation in this error.
     let missing = || Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist"));
     let column = table.column(old).ok_or_else(missing)?.id;
@@ -130,7 +135,7 @@ pub async fn rename_column(session: &mut Session, table: &TableDef, old: &str, n
 
 /// `ALTER COLUMN`.
 pub async fn change_column(
-    session: &mut Session,
+    session: &mut dyn Context,
     table: &TableDef,
     name: &str,
     operation: &AlterColumnOperation,
@@ -192,7 +197,12 @@ fn check_default(table: &TableDef, column: &ColumnDef) -> Result<()> {
     Err(Error::new(SqlState::SYNTAX_ERROR, text))
 }
 
-async fn add_identity(session: &mut Session, table: &TableDef, column: &ColumnDef, numbered: Numbered) -> Result<()> {
+async fn add_identity(
+    session: &mut dyn Context,
+    table: &TableDef,
+    column: &ColumnDef,
+    numbered: Numbered,
+) -> Result<()> {
     let of = format!("column \"{}\" of relation \"{}\"", column.name, table.name);
     let refused = match () {
         () if column.nullable => Some(format!("{of} must be declared NOT NULL before identity can be added")),
@@ -216,14 +226,4 @@ async fn add_identity(session: &mut Session, table: &TableDef, column: &ColumnDe
         session.change(CatalogChange::CreateSequence(sequence)).await?;
     }
     Ok(())
-}
-
-impl Session {
-    /// # Errors
-    /// `23502` when a row has a NULL there.
-    pub(crate) async fn set_not_null(&mut self, table: &TableDef, column: &ColumnDef) -> Result<()> {
-        validation::not_null(self, table, column).await?;
-        let alteration = ColumnAlteration { nullable: Some(false), ..ColumnAlteration::default() };
-        self.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await
-    }
 }

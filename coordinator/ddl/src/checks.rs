@@ -3,13 +3,13 @@
 use super::columns::{checked_name, domain_of};
 use super::definition::{bind, of_table};
 use super::names::free_name;
-use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
+use crate::Context;
 use binder::Definition;
 use catalog::CatalogState;
 use engine::{CheckDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{CheckConstraint, ColumnDef as ColumnAst, ColumnOption, Expr, TableConstraint};
+use syntax::parse::fold;
 use tree::Stored;
 
 /// A constraint as a statement asks for it.
@@ -26,7 +26,7 @@ enum Condition<'a> {
 impl Wanted<'_> {
     /// # Errors
     /// Those of binding it.
-    pub async fn bound(&self, session: &mut Session, table: binder::DefinedTable<'_>) -> Result<Stored> {
+    pub async fn bound(&self, session: &mut dyn Context, table: binder::DefinedTable<'_>) -> Result<Stored> {
         match &self.condition {
             Condition::Written(condition) => bind(session, table, condition, Definition::Check).await,
             Condition::OfDomain(condition) => Ok(condition.clone()),
@@ -39,7 +39,7 @@ impl Wanted<'_> {
 /// # Errors
 /// For a domain whose checks are not bound.
 pub fn of_column<'a>(
-    session: &Session,
+    session: &dyn Context,
     catalog: &CatalogState,
     ast: &'a ColumnAst,
     id: ColumnId,
@@ -67,7 +67,7 @@ pub fn of_constraint(constraint: &TableConstraint) -> Option<Wanted<'_>> {
 ///
 /// # Errors
 /// `42710` for a name that is taken, `42804` for what is no condition, `0A000` for a sub-query.
-pub async fn add(session: &mut Session, table: &mut TableDef, wanted: Wanted<'_>) -> Result<CheckDef> {
+pub async fn add(session: &mut dyn Context, table: &mut TableDef, wanted: Wanted<'_>) -> Result<CheckDef> {
     let condition = wanted.bound(session, of_table(table)).await?;
     let named = table.columns.iter().filter(|column| condition.reads(column.id));
     let named = named.map(|column| column.name.clone()).collect::<Vec<_>>();

@@ -3,12 +3,12 @@
 use super::columns::column_type;
 use super::definition::{bind, of_table, parsed};
 use super::{computed_key, foreign_keys, keys, validation};
-use crate::sql::session::Session;
-use crate::sql::session::definitions::{expression_text, trigger_condition_text};
+use crate::Context;
 use binder::{Definition, Violation};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Object, Part, expressions};
 use cluster::txn::locks::Mode;
 use engine::{ColumnDef, ColumnSource, KeyKind, PgType, TableDef};
+use pgcatalog::definitions::{expression_text, trigger_condition_text};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, DataType};
 use tree::signatures::cast_context;
@@ -26,7 +26,7 @@ impl<'a> TypeChange<'a> {
     /// # Errors
     /// For a type that does not exist, and those of binding the USING.
     pub async fn new(
-        session: &mut Session,
+        session: &mut dyn Context,
         table: &TableDef,
         column: &'a ColumnDef,
         wanted: &DataType,
@@ -58,7 +58,7 @@ fn assigned(value: Expr, ty: &PgType) -> Expr {
 }
 
 /// Changes the types of different columns at once: every USING reads the row as it was.
-pub async fn change_types(session: &mut Session, table: &TableDef, mut changes: Vec<TypeChange<'_>>) -> Result<()> {
+pub async fn change_types(session: &mut dyn Context, table: &TableDef, mut changes: Vec<TypeChange<'_>>) -> Result<()> {
     changes.retain(|change| change.ty != change.column.ty || change.using.is_some());
     if changes.is_empty() {
         return Ok(());
@@ -99,7 +99,7 @@ pub async fn change_types(session: &mut Session, table: &TableDef, mut changes: 
 }
 
 /// Stores the new types, and rewrites the rows if their values change.
-async fn change_rows(session: &mut Session, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
+async fn change_rows(session: &mut dyn Context, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
     let mut alterations = Vec::new();
     let (has_rows, mut rewrites) = (!session.catalog().await.chunks(table.id).is_empty(), false);
     for TypeChange { column, ty, using } in changes {
@@ -124,7 +124,7 @@ async fn change_rows(session: &mut Session, table: &TableDef, changes: &[TypeCha
 }
 
 /// Gives the columns' defaults and generating expressions the new types, and binds again what reads the columns.
-async fn convert_expressions(session: &mut Session, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
+async fn convert_expressions(session: &mut dyn Context, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
     for (part, former) in expressions(table) {
         let definition = match part {
             Part::Default(id) | Part::Generated(id) => {
@@ -151,7 +151,7 @@ async fn convert_expressions(session: &mut Session, table: &TableDef, changes: &
 }
 
 async fn replace(
-    session: &mut Session,
+    session: &mut dyn Context,
     table: &TableDef,
     part: Part,
     former: &Stored,
@@ -162,7 +162,7 @@ async fn replace(
 
 /// Other types call for other operators. As in PostgreSQL, they are chosen by binding the expression's text again.
 async fn rebound(
-    session: &mut Session,
+    session: &mut dyn Context,
     table: &TableDef,
     stored: &Stored,
     definition: Definition<'_>,
@@ -171,9 +171,9 @@ async fn rebound(
     let (catalog, path) = (session.catalog().await, session.search_path());
     let text = match definition {
         Definition::TriggerCondition => {
-            trigger_condition_text(&catalog, &session.database, &path, stored, table, false)
+            trigger_condition_text(&catalog, session.database(), &path, stored, table, false)
         }
-        _ => expression_text(&catalog, &session.database, &path, stored, Some(table), false),
+        _ => expression_text(&catalog, session.database(), &path, stored, Some(table), false),
     };
     let bound = bind(session, of_table(table), &parsed(&text)?, definition).await;
     bound.map_err(|error| Error { location: None, ..error })
@@ -246,7 +246,7 @@ fn check_readers(catalog: &CatalogState, table: &TableDef, column: &ColumnDef) -
 }
 
 /// Whether the stored values are those of the new type, too: texts that are not too long for it.
-async fn stays(session: &mut Session, table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<bool> {
+async fn stays(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<bool> {
     if !matches!(column.ty, PgType::Text | PgType::Varchar(_)) {
         return Ok(false);
     }
@@ -261,7 +261,7 @@ async fn stays(session: &mut Session, table: &TableDef, column: &ColumnDef, ty: 
 }
 
 /// Holds all that is said about the column against its new values.
-async fn check_constraints(session: &mut Session, before: &TableDef, column: &ColumnDef) -> Result<()> {
+async fn check_constraints(session: &mut dyn Context, before: &TableDef, column: &ColumnDef) -> Result<()> {
     let catalog = session.catalog().await;
     let table = catalog.table_by_id(before.id).ok_or_else(|| Error::internal("the table was there"))?;
     for check in &table.checks {

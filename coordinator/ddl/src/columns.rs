@@ -1,16 +1,16 @@
 //! Column definitions out of `CREATE TABLE` and `ALTER TABLE`.
 
 use super::definition::{bind, is_mutable, of_table};
-use super::object_name;
 use super::sequence::{Numbered, serial_type, settings};
-use crate::sql::session::parse::{SequenceSetting, fold};
-use crate::sql::session::{Session, user_types};
+use crate::Context;
 use binder::{DefinedTable, Definition};
+use catalog::search_path::find_type;
 use catalog::{CatalogState, DomainDef};
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{ArrayElemTypeDef, ColumnDef as ColumnAst, ColumnOption, DataType, Expr};
 use std::sync::Arc;
+use syntax::parse::{SequenceSetting, fold, object_name};
 use tree::{Constant, ExprKind, Stored};
 
 /// Longest identifier PostgreSQL keeps; longer ones are cut there and refused here.
@@ -20,7 +20,7 @@ const NAME_BYTES_MAX: usize = 63;
 ///
 /// # Errors
 /// A type nobody knows, a constraint that is not served, a name out of bounds.
-pub fn column(session: &Session, catalog: &CatalogState, ast: &ColumnAst, id: ColumnId) -> Result<ColumnDef> {
+pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ColumnAst, id: ColumnId) -> Result<ColumnDef> {
     let domain = domain_of(session, catalog, &ast.data_type);
     let ty = serial_type(&ast.data_type).or_else(|| domain.map(|domain| domain.ty.clone()));
     let mut column = ColumnDef {
@@ -55,7 +55,7 @@ pub fn column(session: &Session, catalog: &CatalogState, ast: &ColumnAst, id: Co
 ///
 /// # Errors
 /// Those of binding; `42P17` for a generating expression that is not a function of the row's ordinary columns.
-pub async fn bind_values(session: &mut Session, table: &mut TableDef, written: &[ColumnAst]) -> Result<()> {
+pub async fn bind_values(session: &mut dyn Context, table: &mut TableDef, written: &[ColumnAst]) -> Result<()> {
     let first = table.columns.len() - written.len();
     for (place, ast) in (first..).zip(written) {
         for option in &ast.options {
@@ -78,7 +78,7 @@ pub async fn bind_values(session: &mut Session, table: &mut TableDef, written: &
 
 /// `None` for `DEFAULT NULL`, which is what a column without a default has.
 pub async fn bind_default(
-    session: &mut Session,
+    session: &mut dyn Context,
     table: DefinedTable<'_>,
     column: &str,
     ty: &PgType,
@@ -119,9 +119,11 @@ fn check_generated(table: &TableDef, column: &ColumnDef) -> Result<()> {
 }
 
 /// The domain that a column is declared with.
-pub fn domain_of<'a>(session: &Session, catalog: &'a CatalogState, ty: &DataType) -> Option<&'a Arc<DomainDef>> {
+pub fn domain_of<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &DataType) -> Option<&'a Arc<DomainDef>> {
     match ty {
-        DataType::Custom(name, modifiers) if modifiers.is_empty() => session.find_domain(catalog, &object_name(name)),
+        DataType::Custom(name, modifiers) if modifiers.is_empty() => {
+            session.caller().find_domain(catalog, &object_name(name))
+        }
         _ => None,
     }
 }
@@ -169,8 +171,8 @@ pub fn checked_name(name: String) -> Result<String> {
 
 /// # Errors
 /// `42704 type "x" does not exist`.
-pub fn column_type(session: &Session, catalog: &CatalogState, ast: &DataType) -> Result<PgType> {
-    type_of(ast, &|schema, name| user_types::find(catalog, &session.database, &session.search_path(), schema, name))
+pub fn column_type(session: &dyn Context, catalog: &CatalogState, ast: &DataType) -> Result<PgType> {
+    type_of(ast, &|schema, name| find_type(catalog, session.database(), &session.search_path(), schema, name))
 }
 
 fn type_of(ast: &DataType, user_type: &impl Fn(Option<&str>, &str) -> Result<Option<PgType>>) -> Result<PgType> {

@@ -2,13 +2,12 @@
 
 use super::columns::unserved;
 use super::table::{column_of, owned};
-use super::{function, index, no_relation, object_name, skip_or};
-use crate::sql::pgcatalog;
-use crate::sql::session::Session;
-use crate::sql::session::parse::Commented;
+use super::{function, index, no_relation, skip_or};
+use crate::Context;
 use catalog::{CatalogChange, CommentTarget, Relation};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{CommentObject, ObjectName};
+use syntax::parse::{Commented, object_name};
 
 /// As `pg_description` names it.
 fn object(class: &str, oid: u32, part: u32) -> CommentTarget {
@@ -16,7 +15,7 @@ fn object(class: &str, oid: u32, part: u32) -> CommentTarget {
 }
 
 pub async fn comment(
-    session: &mut Session,
+    session: &mut dyn Context,
     kind: &CommentObject,
     name: &ObjectName,
     text: Option<String>,
@@ -49,7 +48,7 @@ pub async fn comment(
         }
         CommentObject::Schema => {
             let (catalog, name) = (session.catalog().await, object_name(name).1);
-            let database = session.database.clone();
+            let database = session.database().to_owned();
             let exists = catalog.database(&database)?.schemas.contains_key(&name);
             if exists && !catalog.owns_schema(session.current_user(), &database, &name) {
                 return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be owner of schema {name}")));
@@ -70,7 +69,7 @@ pub async fn comment(
         CommentObject::Extension => {
             let catalog = session.catalog().await;
             let name = object_name(name).1;
-            if !catalog.has_extension(&session.database, &name) {
+            if !catalog.has_extension(session.database(), &name) {
                 let message = format!("extension \"{name}\" does not exist");
                 return skip_or(session, if_exists, Error::new(SqlState::UNDEFINED_OBJECT, message))
                     .map(|()| "COMMENT");
@@ -106,9 +105,9 @@ pub async fn comment(
         }
         CommentObject::Type | CommentObject::Domain => {
             let (catalog, name) = (session.catalog().await, object_name(name));
-            let of_enum = session.find_enum(&catalog, &name).map(|own| (own.ty.oid, own.owner.clone()));
-            let found =
-                of_enum.or_else(|| session.find_domain(&catalog, &name).map(|own| (own.oid, own.owner.clone())));
+            let of_enum = session.caller().find_enum(&catalog, &name).map(|own| (own.ty.oid, own.owner.clone()));
+            let found = of_enum
+                .or_else(|| session.caller().find_domain(&catalog, &name).map(|own| (own.oid, own.owner.clone())));
             let Some((oid, owner)) = found else {
                 let text = format!("type \"{}\" does not exist", name.1);
                 return skip_or(session, if_exists, Error::new(SqlState::UNDEFINED_OBJECT, text)).map(|()| "COMMENT");
@@ -124,7 +123,11 @@ pub async fn comment(
 
 /// # Errors
 /// `42883` and `42704` for what is not there, `42501` for somebody else's.
-pub async fn comment_on(session: &mut Session, commented: &Commented, text: Option<String>) -> Result<&'static str> {
+pub async fn comment_on(
+    session: &mut dyn Context,
+    commented: &Commented,
+    text: Option<String>,
+) -> Result<&'static str> {
     session.check_writable("COMMENT")?;
     let catalog = session.catalog().await;
     let target = match commented {

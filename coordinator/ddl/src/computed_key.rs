@@ -3,7 +3,7 @@
 use super::columns::unserved;
 use super::definition::{binding, depends_on_settings, is_mutable};
 use super::keys::{self, COLUMNS_MAX};
-use crate::sql::session::Session;
+use crate::Context;
 use binder::Environment;
 use catalog::{CatalogChange, CatalogState};
 use cluster::txn::locks::Mode;
@@ -21,7 +21,7 @@ pub fn is_needed_for(index: &IndexDef) -> bool {
 ///
 /// # Errors
 /// As `key_of`; `23505` with a key that rows share.
-pub async fn add(session: &mut Session, table: &TableDef, index: IndexDef) -> Result<()> {
+pub async fn add(session: &mut dyn Context, table: &TableDef, index: IndexDef) -> Result<()> {
     session.exclude_writers(table, Mode::ShareRowExclusive).await?;
     let catalog = session.catalog().await;
     let table = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
@@ -44,7 +44,7 @@ pub async fn add(session: &mut Session, table: &TableDef, index: IndexDef) -> Re
 ///
 /// # Errors
 /// Of names and types; `42P17` for what may have another value for the same row.
-async fn key_of(session: &mut Session, table: &TableDef, index: IndexDef) -> Result<KeyDef> {
+async fn key_of(session: &mut dyn Context, table: &TableDef, index: IndexDef) -> Result<KeyDef> {
     let IndexDef { oid, name, items, condition, .. } = index;
     if items.len() > COLUMNS_MAX {
         return Err(keys::too_many_columns());
@@ -98,7 +98,7 @@ async fn key_of(session: &mut Session, table: &TableDef, index: IndexDef) -> Res
 /// # Errors
 /// As `key_of`.
 pub async fn copy(
-    session: &mut Session,
+    session: &mut dyn Context,
     catalog: &CatalogState,
     source: &TableDef,
     table: &mut TableDef,

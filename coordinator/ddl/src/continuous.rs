@@ -1,15 +1,13 @@
 //! CREATE and ALTER of continuous aggregates: a view is made as any other, and then gets a table for its partials.
 
 use super::materialized::Definition;
-use super::{no_relation, object_name, skip_or, table, view};
-use crate::sql::session::continuous::{Partials, Refresh};
-use crate::sql::session::relations::LocalRelations;
-use crate::sql::session::{Session, TableOption, query, temporary};
-use crate::sql::timescale::{OptionKey, TimescaleOptions};
+use super::{no_relation, skip_or, table, view};
+use crate::timescale::{OptionKey, TimescaleOptions};
+use crate::{Context, Partials, Refresh};
 use arrow::array::new_null_array;
-use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, ViewDef};
+use catalog::{CatalogChange, CatalogState, ChunkKey, Relation, ViewDef, temporary};
 use engine::continuous::{ContinuousDef, Coverage};
-use engine::plan::{ExplainOptions, Layout, Maintenance};
+use engine::plan::{Layout, Maintenance};
 use engine::semantics::Reading;
 use engine::{ColumnDef, ColumnSource, Compression, Hypertable, Ordering, PgType, SpaceDimension, TableDef};
 use futures::TryStreamExt;
@@ -17,6 +15,7 @@ use proto::{ColumnId, CommitSeq, Error, Result, SqlState, TableId, TimeRanges, T
 use service::Notice;
 use sqlparser::ast::CreateView;
 use std::sync::Arc;
+use syntax::parse::{TableOption, object_name};
 
 /// Partials are few: their time slices are so many times as wide as the hypertable's.
 const SLICES_FACTOR: i64 = 10;
@@ -74,11 +73,11 @@ impl Options {
 
 /// # Errors
 /// Those of a view; TimescaleDB's for a query that cannot be a continuous aggregate.
-pub async fn create(session: &mut Session, create: &CreateView, options: &Options, with_data: bool) -> Result<()> {
+pub async fn create(session: &mut dyn Context, create: &CreateView, options: &Options, with_data: bool) -> Result<()> {
     session.check_writable("CREATE MATERIALIZED VIEW")?;
     let (commits, (schema, name)) = (session.commits().await, object_name(&create.name));
     let (schema, catalog) = (session.target_schema(schema.as_deref()).await?, session.catalog().await);
-    let former = match catalog.relation(&session.database, &schema, &name) {
+    let former = match catalog.relation(session.database(), &schema, &name) {
         Some(_) if create.if_not_exists => {
             session.notice(Notice::notice(format!("continuous aggregate \"{name}\" already exists, skipping")));
             return Ok(());
@@ -94,14 +93,16 @@ pub async fn create(session: &mut Session, create: &CreateView, options: &Option
         if !catalog.extent(catalog.aggregate(view)?).is_empty() {
             session.notice(Notice::notice(format!("refreshing continuous aggregate \"{name}\"")).hint(hint));
         }
-        session.refresh_aggregate(Refresh { view, window: TimeRanges::all(), force: false }, commits).await?;
+        session
+            .keep_up(crate::Upkeep::Refresh(Refresh { view, window: TimeRanges::all(), force: false }), commits)
+            .await?;
     }
     Ok(())
 }
 
 /// Of a view that a dump has made. The dump of an earlier release says how the times in the text of that view are to be read.
 pub async fn adopt(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     materialized_only: bool,
     reading: Option<Reading>,
@@ -111,7 +112,7 @@ pub async fn adopt(
     let found = session.find(&catalog, name).ok_or_else(|| no_relation(name))?;
     session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
     if let (Relation::View(view), Some(reading)) = (found, reading)
-        && !reading.is_of(&session.settings())
+        && !reading.is_of(&session.query_context().await?.settings)
         && has_times(view)?
     {
         let text = format!("continuous aggregate \"{}\" was defined in another time zone or date style", view.name);
@@ -138,7 +139,7 @@ struct Former {
 }
 
 impl Former {
-    async fn of(session: &mut Session, catalog: &CatalogState, found: Relation<'_>) -> Result<Former> {
+    async fn of(session: &mut dyn Context, catalog: &CatalogState, found: Relation<'_>) -> Result<Former> {
         let catalog = locked(session, catalog, found).await?;
         if catalog.aggregates().values().any(|upper| upper.source == found.id()) {
             let text =
@@ -146,7 +147,7 @@ impl Former {
             return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
         }
         let partials = Partials::open(session, found.id()).await?;
-        let (aggregate, (_, context)) = (&partials.aggregate, query::surroundings(session).await?);
+        let (aggregate, context) = (&partials.aggregate, session.query_context().await?);
         let layout = Layout::of_view(aggregate.view, aggregate.source, &context)?;
         Ok(Former { history: partials.query(session, Maintenance::History).await?, partials, layout })
     }
@@ -154,7 +155,7 @@ impl Former {
     /// The new aggregate takes over the table's name, with its policies, and what it can use of the partials.
     async fn give_way(
         mut self,
-        session: &mut Session,
+        session: &mut dyn Context,
         mut aggregate: ContinuousDef,
         layout: &Layout,
         mut table: TableDef,
@@ -198,7 +199,7 @@ impl Former {
 }
 
 /// The catalog once nobody else changes the relation, which must be an aggregate of the session's.
-async fn locked(session: &mut Session, catalog: &CatalogState, found: Relation<'_>) -> Result<Arc<CatalogState>> {
+async fn locked(session: &mut dyn Context, catalog: &CatalogState, found: Relation<'_>) -> Result<Arc<CatalogState>> {
     if !catalog.aggregates().contains_key(&found.id()) {
         return Err(Error::new(
             SqlState::WRONG_OBJECT_TYPE,
@@ -209,7 +210,7 @@ async fn locked(session: &mut Session, catalog: &CatalogState, found: Relation<'
     Partials::lock(session, &[found.id()]).await
 }
 
-async fn make(session: &mut Session, view: TableId, options: &Options, former: Option<Former>) -> Result<()> {
+async fn make(session: &mut dyn Context, view: TableId, options: &Options, former: Option<Former>) -> Result<()> {
     let catalog = session.catalog().await;
     let (source, definition) = source_of(&catalog, view)?;
     check_functions(&catalog, definition)?;
@@ -226,7 +227,7 @@ async fn make(session: &mut Session, view: TableId, options: &Options, former: O
             source.owner(),
         )
         .await?;
-    let layout = Layout::of_view(view, source.id(), &query::surroundings(session).await?.1)?;
+    let layout = Layout::of_view(view, source.id(), &session.query_context().await?)?;
     let hypertable =
         catalog.table_by_id(lower.map_or(source.id(), |lower| lower.hypertable)).expect("a view keeps what it reads");
     let mut table = partials_table(session, &layout, hypertable, former.as_ref().map(|former| &*former.partials.table));
@@ -258,8 +259,7 @@ async fn make(session: &mut Session, view: TableId, options: &Options, former: O
     }
     // What no reader could plan is refused now.
     let all = Arc::new(Definition { view, query: definition.query.clone() });
-    let plan = query::prepare_bindable(session, all, &LocalRelations::default()).await?;
-    query::explain(session, &plan, &[], &LocalRelations::default(), &ExplainOptions::new(false, false)).await.map(drop)
+    session.check_query(all, true).await
 }
 
 /// With the view itself.
@@ -295,13 +295,13 @@ fn check_functions(catalog: &CatalogState, view: &ViewDef) -> Result<()> {
         .detail(format!("The function {} is not declared IMMUTABLE.", function.name)))
 }
 
-async fn put(session: &mut Session, aggregate: ContinuousDef, partials: TableDef) -> Result<()> {
+async fn put(session: &mut dyn Context, aggregate: ContinuousDef, partials: TableDef) -> Result<()> {
     let chunks = session.catalog().await.chunks(aggregate.hypertable).iter().map(|chunk| ChunkKey::of(chunk)).collect();
     session.change(CatalogChange::PutAggregate { aggregate: Box::new(aggregate), partials, chunks }).await
 }
 
 /// Placed as the hypertable is, so that the partials of a series lie on the node of its rows.
-fn partials_table(session: &Session, layout: &Layout, source: &TableDef, former: Option<&TableDef>) -> TableDef {
+fn partials_table(session: &dyn Context, layout: &Layout, source: &TableDef, former: Option<&TableDef>) -> TableDef {
     let columns = layout.columns.iter().zip(1..).map(|((name, ty), id)| ColumnDef {
         id: ColumnId(id),
         name: name.clone(),
@@ -354,7 +354,7 @@ fn set_compression(table: &mut TableDef, layout: &Layout, is_on: Option<bool>) {
 
 /// `ALTER MATERIALIZED VIEW … SET (…)`.
 pub async fn alter(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
     options: &[TableOption],
@@ -367,7 +367,7 @@ pub async fn alter(
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot disable continuous aggregates"));
     }
     let mut aggregate = ContinuousDef::clone(now.aggregate(found.id())?);
-    let layout = Layout::of_view(aggregate.view, aggregate.source, &query::surroundings(session).await?.1)?;
+    let layout = Layout::of_view(aggregate.view, aggregate.source, &session.query_context().await?)?;
     let mut table = TableDef::clone(now.partials_of(&aggregate));
     options.apply(&mut table, &layout)?;
     let compression = table.hypertable.as_ref().and_then(|own| own.compression.clone());

@@ -3,24 +3,24 @@
 use super::alter::owner_name;
 use super::columns::{checked_name, unserved};
 use super::drop::{self, Kind};
-use super::{database_options, object_name, sequence, skip_or};
-use crate::sql::pgcatalog::extensions::{AVAILABLE, served_part};
-use crate::sql::pgcatalog::is_system_schema;
-use crate::sql::session::Session;
-use crate::sql::session::parse::{DatabaseOption, fold};
+use super::{database_options, sequence, skip_or};
+use crate::Context;
 use catalog::{CatalogChange, CatalogState, Database, Extension, Object, Relation, Right, Rights, Schema};
+use pgcatalog::extensions::{AVAILABLE, served_part};
+use pgcatalog::is_system_schema;
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use sqlparser::ast::{AlterSchema, AlterSchemaOperation, CreateExtension, DropExtension, Owner, SchemaName};
 use std::collections::BTreeMap;
+use syntax::parse::{DatabaseOption, fold, object_name};
 
 pub async fn create(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: String,
     if_not_exists: bool,
     options: &[DatabaseOption],
 ) -> Result<&'static str> {
-    session.check_no_block("CREATE DATABASE")?;
+    session.caller().check_no_block("CREATE DATABASE")?;
     session.check_writable("CREATE DATABASE")?;
     let (name, wanted) = (checked_name(name)?, database_options::read(options)?);
     let catalog = session.catalog().await;
@@ -48,7 +48,7 @@ pub async fn create(
 /// # Errors
 /// `3D000`; `0A000` when a template is named that has more, or is an ordinary database.
 fn from_template(
-    session: &mut Session,
+    session: &mut dyn Context,
     catalog: &CatalogState,
     named: Option<&str>,
 ) -> Result<BTreeMap<String, Extension>> {
@@ -69,7 +69,7 @@ fn from_template(
     Ok(BTreeMap::new())
 }
 
-pub async fn set_owner(session: &mut Session, name: &str, owner: &Owner) -> Result<&'static str> {
+pub async fn set_owner(session: &mut dyn Context, name: &str, owner: &Owner) -> Result<&'static str> {
     session.check_writable("ALTER DATABASE")?;
     let catalog = session.catalog().await;
     let (database, owner) = (catalog.database(name)?, owner_name(session, owner));
@@ -86,8 +86,8 @@ pub async fn set_owner(session: &mut Session, name: &str, owner: &Owner) -> Resu
     Ok("ALTER DATABASE")
 }
 
-pub async fn drop(session: &mut Session, name: &str, if_exists: bool) -> Result<()> {
-    session.check_no_block("DROP DATABASE")?;
+pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Result<()> {
+    session.caller().check_no_block("DROP DATABASE")?;
     session.check_writable("DROP DATABASE")?;
     let catalog = session.catalog().await;
     let database = match catalog.database(name) {
@@ -95,10 +95,10 @@ pub async fn drop(session: &mut Session, name: &str, if_exists: bool) -> Result<
         Err(missing) => return skip_or(session, if_exists, missing),
     };
     session.check_owner_of("database", name, &database.owner).await?;
-    if name == session.database {
+    if name == session.database() {
         return Err(Error::new(SqlState::new("55006"), "cannot drop the currently open database"));
     }
-    let others = session.server.activity.lock().values().filter(|other| other.database == name).count();
+    let others = session.sessions_count(name);
     if others > 0 {
         let message = format!("database \"{name}\" is being accessed by other users");
         let detail = format!("There {} using the database.", plural(others));
@@ -123,7 +123,7 @@ fn checked_schema_name(name: String) -> Result<String> {
     Ok(name)
 }
 
-pub async fn create_schema(session: &mut Session, name: &SchemaName, if_not_exists: bool) -> Result<&'static str> {
+pub async fn create_schema(session: &mut dyn Context, name: &SchemaName, if_not_exists: bool) -> Result<&'static str> {
     session.check_writable("CREATE SCHEMA")?;
     let (name, owner) = match name {
         SchemaName::Simple(name) => (object_name(name).1, session.current_user().to_owned()),
@@ -133,7 +133,7 @@ pub async fn create_schema(session: &mut Session, name: &SchemaName, if_not_exis
     let name = checked_schema_name(name)?;
     let catalog = session.catalog().await;
     catalog.role(&owner)?;
-    let database = session.database.clone();
+    let database = session.database().to_owned();
     if if_not_exists && catalog.database(&database)?.schemas.contains_key(&name) {
         session.notice(Notice::notice(format!("schema \"{name}\" already exists, skipping")));
         return Ok("CREATE SCHEMA");
@@ -149,9 +149,9 @@ pub async fn create_schema(session: &mut Session, name: &SchemaName, if_not_exis
     Ok("CREATE SCHEMA")
 }
 
-pub async fn alter_schema(session: &mut Session, alter: &AlterSchema) -> Result<&'static str> {
+pub async fn alter_schema(session: &mut dyn Context, alter: &AlterSchema) -> Result<&'static str> {
     session.check_writable("ALTER SCHEMA")?;
-    let (database, name) = (session.database.clone(), object_name(&alter.name).1);
+    let (database, name) = (session.database().to_owned(), object_name(&alter.name).1);
     let catalog = session.catalog().await;
     let Some(schema) = catalog.database(&database)?.schemas.get(&name) else {
         let missing = Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
@@ -181,10 +181,10 @@ pub async fn alter_schema(session: &mut Session, alter: &AlterSchema) -> Result<
     Ok("ALTER SCHEMA")
 }
 
-pub async fn drop_schema(session: &mut Session, name: &str, if_exists: bool, cascade: bool) -> Result<()> {
+pub async fn drop_schema(session: &mut dyn Context, name: &str, if_exists: bool, cascade: bool) -> Result<()> {
     session.check_writable("DROP SCHEMA")?;
     let catalog = session.catalog().await;
-    let database = session.database.clone();
+    let database = session.database().to_owned();
     let Some(schema) = catalog.database(&database)?.schemas.get(name) else {
         let missing = Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
         return skip_or(session, if_exists, missing);
@@ -228,7 +228,7 @@ pub async fn drop_schema(session: &mut Session, name: &str, if_exists: bool, cas
     session.change(CatalogChange::DropSchema { database, name: name.to_owned() }).await
 }
 
-pub async fn create_extension(session: &mut Session, create: &CreateExtension) -> Result<&'static str> {
+pub async fn create_extension(session: &mut dyn Context, create: &CreateExtension) -> Result<&'static str> {
     session.check_writable("CREATE EXTENSION")?;
     let name = fold(&create.name);
     let Some((_, version, _)) = AVAILABLE.iter().find(|(available, ..)| *available == name) else {
@@ -236,7 +236,7 @@ pub async fn create_extension(session: &mut Session, create: &CreateExtension) -
             .hint("The view pg_available_extensions lists those that are; others cannot be loaded."));
     };
     let catalog = session.catalog().await;
-    let database = session.database.clone();
+    let database = session.database().to_owned();
     if name == "plpgsql" || catalog.has_extension(&database, &name) {
         let message = format!("extension \"{name}\" already exists");
         if !create.if_not_exists {
@@ -263,11 +263,11 @@ pub async fn create_extension(session: &mut Session, create: &CreateExtension) -
     Ok("CREATE EXTENSION")
 }
 
-pub async fn drop_extension(session: &mut Session, drop: &DropExtension) -> Result<&'static str> {
+pub async fn drop_extension(session: &mut dyn Context, drop: &DropExtension) -> Result<&'static str> {
     session.check_writable("DROP EXTENSION")?;
     for name in drop.names.iter().map(fold) {
         let catalog = session.catalog().await;
-        let database = session.database.clone();
+        let database = session.database().to_owned();
         if !catalog.has_extension(&database, &name) {
             let missing = Error::new(SqlState::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist"));
             skip_or(session, drop.if_exists, missing)?;

@@ -1,9 +1,9 @@
 //! The options of CREATE DATABASE. Every database is in UTF-8 and sorts text by its bytes, so most options have only one value
 //! that can be honoured. Any other is refused by name.
 
-use crate::sql::session::parse::DatabaseOption;
 use proto::{Error, Result, SqlState};
 use service::Notice;
+use syntax::parse::DatabaseOption;
 
 const KNOWN: [&str; 16] = [
     "allow_connections",

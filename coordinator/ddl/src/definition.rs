@@ -1,8 +1,8 @@
 //! Binds the expressions of a definition in the session that makes it, and says which of them may differ for the same row.
 
-use crate::sql::session::relations::LocalRelations;
-use crate::sql::session::{Session, query, temporary};
+use crate::Context;
 use binder::{DefinedTable, Definition, Environment, bind_definition};
+use catalog::temporary;
 
 use engine::{PgType, TableDef};
 use proto::{Error, Result};
@@ -22,7 +22,7 @@ pub fn of_domain(ty: &PgType) -> DefinedTable<'_> {
 /// # Errors
 /// As [`bind_definition`]; `0A000` for a temporary object, which the definition might outlive.
 pub async fn bind(
-    session: &mut Session,
+    session: &mut dyn Context,
     table: DefinedTable<'_>,
     written: &ast::Expr,
     definition: Definition<'_>,
@@ -41,16 +41,15 @@ pub async fn bind(
 }
 
 /// Runs `bind` with the session's catalog and settings.
-pub async fn binding<T>(session: &mut Session, bind: impl FnOnce(&Environment) -> Result<T>) -> Result<T> {
-    let catalog = session.catalog().await;
-    let (context, _) = query::context(session, &catalog, &LocalRelations::default()).await?;
-    session.server.engine.bind(&context, bind)
+pub async fn binding<T>(session: &mut dyn Context, bind: impl FnOnce(&Environment) -> Result<T>) -> Result<T> {
+    let context = session.query_context().await?;
+    session.server().engine.bind(&context, bind)
 }
 
 /// # Errors
 /// `42601` for a text that is no expression.
 pub fn parsed(text: &str) -> Result<ast::Expr> {
-    let parsed = syntax::parser(text).and_then(|mut parser| parser.parse_expr());
+    let parsed = syntax::expression(text);
     parsed.map_err(|error| Error::new(proto::SqlState::SYNTAX_ERROR, error.to_string()))
 }
 

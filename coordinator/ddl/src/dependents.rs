@@ -1,14 +1,14 @@
 //! Drops what depends on an object that is about to be dropped. The catalog knows what that is.
 
 use super::{drop, foreign_keys};
-use crate::sql::session::Session;
+use crate::Context;
 use catalog::{CatalogChange, Object};
 use engine::{ColumnDef, TableDef};
 use proto::Result;
 use service::Notice;
 
 /// CASCADE of a column, a sequence, a type or a function.
-pub async fn drop_dependents(session: &mut Session, object: Object) -> Result<()> {
+pub async fn drop_dependents(session: &mut dyn Context, object: Object) -> Result<()> {
     // Each one takes its own readers with it.
     while let Some(view) = session.catalog().await.dependent_views(object).first().map(|view| view.id()) {
         Box::pin(drop::drop_view(session, view)).await?;
@@ -17,7 +17,7 @@ pub async fn drop_dependents(session: &mut Session, object: Object) -> Result<()
 }
 
 /// The defaults, generated columns, checks, indexes, triggers and policies that use the object.
-pub async fn drop_parts(session: &mut Session, object: Object) -> Result<()> {
+pub async fn drop_parts(session: &mut dyn Context, object: Object) -> Result<()> {
     loop {
         // A generated column takes further parts with it.
         let catalog = session.catalog().await;
@@ -43,7 +43,7 @@ pub async fn drop_parts(session: &mut Session, object: Object) -> Result<()> {
 ///
 /// # Errors
 /// `2BP01` when anything else depends on it, unless `cascade` is given.
-pub async fn drop_column(session: &mut Session, table: &TableDef, column: &ColumnDef, cascade: bool) -> Result<()> {
+pub async fn drop_column(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, cascade: bool) -> Result<()> {
     let object = Object::Column(table.id, column.id);
     if !cascade {
         let what = format!("column {} of table {}", column.name, table.name);

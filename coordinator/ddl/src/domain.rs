@@ -3,20 +3,20 @@
 use super::columns::{self, bind_default, checked_name, unserved};
 use super::definition::of_domain;
 use super::names::free_name;
-use super::{checks, object_name, skip_or};
-use crate::sql::session::Session;
-use crate::sql::session::parse::RelationChange;
+use super::{checks, skip_or};
+use crate::Context;
 use binder::DefinedTable;
 use catalog::{CatalogChange, DomainDef};
 use engine::CheckDef;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{ColumnOption, CreateTable, DropBehavior, DropDomain};
 use std::sync::Arc;
+use syntax::parse::{RelationChange, object_name};
 use tree::StoredColumn;
 
 /// # Errors
 /// `42804` for a constraint that is no condition, `42710` for a name that is taken.
-pub async fn create(session: &mut Session, create: &CreateTable) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<&'static str> {
     session.check_writable("CREATE DOMAIN")?;
     let (schema, name) = object_name(&create.name);
     let name = checked_name(name)?;
@@ -46,7 +46,7 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<&'sta
     }
     let mut def = DomainDef {
         oid: session.new_oid(),
-        database: session.database.clone(),
+        database: session.database().to_owned(),
         schema,
         name,
         owner: session.current_user().to_owned(),
@@ -72,9 +72,9 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<&'sta
     Ok("CREATE DOMAIN")
 }
 
-async fn found(session: &mut Session, name: &(Option<String>, String)) -> Result<Arc<DomainDef>> {
+async fn found(session: &mut dyn Context, name: &(Option<String>, String)) -> Result<Arc<DomainDef>> {
     let catalog = session.catalog().await;
-    let def = session.find_domain(&catalog, name).cloned().ok_or_else(|| {
+    let def = session.caller().find_domain(&catalog, name).cloned().ok_or_else(|| {
         let shown = name.0.iter().chain([&name.1]).map(String::as_str).collect::<Vec<_>>().join(".");
         Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{shown}\" does not exist"))
     })?;
@@ -86,7 +86,7 @@ async fn found(session: &mut Session, name: &(Option<String>, String)) -> Result
 ///
 /// # Errors
 /// `42622` for a name that is too long; the catalog's own.
-pub async fn alter(session: &mut Session, name: &(Option<String>, String), wanted: &RelationChange) -> Result<()> {
+pub async fn alter(session: &mut dyn Context, name: &(Option<String>, String), wanted: &RelationChange) -> Result<()> {
     let mut altered = DomainDef::clone(&*found(session, name).await?);
     match wanted {
         RelationChange::Rename(name) => altered.name = checked_name(name.clone())?,
@@ -100,7 +100,7 @@ pub async fn alter(session: &mut Session, name: &(Option<String>, String), wante
 ///
 /// # Errors
 /// `0A000` for CASCADE, which would take these columns.
-pub async fn drop(session: &mut Session, drop: &DropDomain) -> Result<&'static str> {
+pub async fn drop(session: &mut dyn Context, drop: &DropDomain) -> Result<&'static str> {
     session.check_writable("DROP DOMAIN")?;
     if matches!(drop.drop_behavior, Some(DropBehavior::Cascade)) {
         return Err(unserved("DROP DOMAIN … CASCADE"));

@@ -1,11 +1,12 @@
 //! DROP TABLE, DROP VIEW and DROP MATERIALIZED VIEW, and the views that go with what is dropped.
 
-use super::{foreign_keys, object_name, skip_or};
-use crate::sql::session::Session;
+use super::{foreign_keys, skip_or};
+use crate::Context;
 use catalog::{CatalogChange, CatalogState, Object, Relation};
 use proto::{Error, Result, SqlState, TableId};
 use service::Notice;
 use sqlparser::ast::ObjectName;
+use syntax::parse::object_name;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -27,7 +28,7 @@ impl Kind {
 /// # Errors
 /// `2BP01` when a view reads it and `cascade` is not given; `42809` when it is of the other kind.
 pub async fn relation(
-    session: &mut Session,
+    session: &mut dyn Context,
     kind: Kind,
     name: &(Option<String>, String),
     if_exists: bool,
@@ -72,7 +73,7 @@ pub async fn relation(
 }
 
 /// Tables that refer to each other go together.
-pub async fn references_among(session: &mut Session, names: &[ObjectName]) -> Result<()> {
+pub async fn references_among(session: &mut dyn Context, names: &[ObjectName]) -> Result<()> {
     let catalog = session.catalog().await;
     let tables = names.iter().filter_map(|name| match session.find(&catalog, &object_name(name)) {
         Some(Relation::Table(table)) => Some(table.id),
@@ -88,7 +89,7 @@ pub async fn references_among(session: &mut Session, names: &[ObjectName]) -> Re
 }
 
 /// With CASCADE, the views that read `relation`, those that read them first. Without it the catalog refuses the drop.
-pub async fn drop_dependants(session: &mut Session, relation: TableId, cascade: bool) -> Result<()> {
+pub async fn drop_dependants(session: &mut dyn Context, relation: TableId, cascade: bool) -> Result<()> {
     if !cascade {
         return Ok(());
     }
@@ -121,7 +122,7 @@ pub async fn drop_dependants(session: &mut Session, relation: TableId, cascade: 
 }
 
 /// Drops a view or a materialized view because something that it depends on goes, and its readers before it.
-pub async fn drop_view(session: &mut Session, view: TableId) -> Result<()> {
+pub async fn drop_view(session: &mut dyn Context, view: TableId) -> Result<()> {
     drop_dependants(session, view, true).await?;
     let catalog = session.catalog().await;
     drop_cascading(session, &catalog, view).await
@@ -136,7 +137,7 @@ fn depends_on(catalog: &CatalogState, view: TableId, relation: TableId) -> bool 
     query.is_some_and(|query| query.dependencies().has_relation(relation))
 }
 
-async fn drop_cascading(session: &mut Session, catalog: &CatalogState, id: TableId) -> Result<()> {
+async fn drop_cascading(session: &mut dyn Context, catalog: &CatalogState, id: TableId) -> Result<()> {
     let Some(found) = catalog.relation_by_id(id) else { return Ok(()) };
     session.notice(Notice::notice(format!("drop cascades to {} {}", found.kind(), found.name())));
     let is_stored = matches!(found, Relation::Table(_));

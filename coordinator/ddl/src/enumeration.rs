@@ -1,9 +1,8 @@
 //! CREATE, ALTER and DROP TYPE, of types that are lists of labels.
 
 use super::columns::{checked_name, unserved};
-use super::{dependents, object_name, skip_or};
-use crate::sql::session::Session;
-use crate::sql::session::parse::{RelationChange, fold};
+use super::{dependents, skip_or};
+use crate::Context;
 use catalog::{CatalogChange, EnumDef, Object};
 use proto::{Error, Result, SqlState};
 use service::Notice;
@@ -12,6 +11,7 @@ use sqlparser::ast::{
     UserDefinedTypeRepresentation as Representation,
 };
 use std::sync::Arc;
+use syntax::parse::{RelationChange, fold, object_name};
 use types::Enumeration;
 
 /// PostgreSQL's limit, too.
@@ -20,7 +20,7 @@ const LABEL_BYTES_MAX: usize = 63;
 const LABELS_MAX: usize = 10_000;
 
 pub async fn create(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &ObjectName,
     representation: Option<&Representation>,
 ) -> Result<&'static str> {
@@ -36,7 +36,7 @@ pub async fn create(
         insert(&mut own, place, &label.value)?;
     }
     (own.oid, own.array_oid) = (session.new_oid(), session.new_oid());
-    let (database, owner) = (session.database.clone(), session.current_user().to_owned());
+    let (database, owner) = (session.database().to_owned(), session.current_user().to_owned());
     session.change(CatalogChange::CreateEnum(EnumDef { ty: own, database, schema, owner })).await?;
     Ok("CREATE TYPE")
 }
@@ -57,9 +57,9 @@ fn insert(own: &mut Enumeration, place: usize, label: &str) -> Result<()> {
     Ok(())
 }
 
-async fn found(session: &mut Session, name: &(Option<String>, String)) -> Result<Arc<EnumDef>> {
+async fn found(session: &mut dyn Context, name: &(Option<String>, String)) -> Result<Arc<EnumDef>> {
     let catalog = session.catalog().await;
-    let def = session.find_enum(&catalog, name).cloned().ok_or_else(|| {
+    let def = session.caller().find_enum(&catalog, name).cloned().ok_or_else(|| {
         let shown = name.0.iter().chain([&name.1]).map(String::as_str).collect::<Vec<_>>().join(".");
         Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{shown}\" does not exist"))
     })?;
@@ -72,7 +72,7 @@ async fn found(session: &mut Session, name: &(Option<String>, String)) -> Result
 /// # Errors
 /// `42622` for a name that is too long; the catalog's own.
 pub async fn move_to(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     wanted: &RelationChange,
 ) -> Result<&'static str> {
@@ -87,7 +87,7 @@ pub async fn move_to(
     Ok("ALTER TYPE")
 }
 
-pub async fn alter(session: &mut Session, alter: &AlterType) -> Result<&'static str> {
+pub async fn alter(session: &mut dyn Context, alter: &AlterType) -> Result<&'static str> {
     session.check_writable("ALTER TYPE")?;
     let def = found(session, &object_name(&alter.name)).await?;
     let mut altered = EnumDef::clone(&def);
@@ -132,7 +132,7 @@ pub async fn alter(session: &mut Session, alter: &AlterType) -> Result<&'static 
 /// # Errors
 /// `2BP01` when a column has the type, or a definition uses it.
 pub async fn drop(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
     cascade: bool,

@@ -2,9 +2,8 @@
 
 use super::columns::{checked_name, unserved};
 use super::names::free_name;
-use super::{no_relation, object_name, validation};
-use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
+use super::{no_relation, validation};
+use crate::Context;
 use binder::{Violation, are_comparable};
 use catalog::{CatalogChange, CatalogState, Privilege, Relation, Securable};
 use cluster::txn::locks::Mode;
@@ -15,6 +14,7 @@ use sqlparser::ast::{
     ColumnDef as ColumnAst, ColumnOption, ConstraintReferenceMatchKind, DeferrableInitial, ForeignKeyConstraint,
     ReferentialAction, TableConstraint,
 };
+use syntax::parse::{fold, object_name};
 
 /// Those among a column's own constraints.
 pub fn of_column(ast: &ColumnAst) -> Vec<ForeignKeyConstraint> {
@@ -38,7 +38,11 @@ pub fn of_constraint(constraint: &TableConstraint) -> Option<&ForeignKeyConstrai
 
 /// # Errors
 /// `42830` when the other table has no such key.
-pub async fn resolved(session: &mut Session, table: &TableDef, wanted: &ForeignKeyConstraint) -> Result<ForeignKeyDef> {
+pub async fn resolved(
+    session: &mut dyn Context,
+    table: &TableDef,
+    wanted: &ForeignKeyConstraint,
+) -> Result<ForeignKeyDef> {
     match wanted.match_kind {
         Some(ConstraintReferenceMatchKind::Partial) => return Err(unserved("MATCH PARTIAL")),
         // Of one column it says nothing.
@@ -161,7 +165,7 @@ fn action(wanted: Option<ReferentialAction>) -> ReferenceAction {
 
 /// # Errors
 /// `23503` for a row that is there and refers to nothing.
-pub async fn check_rows(session: &mut Session, table: &TableDef, key: &ForeignKeyDef) -> Result<()> {
+pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &ForeignKeyDef) -> Result<()> {
     session.exclude_writers(table, Mode::ShareRowExclusive).await?;
     let catalog = session.catalog().await;
     if catalog.chunks(table.id).is_empty() {
@@ -189,7 +193,7 @@ pub fn referring(catalog: &CatalogState, table: TableId) -> Vec<(TableId, String
 }
 
 /// With CASCADE, the constraints of others that refer to the table. Without it the catalog refuses the drop.
-pub async fn drop_referring(session: &mut Session, table: TableId, among: &[TableId], cascade: bool) -> Result<()> {
+pub async fn drop_referring(session: &mut dyn Context, table: TableId, among: &[TableId], cascade: bool) -> Result<()> {
     let catalog = session.catalog().await;
     for (other, name, key) in referring(&catalog, table) {
         if !among.contains(&other) {
@@ -208,7 +212,7 @@ pub async fn drop_referring(session: &mut Session, table: TableId, among: &[Tabl
 /// # Errors
 /// `0A000` when another table refers to one of these, unless `cascade` is given; then `42501` when the role may not
 /// truncate that table.
-pub async fn truncated_with(session: &mut Session, tables: &mut Vec<TableId>, cascade: bool) -> Result<()> {
+pub async fn truncated_with(session: &mut dyn Context, tables: &mut Vec<TableId>, cascade: bool) -> Result<()> {
     let catalog = session.catalog().await;
     let mut next = 0;
     while let Some(table) = tables.get(next).copied() {
@@ -248,7 +252,7 @@ pub fn needs_key(catalog: &CatalogState, table: &TableDef, key: &engine::KeyDef)
 /// # Errors
 /// `2BP01` when there are some, unless `cascade` is given.
 pub async fn dropping_column(
-    session: &mut Session,
+    session: &mut dyn Context,
     table: &TableDef,
     column: &engine::ColumnDef,
     cascade: bool,
@@ -272,7 +276,7 @@ pub async fn dropping_column(
 ///
 /// # Errors
 /// `42804` when values cannot be equal any more, `23503` when they are not.
-pub async fn check_column(session: &mut Session, table: &TableDef, column: ColumnId) -> Result<()> {
+pub async fn check_column(session: &mut dyn Context, table: &TableDef, column: ColumnId) -> Result<()> {
     let catalog = session.catalog().await;
     let others = table.referenced_by.iter().filter_map(|id| catalog.table_by_id(*id));
     let others = others.filter(|other| other.id != table.id).map(|other| &**other);

@@ -1,7 +1,7 @@
 //! Views and materialized views that an earlier release stored as text, on their way to bound trees.
 
 use super::view::columns_of;
-use crate::sql::session::{Session, query};
+use crate::Context;
 use binder::{Catalog, Environment};
 use catalog::{CatalogChange, CatalogState, ColumnNames, Relation, ViewDef};
 use engine::semantics::Reading;
@@ -20,7 +20,7 @@ const SCHEMA_OF_OIDS: &str = "\0";
 ///
 /// # Errors
 /// Of its query, or of that of a view that it reads.
-pub async fn upgraded(session: &mut Session, relation: TableId) -> Result<Option<CatalogChange>> {
+pub async fn upgraded(session: &mut dyn Context, relation: TableId) -> Result<Option<CatalogChange>> {
     let catalog = session.catalog().await;
     let Some((text, columns)) = unbound(&catalog, relation) else { return Ok(None) };
     for read in text.reads.keys().filter(|read| matches!(catalog.relation_by_id(**read), Some(Relation::View(_)))) {
@@ -29,9 +29,9 @@ pub async fn upgraded(session: &mut Session, relation: TableId) -> Result<Option
         }
     }
     let reading = catalog.aggregates().get(&relation).and_then(|aggregate| aggregate.reading.as_ref());
-    let (_, context) = query::surroundings(session).await?;
+    let context = session.query_context().await?;
     let mut stored = session
-        .server
+        .server()
         .engine
         .bind(&context, |environment| bind_former(text, reading.or(text.reading.as_ref()), environment))?;
     if stored.query.columns.len() != columns.len() {

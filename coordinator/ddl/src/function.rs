@@ -2,19 +2,14 @@
 
 use super::alter::owner_name;
 use super::columns::{checked_name, column_type};
-use super::{object_name, skip_or};
+use super::skip_or;
+use syntax::parse::{fold, list_value, object_name, setting_text};
 
-use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
-use crate::sql::session::parse::procedure::parse_block;
-use crate::sql::session::query;
-use crate::sql::session::relations::LocalRelations;
-use crate::sql::session::routines;
-use crate::sql::session::setting_statements::{list_value, text};
-use crate::sql::session::settings::{needs_superuser, spelled};
-use crate::sql::session::temporary;
+use crate::{Context, routines};
+use catalog::{ArgumentDef, CatalogChange, CatalogState, FunctionDef, Relation, row_fields, temporary};
+use settings::{needs_superuser, spelled};
+use syntax::parse::procedure::parse_block;
 
-use catalog::{ArgumentDef, CatalogChange, CatalogState, FunctionDef, Relation, row_fields};
 use engine::PgType;
 use proto::{Error, Result, SqlState, TableId};
 use sqlparser::ast::{
@@ -32,13 +27,13 @@ fn invalid(text: String) -> Error {
     Error::new(SqlState::new("42P13"), text)
 }
 
-pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure: bool) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_procedure: bool) -> Result<&'static str> {
     let tag = if is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" };
     session.check_writable(tag)?;
     let (schema, name) = object_name(&create.name);
     let is_temporary = temporary::is_named(schema.as_deref());
     let schema = match is_temporary {
-        true => temporary::schema(session).await?,
+        true => session.temporary_schema().await?,
         false => session.target_schema(schema.as_deref()).await?,
     };
     let name = checked_name(name)?;
@@ -71,7 +66,7 @@ pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure
     let called = create.called_on_null.as_ref();
     let strict = called.is_some_and(|called| !matches!(called, FunctionCalledOnNull::CalledOnNullInput));
     let replaced = catalog
-        .functions_named(&session.database, &schema, &name)
+        .functions_named(session.database(), &schema, &name)
         .map(|other| catalog.current_function(other))
         .find(|other| create.or_replace && other.has_types(arguments.iter().map(|argument| &argument.ty)));
     let (oid, owner) = match &replaced {
@@ -81,7 +76,7 @@ pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure
         }
         None => (session.new_oid(), session.current_user().to_owned()),
     };
-    let database = session.database.clone();
+    let database = session.database().to_owned();
     let def = FunctionDef {
         grants: catalog.function_defaults(&database, &schema, &owner)?,
         oid,
@@ -158,15 +153,14 @@ fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef) -> Result<()>
 }
 
 /// Its defaults, and with `check_function_bodies` its body. A query may call the function itself.
-async fn check(session: &mut Session, def: &FunctionDef) -> Result<()> {
+async fn check(session: &mut dyn Context, def: &FunctionDef) -> Result<()> {
     let query = match def.language.as_str() {
-        _ if !session.variables.is_on("check_function_bodies") => None,
+        _ if !session.caller().variables.is_on("check_function_bodies") => None,
         "sql" => routines::query_of(def)?.filter(|_| def.settings.is_empty()),
         _ => parse_block(&def.body).map(|_| None)?,
     };
-    let (routine, catalog) = (routines::declared(def), session.catalog().await);
-    let (context, _) = query::context(session, &catalog, &LocalRelations::default()).await?;
-    session.server.engine.bind(&context, |environment| {
+    let (routine, context) = (routines::declared(def), session.query_context().await?);
+    session.server().engine.bind(&context, |environment| {
         for parameter in routine.parameters.iter().filter(|parameter| parameter.default.is_some()) {
             binder::bind_default(parameter, environment)?;
         }
@@ -177,7 +171,7 @@ async fn check(session: &mut Session, def: &FunctionDef) -> Result<()> {
 }
 
 /// A type, or the row type of a table. As in PostgreSQL, what a function takes and gives has no length, precision or scale.
-fn type_of(session: &Session, catalog: &CatalogState, declared: &DataType) -> Result<PgType> {
+fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &DataType) -> Result<PgType> {
     match table_of(session, catalog, declared).and_then(row_fields) {
         Some(fields) => Ok(PgType::Composite(fields)),
         None => column_type(session, catalog, declared).map(|ty| ty.without_modifiers()),
@@ -185,7 +179,7 @@ fn type_of(session: &Session, catalog: &CatalogState, declared: &DataType) -> Re
 }
 
 /// The relation whose rows the name means, if it is not that of a type.
-fn table_of<'a>(session: &Session, catalog: &'a CatalogState, declared: &DataType) -> Option<Relation<'a>> {
+fn table_of<'a>(session: &dyn Context, catalog: &'a CatalogState, declared: &DataType) -> Option<Relation<'a>> {
     let DataType::Custom(name, _) = declared else { return None };
     session.find(catalog, &object_name(name)).filter(|_| column_type(session, catalog, declared).is_err())
 }
@@ -200,7 +194,7 @@ fn volatility(behavior: &FunctionBehavior) -> char {
 
 /// `SET name = value` of a function.
 async fn set(
-    session: &mut Session,
+    session: &mut dyn Context,
     settings: &mut Vec<(String, String)>,
     param: &FunctionDefinitionSetParam,
 ) -> Result<()> {
@@ -218,15 +212,15 @@ async fn set(
     settings.retain(|(other, _)| *other != name);
     let value = match &param.value {
         FunctionSetValue::Default => return Ok(()),
-        FunctionSetValue::FromCurrent => session.variables.show(&name)?,
-        FunctionSetValue::Values(values) => list_value(&name, values.iter().map(text)),
+        FunctionSetValue::FromCurrent => session.caller().variables.show(&name)?,
+        FunctionSetValue::Values(values) => list_value(&name, values.iter().map(setting_text)),
     };
-    session.variables.clone().set(&name, &value)?;
+    session.caller().variables.clone().set(&name, &value)?;
     settings.push((name, value));
     Ok(())
 }
 
-async fn act(session: &mut Session, def: &mut FunctionDef, action: &AlterFunctionAction) -> Result<()> {
+async fn act(session: &mut dyn Context, def: &mut FunctionDef, action: &AlterFunctionAction) -> Result<()> {
     match action {
         AlterFunctionAction::CalledOnNull(called) => def.strict = *called != FunctionCalledOnNull::CalledOnNullInput,
         AlterFunctionAction::Behavior(behavior) => def.volatility = volatility(behavior),
@@ -263,7 +257,7 @@ struct Parameters {
 }
 
 fn parameters(
-    session: &Session,
+    session: &dyn Context,
     catalog: &CatalogState,
     written: &[OperateFunctionArg],
     is_procedure: bool,
@@ -310,7 +304,7 @@ struct Returned {
 }
 
 fn returned(
-    session: &Session,
+    session: &dyn Context,
     catalog: &CatalogState,
     written: Option<&FunctionReturnType>,
     name: &str,
@@ -353,7 +347,7 @@ fn body(body: Option<&CreateFunctionBody>) -> Result<String> {
     }
 }
 
-pub async fn alter(session: &mut Session, alter: &AlterFunction) -> Result<&'static str> {
+pub async fn alter(session: &mut dyn Context, alter: &AlterFunction) -> Result<&'static str> {
     session.check_writable("ALTER FUNCTION")?;
     let catalog = session.catalog().await;
     let def = found(session, &catalog, &alter.function)?.ok_or_else(|| missing(&alter.function))?;
@@ -384,7 +378,7 @@ pub fn missing(wanted: &FunctionDesc) -> Error {
 }
 
 pub async fn drop(
-    session: &mut Session,
+    session: &mut dyn Context,
     all: &[FunctionDesc],
     if_exists: bool,
     behavior: Option<DropBehavior>,
@@ -409,13 +403,13 @@ pub async fn drop(
     Ok(())
 }
 
-pub fn found(session: &Session, catalog: &CatalogState, wanted: &FunctionDesc) -> Result<Option<Arc<FunctionDef>>> {
+pub fn found(session: &dyn Context, catalog: &CatalogState, wanted: &FunctionDesc) -> Result<Option<Arc<FunctionDef>>> {
     let (schema, name) = object_name(&wanted.name);
     let inputs = wanted.args.iter().flatten().filter(|arg| arg.mode != Some(ArgMode::Out));
     let types = inputs.map(|arg| type_of(session, catalog, &arg.data_type)).collect::<Result<Vec<_>>>()?;
     let path = session.search_path();
     for schema in temporary::functions_path(&path, schema.as_deref()) {
-        let named = catalog.functions_named(&session.database, schema, &name);
+        let named = catalog.functions_named(session.database(), schema, &name);
         let mut fitting =
             named.filter(|def| wanted.args.is_none() || catalog.current_function(def).has_types(types.iter()));
         if let Some(found) = fitting.next() {

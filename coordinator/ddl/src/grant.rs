@@ -2,17 +2,16 @@
 //! schemas are in `rights`.
 
 use super::{function, no_relation, rights};
-use crate::sql::session::Session;
-use crate::sql::session::dispatch::done;
-use crate::sql::session::parse::{Granted, Granting, Objects};
+use crate::{Context, done};
 use catalog::{CatalogChange, CatalogState, Grant, Grantee, Privilege, Relation, Securable};
 use proto::{ColumnId, Error, NodeName, Result, SqlState};
 use service::{Notice, Outcome};
+use syntax::parse::{Granted, Granting, Objects};
 
 /// As the statement lists them.
 pub(super) type Privileges = [(String, Vec<String>)];
 
-pub async fn run(session: &mut Session, granting: &Granting) -> Result<Outcome> {
+pub async fn run(session: &mut dyn Context, granting: &Granting) -> Result<Outcome> {
     let tag = if granting.grant { "GRANT" } else { "REVOKE" };
     session.check_writable(tag)?;
     let mut grantees = Vec::new();
@@ -71,7 +70,7 @@ fn invalid(text: String) -> Error {
     Error::new(SqlState::new("0LP01"), text)
 }
 
-pub(super) async fn checked_grantee(session: &mut Session, name: &str) -> Result<Grantee> {
+pub(super) async fn checked_grantee(session: &mut dyn Context, name: &str) -> Result<Grantee> {
     let catalog = session.catalog().await;
     match name {
         "public" => Ok(Grantee::Public),
@@ -122,19 +121,19 @@ pub(super) fn chosen_of(
 }
 
 /// Whoever revokes a right must not believe that something is protected now.
-pub(super) fn warn_without_effect(session: &mut Session, what: &str, hint: &str) {
+pub(super) fn warn_without_effect(session: &mut dyn Context, what: &str, hint: &str) {
     session.notice(Notice::warning(SqlState::new("01000"), format!("{what} have no effect")).hint(hint));
 }
 
 /// Who has a privilege himself is told that he cannot pass it on.
-pub(super) fn warn_not_passed_on(session: &mut Session, name: &str, grant: bool, is_partly: bool) {
+pub(super) fn warn_not_passed_on(session: &mut dyn Context, name: &str, grant: bool, is_partly: bool) {
     let (code, done) = if grant { ("01007", "were granted") } else { ("01006", "could be revoked") };
     let text = format!("{} privileges {done} for \"{name}\"", if is_partly { "not all" } else { "no" });
     session.notice(Notice::warning(SqlState::new(code), text));
 }
 
 async fn on_server(
-    session: &mut Session,
+    session: &mut dyn Context,
     grant: bool,
     privileges: &Privileges,
     name: &str,
@@ -174,7 +173,12 @@ pub(super) fn check_administers(catalog: &CatalogState, user: &str, role: &str) 
     Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message))
 }
 
-async fn memberships(session: &mut Session, granting: &Granting, roles: &[String], members: &[Grantee]) -> Result<()> {
+async fn memberships(
+    session: &mut dyn Context,
+    granting: &Granting,
+    roles: &[String],
+    members: &[Grantee],
+) -> Result<()> {
     let catalog = session.catalog().await;
     for role in roles {
         check_administers(&catalog, session.current_user(), role)?;
@@ -194,7 +198,7 @@ async fn memberships(session: &mut Session, granting: &Granting, roles: &[String
     Ok(())
 }
 
-async fn securables(session: &mut Session, objects: &Objects) -> Result<Vec<Securable>> {
+async fn securables(session: &mut dyn Context, objects: &Objects) -> Result<Vec<Securable>> {
     let (catalog, mut found) = (session.catalog().await, Vec::new());
     let is_of = |kind: &str, is_procedure: bool| kind == "routine" || is_procedure == (kind == "procedure");
     let is_not =
@@ -213,7 +217,7 @@ async fn securables(session: &mut Session, objects: &Objects) -> Result<Vec<Secu
                 match function::found(session, &catalog, wanted)? {
                     Some(own) if is_of(kind, own.is_procedure) => found.push(Securable::Function(own.oid)),
                     Some(own) => return Err(is_not(&own.signature(), kind)),
-                    None if !tree::signatures::functions(&super::object_name(&wanted.name).1).is_empty() => {
+                    None if !tree::signatures::functions(&syntax::parse::object_name(&wanted.name).1).is_empty() => {
                         warn_without_effect(session, "privileges on built-in functions", "Every role may call them.");
                     }
                     None => return Err(function::missing(wanted)),
@@ -222,7 +226,7 @@ async fn securables(session: &mut Session, objects: &Objects) -> Result<Vec<Secu
         }
         Objects::InSchemas(kind, schemas) => {
             for name in schemas {
-                let schema = catalog.database(&session.database)?.schemas.get(name);
+                let schema = catalog.database(session.database())?.schemas.get(name);
                 let missing = || Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
                 let relations =
                     schema.ok_or_else(missing)?.relations.values().filter_map(|id| catalog.relation_by_id(*id));
@@ -230,7 +234,7 @@ async fn securables(session: &mut Session, objects: &Objects) -> Result<Vec<Secu
                     let meant = relations.filter(|one| matches!(one, Relation::Sequence(_)) == (*kind == "sequence"));
                     found.extend(meant.map(|one| Securable::Relation(one.id())));
                 } else {
-                    let meant = catalog.functions(&session.database);
+                    let meant = catalog.functions(session.database());
                     let meant = meant.filter(|own| own.schema == *name && is_of(kind, own.is_procedure));
                     found.extend(meant.map(|own| Securable::Function(own.oid)));
                 }
@@ -274,7 +278,7 @@ fn wanted(
 }
 
 async fn on_object(
-    session: &mut Session,
+    session: &mut dyn Context,
     granting: &Granting,
     privileges: &Privileges,
     object: Securable,

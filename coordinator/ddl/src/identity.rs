@@ -3,16 +3,16 @@
 use super::sequence;
 use super::skip_or;
 use super::table::{column_of, owned};
-use crate::sql::session::Session;
-use crate::sql::session::parse::{IdentityChange, SequenceChange, SequenceCommand};
+use crate::Context;
 use catalog::{CatalogChange, ColumnAlteration};
 use engine::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
+use syntax::parse::{IdentityChange, SequenceChange, SequenceCommand};
 
 /// # Errors
 /// `55000` for a column that is none.
 pub async fn alter(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
     column: &str,
@@ -26,7 +26,7 @@ pub async fn alter(
     Ok("ALTER TABLE")
 }
 
-async fn apply(session: &mut Session, table: &TableDef, column: &ColumnDef, change: &IdentityChange) -> Result<()> {
+async fn apply(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, change: &IdentityChange) -> Result<()> {
     if !matches!(column.source, ColumnSource::Identity { .. }) {
         let text = format!("column \"{}\" of relation \"{}\" is not an identity column", column.name, table.name);
         let error = Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text);

@@ -6,8 +6,8 @@ use super::definition::{bind, of_table};
 use super::names::free_name;
 use super::relation::renamed_part;
 use super::table::owned;
-use super::{computed_key, foreign_keys, keys, no_relation, object_name, skip_or};
-use crate::sql::session::Session;
+use super::{computed_key, foreign_keys, keys, no_relation, skip_or};
+use crate::Context;
 use binder::Definition;
 use catalog::{CatalogChange, CatalogState};
 use engine::{IndexDef, IndexItem, KeyKind, TableDef};
@@ -15,10 +15,11 @@ use proto::{Error, Result, SqlState};
 use service::Notice;
 use sqlparser::ast::{CreateIndex, Expr, OrderByExpr, OrderBySort};
 use std::sync::Arc;
+use syntax::parse::object_name;
 use tree::signatures::Kind;
 use tree::{ExprKind, Stored};
 
-pub async fn create(session: &mut Session, create: &CreateIndex) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreateIndex) -> Result<&'static str> {
     session.check_writable("CREATE INDEX")?;
     let catalog = session.catalog().await;
     let on = session.find(&catalog, &object_name(&create.table_name));
@@ -86,7 +87,7 @@ fn check_unique(create: &CreateIndex) -> Result<()> {
 /// An index that is only a name may use functions, operators and types that do not exist here, such as `to_tsvector`. Such an
 /// expression is kept as text, to be shown.
 async fn bound(
-    session: &mut Session,
+    session: &mut dyn Context,
     table: &TableDef,
     create: &CreateIndex,
     written: &Expr,
@@ -139,7 +140,7 @@ fn name_of(table: &TableDef, item: &IndexItem) -> Option<String> {
 
 /// The table that has an index of this name.
 pub fn table_with<'a>(
-    session: &Session,
+    session: &dyn Context,
     catalog: &'a CatalogState,
     name: &(Option<String>, String),
 ) -> Option<&'a Arc<TableDef>> {
@@ -149,11 +150,16 @@ pub fn table_with<'a>(
     };
     let has = |table: &TableDef| table.key(&name.1).is_some() || table.indexes.iter().any(|index| index.name == name.1);
     schemas.iter().find_map(|schema| {
-        catalog.tables().find(|table| table.database == session.database && table.schema == *schema && has(table))
+        catalog.tables().find(|table| table.database == session.database() && table.schema == *schema && has(table))
     })
 }
 
-pub async fn rename(session: &mut Session, name: &(Option<String>, String), if_exists: bool, new: &str) -> Result<()> {
+pub async fn rename(
+    session: &mut dyn Context,
+    name: &(Option<String>, String),
+    if_exists: bool,
+    new: &str,
+) -> Result<()> {
     let catalog = session.catalog().await;
     let Some(table) = table_with(session, &catalog, name) else {
         return skip_or(session, if_exists, no_relation(name));
@@ -165,7 +171,7 @@ pub async fn rename(session: &mut Session, name: &(Option<String>, String), if_e
     Ok(())
 }
 
-pub async fn drop(session: &mut Session, name: &(Option<String>, String), if_exists: bool) -> Result<()> {
+pub async fn drop(session: &mut dyn Context, name: &(Option<String>, String), if_exists: bool) -> Result<()> {
     session.check_writable("DROP INDEX")?;
     let catalog = session.catalog().await;
     let Some(table) = table_with(session, &catalog, name) else {

@@ -5,13 +5,13 @@
 use super::columns::{checked_name, unserved};
 use super::names::free_name;
 use super::validation;
-use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
+use crate::Context;
 use binder::Violation;
 use catalog::{CatalogChange, CatalogState, errors};
 use engine::{KeyDef, KeyKind, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{ColumnDef as ColumnAst, ColumnOption, Expr, IndexColumn, NullsDistinctOption, TableConstraint};
+use syntax::parse::fold;
 
 /// PostgreSQL's limit on the columns of an index.
 pub const COLUMNS_MAX: usize = 32;
@@ -86,7 +86,12 @@ fn column_names(columns: &[IndexColumn]) -> Result<Vec<String>> {
 }
 
 /// The keys of a new table; columns of its primary key become NOT NULL.
-pub fn of_table(session: &Session, catalog: &CatalogState, table: &mut TableDef, wanted: Vec<Wanted>) -> Result<()> {
+pub fn of_table(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    table: &mut TableDef,
+    wanted: Vec<Wanted>,
+) -> Result<()> {
     // Names are given to the primary key first.
     let (primary, others): (Vec<_>, Vec<_>) = wanted.into_iter().partition(|key| key.kind == KeyKind::Primary);
     if primary.len() > 1 {
@@ -101,7 +106,7 @@ pub fn of_table(session: &Session, catalog: &CatalogState, table: &mut TableDef,
 
 /// # Errors
 /// A column that is not there or named twice, a type without an order, a name that is taken.
-pub fn resolved(session: &Session, catalog: &CatalogState, table: &TableDef, wanted: Wanted) -> Result<KeyDef> {
+pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef, wanted: Wanted) -> Result<KeyDef> {
     let columns = columns(table, &wanted)?;
     let taken = |name: &str| {
         name == table.name
@@ -126,7 +131,7 @@ pub fn resolved(session: &Session, catalog: &CatalogState, table: &TableDef, wan
 ///
 /// # Errors
 /// `23505` with a key that rows share; `23502` for a primary key with a NULL in it.
-pub async fn check_rows(session: &mut Session, table: &TableDef, key: &KeyDef) -> Result<()> {
+pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &KeyDef) -> Result<()> {
     if session.catalog().await.chunks(table.id).is_empty() {
         return Ok(());
     }
@@ -153,7 +158,7 @@ pub async fn check_rows(session: &mut Session, table: &TableDef, key: &KeyDef) -
 ///
 /// # Errors
 /// `0A000` for a hypertable with compression.
-pub async fn rewrite_rows(session: &mut Session, table: &TableDef, changes: Vec<CatalogChange>) -> Result<()> {
+pub async fn rewrite_rows(session: &mut dyn Context, table: &TableDef, changes: Vec<CatalogChange>) -> Result<()> {
     if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
         let text = "operation not supported on hypertables that have compression enabled";
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));

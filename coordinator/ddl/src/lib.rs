@@ -1,20 +1,33 @@
-//! Definitions: statements that change the catalog. Each only adds changes to the transaction; what they do is undone by
-//! ROLLBACK.
+//! Statements and functions that change definitions: DDL, and TimescaleDB's functions in [`timescale`].
 //!
-//! `columns` types and column definitions · `keys` PRIMARY KEY and UNIQUE · `checks` CHECK and generated columns ·
-//! `definition` binds expressions, `validation` checks existing rows, `dependents` CASCADE, `upgrade` binds what earlier releases stored ·
-//! `foreign_keys` · `sequence` and what takes numbers from one, `identity` · `index`, `computed_key` · `names` where none is given · `table`
-//! CREATE, TRUNCATE · `alter`, `table_action`, `alter_column`, `column_type` · `relation` other names and owners · `drop` tables and views ·
-//! `view` views, `bound` their queries, `materialized`, `continuous` · `enumeration`, `domain` types · `function` · `trigger` · `database` databases, schemas, extensions ·
-//! `database_options` · `role` roles and their passwords · `grant`, `rights` privileges · `policy` row-level security.
+//! It does not know the session. It reads the [`Caller`]'s role, database and settings, and asks a [`Context`] for the
+//! transaction, for locks, and to run queries and writes.
+//!
+//! The life of `ALTER TABLE t ADD CHECK (…)`: [`run`] routes it to `alter`, which finds the table and checks its owner.
+//! `definition` binds the condition, `validation` keeps writers out and looks for a row that violates it, and a
+//! `CatalogChange` goes into the transaction.
+//!
+//! - Tables: `table`, `columns`, `keys`, `computed_key`, `checks`, `foreign_keys`, `index`, `sequence` and `identity`; `alter`,
+//!   `alter_column`, `column_type`, `table_action` and `rewrite` change them.
+//! - Views: `view`, `materialized` and `continuous`; `partials` writes the stored state of a continuous aggregate.
+//! - Types and code: `enumeration`, `domain`, `function` and `trigger`; [`routines`] describes stored functions to the binder.
+//! - Access: `role`, `grant`, `rights` and `policy`. Databases, schemas and extensions: `database` and `database_options`.
+//! - Any object: `relation` (names and owners), `names` (default names), `comment`, `label`, `drop` and `dependents`.
+//! - [`upgrade`] and `former_views` bind what earlier releases stored as text.
+//!
+//! Invariants
+//! - DDL only adds changes to the transaction, so ROLLBACK undoes it.
+//! - A password never gets past `role`, which turns it into a verifier.
 
 mod alter;
 mod alter_column;
+mod caller;
 mod checks;
 mod column_type;
 mod columns;
 mod comment;
 mod computed_key;
+mod context;
 mod continuous;
 mod database;
 mod database_options;
@@ -24,54 +37,58 @@ mod domain;
 mod drop;
 mod enumeration;
 mod foreign_keys;
-pub mod former_views;
+mod former_views;
 mod function;
 pub mod grant;
 mod identity;
 mod index;
 mod keys;
+mod label;
 mod materialized;
 mod names;
+mod partials;
 mod policy;
 mod relation;
+mod rewrite;
 mod rights;
 mod role;
+pub mod routines;
 mod sequence;
 mod table;
 mod table_action;
+pub mod timescale;
 mod trigger;
-mod upgrade;
+pub mod upgrade;
 mod validation;
 mod view;
 
-pub(super) use columns::column_type;
-pub(super) use comment::comment_on;
-pub(super) use continuous::{adopt as adopt_aggregate, alter as alter_aggregate};
-pub(super) use database::{create as create_database, set_owner as set_database_owner};
-pub(super) use domain::create as create_domain;
-pub(super) use identity::alter as alter_identity;
-pub(super) use materialized::refresh;
-pub(super) use relation::alter as alter_relation;
-pub(super) use view::alter as alter_view;
+pub use columns::column_type;
+pub use comment::comment_on;
+pub use continuous::alter as alter_aggregate;
+pub use database::{create as create_database, set_owner as set_database_owner};
+pub use domain::create as create_domain;
+pub use identity::alter as alter_identity;
+pub use materialized::refresh;
+pub use relation::alter as alter_relation;
+pub use view::alter as alter_view;
 
-pub(super) use rights::{default_privileges, owned};
-pub(super) use table_action::run as table_action;
-pub(super) use upgrade::bind_former_definitions;
+pub use caller::Caller;
+pub use context::{Commits, Context, Refresh, Server, Upkeep};
+pub use label::set as set_label;
+pub use partials::Partials;
+pub use rewrite::value_for;
+pub use rights::{default_privileges, owned};
+pub use table_action::run as table_action;
 
-use super::Session;
-use super::parse::{LikeTable, SequenceCommand, TableOption, fold};
-use crate::sql::pgcatalog;
-use catalog::{CatalogChange, Privilege, Relation, Right};
-use cluster::txn::locks::Mode;
 use drop::Kind;
-use engine::TableDef;
 use proto::{Error, Result, SqlState};
 use service::{Notice, Outcome};
-use sqlparser::ast::{CreateFunction, Lock, LockTableMode, ObjectName, ObjectNamePart, ObjectType, Statement};
+use sqlparser::ast::{CreateFunction, ObjectName, ObjectType, Statement};
+use syntax::parse::{LikeTable, SequenceCommand, TableOption, object_name};
 
 /// That a table of the role's has the columns.
-pub(super) async fn check_columns(
-    session: &mut Session,
+pub async fn check_columns(
+    session: &mut dyn Context,
     table: &(Option<String>, String),
     if_exists: bool,
     columns: &[String],
@@ -87,8 +104,8 @@ pub(super) async fn check_columns(
 }
 
 /// `ALTER TABLE … SET (…)`.
-pub(super) async fn set_table_options(
-    session: &mut Session,
+pub async fn set_table_options(
+    session: &mut dyn Context,
     table: &(Option<String>, String),
     if_exists: bool,
     options: &[TableOption],
@@ -97,8 +114,8 @@ pub(super) async fn set_table_options(
     Ok(Outcome::Done { tag: tag.to_owned() })
 }
 
-pub(super) async fn materialized_view(
-    session: &mut Session,
+pub async fn materialized_view(
+    session: &mut dyn Context,
     create: &Statement,
     options: &[TableOption],
     with_data: bool,
@@ -122,8 +139,8 @@ pub(super) async fn materialized_view(
 }
 
 /// CREATE and ALTER SEQUENCE.
-pub(super) async fn sequence(
-    session: &mut Session,
+pub async fn sequence(
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     command: &SequenceCommand,
 ) -> Result<Outcome> {
@@ -132,60 +149,19 @@ pub(super) async fn sequence(
 }
 
 /// CREATE PROCEDURE.
-pub(super) async fn procedure(session: &mut Session, create: &CreateFunction) -> Result<&'static str> {
+pub async fn procedure(session: &mut dyn Context, create: &CreateFunction) -> Result<&'static str> {
     function::create(session, create, true).await
 }
 
 /// `CREATE TABLE t (LIKE other …)`.
-pub(super) async fn create_like(session: &mut Session, like: &LikeTable) -> Result<Outcome> {
+pub async fn create_like(session: &mut dyn Context, like: &LikeTable) -> Result<Outcome> {
     let tag = table::create_like(session, like).await?;
     Ok(Outcome::Done { tag: tag.to_owned() })
 }
 
-/// LOCK TABLE, against those who write or lock: who reads is never kept waiting.
-///
-/// # Errors
-/// `25P01` outside of a block, `42P01` for a relation that does not exist, `42501`, `55P03`, `40P01`.
-pub(super) async fn lock(session: &mut Session, lock: &Lock) -> Result<Outcome> {
-    session.block.check_open("LOCK TABLE")?;
-    let mode = match lock.lock_mode {
-        Some(LockTableMode::AccessShare) => Mode::AccessShare,
-        Some(LockTableMode::RowShare) => Mode::RowShare,
-        Some(LockTableMode::RowExclusive) => Mode::RowExclusive,
-        Some(LockTableMode::ShareUpdateExclusive) => Mode::ShareUpdateExclusive,
-        Some(LockTableMode::Share) => Mode::Share,
-        Some(LockTableMode::ShareRowExclusive) => Mode::ShareRowExclusive,
-        Some(LockTableMode::Exclusive) => Mode::Exclusive,
-        Some(LockTableMode::AccessExclusive) | None => Mode::AccessExclusive,
-    };
-    for target in &lock.tables {
-        let name = object_name(&target.name);
-        let catalog = session.catalog().await;
-        let table = match session.find(&catalog, &name) {
-            Some(Relation::Table(table)) => table.clone(),
-            Some(found) => {
-                return Err(Error::unsupported(format!("LOCK TABLE of {} \"{}\"", found.kind(), name.1)));
-            }
-            None => return Err(no_relation(&name)),
-        };
-        let enough = match mode {
-            Mode::AccessShare => &[Privilege::Select, Privilege::Update, Privilege::Delete][..],
-            Mode::RowShare | Mode::RowExclusive => &[Privilege::Insert, Privilege::Update, Privilege::Delete],
-            _ => &[Privilege::Update, Privilege::Delete],
-        };
-        if !enough.iter().any(|privilege| catalog.may(session.current_user(), table.id, *privilege)) {
-            let text = format!("permission denied for table {}", table.name);
-            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
-        }
-        session.lock_table(&table, mode, !lock.nowait).await?;
-    }
-    // What was committed while it waited is to be seen by the next statement, whose snapshot is its own.
-    Ok(Outcome::Done { tag: "LOCK TABLE".to_owned() })
-}
-
 /// # Errors
 /// `42P01` for a relation that does not exist.
-pub(super) async fn check_exist(session: &mut Session, names: &[(Option<String>, String)]) -> Result<()> {
+pub async fn check_exist(session: &mut dyn Context, names: &[(Option<String>, String)]) -> Result<()> {
     if names.is_empty() {
         return Ok(());
     }
@@ -202,7 +178,7 @@ pub(super) async fn check_exist(session: &mut Session, names: &[(Option<String>,
 }
 
 /// `None`: not a definition.
-pub(super) async fn run(session: &mut Session, statement: &Statement) -> Result<Option<Outcome>> {
+pub async fn run(session: &mut dyn Context, statement: &Statement) -> Result<Option<Outcome>> {
     let tag = match statement {
         Statement::CreateTable(create) => return table::create(session, create).await.map(Some),
         Statement::AlterTable(alter) => alter::alter(session, alter).await?,
@@ -252,7 +228,7 @@ pub(super) async fn run(session: &mut Session, statement: &Statement) -> Result<
 }
 
 async fn drop_objects(
-    session: &mut Session,
+    session: &mut dyn Context,
     kind: ObjectType,
     if_exists: bool,
     names: &[ObjectName],
@@ -292,7 +268,7 @@ async fn drop_objects(
 }
 
 /// `IF EXISTS` turns the error into a notice.
-fn skip_or(session: &mut Session, if_exists: bool, missing: Error) -> Result<()> {
+fn skip_or(session: &mut dyn Context, if_exists: bool, missing: Error) -> Result<()> {
     match if_exists {
         true => {
             session.notice(Notice::notice(format!("{}, skipping", missing.message)));
@@ -302,19 +278,8 @@ fn skip_or(session: &mut Session, if_exists: bool, missing: Error) -> Result<()>
     }
 }
 
-/// Schema and name as PostgreSQL folds them; a database in front is dropped.
-pub(super) fn object_name(name: &ObjectName) -> (Option<String>, String) {
-    let mut parts = name.0.iter().map(|part| match part {
-        ObjectNamePart::Identifier(ident) => fold(ident),
-        other => other.to_string(),
-    });
-    let mut parts = parts.by_ref().collect::<Vec<_>>();
-    let last = parts.pop().unwrap_or_default();
-    (parts.pop(), last)
-}
-
 /// Of a relation that is to be changed, and is none of a user's.
-pub(super) fn not_changeable(name: &(Option<String>, String)) -> Error {
+pub fn not_changeable(name: &(Option<String>, String)) -> Error {
     match pgcatalog::relation_exists(name.0.as_deref(), &name.1) {
         true => Error::new(
             SqlState::INSUFFICIENT_PRIVILEGE,
@@ -324,7 +289,7 @@ pub(super) fn not_changeable(name: &(Option<String>, String)) -> Error {
     }
 }
 
-pub(super) fn no_relation(name: &(Option<String>, String)) -> Error {
+pub fn no_relation(name: &(Option<String>, String)) -> Error {
     let full = match &name.0 {
         Some(schema) => format!("{schema}.{}", name.1),
         None => name.1.clone(),
@@ -332,75 +297,6 @@ pub(super) fn no_relation(name: &(Option<String>, String)) -> Error {
     Error::new(SqlState::UNDEFINED_TABLE, format!("relation \"{full}\" does not exist"))
 }
 
-impl Session {
-    /// Adds a change to the open transaction.
-    pub(crate) async fn change(&mut self, change: CatalogChange) -> Result<()> {
-        let transaction = self.transaction();
-        let mut transaction = transaction.lock().await;
-        transaction.change(change)
-    }
-
-    /// Before something is given to a role: views and functions act with the rights of their owners.
-    ///
-    /// # Errors
-    /// `42704` for an unknown role, `42501` for one that the current role is no member of.
-    async fn check_member_of(&mut self, role: &str) -> Result<()> {
-        let catalog = self.catalog().await;
-        catalog.role(role)?;
-        match self.is_superuser().await || catalog.memberships(self.current_user()).iter().any(|held| held == role) {
-            true => Ok(()),
-            false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be member of role \"{role}\""))),
-        }
-    }
-
-    /// As `change`, of a relation that the current role owns.
-    async fn change_relation(&mut self, change: CatalogChange) -> Result<()> {
-        if let CatalogChange::SetOwner { owner, .. } = &change {
-            self.check_member_of(owner).await?;
-        }
-        self.change(change).await
-    }
-
-    /// The schema new relations go to: the named one, else the first of the search path that exists.
-    pub(super) async fn target_schema(&mut self, named: Option<&str>) -> Result<String> {
-        let catalog = self.catalog().await;
-        let database = catalog.database(&self.database)?;
-        let no_schema =
-            |name: &str| Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
-        let found = match named {
-            Some(name) if !database.schemas.contains_key(name) => return Err(no_schema(name)),
-            Some(name) => name.to_owned(),
-            None => {
-                let path = self.variables.search_path(self.current_user());
-                let found = path.into_iter().find(|name| database.schemas.contains_key(name));
-                let none = "no schema has been selected to create in";
-                found.ok_or_else(|| Error::new(SqlState::INVALID_SCHEMA_NAME, none))?
-            }
-        };
-        match catalog.may_in_schema(self.current_user(), &self.database, &found, Right::Create) {
-            true => Ok(found),
-            false => {
-                let text = format!("permission denied for schema {found}");
-                Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text))
-            }
-        }
-    }
-
-    /// # Errors
-    /// `42501 must be owner of table t`.
-    pub(crate) async fn check_owner(&mut self, table: &TableDef) -> Result<()> {
-        self.check_owner_of("table", &table.name, &table.owner).await
-    }
-
-    pub(crate) async fn check_owner_of(&mut self, kind: &str, name: &str, owner: &str) -> Result<()> {
-        match self.catalog().await.acts_as(self.current_user(), owner) {
-            true => Ok(()),
-            false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be owner of {kind} {name}"))),
-        }
-    }
-
-    pub(crate) async fn is_superuser(&mut self) -> bool {
-        let catalog = self.catalog().await;
-        catalog.role(self.current_user()).is_ok_and(|role| role.superuser)
-    }
+fn done(tag: impl Into<String>) -> Result<Outcome> {
+    Ok(Outcome::Done { tag: tag.into() })
 }

@@ -2,8 +2,8 @@
 //! transaction, so that readers never wait and never see half of it.
 
 use super::columns::checked_name;
-use super::{no_relation, object_name, table, view};
-use crate::sql::session::Session;
+use super::{no_relation, table, view};
+use crate::Context;
 use binder::{BoundQuery, Environment};
 use catalog::{CatalogChange, Relation};
 use engine::TableDef;
@@ -13,6 +13,7 @@ use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, Outcome};
 use sqlparser::ast::CreateView;
 use std::sync::Arc;
+use syntax::parse::object_name;
 use tree::Reader;
 
 /// The query of a view or a materialized view, as a statement that reads with the rights of its owner.
@@ -29,13 +30,13 @@ impl Bindable for Definition {
 
 /// # Errors
 /// Of its query; `0A000` when that reads temporary relations.
-pub async fn create(session: &mut Session, create: &CreateView, with_data: bool) -> Result<Outcome> {
+pub async fn create(session: &mut dyn Context, create: &CreateView, with_data: bool) -> Result<Outcome> {
     session.check_writable("CREATE MATERIALIZED VIEW")?;
     let (schema, name) = object_name(&create.name);
     let schema = session.target_schema(schema.as_deref()).await?;
     let name = checked_name(name)?;
     let catalog = session.catalog().await;
-    if create.if_not_exists && catalog.relation(&session.database, &schema, &name).is_some() {
+    if create.if_not_exists && catalog.relation(session.database(), &schema, &name).is_some() {
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
         return Ok(Outcome::Done { tag: "CREATE MATERIALIZED VIEW".to_owned() });
     }
@@ -59,7 +60,7 @@ pub async fn create(session: &mut Session, create: &CreateView, with_data: bool)
 /// # Errors
 /// `42809` for another relation, `42501`, those of the query.
 pub async fn refresh(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     concurrently: bool,
     with_data: bool,
@@ -101,12 +102,9 @@ pub async fn refresh(
 }
 
 /// Runs its query as its owner, whoever asks. Returns the number of rows it has now.
-async fn fill(session: &mut Session, view: &TableDef) -> Result<u64> {
+async fn fill(session: &mut dyn Context, view: &TableDef) -> Result<u64> {
     let query = view.query.as_ref().ok_or_else(|| Error::internal("a materialized view has a query"))?;
     let query = Arc::new(Definition { view: view.id, query: query.query.clone() });
     let changes = vec![CatalogChange::MarkPopulated { table: view.id, is_populated: true }];
-    let invoker = session.enter_owner(&view.owner).await?;
-    let filled = session.refill_table(view, query, changes).await;
-    session.leave_owner(invoker);
-    filled
+    session.refill_table(view, query, changes, Some(&view.owner)).await
 }

@@ -1,6 +1,6 @@
 //! One aggregate's partials while a transaction changes them.
 
-use crate::sql::session::{Session, query};
+use crate::Context;
 use arrow::array::{ArrayRef, AsArray, RecordBatch};
 use arrow::compute::sum;
 use arrow::datatypes::Int64Type;
@@ -16,7 +16,7 @@ use service::RowStream;
 use std::sync::Arc;
 use storage::failpoint::has_bug;
 
-pub(in crate::sql::session) struct Partials {
+pub struct Partials {
     pub aggregate: Arc<ContinuousDef>,
     pub table: Arc<TableDef>,
     /// As it will be. At first its refresh point is the statement's snapshot, and all that is dirty there is stale.
@@ -28,12 +28,11 @@ impl Partials {
     ///
     /// # Errors
     /// Of locks.
-    pub async fn lock(session: &mut Session, views: &[TableId]) -> Result<Arc<CatalogState>> {
+    pub async fn lock(session: &mut dyn Context, views: &[TableId]) -> Result<Arc<CatalogState>> {
         let catalog = session.catalog().await;
-        for view in views {
-            session.lock_table(catalog.partials_of(catalog.aggregate(*view)?), Mode::Exclusive, true).await?;
-        }
-        session.refresh().await?;
+        let tables = views.iter().map(|view| Ok(&**catalog.partials_of(catalog.aggregate(*view)?)));
+        let tables = tables.collect::<Result<Vec<_>>>()?;
+        session.lock_tables(&tables, Mode::Exclusive).await?;
         Ok(session.catalog().await)
     }
 
@@ -41,9 +40,15 @@ impl Partials {
     ///
     /// # Errors
     /// Of nodes that have changed chunks.
-    pub async fn open(session: &mut Session, view: TableId) -> Result<Partials> {
-        let ((snapshot, _), catalog, transaction) =
-            (session.snapshot().await?, session.catalog().await, session.transaction());
+    pub async fn open(session: &mut dyn Context, view: TableId) -> Result<Partials> {
+        let transaction = session.transaction();
+        let snapshot = {
+            let mut transaction = transaction.lock().await;
+            transaction.align_snapshot().await?;
+            transaction.read_txn().await?;
+            Arc::clone(transaction.snapshot())
+        };
+        let catalog = session.catalog().await;
         let aggregate = Arc::clone(catalog.aggregate(view)?);
         let former_rule = Partials::outdated(session, &catalog, &aggregate).await?;
         let mut transaction = transaction.lock().await;
@@ -55,22 +60,26 @@ impl Partials {
     }
 
     /// `Layout::outdated`. The definition is planned only until a refresh has recorded the answer.
-    async fn outdated(session: &mut Session, catalog: &CatalogState, aggregate: &ContinuousDef) -> Result<TimeRanges> {
+    async fn outdated(
+        session: &mut dyn Context,
+        catalog: &CatalogState,
+        aggregate: &ContinuousDef,
+    ) -> Result<TimeRanges> {
         if aggregate.coverage.former_rule != TimeRanges::all() {
             return Ok(aggregate.coverage.former_rule.clone());
         }
-        let (_, context) = Box::pin(query::surroundings(session)).await?;
+        let context = session.query_context().await?;
         let layout = Layout::of_view(aggregate.view, aggregate.source, &context)?;
         Ok(layout.outdated(aggregate, &catalog.chunks(aggregate.partials).iter().map(|chunk| chunk.time).collect()))
     }
 
-    pub async fn query(&self, session: &mut Session, query: Maintenance) -> Result<RowStream> {
-        let (_, context) = query::surroundings(session).await?;
-        Box::pin(session.server.engine.maintain(&self.aggregate, &query, &context)).await
+    pub async fn query(&self, session: &mut dyn Context, query: Maintenance) -> Result<RowStream> {
+        let context = session.query_context().await?;
+        Box::pin(session.server().engine.maintain(&self.aggregate, &query, &context)).await
     }
 
     /// The buckets at these times in which the source has rows that the aggregate counts.
-    pub async fn buckets_with_rows(&self, session: &mut Session, times: &TimeRanges) -> Result<TimeRanges> {
+    pub async fn buckets_with_rows(&self, session: &mut dyn Context, times: &TimeRanges) -> Result<TimeRanges> {
         let bucket = &self.aggregate.bucket;
         let compute =
             Maintenance::Compute { times: bucket.buckets_around(times), chunks: None, late: TimeRanges::default() };
@@ -85,7 +94,7 @@ impl Partials {
     }
 
     /// Removes the live partials of `spans`, and the history of those among them that `history` has. The caller adds new partials.
-    pub async fn clear(&mut self, session: &mut Session, spans: &TimeRanges, history: &TimeRanges) -> Result<()> {
+    pub async fn clear(&mut self, session: &mut dyn Context, spans: &TimeRanges, history: &TimeRanges) -> Result<()> {
         let mut rows =
             self.query(session, Maintenance::Locate { live: spans.clone(), history: history.clone() }).await?;
         let transaction = session.transaction();
@@ -100,7 +109,7 @@ impl Partials {
     }
 
     /// Adds what a `Maintenance::Compute` gives.
-    pub async fn add(&mut self, session: &mut Session, compute: Maintenance) -> Result<()> {
+    pub async fn add(&mut self, session: &mut dyn Context, compute: Maintenance) -> Result<()> {
         let mut rows = self.query(session, compute).await?;
         while let Some(batch) = rows.try_next().await? {
             let (counts, columns) = batch.columns().split_last().expect("partials come with their counts");
@@ -111,14 +120,14 @@ impl Partials {
         Ok(())
     }
 
-    pub async fn write(session: &mut Session, table: &TableDef, columns: Vec<ArrayRef>) -> Result<()> {
+    pub async fn write(session: &mut dyn Context, table: &TableDef, columns: Vec<ArrayRef>) -> Result<()> {
         let batch =
             RecordBatch::try_new(table.schema(), columns).map_err(|error| Error::internal(error.to_string()))?;
         session.transaction().lock().await.write(table, batch).await.map(drop)
     }
 
     /// Records the coverage, in the place of what this transaction's drops of chunks have made of it.
-    pub async fn close(mut self, session: &mut Session) -> Result<()> {
+    pub async fn close(mut self, session: &mut dyn Context) -> Result<()> {
         if has_bug("refresh-point-is-newest") {
             self.coverage.refreshed = session.cluster().snapshot();
         } else if has_bug("refresh-point-without-partials") {

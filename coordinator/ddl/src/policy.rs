@@ -3,10 +3,9 @@
 use super::columns::checked_name;
 use super::definition::{bind, of_table};
 use super::grant::checked_grantee;
+use super::skip_or;
 use super::table::owned;
-use super::{object_name, skip_or};
-use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
+use crate::Context;
 use binder::Definition;
 use catalog::{CatalogChange, Grantee};
 use engine::TableDef;
@@ -17,8 +16,9 @@ use sqlparser::ast::{
     DropPolicy, Expr, Ident, ObjectName, Owner,
 };
 use std::sync::Arc;
+use syntax::parse::{fold, object_name};
 
-async fn table_of(session: &mut Session, name: &ObjectName, if_exists: bool) -> Result<Option<Arc<TableDef>>> {
+async fn table_of(session: &mut dyn Context, name: &ObjectName, if_exists: bool) -> Result<Option<Arc<TableDef>>> {
     let table = owned(session, &object_name(name), if_exists).await?;
     match table.as_ref().filter(|table| table.query.is_some()) {
         Some(view) => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", view.name))),
@@ -33,7 +33,7 @@ fn find<'a>(table: &'a TableDef, name: &Ident) -> Result<&'a PolicyDef> {
     })
 }
 
-pub async fn create(session: &mut Session, create: &CreatePolicy) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreatePolicy) -> Result<&'static str> {
     session.check_writable("CREATE POLICY")?;
     let Some(table) = table_of(session, &create.table_name, false).await? else { return Ok("CREATE POLICY") };
     let command = match create.command {
@@ -56,7 +56,7 @@ pub async fn create(session: &mut Session, create: &CreatePolicy) -> Result<&'st
     Ok("CREATE POLICY")
 }
 
-pub async fn alter(session: &mut Session, alter: &AlterPolicy) -> Result<&'static str> {
+pub async fn alter(session: &mut dyn Context, alter: &AlterPolicy) -> Result<&'static str> {
     session.check_writable("ALTER POLICY")?;
     let Some(table) = table_of(session, &alter.table_name, false).await? else { return Ok("ALTER POLICY") };
     let policy = find(&table, &alter.name)?.clone();
@@ -72,7 +72,7 @@ pub async fn alter(session: &mut Session, alter: &AlterPolicy) -> Result<&'stati
     Ok("ALTER POLICY")
 }
 
-pub async fn drop(session: &mut Session, drop: &DropPolicy) -> Result<&'static str> {
+pub async fn drop(session: &mut dyn Context, drop: &DropPolicy) -> Result<&'static str> {
     session.check_writable("DROP POLICY")?;
     if let Some(table) = table_of(session, &drop.table_name, drop.if_exists).await? {
         match find(&table, &drop.name) {
@@ -97,7 +97,7 @@ pub fn switch(table: &TableDef, operation: &AlterTableOperation) -> Option<Catal
 
 /// With the parts that are given.
 async fn put(
-    session: &mut Session,
+    session: &mut dyn Context,
     table: &TableDef,
     mut policy: PolicyDef,
     roles: Option<&[Owner]>,

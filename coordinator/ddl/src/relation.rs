@@ -2,14 +2,14 @@
 
 use super::columns::{checked_name, unserved};
 use super::{domain, enumeration, index, no_relation, skip_or};
-use crate::sql::session::Session;
-use crate::sql::session::parse::{RelationChange, RelationKind};
+use crate::Context;
 use catalog::{CatalogChange, Relation};
 use engine::{CheckDef, ForeignKeyDef, IndexDef, KeyDef, TableDef};
 use proto::{Error, Result, SqlState};
+use syntax::parse::{RelationChange, RelationKind};
 
 pub async fn alter(
-    session: &mut Session,
+    session: &mut dyn Context,
     kind: RelationKind,
     name: &(Option<String>, String),
     if_exists: bool,

@@ -2,9 +2,7 @@
 
 use super::grant::{Privileges, checked_grantee, chosen, chosen_of, warn_not_passed_on, warn_without_effect};
 use super::{drop, sequence};
-use crate::sql::session::Session;
-use crate::sql::session::dispatch::done;
-use crate::sql::session::parse::DefaultPrivileges;
+use crate::{Context, done};
 use catalog::{
     CatalogChange, CatalogState, DefaultGrant, DomainDef, EnumDef, FunctionDef, Grant, Grantee, Object, Privilege,
     Relation, Right,
@@ -12,16 +10,17 @@ use catalog::{
 use engine::security::PolicyDef;
 use proto::{Error, Result, SqlState};
 use service::Outcome;
+use syntax::parse::DefaultPrivileges;
 
 pub(super) async fn on_schema(
-    session: &mut Session,
+    session: &mut dyn Context,
     grant: bool,
     privileges: &Privileges,
     name: &String,
     grantees: &[Grantee],
 ) -> Result<()> {
     let rights = chosen(privileges, "schema", &[("usage", Right::Usage), ("create", Right::Create)])?;
-    let (catalog, database) = (session.catalog().await, session.database.clone());
+    let (catalog, database) = (session.catalog().await, session.database().to_owned());
     if !catalog.database(&database)?.schemas.contains_key(name) {
         return Err(Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist")));
     }
@@ -37,7 +36,7 @@ pub(super) async fn on_schema(
 }
 
 pub(super) async fn on_database(
-    session: &mut Session,
+    session: &mut dyn Context,
     grant: bool,
     privileges: &Privileges,
     name: &str,
@@ -58,7 +57,7 @@ pub(super) async fn on_database(
 }
 
 async fn change(
-    session: &mut Session,
+    session: &mut dyn Context,
     (database, schema): (&str, Option<&String>),
     held: bool,
     rights: &[Right],
@@ -73,7 +72,7 @@ async fn change(
     Ok(())
 }
 
-pub async fn default_privileges(session: &mut Session, alter: &DefaultPrivileges) -> Result<Outcome> {
+pub async fn default_privileges(session: &mut dyn Context, alter: &DefaultPrivileges) -> Result<Outcome> {
     session.check_writable("ALTER DEFAULT PRIVILEGES")?;
     let catalog = session.catalog().await;
     let user = session.current_user().to_owned();
@@ -86,7 +85,7 @@ pub async fn default_privileges(session: &mut Session, alter: &DefaultPrivileges
             return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
         }
     }
-    let database = session.database.clone();
+    let database = session.database().to_owned();
     for schema in &alter.schemas {
         if !catalog.database(&database)?.schemas.contains_key(schema) {
             return Err(Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")));
@@ -129,7 +128,7 @@ pub async fn default_privileges(session: &mut Session, alter: &DefaultPrivileges
 }
 
 /// `REASSIGN OWNED BY roles TO role`, and without `to` `DROP OWNED BY roles`.
-pub async fn owned(session: &mut Session, roles: &[String], to: Option<&String>, cascade: bool) -> Result<Outcome> {
+pub async fn owned(session: &mut dyn Context, roles: &[String], to: Option<&String>, cascade: bool) -> Result<Outcome> {
     let command = if to.is_some() { "REASSIGN OWNED" } else { "DROP OWNED" };
     session.check_writable(command)?;
     let (catalog, user) = (session.catalog().await, session.current_user().to_owned());
@@ -150,8 +149,8 @@ pub async fn owned(session: &mut Session, roles: &[String], to: Option<&String>,
     done(command)
 }
 
-async fn reassign(session: &mut Session, role: &str, to: &str) -> Result<()> {
-    let changes = changes_of_owner(&*session.catalog().await, &session.database, role, to)?;
+async fn reassign(session: &mut dyn Context, role: &str, to: &str) -> Result<()> {
+    let changes = changes_of_owner(&*session.catalog().await, session.database(), role, to)?;
     for change in changes {
         session.change(change).await?;
     }
@@ -186,8 +185,8 @@ fn changes_of_owner(catalog: &CatalogState, database: &str, role: &str, to: &str
 }
 
 /// What the role owns in this database, and what it was granted there.
-async fn drop_owned(session: &mut Session, role: &str, cascade: bool) -> Result<()> {
-    let database = session.database.clone();
+async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Result<()> {
+    let database = session.database().to_owned();
     let before = session.catalog().await;
     for own in before.functions(&database).filter(|own| own.owner == role && own.row_types().next().is_some()) {
         if cascade {

@@ -2,22 +2,22 @@
 
 use super::columns::{checked_name, unserved};
 use super::grant::check_administers;
-use super::{object_name, skip_or};
-use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
-use crate::sql::session::settings::{check_settable, needs_superuser};
+use super::skip_or;
+use crate::Context;
 use catalog::{CatalogChange, Role, RoleAlteration, SettingScope};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::functions::scalar_value::parse_scalar;
 use proto::{Error, Result, SqlState};
 use service::scram::Verifier;
+use settings::{check_settable, needs_superuser};
 use sqlparser::ast::{
     AlterRoleOperation, CreateRole, Expr, Ident, ObjectName, Password, ResetConfig, RoleOption, SetConfigValue,
     Value as Literal,
 };
+use syntax::parse::{fold, object_name};
 
-pub async fn create(session: &mut Session, create: &CreateRole) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreateRole) -> Result<&'static str> {
     session.check_writable("CREATE ROLE")?;
     let options = Options {
         password: create.password.as_ref(),
@@ -83,7 +83,7 @@ struct Options<'a> {
 }
 
 impl Options<'_> {
-    fn resolve(&self, session: &Session) -> Result<RoleAlteration> {
+    fn resolve(&self, session: &dyn Context) -> Result<RoleAlteration> {
         let connection_limit = self.connection_limit.map(|expr| {
             let text = expr.to_string();
             let invalid = |code| Error::new(code, format!("invalid connection limit: {text}"));
@@ -110,7 +110,7 @@ impl Options<'_> {
 }
 
 /// A ready verifier is taken as it is, as `\password` sends one.
-fn verifier(session: &Session, password: &Password) -> Result<Option<String>> {
+fn verifier(session: &dyn Context, password: &Password) -> Result<Option<String>> {
     let Password::Password(expr) = password else { return Ok(None) };
     let text =
         literal(expr).ok_or_else(|| Error::new(SqlState::SYNTAX_ERROR, "a password must be a string literal"))?;
@@ -123,7 +123,7 @@ fn verifier(session: &Session, password: &Password) -> Result<Option<String>> {
     if text.is_empty() {
         return Ok(None);
     }
-    Ok(Some(Verifier::from_password(&text, &*session.server.rng).to_string()))
+    Ok(Some(Verifier::from_password(&text, session.server().rng).to_string()))
 }
 
 fn literal(expr: &Expr) -> Option<String> {
@@ -138,7 +138,7 @@ fn literal(expr: &Expr) -> Option<String> {
 }
 
 /// `infinity` is no end.
-fn valid_until(session: &Session, expr: &Expr) -> Result<Option<i64>> {
+fn valid_until(session: &dyn Context, expr: &Expr) -> Result<Option<i64>> {
     let text = literal(expr).unwrap_or_else(|| expr.to_string());
     let context = session.times()?;
     match parse_scalar(&PgType::Timestamptz, &text, &context)? {
@@ -148,7 +148,7 @@ fn valid_until(session: &Session, expr: &Expr) -> Result<Option<i64>> {
 }
 
 /// Superusers pass. Any other role needs CREATEROLE, and is refused if `reserved` names an action of superusers.
-async fn check_manager(session: &mut Session, reserved: Option<&str>, refusal: &str) -> Result<()> {
+async fn check_manager(session: &mut dyn Context, reserved: Option<&str>, refusal: &str) -> Result<()> {
     let catalog = session.catalog().await;
     let user = catalog.role(session.current_user())?;
     let message = match reserved {
@@ -160,7 +160,7 @@ async fn check_manager(session: &mut Session, reserved: Option<&str>, refusal: &
     Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message))
 }
 
-async fn check_create(session: &mut Session, options: &Options<'_>) -> Result<()> {
+async fn check_create(session: &mut dyn Context, options: &Options<'_>) -> Result<()> {
     let reserved = match options {
         Options { superuser: Some(true), .. } => Some("create superusers"),
         Options { replication: Some(true), .. } => Some("create replication users"),
@@ -171,7 +171,7 @@ async fn check_create(session: &mut Session, options: &Options<'_>) -> Result<()
 }
 
 /// Taking a superuser's attribute away is reserved to superusers, as granting it is.
-async fn check_alter(session: &mut Session, role: &Role, options: &Options<'_>) -> Result<()> {
+async fn check_alter(session: &mut dyn Context, role: &Role, options: &Options<'_>) -> Result<()> {
     let reserved = if role.superuser || options.superuser.is_some() {
         Some("alter superuser roles or change superuser attribute")
     } else if role.replication || options.replication.is_some() {
@@ -183,7 +183,7 @@ async fn check_alter(session: &mut Session, role: &Role, options: &Options<'_>) 
 }
 
 /// A role changes its own settings; those of other roles need the right to alter them.
-async fn check_alter_settings(session: &mut Session, role: &Role) -> Result<()> {
+async fn check_alter_settings(session: &mut dyn Context, role: &Role) -> Result<()> {
     if role.name == session.current_user() {
         return Ok(());
     }
@@ -192,12 +192,12 @@ async fn check_alter_settings(session: &mut Session, role: &Role) -> Result<()> 
 
 /// # Errors
 /// `42704` for an unknown role, `42501` unless the current role may comment on it.
-pub(super) async fn check_comment(session: &mut Session, name: &str) -> Result<()> {
+pub(super) async fn check_comment(session: &mut dyn Context, name: &str) -> Result<()> {
     let reserved = session.catalog().await.role(name)?.superuser.then_some("comment on superusers");
     check_manager(session, reserved, "must have CREATEROLE privilege").await
 }
 
-pub async fn alter(session: &mut Session, name: &Ident, operation: &AlterRoleOperation) -> Result<&'static str> {
+pub async fn alter(session: &mut dyn Context, name: &Ident, operation: &AlterRoleOperation) -> Result<&'static str> {
     session.check_writable("ALTER ROLE")?;
     let name = match fold(name).as_str() {
         "current_user" | "current_role" => session.current_user().to_owned(),
@@ -237,10 +237,10 @@ pub async fn alter(session: &mut Session, name: &Ident, operation: &AlterRoleOpe
             let value = match config_value {
                 SetConfigValue::Value(expr) => Some(literal(expr).unwrap_or_else(|| expr.to_string())),
                 SetConfigValue::Default => None,
-                SetConfigValue::FromCurrent => Some(session.variables.show(&setting)?),
+                SetConfigValue::FromCurrent => Some(session.caller().variables.show(&setting)?),
             };
             if let Some(value) = &value {
-                session.variables.clone().set(&setting, value)?;
+                session.caller().variables.clone().set(&setting, value)?;
             }
             let scope = scope(&name, in_database.as_ref().map(|database| object_name(database).1));
             session.change(CatalogChange::SetSetting { scope, name: setting, value }).await?;
@@ -305,7 +305,7 @@ fn collected(options: &[RoleOption]) -> Options<'_> {
     all
 }
 
-pub async fn drop(session: &mut Session, name: &str, if_exists: bool) -> Result<()> {
+pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Result<()> {
     session.check_writable("DROP ROLE")?;
     let catalog = session.catalog().await;
     let role = match catalog.role(name) {
@@ -313,7 +313,7 @@ pub async fn drop(session: &mut Session, name: &str, if_exists: bool) -> Result<
         Err(missing) => return skip_or(session, if_exists, missing),
     };
     check_manager(session, role.superuser.then_some("drop superusers"), "permission denied to drop role").await?;
-    if name == session.current_user() || name == session.session_user() || name == session.login_user {
+    if name == session.current_user() || name == session.session_user() || name == session.caller().login_user {
         return Err(Error::new(SqlState::new("55006"), "current user cannot be dropped"));
     }
     session.change(CatalogChange::DropRole(name.to_owned())).await

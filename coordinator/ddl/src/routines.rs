@@ -1,24 +1,23 @@
 //! What the binder learns about routines, and who may call them.
 
-use crate::sql::pgcatalog;
-use crate::sql::session::parse::{Command, Parsed, parse};
-use crate::sql::session::relations::StatementRelations;
-use crate::sql::session::{Session, procedure, temporary, write};
-use binder::{Environment, Routine, RoutineBody, RoutineKind, RoutineParameter};
+use binder::{Routine, RoutineKind, RoutineParameter};
+use catalog::temporary;
 use catalog::{CatalogState, FunctionDef, Privilege, Right, Securable};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{Query, Statement};
 use std::sync::Arc;
+use syntax::parse::{Command, Parsed, parse};
 use tree::Volatility;
 
 /// As [`binder::Catalog::routines`]. A schema of the search path that the role may not use is passed over.
 pub fn named(
-    relations: &StatementRelations,
+    catalog: &CatalogState,
+    database: &str,
+    search_path: &[String],
     role: &str,
     schema: Option<&str>,
     name: &str,
 ) -> Result<Vec<(usize, Arc<Routine>)>> {
-    let StatementRelations { catalog, database, search_path, .. } = relations;
     let path = temporary::functions_path(search_path, schema);
     if let (Some(schema), [own]) = (schema, &path[..])
         && !pgcatalog::is_system_schema(schema)
@@ -49,7 +48,9 @@ pub fn executable(catalog: &CatalogState, role: &str, oid: u32) -> Result<Arc<Fu
     if catalog.may_on(role, function, Privilege::Execute, None) { Ok(def) } else { Err(catalog.denied(function)) }
 }
 
-fn existing(catalog: &CatalogState, oid: u32) -> Result<Arc<FunctionDef>> {
+/// # Errors
+/// `42883` if it was dropped.
+pub fn existing(catalog: &CatalogState, oid: u32) -> Result<Arc<FunctionDef>> {
     let missing = || Error::new(SqlState::UNDEFINED_FUNCTION, format!("function with OID {oid} does not exist"));
     catalog.function(oid).map(|def| catalog.current_function(def)).ok_or_else(missing)
 }
@@ -93,17 +94,6 @@ pub fn declared(def: &FunctionDef) -> Routine {
     }
 }
 
-/// As [`binder::Catalog::routine_body`].
-pub fn body(catalog: &CatalogState, oid: u32, environment: &Environment) -> Result<RoutineBody> {
-    let def = existing(catalog, oid)?;
-    let body = match def.language.as_str() {
-        _ if def.has_environment() => None,
-        "sql" => query_of(&def)?.map(RoutineBody::Query),
-        _ => procedure::program(&def, environment).map(RoutineBody::Program),
-    };
-    Ok(body.unwrap_or(RoutineBody::Statements))
-}
-
 /// The body of a function in SQL, if that is one query that only reads and whose rows it returns.
 ///
 /// # Errors
@@ -111,19 +101,19 @@ pub fn body(catalog: &CatalogState, oid: u32, environment: &Environment) -> Resu
 pub fn query_of(def: &FunctionDef) -> Result<Option<Box<Query>>> {
     let parsed = <[Parsed; 1]>::try_from(parse(&def.body).map_err(Error::without_location)?);
     let Ok([Parsed { command: Command::Sql(statement), only, .. }]) = parsed else { return Ok(None) };
-    let only_reads =
-        !def.columns.is_empty() && only.is_empty() && !write::writes(&statement) && !binder::writes_in_with(&statement);
+    let only_reads = !def.columns.is_empty()
+        && only.is_empty()
+        && binder::writing_part(&statement).is_none()
+        && !binder::writes_in_with(&statement);
     Ok(match statement {
         Statement::Query(query) if only_reads && query.locks.is_empty() => Some(query),
         _ => None,
     })
 }
 
-impl Session {
-    /// # Errors
-    /// `42501` without the right to use its schema and to execute it.
-    pub(in crate::sql::session) fn check_callable(&self, catalog: &CatalogState, def: &FunctionDef) -> Result<()> {
-        check_usage(catalog, self.current_user(), def)?;
-        executable(catalog, self.current_user(), def.oid).map(drop)
-    }
+/// # Errors
+/// `42501` without the right to use its schema and to execute it.
+pub fn check_callable(catalog: &CatalogState, role: &str, def: &FunctionDef) -> Result<()> {
+    check_usage(catalog, role, def)?;
+    executable(catalog, role, def.oid).map(drop)
 }

@@ -5,15 +5,14 @@ use super::names::free_name;
 use super::relation;
 use super::table::{column_of, owned};
 use super::{dependents, no_relation, skip_or};
-use crate::sql::session::Session;
-use crate::sql::session::parse::{SequenceChange, SequenceCommand, SequenceSetting, qualified_name};
-use crate::sql::session::temporary;
-use catalog::{CatalogChange, CatalogState, Object, Relation, SequenceDef, SequencePosition};
+use crate::Context;
+use catalog::{CatalogChange, CatalogState, Object, Relation, SequenceDef, SequencePosition, temporary};
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::Notice;
 use sqlparser::ast::{DataType, Expr, GeneratedAs, SequenceOptions, UnaryOperator, Value as Literal};
 use std::sync::Arc;
+use syntax::parse::{SequenceChange, SequenceCommand, SequenceSetting, qualified_name};
 
 /// What `serial` in the place of a type stands for.
 pub fn serial_type(ast: &DataType) -> Option<PgType> {
@@ -35,7 +34,7 @@ pub struct Numbered {
 
 /// Gives the table's numbered columns their defaults; the sequences are to be made behind the table.
 pub fn of_table(
-    session: &Session,
+    session: &dyn Context,
     catalog: &CatalogState,
     table: &mut TableDef,
     numbered: Vec<Numbered>,
@@ -257,7 +256,7 @@ fn set(sequence: &mut SequenceDef, options: &[SequenceSetting], is_new: bool) ->
 /// # Errors
 /// As PostgreSQL.
 pub async fn run(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     command: &SequenceCommand,
 ) -> Result<&'static str> {
@@ -270,7 +269,7 @@ pub async fn run(
 }
 
 async fn create(
-    session: &mut Session,
+    session: &mut dyn Context,
     (schema, name): &(Option<String>, String),
     if_not_exists: bool,
     options: &[SequenceSetting],
@@ -278,18 +277,18 @@ async fn create(
 ) -> Result<&'static str> {
     session.check_writable("CREATE SEQUENCE")?;
     let schema = match temporary::is_named(schema.as_deref()) {
-        true => temporary::schema(session).await?,
+        true => session.temporary_schema().await?,
         false => session.target_schema(schema.as_deref()).await?,
     };
     let name = checked_name(name.clone())?;
     let catalog = session.catalog().await;
-    if if_not_exists && catalog.relation(&session.database, &schema, &name).is_some() {
+    if if_not_exists && catalog.relation(session.database(), &schema, &name).is_some() {
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
         return Ok("CREATE SEQUENCE");
     }
     let mut sequence = SequenceDef {
         id: TableId(session.new_oid()),
-        database: session.database.clone(),
+        database: session.database().to_owned(),
         schema,
         name,
         owner: session.current_user().to_owned(),
@@ -304,7 +303,7 @@ async fn create(
 }
 
 /// `t.c` or `s.t.c`; NONE is no column.
-async fn owning_column(session: &mut Session, text: &str) -> Result<Option<(TableId, ColumnId)>> {
+async fn owning_column(session: &mut dyn Context, text: &str) -> Result<Option<(TableId, ColumnId)>> {
     if text.eq_ignore_ascii_case("none") {
         return Ok(None);
     }
@@ -320,7 +319,7 @@ async fn owning_column(session: &mut Session, text: &str) -> Result<Option<(Tabl
 
 /// The sequence, which the session's role owns. `None` when it is missing and may be.
 async fn owned_sequence(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
 ) -> Result<Option<Arc<SequenceDef>>> {
@@ -337,7 +336,7 @@ async fn owned_sequence(
 }
 
 async fn alter(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
     change: &SequenceChange,
@@ -367,7 +366,7 @@ async fn alter(
 /// # Errors
 /// `2BP01` when columns take their numbers from it and `cascade` is not given.
 pub async fn drop(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
     cascade: bool,
@@ -391,7 +390,7 @@ pub async fn drop(
 }
 
 /// The sequences that belong to a table begin anew: TRUNCATE … RESTART IDENTITY.
-pub async fn restart_of(session: &mut Session, table: TableId) -> Result<()> {
+pub async fn restart_of(session: &mut dyn Context, table: TableId) -> Result<()> {
     let catalog = session.catalog().await;
     for sequence in catalog.owned_sequences(table, None) {
         let position = SequencePosition { last: sequence.start, is_called: false };

@@ -2,26 +2,21 @@
 
 use super::columns::{bind_values, checked_name, column, numbered, unserved};
 use super::table_action::not_partitioned;
-use super::{check_exist, checks, foreign_keys, keys, no_relation, not_changeable, object_name, sequence, skip_or};
-use crate::sql::session::Session;
-use crate::sql::session::dispatch::{done, rows_of_any};
-use crate::sql::session::parse::{Copied, LikeTable, TableOption};
-use crate::sql::session::query;
-use crate::sql::session::temporary;
-use crate::sql::session::write::RowCoercion;
-use crate::sql::timescale::{Host, NewHypertable, with_host};
-use catalog::{CatalogChange, Privilege, Relation, SequenceDef};
+use super::{check_exist, checks, foreign_keys, keys, no_relation, not_changeable, sequence, skip_or};
+use crate::timescale::{Host, NewHypertable, with_host};
+use crate::{Context, done};
+use catalog::{CatalogChange, Privilege, Relation, SequenceDef, temporary};
 use engine::{CheckDef, ColumnDef, ColumnSource, PgType, TableDef};
-use futures::StreamExt;
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, Outcome};
 use sqlparser::ast::{CascadeOption, CreateTable, OnCommit, Statement, Truncate, TruncateIdentityOption};
 use std::sync::Arc;
+use syntax::parse::{Copied, LikeTable, TableOption, object_name};
 
 /// PostgreSQL's own limit.
 const COLUMNS_COUNT_MAX: usize = 1600;
 
-pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outcome> {
+pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<Outcome> {
     session.check_writable("CREATE TABLE")?;
     refuse_unserved(session, create).await?;
     let hypertable = NewHypertable::parse(&TableOption::of_new_table(&create.table_options))?;
@@ -41,7 +36,7 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
     }
     let (name, catalog) = (checked_name(name)?, session.catalog().await);
     let tag = if create.query.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
-    if create.if_not_exists && catalog.relation(&session.database, &schema, &name).is_some() {
+    if create.if_not_exists && catalog.relation(session.database(), &schema, &name).is_some() {
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
         return done(tag);
     }
@@ -53,13 +48,8 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
         }
         Some(query) => {
             let query = Statement::Query(query.clone());
-            let output = if create.with_data.as_ref().is_none_or(|with| with.data) {
-                let (output, stream) = rows_of_any(session, &query).await?;
-                filling = Some(stream);
-                output
-            } else {
-                query::prepare(session, &query, &[]).await?.columns().into()
-            };
+            let (output, rows) = session.select(&query, create.with_data.as_ref().is_none_or(|with| with.data)).await?;
+            filling = rows;
             let plain = |(n, column): (usize, &service::OutputColumn)| new_column(id_at(n), &column.name, &column.ty);
             output.iter().enumerate().map(plain).collect()
         }
@@ -100,23 +90,18 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
         session.change(CatalogChange::AddForeignKey { table: table.id, key }).await?;
     }
     if let Some(hypertable) = &hypertable {
-        Box::pin(with_host(session, |_, host: &mut Host<'_>| hypertable.make(host, &table))).await?;
+        Box::pin(with_host(session, |host: &mut Host<'_>| hypertable.make(host, &table))).await?;
     }
     if let Some(on_commit @ (OnCommit::Drop | OnCommit::DeleteRows)) = create.on_commit {
-        temporary::remember(session, table.id, on_commit);
+        session.on_commit(table.id, on_commit);
     }
-    let Some(mut stream) = filling else { return done(tag) };
-    let coercion = RowCoercion::new(&table, session.times()?);
-    let transaction = session.transaction();
-    let mut rows = 0;
-    while let Some(batch) = stream.next().await {
-        rows += transaction.lock().await.write(&table, coercion.fit(&batch?)?).await?;
-    }
+    let Some(stream) = filling else { return done(tag) };
+    let rows = session.insert(&table, stream).await?;
     Ok(Outcome::Done { tag: format!("SELECT {rows}") })
 }
 
 /// The table, and then the sequences that belong to it.
-async fn add(session: &mut Session, table: &TableDef, sequences: Vec<SequenceDef>) -> Result<()> {
+async fn add(session: &mut dyn Context, table: &TableDef, sequences: Vec<SequenceDef>) -> Result<()> {
     session.change(CatalogChange::CreateTable(table.clone())).await?;
     for sequence in sequences {
         session.change(CatalogChange::CreateSequence(sequence)).await?;
@@ -128,7 +113,7 @@ async fn add(session: &mut Session, table: &TableDef, sequences: Vec<SequenceDef
 ///
 /// # Errors
 /// As PostgreSQL.
-pub async fn create_like(session: &mut Session, like: &LikeTable) -> Result<&'static str> {
+pub async fn create_like(session: &mut dyn Context, like: &LikeTable) -> Result<&'static str> {
     session.check_writable("CREATE TABLE")?;
     let (schema, name) = &like.name;
     let schema = match like.is_temporary || temporary::is_named(schema.as_deref()) {
@@ -137,7 +122,7 @@ pub async fn create_like(session: &mut Session, like: &LikeTable) -> Result<&'st
     };
     let name = checked_name(name.clone())?;
     let catalog = session.catalog().await;
-    if like.if_not_exists && catalog.relation(&session.database, &schema, &name).is_some() {
+    if like.if_not_exists && catalog.relation(session.database(), &schema, &name).is_some() {
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
         return Ok("CREATE TABLE");
     }
@@ -197,10 +182,10 @@ pub async fn create_like(session: &mut Session, like: &LikeTable) -> Result<&'st
 }
 
 /// One without columns.
-pub fn new_table(session: &Session, schema: String, name: String) -> TableDef {
+pub fn new_table(session: &dyn Context, schema: String, name: String) -> TableDef {
     TableDef {
         id: TableId(session.new_oid()),
-        database: session.database.clone(),
+        database: session.database().to_owned(),
         schema,
         name,
         owner: session.current_user().to_owned(),
@@ -222,12 +207,12 @@ pub fn new_table(session: &Session, schema: String, name: String) -> TableDef {
 
 /// # Errors
 /// `42P16` for a schema that is not the session's own.
-pub async fn temporary_schema(session: &mut Session, named: Option<&str>) -> Result<String> {
+pub async fn temporary_schema(session: &mut dyn Context, named: Option<&str>) -> Result<String> {
     if named.is_some() && !temporary::is_named(named) {
         let message = "cannot create temporary relation in non-temporary schema";
         return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message));
     }
-    temporary::schema(session).await
+    session.temporary_schema().await
 }
 
 fn id_at(position: usize) -> ColumnId {
@@ -248,7 +233,7 @@ pub fn new_column(id: ColumnId, name: &str, ty: &PgType) -> ColumnDef {
     }
 }
 
-async fn refuse_unserved(session: &mut Session, create: &CreateTable) -> Result<()> {
+async fn refuse_unserved(session: &mut dyn Context, create: &CreateTable) -> Result<()> {
     if let Some(parent) = &create.partition_of
         && let Some(parent) = owned(session, &object_name(parent), false).await?
     {
@@ -282,7 +267,7 @@ pub fn check_columns(columns: &[ColumnDef]) -> Result<()> {
 
 /// The table, which the session's role owns. `None` when it is missing and may be.
 pub async fn owned(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
 ) -> Result<Option<Arc<TableDef>>> {
@@ -307,7 +292,7 @@ pub fn no_column(table: &TableDef, name: &str) -> Error {
     Error::new(SqlState::UNDEFINED_COLUMN, message)
 }
 
-pub async fn truncate(session: &mut Session, truncate: &Truncate) -> Result<&'static str> {
+pub async fn truncate(session: &mut dyn Context, truncate: &Truncate) -> Result<&'static str> {
     session.check_writable("TRUNCATE TABLE")?;
     let mut tables = Vec::new();
     for target in &truncate.table_names {

@@ -3,16 +3,16 @@
 
 use super::table::owned;
 use super::{check_exist, index};
-use crate::sql::session::Session;
-use crate::sql::session::parse::TableAction;
+use crate::Context;
 use catalog::CatalogChange;
 use engine::{ForeignKeyDef, TableDef};
 use proto::{Error, Result, SqlState};
+use syntax::parse::TableAction;
 
 /// # Errors
 /// As PostgreSQL, where no table is partitioned and no type is composite; `0A000` for inheritance.
 pub async fn run(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
     action: &TableAction,

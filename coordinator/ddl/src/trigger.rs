@@ -3,10 +3,9 @@
 use super::columns::checked_name;
 use super::definition::{bind, of_table};
 use super::function::{found, missing};
+use super::skip_or;
 use super::table::{column_of, owned};
-use super::{object_name, skip_or};
-use crate::sql::session::Session;
-use crate::sql::session::parse::fold;
+use crate::Context;
 use binder::Definition;
 use catalog::CatalogChange;
 use engine::TriggerDef;
@@ -15,8 +14,9 @@ use sqlparser::ast::{
     CreateTrigger, DataType, DropTrigger, Expr, FunctionDesc, OperateFunctionArg, TriggerEvent, TriggerObject,
     TriggerObjectKind, TriggerPeriod,
 };
+use syntax::parse::{fold, object_name};
 
-pub async fn create(session: &mut Session, create: &CreateTrigger) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result<&'static str> {
     session.check_writable("CREATE TRIGGER")?;
     let after = match create.period {
         Some(TriggerPeriod::Before) => false,
@@ -47,7 +47,7 @@ pub async fn create(session: &mut Session, create: &CreateTrigger) -> Result<&'s
     let arguments = body.func_desc.args.iter().flatten().map(constant).collect::<Result<_>>()?;
     let called = FunctionDesc { name: body.func_desc.name.clone(), args: Some(Vec::new()) };
     let function = found(session, &catalog, &called)?.ok_or_else(|| missing(&called))?;
-    session.check_callable(&catalog, &function)?;
+    crate::routines::check_callable(&catalog, session.current_user(), &function)?;
     if !function.is_trigger {
         let text = format!("function {} must return type trigger", function.name);
         return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, text));
@@ -105,7 +105,7 @@ pub async fn create(session: &mut Session, create: &CreateTrigger) -> Result<&'s
     Ok("CREATE TRIGGER")
 }
 
-pub async fn drop(session: &mut Session, drop: &DropTrigger) -> Result<&'static str> {
+pub async fn drop(session: &mut dyn Context, drop: &DropTrigger) -> Result<&'static str> {
     session.check_writable("DROP TRIGGER")?;
     let name = object_name(&drop.trigger_name).1;
     let Some(of) = &drop.table_name else {

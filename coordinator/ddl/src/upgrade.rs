@@ -5,59 +5,26 @@
 
 use super::definition::{binding, of_domain, of_table, parsed};
 use super::former_views::{self, FormerCatalog};
-use crate::sql::session::Session;
-use crate::sql::session::server::{Shared, SqlServer};
+use crate::Context;
 use binder::{DefinedTable, Definition, Environment, bind_definition};
 use catalog::{CatalogChange, CatalogState, DomainDef, Part, expressions};
 use engine::TableDef;
 use engine::semantics::Reading;
 use proto::{Error, Result, TableId};
-use service::{SqlSession, Startup};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use tokio_util::sync::CancellationToken;
 use tree::Stored;
 
 /// What is bound in one go. Views may read tables with policies, and policies may read views.
 #[derive(Clone, Copy, PartialEq)]
-enum Pass {
+pub enum Pass {
     Expressions,
     Views,
     /// Those that are left, whose failures are logged.
     LastExpressions,
 }
 
-/// While a restore is under way no view can be bound, but its rows need their keys.
-///
-/// # Errors
-/// When the changes cannot be committed.
-pub async fn bind_former_definitions(server: &Arc<Shared>) -> Result<()> {
-    for pass in [Pass::Expressions, Pass::Views, Pass::LastExpressions] {
-        let catalog = server.cluster.catalog();
-        if catalog.is_restoring() && pass != Pass::Expressions {
-            break;
-        }
-        for (database, schema) in places(&catalog, pass) {
-            let registration = server.cancels.register(4, CancellationToken::new());
-            let mut session =
-                SqlServer::sharing(server).open(startup(&catalog, database, schema, registration.pid)?)?;
-            session.enter();
-            let done = match Box::pin(bind_schema(&mut session, schema, pass)).await {
-                Ok(()) => session.sync().await,
-                failed => {
-                    session.fail().await;
-                    failed
-                }
-            };
-            session.close().await;
-            done?;
-        }
-    }
-    Ok(())
-}
-
 /// The databases and schemas that have something to bind.
-fn places(catalog: &CatalogState, pass: Pass) -> BTreeSet<(&str, &str)> {
+pub fn places(catalog: &CatalogState, pass: Pass) -> BTreeSet<(&str, &str)> {
     if pass == Pass::Views {
         let views = unbound_views(catalog).filter_map(|id| catalog.relation_by_id(id));
         return views.map(|view| (view.place().0, view.place().1)).collect();
@@ -76,28 +43,10 @@ fn unbound_views(catalog: &CatalogState) -> impl Iterator<Item = TableId> {
     all.filter(|(_, query)| query.unbound().is_some()).map(|(id, _)| id).collect::<BTreeSet<_>>().into_iter()
 }
 
-/// A superuser's session that reads times as UTC. The texts found functions and sequences along the path of whoever used them,
-/// so its path has every schema: first the definition's own, then `public`.
-fn startup(catalog: &CatalogState, database: &str, schema: &str, pid: i32) -> Result<Startup> {
-    let superuser = catalog.roles().find(|role| role.superuser && role.login);
-    let user = superuser.ok_or_else(|| Error::internal("no superuser may log in"))?.name.clone();
-    let schemas = [schema, "public"].into_iter().chain(catalog.database(database)?.schemas.keys().map(String::as_str));
-    let path = schemas.map(crate::sql::pgcatalog::quote_ident).collect::<Vec<_>>().join(", ");
-    let options = [
-        ("search_path", path.as_str()),
-        ("TimeZone", "UTC"),
-        ("DateStyle", "ISO, MDY"),
-        ("IntervalStyle", "postgres"),
-        ("role", "none"),
-        ("default_transaction_isolation", "read committed"),
-        ("default_transaction_read_only", "off"),
-    ];
-    let options = options.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    Ok(Startup { user, database: database.to_owned(), options, origin: Default::default(), pid })
-}
-
-async fn bind_schema(session: &mut Session, schema: &str, pass: Pass) -> Result<()> {
-    let (catalog, database) = (session.catalog().await, session.database.clone());
+/// # Errors
+/// When the transaction refuses a change.
+pub async fn bind_schema(session: &mut dyn Context, schema: &str, pass: Pass) -> Result<()> {
+    let (catalog, database) = (session.catalog().await, session.database().to_owned());
     let warn = |what: String, error: Error| {
         if pass != Pass::Expressions {
             tracing::warn!(%database, schema, %error, "{what} cannot be upgraded, and fails when it is used");
@@ -139,7 +88,7 @@ async fn bind_schema(session: &mut Session, schema: &str, pass: Pass) -> Result<
     Ok(())
 }
 
-async fn bind_part(session: &mut Session, table: &TableDef, part: Part, text: &str) -> Result<Stored> {
+async fn bind_part(session: &mut dyn Context, table: &TableDef, part: Part, text: &str) -> Result<Stored> {
     let key = table.computed_keys().find(|(oid, _)| part == Part::Key(*oid)).map(|(_, key)| key);
     let definition = match part {
         Part::Default(id) | Part::Generated(id) => {
@@ -156,7 +105,7 @@ async fn bind_part(session: &mut Session, table: &TableDef, part: Part, text: &s
     bind_text(session, of_table(table), text, definition, key.and_then(|key| key.former_reading.as_ref())).await
 }
 
-async fn bind_domain(session: &mut Session, domain: &DomainDef) -> Result<DomainDef> {
+async fn bind_domain(session: &mut dyn Context, domain: &DomainDef) -> Result<DomainDef> {
     let mut bound = domain.clone();
     if let Some(text) = domain.default.as_ref().and_then(Stored::unbound) {
         let definition = Definition::Transform { column: &domain.name, ty: &domain.ty };
@@ -171,7 +120,7 @@ async fn bind_domain(session: &mut Session, domain: &DomainDef) -> Result<Domain
 }
 
 async fn bind_text(
-    session: &mut Session,
+    session: &mut dyn Context,
     table: DefinedTable<'_>,
     text: &str,
     definition: Definition<'_>,

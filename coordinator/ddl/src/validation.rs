@@ -1,8 +1,7 @@
 //! Checks a new definition against the rows that a table already has. Writers are kept out from then on.
 
 use super::definition::binding;
-use crate::sql::session::relations::LocalRelations;
-use crate::sql::session::{Session, query};
+use crate::Context;
 use arrow::array::{AsArray, RecordBatch};
 use binder::{BoundQuery, Violation, bind_value, bind_violation};
 use cluster::txn::locks::Mode;
@@ -14,7 +13,7 @@ use tree::Expr;
 use types::Formatter;
 
 /// The key of one offending row, as texts.
-pub async fn find(session: &mut Session, table: &TableDef, violation: Violation) -> Result<Option<Vec<String>>> {
+pub async fn find(session: &mut dyn Context, table: &TableDef, violation: Violation) -> Result<Option<Vec<String>>> {
     session.exclude_writers(table, Mode::ShareRowExclusive).await?;
     let query = binding(session, |environment| bind_violation(table.id, &violation, environment)).await?;
     let texts =
@@ -24,7 +23,7 @@ pub async fn find(session: &mut Session, table: &TableDef, violation: Violation)
 
 /// # Errors
 /// `23514` when rows are there that the constraint would not let in.
-pub async fn check(session: &mut Session, table: &TableDef, check: &CheckDef) -> Result<()> {
+pub async fn check(session: &mut dyn Context, table: &TableDef, check: &CheckDef) -> Result<()> {
     let text = format!("check constraint \"{}\" of relation \"{}\" is violated by some row", check.name, table.name);
     let found = find(session, table, Violation::Check(check.condition.clone())).await?;
     found.map_or(Ok(()), |_| Err(Error::new(SqlState::CHECK_VIOLATION, text)))
@@ -34,14 +33,14 @@ pub async fn check(session: &mut Session, table: &TableDef, check: &CheckDef) ->
 ///
 /// # Errors
 /// `23502` when a row has a NULL there.
-pub async fn not_null(session: &mut Session, table: &TableDef, column: &ColumnDef) -> Result<()> {
+pub async fn not_null(session: &mut dyn Context, table: &TableDef, column: &ColumnDef) -> Result<()> {
     let violation = table.column_by_id(column.id).map_or(Violation::Row, |_| Violation::Null(column.id));
     let text = format!("column \"{}\" of relation \"{}\" contains null values", column.name, table.name);
     find(session, table, violation).await?.map_or(Ok(()), |_| Err(Error::new(SqlState::NOT_NULL_VIOLATION, text)))
 }
 
 /// The value of an expression without columns, in a text form that no setting changes; `None` for NULL.
-pub async fn value_of(session: &mut Session, value: &Expr) -> Result<Option<String>> {
+pub async fn value_of(session: &mut dyn Context, value: &Expr) -> Result<Option<String>> {
     let query = binding(session, |environment| bind_value(value.clone(), environment)).await?;
     let row = first_rows(session, query).await?.filter(|row| row.column(0).logical_null_count() == 0);
     let (Some(row), mut text) = (row, Vec::new()) else { return Ok(None) };
@@ -49,9 +48,8 @@ pub async fn value_of(session: &mut Session, value: &Expr) -> Result<Option<Stri
     Ok(Some(String::from_utf8_lossy(&text).into_owned()))
 }
 
-async fn first_rows(session: &mut Session, query: BoundQuery) -> Result<Option<RecordBatch>> {
-    let plan = query::prepare_bindable(session, Arc::new(query), &LocalRelations::default()).await?;
-    let (_, mut rows) = query::rows(session, &plan, &[]).await?;
+async fn first_rows(session: &mut dyn Context, query: BoundQuery) -> Result<Option<RecordBatch>> {
+    let mut rows = session.rows(Arc::new(query)).await?;
     while let Some(batch) = rows.try_next().await? {
         if batch.num_rows() > 0 {
             return Ok(Some(batch));

@@ -2,11 +2,9 @@
 
 use super::columns::checked_name;
 use super::table::temporary_schema;
-use super::{no_relation, object_name, skip_or};
-use crate::sql::session::parse::{ViewChange, fold, is_on};
-use crate::sql::session::relations::LocalRelations;
-use crate::sql::session::{Session, query, temporary};
-use catalog::{CatalogChange, CatalogState, Relation, ViewDef, errors};
+use super::{no_relation, skip_or};
+use crate::Context;
+use catalog::{CatalogChange, CatalogState, Relation, ViewDef, errors, temporary};
 use engine::view::ViewQuery;
 use engine::{ColumnDef, ColumnSource, PgType};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
@@ -14,16 +12,17 @@ use service::Notice;
 use sqlparser::ast::{CreateTableOptions, CreateView, SqlOption};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use syntax::parse::{ViewChange, fold, is_on, object_name};
 use tree::{CheckOption, StoredQuery};
 
-pub async fn create(session: &mut Session, create: &CreateView) -> Result<&'static str> {
+pub async fn create(session: &mut dyn Context, create: &CreateView) -> Result<&'static str> {
     session.check_writable("CREATE VIEW")?;
     define(session, create).await?;
     Ok("CREATE VIEW")
 }
 
 /// A view, or that of a continuous aggregate.
-pub async fn define(session: &mut Session, create: &CreateView) -> Result<TableId> {
+pub async fn define(session: &mut dyn Context, create: &CreateView) -> Result<TableId> {
     let (schema, name) = object_name(&create.name);
     let name = checked_name(name)?;
     let (query, columns) = bound(session, create).await?;
@@ -37,7 +36,7 @@ pub async fn define(session: &mut Session, create: &CreateView) -> Result<TableI
         false => session.target_schema(schema.as_deref()).await?,
     };
     let catalog = session.catalog().await;
-    let existing = catalog.relation(&session.database, &schema, &name).map(|found| match found {
+    let existing = catalog.relation(session.database(), &schema, &name).map(|found| match found {
         Relation::View(view) if create.materialized == catalog.aggregates().contains_key(&view.id) => Ok(view.clone()),
         _ => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a view"))),
     });
@@ -55,7 +54,7 @@ pub async fn define(session: &mut Session, create: &CreateView) -> Result<TableI
         Some(replaced) => (replaced.id, replaced.owner.clone()),
         None => (TableId(session.new_oid()), session.current_user().to_owned()),
     };
-    let database = session.database.clone();
+    let database = session.database().to_owned();
     let mut view = ViewDef {
         id,
         database,
@@ -121,7 +120,7 @@ fn set_options(view: &mut ViewDef, options: &[(String, Option<String>)]) -> Resu
 }
 
 pub async fn alter(
-    session: &mut Session,
+    session: &mut dyn Context,
     name: &(Option<String>, String),
     if_exists: bool,
     change: &ViewChange,
@@ -157,9 +156,9 @@ pub async fn alter(
 ///
 /// # Errors
 /// Of the query, and of more names than it has columns.
-pub async fn bound(session: &mut Session, create: &CreateView) -> Result<(ViewQuery, Vec<ColumnDef>)> {
-    let (_, context) = query::surroundings(session).await?;
-    let (bound, mut stored) = session.server.engine.bind(&context, |environment| {
+pub async fn bound(session: &mut dyn Context, create: &CreateView) -> Result<(ViewQuery, Vec<ColumnDef>)> {
+    let context = session.query_context().await?;
+    let (bound, mut stored) = session.server().engine.bind(&context, |environment| {
         let bound = binder::bind_query(&create.query, &[], environment)?;
         let stored = binder::store_query(bound.query.clone(), environment.catalog)?;
         Ok((bound, stored))
@@ -171,7 +170,7 @@ pub async fn bound(session: &mut Session, create: &CreateView) -> Result<(ViewQu
         return Err(Error::new(SqlState::SYNTAX_ERROR, "CREATE VIEW specifies more column names than columns"));
     }
     // What cannot be planned, or may not be read, is refused now.
-    query::prepare_bindable(session, Arc::new(bound), &LocalRelations::default()).await?;
+    session.check_query(Arc::new(bound), false).await?;
     for (at, given) in create.columns.iter().enumerate() {
         stored.rename_column(at, &checked_name(fold(&given.name))?);
     }

@@ -17,5 +17,5 @@ mod scheduler;
 mod tests;
 
 pub use history::History;
-pub(crate) use policy::due_chunks;
+pub use policy::due_chunks;
 pub use scheduler::{JobRunner, Scheduler, Success};

@@ -5,13 +5,13 @@ use engine::{ChunkDef, TableDef};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
-pub(crate) type Due = (Arc<TableDef>, Vec<Arc<ChunkDef>>);
+pub type Due = (Arc<TableDef>, Vec<Arc<ChunkDef>>);
 
 /// The chunks the job would work on now, oldest first: those to drop, or those old enough and not compressed yet.
 ///
 /// # Errors
 /// `TS001` when the table is no hypertable any more, `0A000` when its compression was switched off.
-pub(crate) fn due_chunks(catalog: &CatalogState, job: &Job, now: i64) -> Result<Due> {
+pub fn due_chunks(catalog: &CatalogState, job: &Job, now: i64) -> Result<Due> {
     let Some(age) = job.action.age() else { return Err(Error::internal("a job that is about no chunks")) };
     let table = job.table.and_then(|table| catalog.table_by_id(table)).cloned();
     let found = table.and_then(|table| table.hypertable.clone().map(|hypertable| (table, hypertable)));

@@ -19,7 +19,7 @@ const LETTERS: [(char, &str); 12] = [
 ];
 
 /// All that the owner of an object has, by the object's letter in `acldefault`.
-pub(crate) fn all_letters(kind: char) -> &'static str {
+pub fn all_letters(kind: char) -> &'static str {
     match kind {
         'r' => "arwdDxt",
         's' => "rwU",
@@ -32,7 +32,7 @@ pub(crate) fn all_letters(kind: char) -> &'static str {
 }
 
 /// `grantee` is empty for everybody.
-pub(crate) fn item(grantee: &str, letters: &str, grantor: &str) -> String {
+pub fn item(grantee: &str, letters: &str, grantor: &str) -> String {
     let name = |name: &str| {
         if name.is_empty() { String::new() } else { quote_ident(name) }
     };

@@ -21,7 +21,7 @@ use types::numeric::{self, Numeric, NumericBuilder};
 ///
 /// # Errors
 /// `22003` for a number that the type cannot hold.
-pub(crate) fn column<'a>(values: impl IntoIterator<Item = &'a Value>, ty: &PgType) -> Result<ArrayRef> {
+pub fn column<'a>(values: impl IntoIterator<Item = &'a Value>, ty: &PgType) -> Result<ArrayRef> {
     array(&values.into_iter().collect::<Vec<_>>(), &ty.arrow())
 }
 
@@ -105,7 +105,7 @@ fn text(value: &Value) -> Option<&str> {
 ///
 /// # Errors
 /// `0A000` for a type that no value holds.
-pub(crate) fn values(array: &dyn Array) -> Result<Vec<Value>> {
+pub fn values(array: &dyn Array) -> Result<Vec<Value>> {
     fn each<T>(values: impl IntoIterator<Item = Option<T>>, value: impl Fn(T) -> Value) -> Vec<Value> {
         values.into_iter().map(|own| own.map_or(Value::Null, &value)).collect()
     }

@@ -18,7 +18,7 @@ const KEYED_PARTS_MAX: usize = 4;
 static CONSTANT_PARTS: LazyLock<HashMap<u32, [OnceLock<Arc<Part>>; 2]>> =
     LazyLock::new(|| schema::relations().iter().map(|def| (def.oid, Default::default())).collect());
 
-pub(crate) struct Catalogs {
+pub struct Catalogs {
     system: Arc<dyn SystemCatalog>,
     /// By the relation's oid, and by the keys that they were made for.
     made: Mutex<HashMap<u32, HashMap<Keys, Arc<Part>>>>,

@@ -1,7 +1,7 @@
 //! Stored definitions as a session shows them: with today's names, qualified where its search path needs that.
 
-use super::relations::find;
-use crate::sql::pgcatalog::relation_exists;
+use crate::relation_exists;
+use catalog::search_path::find;
 use catalog::{CatalogState, ColumnNames, Relation};
 use engine::{PgType, TableDef};
 use proto::TableId;
@@ -10,7 +10,7 @@ use tree::print::{self, NamedRelation, Names, Owner, quote_ident};
 use types::Enumeration;
 
 /// As `pg_get_expr`. Without a table, it is an expression of a domain.
-pub(super) fn expression_text(
+pub fn expression_text(
     catalog: &CatalogState,
     database: &str,
     path: &[String],
@@ -23,7 +23,7 @@ pub(super) fn expression_text(
     print::expression(expr, owner, &PathNames { catalog, database, path }, pretty)
 }
 
-pub(super) fn trigger_condition_text(
+pub fn trigger_condition_text(
     catalog: &CatalogState,
     database: &str,
     path: &[String],
@@ -36,7 +36,7 @@ pub(super) fn trigger_condition_text(
 }
 
 /// The query of a view, a materialized view or a continuous aggregate.
-pub(super) fn query_text(
+pub fn query_text(
     catalog: &CatalogState,
     database: &str,
     path: &[String],
@@ -113,7 +113,7 @@ impl Names for PathNames<'_> {
     fn object(&self, ty: &PgType, oid: u32) -> Option<String> {
         match ty {
             PgType::Regclass => {
-                let system = || crate::sql::pgcatalog::system_relation_name(oid);
+                let system = || crate::system_relation_name(oid);
                 self.relation(TableId(oid)).map(|relation| relation.sql).or_else(system)
             }
             PgType::Regtype => self.type_name(oid),

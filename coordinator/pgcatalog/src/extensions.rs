@@ -3,7 +3,7 @@
 use super::relations::{TIMESCALEDB_COMMENT, TIMESCALEDB_VERSION};
 
 /// Name, version and comment.
-pub(crate) const AVAILABLE: &[(&str, &str, &str)] = &[
+pub const AVAILABLE: &[(&str, &str, &str)] = &[
     ("btree_gin", "1.3", "operator classes of plain types for GIN indexes"),
     ("btree_gist", "1.7", "operator classes of plain types for GiST indexes"),
     ("pgcrypto", "1.3", "cryptographic functions"),
@@ -14,12 +14,12 @@ pub(crate) const AVAILABLE: &[(&str, &str, &str)] = &[
 ];
 
 /// What an extension says of itself.
-pub(crate) fn extension_comment(name: &str) -> Option<&'static str> {
+pub fn extension_comment(name: &str) -> Option<&'static str> {
     AVAILABLE.iter().find(|(other, ..)| *other == name).map(|(_, _, comment)| *comment)
 }
 
 /// Of these only a part is served.
-pub(crate) fn served_part(name: &str) -> Option<&'static str> {
+pub fn served_part(name: &str) -> Option<&'static str> {
     match name {
         "pgcrypto" => Some("gen_random_uuid"),
         "uuid-ossp" => Some("uuid_generate_v4"),

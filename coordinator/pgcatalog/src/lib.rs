@@ -7,17 +7,20 @@
 //!    turns them into a batch.
 //! 3. The plan calls `format_type` and the like on the coordinator, where `functions` answers them.
 //!
-//! It runs no queries and reads no SQL.
+//! `definitions` prints stored definitions, and `label` describes hypertables to `pg_dump`. The crate runs no queries, reads no
+//! SQL and knows no session.
 //!
 //! Invariants
 //! - The rows of a relation are made at most once for each statement and set of keys, and only if something reads them.
 //! - A value of `regclass` or another object identifier type is an oid here, never a name.
 
-pub(crate) mod acl;
+pub mod acl;
 mod arrow;
 mod catalogs;
-pub(crate) mod extensions;
+pub mod definitions;
+pub mod extensions;
 mod functions;
+mod label;
 mod names;
 mod relations;
 mod schema;
@@ -28,28 +31,29 @@ mod value;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use arrow::{column, values};
-pub(crate) use catalogs::Catalogs;
-pub(crate) use extensions::extension_comment;
-pub(crate) use functions::{answers, call, call_rows};
-pub(crate) use relations::oids::{chunk as chunk_oid, constraint as constraint_of_key};
-pub(crate) use relations::sequence_rows;
-pub(crate) use schema::is_system_schema;
+pub use arrow::{column, values};
+pub use catalogs::Catalogs;
+pub use extensions::extension_comment;
+pub use functions::{answers, call, call_rows};
+pub use label::{AggregateLabel, CompressionLabel, HypertableLabel};
+pub use relations::oids::{chunk as chunk_oid, constraint as constraint_of_key};
+pub use relations::sequence_rows;
+pub use schema::is_system_schema;
 pub use system::{
     Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedArgument, ListedFunction, ListedLock, OpenCursor,
     PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View,
 };
-pub(crate) use table::relation;
-pub(crate) use tree::print::quote_ident;
+pub use table::relation;
+pub use tree::print::quote_ident;
 pub use value::{Interval, Row, Value};
 
 /// Whether it is one of the system's relations.
-pub(crate) fn relation_exists(schema: Option<&str>, name: &str) -> bool {
+pub fn relation_exists(schema: Option<&str>, name: &str) -> bool {
     schema::find(schema, name).is_some()
 }
 
 /// The name of one of the system's relations, as SQL.
-pub(crate) fn system_relation_name(oid: u32) -> Option<String> {
+pub fn system_relation_name(oid: u32) -> Option<String> {
     let def = schema::relations().iter().find(|def| def.oid == oid)?;
     let name = quote_ident(&def.name);
     Some(if def.schema == schema::PG_CATALOG { name } else { format!("{}.{name}", def.schema) })

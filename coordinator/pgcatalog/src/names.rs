@@ -142,7 +142,7 @@ impl Catalogs {
     ///
     /// # Errors
     /// `42P01`, `42704`, `42883` or `3F000` when there is no such object.
-    pub(crate) fn object_oid(&self, ty: &PgType, text: &str) -> Result<i64> {
+    pub fn object_oid(&self, ty: &PgType, text: &str) -> Result<i64> {
         let text = text.trim();
         let found = match text.parse::<u32>() {
             Ok(oid) => Some(oid.into()),

@@ -91,7 +91,7 @@ pub(crate) fn comes_with_timescaledb(schema: &str) -> bool {
 }
 
 /// Schemas in which every name is ours.
-pub(crate) fn is_system_schema(schema: &str) -> bool {
+pub fn is_system_schema(schema: &str) -> bool {
     matches!(
         schema,
         "pg_catalog"

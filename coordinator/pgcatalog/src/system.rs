@@ -1,11 +1,11 @@
 //! What the catalogs are made from: the objects that exist, and the session that asks. It is synchronous, and blocks where it
 //! has to ask the data nodes.
 
-use crate::jobs::History;
 use catalog::{DomainDef, EnumDef, FunctionDef, Job, SequenceDef, SequencePosition};
 use cluster::txn::locks::Wanted;
 use cluster::txn::{ListedReplica, ListedTransaction};
 use engine::{ChunkDef, PgType, Replica, TableDef};
+use jobs::History;
 use proto::tls::Protection;
 use proto::{ChunkStats, TableId};
 use service::access::Line;

@@ -12,7 +12,7 @@ use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
 /// `None` when the system has no such relation. A bare name is looked for in `pg_catalog`.
-pub(crate) fn relation(schema: Option<&str>, name: &str, catalogs: &Arc<Catalogs>) -> Option<Relation> {
+pub fn relation(schema: Option<&str>, name: &str, catalogs: &Arc<Catalogs>) -> Option<Relation> {
     let def = schema::find(schema, name)?;
     Some(Relation::Catalog(Arc::new(Table { def, catalogs: Arc::clone(catalogs) })))
 }

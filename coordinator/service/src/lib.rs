@@ -3,7 +3,7 @@
 //! clients send, whatever their protocol.
 //!
 //! A front end knows messages, formats and connections; SQL knows statements, transactions and roles. Neither knows the
-//! other: front ends call [`Connector`] and [`SqlSession`], `coordinator::sql::session` implements them, and tests put a fake there. So this
+//! other: front ends call [`Connector`] and [`SqlSession`], `session` implements them, and tests put a fake there. So this
 //! crate imports nothing from either. It is not a server: it opens no socket and runs no statement.
 //!
 //! Who does what: the front end calls `execute` (or `gather`, for rows that can wait), sends what comes out of the

@@ -1,12 +1,12 @@
 //! Which statements `log_statement` is about, and those that change what others may do: the audit's file has these always.
 
 use super::Session;
-use super::parse::{BackupCommand, Command, Parsed, RelationChange, without_passwords};
 use service::audit;
-use sqlparser::ast::{
+use syntax::ast::{
     AlterFunctionAction, AlterFunctionOperation, AlterSchemaOperation, AlterTableOperation, FunctionSecurity,
     ObjectType, SchemaName, Statement,
 };
+use syntax::parse::{BackupCommand, Command, Parsed, RelationChange, without_passwords};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {

@@ -3,9 +3,9 @@
 
 use super::block::Isolation;
 use super::dispatch::done;
-use super::parse::BackupCommand;
 use super::server::Shared;
-use super::{Session, SharedTransaction, control, ddl, temporary};
+use super::upgrade::bind_former_definitions;
+use super::{Session, SharedTransaction, control, temporary};
 use bytes::{Bytes, BytesMut};
 use catalog::{CatalogChange, Restorer, errors};
 use cluster::txn::CatalogBackup;
@@ -17,6 +17,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use proto::{BATCH_BYTES_MAX, Error, FrameStream, Result, SqlState};
 use service::{CopyBlock, CopyFormat, CopySink, Outcome};
 use std::sync::Arc;
+use syntax::parse::BackupCommand;
 use types::TimeContext;
 
 const DAY_US: i64 = 86_400_000_000;
@@ -44,7 +45,7 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
             transaction.lock().await.chunk_backup(*table, *chunk, *after).await.map(copy_out)
         }
         BackupCommand::EndBackup(id) => {
-            cluster.change(vec![CatalogChange::NoteBackup(*id)]).await?;
+            cluster.change(vec![CatalogChange::NoteBackup(catalog::BackupId(*id))]).await?;
             done("BACKUP")
         }
         BackupCommand::BeginRestore => sink(Target::Catalog(Arc::clone(&session.server), restorer)),
@@ -58,7 +59,7 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
             cluster.catalog().check_restorer(restorer)?;
             temporary::sweep(&cluster).await?;
             cluster.change(vec![CatalogChange::ContinueRestore(restorer), CatalogChange::EndRestore]).await?;
-            ddl::bind_former_definitions(&session.server).await?;
+            bind_former_definitions(&session.server).await?;
             done("RESTORE")
         }
     }
@@ -140,7 +141,7 @@ impl CopySink for Sink {
             match self.target {
                 Target::Catalog(server, restorer) => {
                     server.cluster.begin_restore(CatalogBackup::decode(&self.bytes)?, restorer).await?;
-                    ddl::bind_former_definitions(&server).await.map(|()| 0)
+                    bind_former_definitions(&server).await.map(|()| 0)
                 }
                 Target::Rows(transaction, table) => {
                     transaction.lock().await.write(&table, proto::ipc::decode_body(self.bytes.freeze())?).await

@@ -2,9 +2,9 @@
 //! and the statements that move between these states. No I/O: the session acts on what this says.
 
 use super::privileges::HiddenKeys;
-use super::settings::Variables;
 use cluster::txn;
 use proto::{Error, Result, SqlState};
+use settings::Variables;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,11 +1,13 @@
 //! BEGIN, COMMIT, ROLLBACK, and what a transaction is like: its isolation level, whether it may write.
 
 use super::Session;
+use super::block::Block;
 use super::block::{Ending, Isolation, State};
 use super::dispatch::done;
 use proto::{Result, SqlState};
 use service::{Notice, Outcome};
-use sqlparser::ast::{Set, Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode};
+use settings::Variables;
+use syntax::ast::{Set, Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode};
 
 pub(super) fn begin(session: &mut Session, modes: &[TransactionMode], tag: &'static str) -> Result<Outcome> {
     let now_us = session.server.clock.now_us();
@@ -13,7 +15,7 @@ pub(super) fn begin(session: &mut Session, modes: &[TransactionMode], tag: &'sta
         let code = SqlState::ACTIVE_SQL_TRANSACTION;
         session.notice(Notice::warning(code, "there is already a transaction in progress"));
     }
-    set_modes(session, modes)?;
+    set_modes(&mut session.block, modes)?;
     done(tag)
 }
 
@@ -23,13 +25,13 @@ pub(super) fn set_transaction(session: &mut Session, modes: &[TransactionMode]) 
         let message = "SET TRANSACTION can only be used in transaction blocks";
         session.notice(Notice::warning(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
     }
-    set_modes(session, modes)
+    set_modes(&mut session.block, modes)
 }
 
-fn set_modes(session: &mut Session, modes: &[TransactionMode]) -> Result<()> {
+fn set_modes(block: &mut Block, modes: &[TransactionMode]) -> Result<()> {
     modes.iter().try_for_each(|mode| match mode {
-        TransactionMode::AccessMode(mode) => session.block.set_read_only(*mode == TransactionAccessMode::ReadOnly),
-        TransactionMode::IsolationLevel(level) => session.block.set_isolation(isolation(*level)?),
+        TransactionMode::AccessMode(mode) => block.set_read_only(*mode == TransactionAccessMode::ReadOnly),
+        TransactionMode::IsolationLevel(level) => block.set_isolation(isolation(*level)?),
     })
 }
 
@@ -55,15 +57,15 @@ pub(super) fn set_deferrable(session: &mut Session, statement: &Statement, on: b
 }
 
 /// SET SESSION CHARACTERISTICS.
-pub(super) fn set_defaults(session: &mut Session, modes: &[TransactionMode]) -> Result<()> {
+pub(super) fn set_defaults(variables: &mut Variables, modes: &[TransactionMode]) -> Result<()> {
     for mode in modes {
         match mode {
             TransactionMode::AccessMode(access) => {
                 let on = if *access == TransactionAccessMode::ReadOnly { "on" } else { "off" };
-                session.variables.set("default_transaction_read_only", on)?;
+                variables.set("default_transaction_read_only", on)?;
             }
             TransactionMode::IsolationLevel(level) => {
-                session.variables.set("default_transaction_isolation", &level.to_string())?;
+                variables.set("default_transaction_isolation", &level.to_string())?;
             }
         }
     }

@@ -3,20 +3,17 @@
 use super::Session;
 use super::copy_file::CopyFile;
 use super::dispatch::rows_of_any;
-use super::parse::fold;
 use super::privileges::HiddenKeys;
 use super::query;
 use super::relations::LocalRelations;
 use super::write::{self, Event, RowCoercion, RowExpressions, RowRules, fitted, for_binder, target_columns};
-use crate::sql::session::SharedTransaction;
+use crate::SharedTransaction;
 use arrow::array::{ArrayRef, AsArray, RecordBatch, new_null_array};
 use arrow::compute::filter_record_batch;
 use binder::{BoundQuery, Environment, bind_copy_condition};
 use bytes::Bytes;
 use catalog::Relation;
-use cluster::ingest::copy::{
-    BinaryParser, BinaryWriter, CopyDirection, CopyForm, CopySetting, CopyWriter, ParallelParser,
-};
+use cluster::ingest::copy::{BinaryParser, BinaryWriter, CopyDirection, CopyForm, CopyWriter, ParallelParser};
 use cluster::txn::locks::Mode;
 use engine::plan::{Bindable, ForClient};
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
@@ -24,8 +21,9 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use proto::{Error, Result, SqlState};
 use service::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, OutputColumn, RowStream};
-use sqlparser::ast::{CopySource, Expr, Statement};
 use std::sync::Arc;
+use syntax::ast::{CopySource, Expr, Statement};
+use syntax::parse::{CopySetting, fold};
 use tree::{Builder, Coercion, Column, ExprKind, FromItem, RelationName};
 use types::TimeContext;
 
@@ -48,7 +46,7 @@ pub(super) async fn run(
         (true, source) => copy_out(session, source, form).await,
         (false, CopySource::Table { table_name, columns }) => {
             let names = columns.iter().map(fold).collect();
-            copy_in(session, &super::ddl::object_name(table_name), names, form, condition).await
+            copy_in(session, &syntax::parse::object_name(table_name), names, form, condition).await
         }
         (false, CopySource::Query(_)) => Err(Error::new(SqlState::SYNTAX_ERROR, "COPY from a query is not possible")),
     }?;
@@ -62,7 +60,7 @@ async fn copy_out(session: &mut Session, source: &CopySource, form: CopyForm) ->
     let (columns, stream) = match source {
         CopySource::Query(query) => rows_of_any(session, &Statement::Query(query.clone())).await?,
         CopySource::Table { table_name, columns } => {
-            let name = super::ddl::object_name(table_name);
+            let name = syntax::parse::object_name(table_name);
             let mut columns = columns.iter().map(fold).collect::<Vec<_>>();
             if columns.is_empty() {
                 columns = given_columns(session, &name).await;
@@ -111,7 +109,7 @@ struct WholeRelation {
 impl Bindable for WholeRelation {
     fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
         let name = RelationName::written(self.name.0.as_deref(), &self.name.1);
-        let relation = environment.catalog.relation(&name)?.ok_or_else(|| super::ddl::no_relation(&self.name))?;
+        let relation = environment.catalog.relation(&name)?.ok_or_else(|| ddl::no_relation(&self.name))?;
         let mut builder = Builder::default();
         let columns = relation.columns.iter().map(|own| builder.column(&own.name, own.ty.clone())).collect::<Vec<_>>();
         let shown = relation.columns.iter().take_while(|own| !own.hidden).map(|own| own.name.as_str());

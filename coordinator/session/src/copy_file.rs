@@ -4,9 +4,9 @@ use super::Session;
 use futures::{StreamExt, TryStreamExt};
 use proto::{Error, Result, SqlState};
 use service::{CopyFiles, Outcome};
-use sqlparser::ast::CopyTarget;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use syntax::ast::CopyTarget;
 
 pub(super) struct CopyFile<'a> {
     files: Arc<dyn CopyFiles>,

@@ -5,7 +5,6 @@
 use super::Session;
 use super::block::State;
 use super::dispatch::done;
-use super::parse::{Direction, fold};
 use super::query::{self, QueryPlan};
 use super::scroll::{Scroll, Trail};
 use arrow::array::RecordBatch;
@@ -16,9 +15,10 @@ use futures::StreamExt;
 use futures::stream::Fuse;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn, RowStream, Tag};
-use sqlparser::ast::{CloseCursor, Declare, DeclareType, Statement};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use syntax::ast::{CloseCursor, Declare, DeclareType, Statement};
+use syntax::parse::{Direction, fold};
 
 /// Open cursors of one session.
 const CURSORS_COUNT_MAX: usize = 1000;
@@ -330,17 +330,17 @@ pub(super) async fn declare(
 }
 
 /// FETCH, and MOVE, which only says how many rows it passed.
-pub(super) async fn fetch(session: &mut Session, name: &str, direction: Direction, moves: bool) -> Result<Outcome> {
+pub(super) async fn fetch(cursors: &mut Cursors, name: &str, direction: Direction, moves: bool) -> Result<Outcome> {
     match moves {
-        false => session.cursors.fetch(name, direction).await,
-        true => done(format!("MOVE {}", session.cursors.pass(name, direction).await?)),
+        false => cursors.fetch(name, direction).await,
+        true => done(format!("MOVE {}", cursors.pass(name, direction).await?)),
     }
 }
 
-pub(super) fn close(session: &mut Session, cursor: &CloseCursor) -> Result<Outcome> {
+pub(super) fn close(cursors: &mut Cursors, cursor: &CloseCursor) -> Result<Outcome> {
     match cursor {
-        CloseCursor::All => session.cursors.close_all(),
-        CloseCursor::Specific { name } => session.cursors.close(&fold(name))?,
+        CloseCursor::All => cursors.close_all(),
+        CloseCursor::Specific { name } => cursors.close(&fold(name))?,
     }
     done(if *cursor == CloseCursor::All { "CLOSE CURSOR ALL" } else { "CLOSE CURSOR" })
 }

@@ -2,22 +2,22 @@
 
 use super::explain::ExplainPlan;
 use super::locking::LockingPlan;
-use super::notifications::ChannelCommand;
-use super::parse::{Command, Parsed, deferrable};
 use super::query::QueryPlan;
 use super::statement_cache::{Shape, SharedPlan};
 use super::{
-    Session, backup, control, copy, cursor, ddl, explain, label, locking, notifications, prepared, procedure, query,
-    routines, savepoint, setting_statements, write,
+    Session, backup, control, copy, cursor, explain, locking, notifications, prepared, procedure, query, routines,
+    savepoint, setting_statements, table_locks, write,
 };
+use binder::Variables;
 use catalog::Relation;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn, Prepared, RowStream};
-use sqlparser::ast::{Set, Statement};
 use std::sync::Arc;
+use syntax::ast::{Set, Statement};
+use syntax::parse::{ChannelCommand, Command, Parsed, deferrable};
 use syntax::print;
 
 /// What preparing a statement found out, kept for its execution.
@@ -94,7 +94,13 @@ fn changes_session(command: &Command) -> Option<&'static str> {
     })
 }
 
-pub(super) async fn prepare(session: &mut Session, parsed: &Parsed, declared: &[Option<PgType>]) -> Result<Typed> {
+/// `variables` are those of the routine that the statement belongs to. They are its parameters.
+pub(super) async fn prepare(
+    session: &mut Session,
+    parsed: &Parsed,
+    variables: &Arc<Variables>,
+    declared: &[Option<PgType>],
+) -> Result<Typed> {
     let statement = match &parsed.command {
         Command::Sql(statement) => statement,
         Command::Fetch { cursor, moves: false, .. } => return Ok(Typed::utility(session.cursors.columns(cursor))),
@@ -102,23 +108,23 @@ pub(super) async fn prepare(session: &mut Session, parsed: &Parsed, declared: &[
     };
     refuse_only(session, &parsed.only).await?;
     if binder::writes_in_with(statement) {
-        let plan = Box::pin(write::prepare_with(session, statement, declared, &parsed.variables)).await?;
+        let plan = Box::pin(write::prepare_with(session, statement, declared, variables)).await?;
         return Ok(Typed { params: plan.params(), columns: plan.columns(), plan: Plan::With(Arc::new(plan)) });
     }
     if write::writes(statement) {
-        let plan = write::prepare_in(session, statement, declared, &parsed.variables).await?;
+        let plan = write::prepare_in(session, statement, declared, variables).await?;
         return Ok(Typed { params: plan.params(), columns: plan.columns(), plan: Plan::Write(Arc::new(plan)) });
     }
     Ok(match statement {
         Statement::Query(query) => {
-            if let Some(plan) = locking::prepare(session, query, declared, &parsed.variables).await? {
+            if let Some(plan) = locking::prepare(session, query, declared, variables).await? {
                 let (params, columns) = (plan.params(), Some(plan.columns()));
                 return Ok(Typed { params, columns, plan: Plan::Locking(Arc::new(plan)) });
             }
-            let plan = match parsed.variables.all.is_empty() {
+            let plan = match variables.all.is_empty() {
                 true => query::prepare(session, statement, declared).await?,
                 false => {
-                    let variables = Arc::clone(&parsed.variables);
+                    let variables = Arc::clone(variables);
                     let query = Arc::new(procedure::InRoutine { query: (**query).clone(), variables });
                     Box::pin(query::prepare_bindable(session, query, &Default::default())).await?
                 }
@@ -134,11 +140,11 @@ pub(super) async fn prepare(session: &mut Session, parsed: &Parsed, declared: &[
             Typed { params: plan.params(), columns: None, plan: Plan::Cursor(Arc::new(plan)) }
         }
         Statement::Call(call) => {
-            let params = Box::pin(routines::parameters_of(session, call, &parsed.variables, declared)).await?;
+            let params = Box::pin(routines::parameters_of(session, call, variables, declared)).await?;
             Typed { params, ..Typed::utility(None) }
         }
         Statement::ShowVariable { variable } => Typed::utility(Some(setting_statements::show_columns(variable))),
-        Statement::Execute { .. } => Typed::utility(prepared::execute_columns(session, statement)),
+        Statement::Execute { .. } => Typed::utility(prepared::execute_columns(&session.statements, statement)),
         _ => Typed::utility(None),
     })
 }
@@ -148,6 +154,7 @@ pub(super) async fn prepare(session: &mut Session, parsed: &Parsed, declared: &[
 pub(super) async fn execute(
     session: &mut Session,
     parsed: &Parsed,
+    variables: &Variables,
     plan: Option<&Plan>,
     prepared: &Prepared,
     params: Vec<ScalarValue>,
@@ -176,7 +183,7 @@ pub(super) async fn execute(
             Box::pin(cursor::declare(session, stmts, plan, &params, &prepared.statement.text)).await
         }
         (Command::Sql(Statement::Call(call)), _) => {
-            Box::pin(routines::call(session, call, &parsed.variables, &prepared.params, &params)).await
+            Box::pin(routines::call(session, call, variables, &prepared.params, &params)).await
         }
         (Command::Sql(Statement::Prepare { .. }), _) => {
             Box::pin(prepared::prepare(session, parsed, &prepared.statement.text)).await
@@ -195,7 +202,7 @@ pub(super) async fn execute(
             Box::pin(copy::run(session, statement, settings, condition.as_ref())).await
         }
         (Command::Fetch { cursor, direction, moves }, _) => {
-            Box::pin(cursor::fetch(session, cursor, *direction, *moves)).await
+            Box::pin(cursor::fetch(&mut session.cursors, cursor, *direction, *moves)).await
         }
         (Command::Grant(granting), _) => Box::pin(ddl::grant::run(session, granting)).await,
         (Command::Members(granting), _) => Box::pin(ddl::grant::run(session, granting)).await.and(done("ALTER ROLE")),
@@ -221,7 +228,7 @@ pub(super) async fn execute(
             done(Box::pin(ddl::refresh(session, view, *concurrently, *with_data)).await?)
         }
         (Command::Label { provider, table, label }, _) => {
-            Box::pin(label::set(session, provider.as_deref(), table, label)).await
+            Box::pin(ddl::set_label(session, provider.as_deref(), table, label)).await
         }
         (Command::Identity { table, if_exists, column, changes }, _) => {
             done(Box::pin(ddl::alter_identity(session, table, *if_exists, column, changes)).await?)
@@ -249,7 +256,9 @@ pub(super) async fn execute(
             done("ALTER TABLE")
         }
         (Command::Backup(command), _) => Box::pin(backup::run(session, command)).await,
-        (Command::Channel(command), _) => notifications::run(session, command),
+        (Command::Channel(command), _) => {
+            notifications::run(&mut session.subscription, session.block.savepoint_generation(), command)
+        }
         (Command::Maintenance { tag, relations }, _) => {
             Box::pin(ddl::check_exist(session, relations)).await?;
             done(*tag)
@@ -291,17 +300,17 @@ async fn execute_sql(session: &mut Session, statement: &Statement) -> Result<Out
         Statement::Savepoint { name } => savepoint::open(session, name).await,
         Statement::ReleaseSavepoint { name } => savepoint::release(session, name).await,
         Statement::Set(set) => setting_statements::set(session, set).await,
-        Statement::ShowVariable { variable } => setting_statements::show(session, variable),
+        Statement::ShowVariable { variable } => setting_statements::show(&session.variables_now(), variable),
         Statement::Reset(reset) => setting_statements::reset(session, reset).await,
         Statement::Discard { object_type } => setting_statements::discard(session, object_type).await,
         Statement::Execute { .. } => Box::pin(prepared::execute(session, statement)).await,
-        Statement::Deallocate { name, .. } => prepared::deallocate(session, name),
-        Statement::Close { cursor } => cursor::close(session, cursor),
+        Statement::Deallocate { name, .. } => prepared::deallocate(&mut session.statements, name),
+        Statement::Close { cursor } => cursor::close(&mut session.cursors, cursor),
         Statement::Explain { .. } => {
             let plan = explain::prepare(session, statement, &[]).await?;
             explain::run(session, statement, &plan, &[]).await
         }
-        Statement::Lock(lock) => ddl::lock(session, lock).await,
+        Statement::Lock(lock) => table_locks::run(session, lock).await,
         other => match ddl::run(session, other).await? {
             Some(outcome) => Ok(outcome),
             None => Err(unknown(other)),

@@ -2,10 +2,10 @@
 
 use super::block::Ending;
 use super::{Session, temporary, write};
-use crate::sql::session::settings::IDEMPOTENCY_KEY;
 use cluster::txn::Transaction;
 use proto::metrics::METRICS;
 use proto::{Error, Result};
+use settings::IDEMPOTENCY_KEY;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 

@@ -3,7 +3,6 @@
 
 use super::Session;
 use super::block::Isolation;
-use super::settings::FLIGHT_ENDPOINTS;
 use bytes::Bytes;
 use cluster::txn::{Link, Snapshot};
 use engine::client::ClientRows;
@@ -12,6 +11,7 @@ use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::{DataNode, FragmentRequest, Offer};
 use service::{OfferRequest, OfferedRows};
+use settings::FLIGHT_ENDPOINTS;
 use std::sync::Arc;
 
 /// Where the rows of the last SELECT come from. What it reads is kept as long as somebody may read it.

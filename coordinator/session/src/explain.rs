@@ -8,8 +8,8 @@ use engine::PgType;
 use engine::plan::ExplainOptions;
 use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn};
-use sqlparser::ast::{Statement, UtilityOption};
 use std::sync::Arc;
+use syntax::ast::{Statement, UtilityOption};
 
 const COLUMN: &str = "QUERY PLAN";
 

@@ -1,9 +1,9 @@
 //! PostgreSQL's functions that change the session, stop another one, or wait: settings, notifications, sleep and advisory locks.
 
 use super::{Session, setting_statements};
-use crate::sql::pgcatalog::{Row, Value};
-use crate::sql::timescale::{Arguments, interval_us, void};
 use cluster::txn::locks::{AdvisoryKey, Mode, Object, Term, Wanted};
+use ddl::timescale::{Arguments, interval_us, void};
+use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::time::Duration;

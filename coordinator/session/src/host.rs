@@ -4,17 +4,18 @@
 //! which waits for such calls in [`served`].
 
 use super::relations::StatementRelations;
-use super::{Session, System, functions, routines};
-use crate::sql::pgcatalog::{self, Catalogs, Row, SystemCatalog, Value};
-use crate::sql::timescale::{self, Afterwards, Argument, Arguments};
+use super::{Session, functions, routines};
+use crate::system::System;
 use arrow::array::{Array, ArrayRef};
 use arrow::compute::concat;
 use datafusion::scalar::ScalarValue;
+use ddl::timescale::{self, Afterwards, Argument, Arguments};
 use engine::PgType;
 use engine::host::{Answer, Callee, Host, HostCall, WAITING_MAX, wait};
 use engine::resources::roomy_future;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use pgcatalog::{Catalogs, Row, SystemCatalog, Value};
 use proto::{Error, Result, SqlState};
 use std::pin::pin;
 use std::sync::Arc;
@@ -146,7 +147,7 @@ fn answer<'a>(
             let arguments = Arguments { function, given };
             results.push(match functions::call(session, &arguments).await? {
                 Some(rows) => rows,
-                None => timescale::call(session, &host.system, afterwards, &arguments)?,
+                None => timescale::call(session, &host.system.statistics, afterwards, &arguments)?,
             });
         }
         if function.volatility == Volatility::Volatile {

@@ -3,14 +3,15 @@
 use super::routines::call_by_name;
 use super::server::{Shared, SqlServer};
 
-use super::{Commits, Refresh, Session};
-use crate::jobs::{JobRunner, Success, due_chunks};
+use super::Session;
 use catalog::{Action, Age, CatalogChange, Job};
 use cluster::txn::locks::{Mode, Object, Wanted};
 use datafusion::common::ScalarValue;
-use engine::{ChunkDef, PgType};
+use ddl::{Commits, Refresh};
+use engine::PgType;
 use futures::future::BoxFuture;
-use proto::{Error, Result, SqlState, TableId, TimeRanges};
+use jobs::{JobRunner, Success, due_chunks};
+use proto::{Error, Result, SqlState, TimeRanges};
 use service::{SqlSession, Startup};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,28 +55,9 @@ impl JobRunner for JobSessions {
     }
 }
 
-/// Work that a function of TimescaleDB's leaves for the end of its statement, where it can take long and be cancelled.
-pub(crate) enum Upkeep {
-    Job(Arc<Job>),
-    Refresh(Refresh),
-    DropChunks(TableId, Vec<Arc<ChunkDef>>),
-}
-
 impl Session {
-    /// In this session's transaction, unless it `may_commit` and that has nothing else in it.
-    pub(crate) fn keep_up(&mut self, work: Upkeep, may_commit: bool) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            let commits = if may_commit { self.commits().await } else { Commits::Never };
-            match work {
-                Upkeep::Job(job) => self.run_job(&job, commits).await,
-                Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
-                Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits).await,
-            }
-        })
-    }
-
     /// Runs the job as its owner.
-    async fn run_job(&mut self, job: &Job, commits: Commits) -> Result<()> {
+    pub(super) async fn run_job(&mut self, job: &Job, commits: Commits) -> Result<()> {
         let catalog = self.catalog().await;
         let Some((_, owner)) = catalog.job_owner(job) else { return Ok(()) };
         let invoker = self.enter_owner(owner).await?;

@@ -1,19 +1,22 @@
-//! One client's session: its identity, settings, transaction block, prepared statements and cursors.
+//! One client's session: its identity, settings, transaction block, prepared statements and cursors. It runs queries and writes,
+//! and hands definitions to `ddl`.
 //!
-//! `server` lets clients in · `parse` text to statements · `settings` which settings there are · `block` the transaction
-//! block, `ending` its end · `dispatch` a statement to whoever runs it: `query` (SELECT; `host` answers the calls of its plans, some of them by `functions`; `nodes` is how it reaches them), `explain`, `write/` (INSERT, UPDATE, DELETE),
-//! `copy` (`filter` is its WHERE, `copy_file` its files), `locking` (SELECT … FOR UPDATE), `cursor`, `control` (BEGIN, COMMIT), `savepoint`, `sequences`,
-//! `notifications` (LISTEN, NOTIFY), `setting_statements` (SET, SHOW), `prepared` (PREPARE, EXECUTE), `procedure/` (DO), `label` (what a dump says of hypertables), and the
-//! definitions in `ddl/` (tables, roles, databases, grants); `temporary` tables; `policies` row-level security, `restricted` what a role sees of a relation; `table_locks`; `table_rewrite` all rows of a table anew;
-//! `backup` the past, backups and restores; `continuous/` refreshes and retention of continuous aggregates; `job` what jobs run;
-//! `expression` facts about one that is to be copied.
+//! It stores no rows (nodes do, behind `proto::DataNode`) and speaks no protocol: `frontend` does, and reaches it through the
+//! traits of `service`. `binder` gives SQL its meaning, and `cluster` routes rows and decides commits.
 //!
-//! It is not where SQL is understood (`engine`), rows are routed (`ingest`) or transactions decided (`txn`).
+//! The life of a statement: `server` lets the client in. `sql_session` has the text parsed, or finds its plan in the
+//! `statement_cache`. `dispatch` routes it, `block` tracks its transaction, and `ending` commits that.
+//!
+//! - Queries: `query`, `explain`, `cursor` and `locking`. `relations` and `lookups` resolve their names, `policies` and
+//!   `restricted` limit what a role sees, and `host` answers the calls of their plans.
+//! - Writes: `write/` and `copy`. Routines: `routines/` calls them, and `procedure/` compiles PL/pgSQL.
+//! - The session's own state: `control`, `savepoint`, `setting_statements`, `prepared`, `notifications`, `sequences` and `temporary`.
+//! - For the crates below: `ddl_context` answers `ddl`, `system` answers `pgcatalog`, and `job` runs jobs.
+//! - Maintenance: `continuous/` refreshes aggregates, `backup` reads the past and restores, and `upgrade` binds old definitions.
 //!
 //! Invariants
 //! - Every statement runs inside a transaction, the block's or an implicit one that `sync` ends.
-//! - A password never gets past `ddl::role`, which turns it into a verifier, and no text of a statement that others may
-//!   see has one.
+//! - No text of a statement that others may see has a password.
 //! - A session is in the list of open ones as long as its `Presence` lives.
 
 mod audited;
@@ -24,24 +27,22 @@ mod control;
 mod copy;
 mod copy_file;
 mod cursor;
-mod ddl;
-mod definitions;
+mod ddl_context;
 mod dispatch;
 mod ending;
 mod endpoints;
 mod explain;
-
 mod functions;
 mod gate;
 mod host;
 mod job;
-mod label;
+mod key_values;
 mod locking;
 mod lookups;
 mod measure;
 mod nodes;
 mod notifications;
-mod parse;
+mod parse_memory;
 mod policies;
 mod prepared;
 mod privileges;
@@ -51,12 +52,10 @@ mod relations;
 mod restricted;
 mod routines;
 mod savepoint;
-
 mod scroll;
 mod sequences;
 mod server;
 mod setting_statements;
-mod settings;
 mod sql_session;
 mod statement_cache;
 mod system;
@@ -66,19 +65,14 @@ mod temporary;
 #[cfg(test)]
 mod tests;
 mod text_rows;
-mod user_types;
+mod upgrade;
 mod write;
 
-pub(crate) use continuous::{Commits, Refresh};
 pub use gate::Gate;
-pub(crate) use job::Upkeep;
-pub(crate) use parse::{TableOption, fold, statement_kinds};
 pub use server::{Load, SqlServer, SqlServerOptions};
-pub use settings::{SERVER_VERSION, Variables, check_setting};
-pub(crate) use system::{System, bytes_of};
 
 use block::{Block, Isolation};
-use catalog::{CatalogState, Relation};
+use catalog::{CatalogChange, CatalogState, Relation};
 use cluster::txn::locks::{Owner, Term};
 use cluster::txn::{Cluster, Reads, Snapshot, Transaction};
 use cursor::Cursors;
@@ -86,6 +80,7 @@ use engine::AggregateUse;
 use engine::{Settings, Shuffling};
 use proto::{Error, Result, SqlState, TxnId};
 use service::{Cancels, Configuration, Notice, Statements};
+use settings::Variables;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -232,10 +227,6 @@ impl Session {
         &self.server.cancels
     }
 
-    pub(crate) fn database(&self) -> &str {
-        &self.database
-    }
-
     pub(crate) fn shown(&self, name: &str) -> Result<String> {
         self.variables_now().show(name)
     }
@@ -261,18 +252,6 @@ impl Session {
         self.server.cluster.new_oid()
     }
 
-    /// # Errors
-    /// `25001` between BEGIN and COMMIT.
-    pub(crate) fn check_no_block(&self, what: &str) -> Result<()> {
-        match self.block.state {
-            block::State::Open => {
-                let message = format!("{what} cannot run inside a transaction block");
-                Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, message))
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// Whether the session's role may stop the session with this process number.
     pub(crate) fn may_stop(&self, pid: i32) -> bool {
         let catalog = self.server.cluster.catalog();
@@ -288,8 +267,21 @@ impl Session {
 
     /// The table or view that a name means in this session.
     fn find<'a>(&self, catalog: &'a CatalogState, name: &(Option<String>, String)) -> Option<Relation<'a>> {
-        let path = self.search_path();
-        relations::find(catalog, &self.database, &path, name.0.as_deref(), &name.1)
+        self.caller().find(catalog, name)
+    }
+
+    /// Where relations are looked for that are named without a schema.
+    fn search_path(&self) -> Vec<String> {
+        self.caller().search_path()
+    }
+
+    /// Adds a change to the open transaction.
+    async fn change(&mut self, change: CatalogChange) -> Result<()> {
+        self.transaction().lock().await.change(change)
+    }
+
+    async fn is_superuser(&mut self) -> bool {
+        self.catalog().await.role(self.current_user()).is_ok_and(|role| role.superuser)
     }
 
     /// How this transaction reads and writes times.

@@ -19,10 +19,10 @@ use engine::plan::{Bindable, ForClient, Memory};
 use futures::StreamExt;
 use proto::{Error, Result, SqlState, WriteKind};
 use service::{Outcome, OutputColumn, Tag};
-use sqlparser::ast::Query;
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
+use syntax::ast::Query;
 
 pub struct LockingPlan {
     /// Its last columns are the addresses of each target's rows.

@@ -2,9 +2,9 @@
 
 use super::relations::StatementRelations;
 use super::routines;
-use crate::sql::pgcatalog::SystemCatalog;
 use catalog::Relation;
 use engine::PgType;
+use pgcatalog::SystemCatalog;
 use proto::{ColumnId, Result};
 use std::sync::Arc;
 use tree::{RelationName, StoredRelation};
@@ -19,7 +19,7 @@ impl binder::Catalog for StatementRelations {
     }
 
     fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {
-        super::user_types::find(&self.catalog, &self.database, &self.search_path, schema, name)
+        catalog::search_path::find_type(&self.catalog, &self.database, &self.search_path, schema, name)
     }
 
     fn enumeration(&self, oid: u32) -> Option<Enumeration> {
@@ -27,7 +27,14 @@ impl binder::Catalog for StatementRelations {
     }
 
     fn routines(&self, schema: Option<&str>, name: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {
-        routines::named(self, &self.host.system.current_user(), schema, name)
+        routines::named(
+            &self.catalog,
+            &self.database,
+            &self.search_path,
+            &self.host.system.current_user(),
+            schema,
+            name,
+        )
     }
 
     fn routine(&self, oid: u32) -> Result<Arc<binder::Routine>> {

@@ -1,9 +1,9 @@
 //! What a statement took and gave, for monitoring.
 
 use super::server::Shared;
-use crate::sql::pgcatalog::SlowQuery;
 use engine::resources::bytes_of;
 use futures::{Stream, StreamExt};
+use pgcatalog::SlowQuery;
 use proto::Result;
 use proto::metrics::METRICS;
 use service::{Outcome, RowStream, Tag};

@@ -1,6 +1,6 @@
 //! The data nodes as a query reaches them, and its failover to other replicas.
 
-use super::Session;
+use super::server::Shared;
 use cluster::ingest::is_node_failure;
 use cluster::txn::{Cluster, Reads};
 use datafusion::scalar::ScalarValue;
@@ -42,12 +42,12 @@ impl Nodes for ClusterNodes {
 /// replicas. Later it is too late: rows have gone out.
 pub(super) fn with_failover(
     mut rows: RowStream,
-    session: &Session,
+    server: &Arc<Shared>,
     prepared: &Prepared,
     params: &[ScalarValue],
     mut context: QueryContext,
 ) -> RowStream {
-    let (server, prepared, params) = (Arc::clone(&session.server), prepared.clone(), params.to_vec());
+    let (server, prepared, params) = (Arc::clone(server), prepared.clone(), params.to_vec());
     let begun = async move {
         for _ in 0..FAILOVERS_MAX {
             match rows.next().await {

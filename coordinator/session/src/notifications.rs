@@ -13,6 +13,7 @@ use proto::{Error, Result, SqlState};
 use service::{Inbox, Notification, Outcome};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
+use syntax::parse::ChannelCommand;
 
 /// Of one client that does not end its transaction, and of what one transaction sends.
 const UNREAD_BYTES_MAX: usize = 32 << 20;
@@ -20,20 +21,6 @@ const UNREAD_BYTES_MAX: usize = 32 << 20;
 const PAYLOAD_BYTES_MAX: usize = 8000;
 /// Of one session.
 const CHANNELS_MAX: usize = 100_000;
-/// A name is shorter.
-pub(super) const NAME_BYTES_MAX: usize = 64;
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ChannelCommand {
-    Listen(String),
-    /// `None`: all.
-    Unlisten(Option<String>),
-    Notify {
-        channel: String,
-        payload: String,
-    },
-}
-
 /// By process number.
 type Listeners = BTreeMap<i32, Arc<Inbox>>;
 
@@ -115,7 +102,7 @@ impl Subscription {
         if channel.is_empty() {
             return invalid("channel name cannot be empty");
         }
-        if channel.len() >= NAME_BYTES_MAX {
+        if channel.len() >= ChannelCommand::NAME_BYTES_MAX {
             return invalid("channel name too long");
         }
         if payload.len() >= PAYLOAD_BYTES_MAX {
@@ -218,9 +205,7 @@ fn full() -> Error {
     Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "too many notifications in the NOTIFY queue")
 }
 
-pub(super) fn run(session: &mut Session, command: &ChannelCommand) -> Result<Outcome> {
-    let generation = session.block.savepoint_generation();
-    let subscription = &mut session.subscription;
+pub(super) fn run(subscription: &mut Subscription, generation: u64, command: &ChannelCommand) -> Result<Outcome> {
     match command {
         ChannelCommand::Listen(channel) => {
             subscription.change(generation, Change::Listen(channel.clone()))?;

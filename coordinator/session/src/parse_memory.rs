@@ -1,6 +1,11 @@
 //! The memory that a text will need as tokens and syntax trees, estimated before either exists.
 
+use engine::plan::{Engine, Memory};
+use engine::resources::interrupt;
+use proto::Result;
 use service::tokens::token;
+use syntax::SQL_BYTES_MAX;
+use syntax::parse::{Parsed, is_plain_insert, parse};
 
 /// Texts below this size are not counted, so that small statements run even when large ones hold all memory.
 const COUNTED_TEXT_BYTES_MIN: usize = 16 << 10;
@@ -16,13 +21,34 @@ const TEXT_COPIES: usize = 8;
 /// `CREATE OR REPLACE FUNCTION` has this many.
 const HEAD_WORDS: usize = 4;
 
+/// As [`parse`], for a text whose length a client decides: the memory for a long one is reserved first.
+///
+/// # Errors
+/// Also `53200` when there is not enough.
+pub fn parse_counted(engine: &Engine, sql: &str) -> Result<Vec<Parsed>> {
+    let Some(bytes) = memory_bytes(sql).filter(|_| sql.len() <= SQL_BYTES_MAX) else { return parse(sql) };
+    let _memory = engine.statement_memory(bytes)?;
+    let mut statements = interrupt::blocking(|| parse(sql))?;
+    statements.iter_mut().for_each(|parsed| parsed.memory_bytes = Some(bytes));
+    Ok(statements)
+}
+
+/// To be held while the statement is prepared or runs. A statement that only waits holds nothing, or a pool of idle connections would
+/// keep everybody else out.
+///
+/// # Errors
+/// `53200` when there is not enough.
+pub fn reserve(parsed: &Parsed, engine: &Engine) -> Result<Option<Memory>> {
+    parsed.memory_bytes.map(|bytes| engine.statement_memory(bytes)).transpose()
+}
+
 /// `None` for a text that is too short to count.
-pub fn memory_bytes(sql: &str) -> Option<usize> {
+fn memory_bytes(sql: &str) -> Option<usize> {
     if sql.len() < COUNTED_TEXT_BYTES_MIN {
         return None;
     }
     let (tokens, separators) = count(sql, true);
-    let separators = if super::values::is_plain(sql) { 0 } else { separators };
+    let separators = if is_plain_insert(sql) { 0 } else { separators };
     Some(tokens * TOKEN_BYTES + separators * SEPARATOR_BYTES + sql.len() * TEXT_COPIES)
 }
 

@@ -2,7 +2,6 @@
 
 use super::Session;
 use super::dispatch::{self, Plan, done};
-use super::parse::{Command, Parsed, fold};
 use super::sql_session::parsed_of;
 use super::write::{self, RowExpressions};
 use arrow::array::{RecordBatch, RecordBatchOptions};
@@ -12,9 +11,11 @@ use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::semantics::to_error;
 use proto::{Error, Result, SqlState};
+use service::Statements;
 use service::{Outcome, OutputColumn, Prepared, SqlSession, Statement as WireStatement};
-use sqlparser::ast::{Expr, Ident, Statement};
 use std::sync::Arc;
+use syntax::ast::{Expr, Ident, Statement};
+use syntax::parse::{Command, Parsed, fold};
 
 /// The statement inside is shown by the text of the whole PREPARE.
 pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<str>) -> Result<Outcome> {
@@ -24,7 +25,7 @@ pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<s
     let name = fold(name);
     session.statements.check_free(&name)?;
     let catalog = session.catalog().await;
-    let types = data_types.iter().map(|ty| super::ddl::column_type(session, &catalog, ty).map(|ty| ty.oid()));
+    let types = data_types.iter().map(|ty| ddl::column_type(session, &catalog, ty).map(|ty| ty.oid()));
     let types = types.collect::<Result<Vec<_>>>()?;
     let parsed = Parsed { command: Command::Sql((**statement).clone()), ..around.clone() };
     let wire = WireStatement {
@@ -37,19 +38,19 @@ pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<s
     done("PREPARE")
 }
 
-fn executed<'a>(session: &'a Session, statement: &Statement) -> Result<&'a Prepared> {
+fn executed<'a>(statements: &'a Statements, statement: &Statement) -> Result<&'a Prepared> {
     let Statement::Execute { name: Some(name), .. } = statement else {
         return Err(Error::unsupported("EXECUTE without a name"));
     };
-    session.statements.get(&super::ddl::object_name(name).1)
+    statements.get(&syntax::parse::object_name(name).1)
 }
 
-pub(super) fn execute_columns(session: &Session, statement: &Statement) -> Option<Vec<OutputColumn>> {
-    executed(session, statement).ok()?.columns.as_ref().map(|columns| columns.to_vec())
+pub(super) fn execute_columns(statements: &Statements, statement: &Statement) -> Option<Vec<OutputColumn>> {
+    executed(statements, statement).ok()?.columns.as_ref().map(|columns| columns.to_vec())
 }
 
 pub(super) async fn execute(session: &mut Session, statement: &Statement) -> Result<Outcome> {
-    let prepared = executed(session, statement)?.clone();
+    let prepared = executed(&session.statements, statement)?.clone();
     let Statement::Execute { parameters, name, .. } = statement else { return Err(Error::internal("not an EXECUTE")) };
     if parameters.len() != prepared.params.len() {
         let name = name.as_ref().map(ToString::to_string).unwrap_or_default();
@@ -63,7 +64,7 @@ pub(super) async fn execute(session: &mut Session, statement: &Statement) -> Res
     };
     let plan = prepared.body.clone();
     let plan = plan.as_ref().and_then(|body| body.downcast_ref::<Plan>());
-    dispatch::execute(session, &parsed, plan, &prepared, values).await
+    dispatch::execute(session, &parsed, binder::Variables::NONE, plan, &prepared, values).await
 }
 
 /// What constant expressions evaluate to, each as a value of its parameter's type.
@@ -89,13 +90,13 @@ async fn constants(session: &mut Session, exprs: &[Expr], types: &[PgType]) -> R
     values.iter().map(|value| ScalarValue::try_from_array(value, 0).map_err(to_error)).collect()
 }
 
-pub(super) fn deallocate(session: &mut Session, name: &Ident) -> Result<Outcome> {
+pub(super) fn deallocate(statements: &mut Statements, name: &Ident) -> Result<Outcome> {
     let folded = fold(name);
     if name.quote_style.is_none() && folded == "all" {
-        session.statements.clear();
+        statements.clear();
         return done("DEALLOCATE ALL");
     }
-    session.statements.get(&folded)?;
-    session.statements.remove(&folded);
+    statements.get(&folded)?;
+    statements.remove(&folded);
     done("DEALLOCATE")
 }

@@ -1,8 +1,8 @@
 //! Who may do what, as clients ask for it and as the catalogs show it.
 
-use crate::sql::pgcatalog::acl;
 use catalog::{CatalogState, Database, Grantee, Grants, Privilege, Right, Rights, Securable};
 use engine::TableDef;
+use pgcatalog::acl;
 use proto::{ColumnId, Error, NodeName, SqlState, TableId};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,10 +1,11 @@
 //! SELECT: a query is prepared and run by the engine, with the relations, the snapshot and the host of its statement.
 
+use super::Session;
 use super::endpoints::Source;
 use super::host::{StatementHost, answering, served};
 use super::nodes::{ClusterNodes, with_failover};
 use super::relations::{LocalRelations, StatementRelations};
-use super::{Session, System};
+use crate::system::System;
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 
@@ -18,8 +19,8 @@ use engine::semantics::to_error;
 use futures::{StreamExt, TryStreamExt, stream};
 use proto::{Error, Result, SqlState};
 use service::{Notice, Outcome, OutputColumn, RowStream, Tag};
-use sqlparser::ast::Statement;
 use std::sync::Arc;
+use syntax::ast::Statement;
 
 /// Rows that come one by one are kept in batches of at least so many.
 const KEPT_ROWS_MIN: usize = 1024;
@@ -158,16 +159,6 @@ pub(super) async fn context(
     Ok((context, relations))
 }
 
-/// The session as catalog queries and as the engine see it, for a query that is not the statement's own.
-///
-/// # Errors
-/// Of rows still on their way to the nodes.
-pub(super) async fn surroundings(session: &mut Session) -> Result<(System, QueryContext)> {
-    let catalog = session.catalog().await;
-    let (context, _) = context(session, &catalog, &LocalRelations::default()).await?;
-    Ok((System::new(session, catalog), context))
-}
-
 /// # Errors
 /// Of planning and of starting; later errors come out of the stream.
 pub(super) async fn run(
@@ -227,7 +218,7 @@ async fn start(
     }
     let source = result.direct.map(|direct| Source { direct, snapshot: Arc::clone(&snapshot) });
     let stream = match relations.replicas.has_alternatives() {
-        true => with_failover(result.stream, session, &plan.prepared, params, context),
+        true => with_failover(result.stream, &session.server, &plan.prepared, params, context),
         false => result.stream,
     };
     // A plan does not keep its host alive.

@@ -4,8 +4,7 @@
 //! A stored definition names its relations by id. What a view reads is read with the rights of the view's owner.
 
 use super::host::StatementHost;
-use super::temporary;
-use crate::sql::pgcatalog::{self, SystemCatalog};
+use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation as Found, Securable};
 use cluster::txn::{ChangeView, Reads, ReplicaChoice};
 use engine::TableDef;
@@ -14,6 +13,7 @@ use engine::functions::sequences::Sequences;
 use engine::host::Host;
 use engine::plan::{Aggregates, Relation, Relations};
 use parking_lot::Mutex;
+use pgcatalog::SystemCatalog;
 use proto::{Error, Result, SqlState, TableId, TimeRanges};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -174,20 +174,6 @@ impl StatementRelations {
             self.reads.iter().for_each(|reads| reads.note_choice(chunks));
         }
         relation
-    }
-}
-
-/// The table or view that a name means.
-pub(super) fn find<'a>(
-    catalog: &'a CatalogState,
-    database: &str,
-    search_path: &[String],
-    schema: Option<&str>,
-    name: &str,
-) -> Option<Found<'a>> {
-    match schema {
-        Some(schema) => catalog.relation(database, temporary::named(schema, search_path), name),
-        None => search_path.iter().find_map(|schema| catalog.relation(database, schema, name)),
     }
 }
 

@@ -5,11 +5,11 @@
 
 use super::Session;
 use super::dispatch::done;
-use super::parse::fold;
 use cluster::txn::Savepoint;
 use proto::Result;
 use service::Outcome;
-use sqlparser::ast::Ident;
+use syntax::ast::Ident;
+use syntax::parse::fold;
 
 pub(super) async fn open(session: &mut Session, name: &Ident) -> Result<Outcome> {
     session.block.check_open("SAVEPOINT")?;

@@ -1,7 +1,6 @@
 //! The rows of a SCROLL cursor, which goes both ways: all that were read stay in memory. A cursor that says
 //! nothing about it goes back too, as long as it has read few rows.
 
-use super::parse::Direction;
 use arrow::array::{RecordBatch, UInt64Array};
 use arrow::compute::take_record_batch;
 use engine::plan::Memory;
@@ -11,6 +10,7 @@ use parking_lot::Mutex;
 use proto::{Error, Result};
 use service::RowStream;
 use std::sync::Arc;
+use syntax::parse::Direction;
 
 /// Of the rows that a cursor keeps in case it is asked to go back.
 const TRAIL_BYTES_MAX: usize = 256 << 10;

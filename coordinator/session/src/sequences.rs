@@ -1,8 +1,7 @@
 //! Sequences as one session uses them: found by name, with its rights, and with what it got from each (`currval`, `lastval`).
 
 use super::Session;
-use super::parse::qualified_name;
-use super::relations::find;
+use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation, SequenceDef, SequencePosition};
 use cluster::txn::Cluster;
 use engine::functions::sequences::Sequences;
@@ -12,6 +11,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::future::Future;
 use std::sync::Arc;
+use syntax::parse::qualified_name;
 use tokio::runtime::Handle;
 
 /// The last number a session got of each sequence, and of which it got one last.

@@ -5,19 +5,18 @@ use super::cursor::Cursors;
 use super::job::JobSessions;
 use super::notifications::{Channels, Subscription};
 use super::setting_statements::check_role;
-use super::settings::{check_settable, is_on};
 use super::statement_cache::StatementCache;
 use super::temporary::{self, Temporary};
-use super::{Session, Variables, write};
-use crate::jobs::Scheduler;
-use crate::sql::key_values::KeyValues;
-use crate::sql::pgcatalog::SlowQuery;
+use super::{Session, write};
+use crate::key_values::KeyValues;
 use catalog::{CatalogChange, CatalogState, Database, Right, Role, RoleAlteration};
 use cluster::txn::Cluster;
 use cluster::txn::locks::Owner;
 use engine::plan::Engine;
 use futures::future::BoxFuture;
+use jobs::Scheduler;
 use parking_lot::Mutex;
+use pgcatalog::SlowQuery;
 use proto::metrics::{Entered, METRICS};
 use proto::tls::Origin;
 use proto::{Clock, Error, QueryId, Result, Rng, SqlState};
@@ -26,6 +25,7 @@ use service::scram::Verifier;
 use service::{
     Authentication, Cancels, Configuration, Connector, CopyFiles, Notice, SqlSession, Startup, Statements, audit,
 };
+use settings::{Variables, check_settable, is_on};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -219,7 +219,7 @@ impl SqlServer {
 
     /// Binds the definitions that an earlier release has stored as text.
     pub async fn upgrade(&self) {
-        if let Err(error) = super::ddl::bind_former_definitions(&self.shared).await {
+        if let Err(error) = super::upgrade::bind_former_definitions(&self.shared).await {
             tracing::warn!(%error, "definitions of an earlier release stay unusable until a coordinator leads anew");
         }
     }

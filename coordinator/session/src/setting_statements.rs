@@ -4,11 +4,8 @@ use super::Session;
 use super::block::{Isolation, State};
 use super::control::{set_defaults, set_transaction};
 use super::dispatch::done;
-use super::parse::fold;
-use super::settings::{all_definitions, check_settable, is_on, needs_superuser};
 use super::temporary;
 use super::text_rows::text_rows;
-use crate::sql::pgcatalog::quote_ident;
 use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use arrow::datatypes::Schema;
 use catalog::CatalogState;
@@ -16,10 +13,13 @@ use engine::PgType;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
 use service::{Notice, Outcome, OutputColumn, OwnSettings, Tag};
-use sqlparser::ast::{
+use settings::Variables;
+use settings::{all_definitions, check_settable, is_on, needs_superuser};
+use std::sync::Arc;
+use syntax::ast::{
     ContextModifier, DiscardObject, Expr, Ident, Reset, ResetStatement, Set, SetSessionAuthorizationParamKind,
 };
-use std::sync::Arc;
+use syntax::parse::{fold, list_value, setting_text};
 
 pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
     let is_local = matches!(
@@ -38,7 +38,7 @@ pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
             let name = variable.to_string().to_lowercase().replace('"', "");
             let value = match &values[..] {
                 [only] if is_word(only, "default") => None,
-                values => Some(list_value(&name, values.iter().map(text))),
+                values => Some(list_value(&name, values.iter().map(setting_text))),
             };
             assign(session, &name, value, *scope == Some(ContextModifier::Local)).await?;
         }
@@ -46,7 +46,7 @@ pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
             let value = match value {
                 value if is_word(value, "default") || is_word(value, "local") => None,
                 Expr::Interval(interval) => Some(format!("INTERVAL '{}'", interval_text(interval))),
-                value => Some(text(value)),
+                value => Some(setting_text(value)),
             };
             assign(session, "timezone", value, *local).await?;
         }
@@ -58,7 +58,7 @@ pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
             assign(session, "client_encoding", Some(charset_name.value.clone()), false).await?;
         }
         Set::SetTransaction { snapshot: Some(_), .. } => return Err(Error::unsupported("SET TRANSACTION SNAPSHOT")),
-        Set::SetTransaction { modes, session: true, .. } => set_defaults(session, modes)?,
+        Set::SetTransaction { modes, session: true, .. } => set_defaults(&mut session.variables, modes)?,
         Set::SetTransaction { modes, .. } => set_transaction(session, modes)?,
         Set::SetSessionAuthorization(param) => {
             let user = match &param.kind {
@@ -74,28 +74,13 @@ pub(super) async fn set(session: &mut Session, set: &Set) -> Result<Outcome> {
     done("SET")
 }
 
-/// The one text that a setting has for several values. Where they are names, each may need quotes.
-pub(super) fn list_value(name: &str, values: impl Iterator<Item = String>) -> String {
-    let are_names = matches!(name, "search_path" | "temp_tablespaces");
-    values.map(|value| if are_names { quote_ident(&value) } else { value }).collect::<Vec<_>>().join(", ")
-}
-
 fn is_word(value: &Expr, word: &str) -> bool {
     matches!(value, Expr::Identifier(ident) if ident.quote_style.is_none() && ident.value.eq_ignore_ascii_case(word))
 }
 
-/// `'a'`, `a`, `5`, `-5`, `on` as they are set.
-pub(super) fn text(value: &Expr) -> String {
-    match value {
-        Expr::Value(value) => value.value.clone().into_string().unwrap_or_else(|| value.to_string()),
-        Expr::Identifier(ident) => fold(ident),
-        other => other.to_string(),
-    }
-}
-
 /// The value and its unit: `INTERVAL '5' HOUR` is five hours, `'+05:30' HOUR TO MINUTE` says it itself.
-fn interval_text(interval: &sqlparser::ast::Interval) -> String {
-    let value = text(&interval.value);
+fn interval_text(interval: &syntax::ast::Interval) -> String {
+    let value = setting_text(&interval.value);
     match &interval.leading_field {
         Some(unit) if value.trim().parse::<f64>().is_ok() => format!("{value} {}", unit.to_string().to_lowercase()),
         _ => value,
@@ -228,13 +213,13 @@ pub(super) fn show_columns(variable: &[Ident]) -> Vec<OutputColumn> {
     names.into_iter().map(|name| OutputColumn::computed(name, PgType::Text)).collect()
 }
 
-pub(super) fn show(session: &mut Session, variable: &[Ident]) -> Result<Outcome> {
+pub(super) fn show(variables: &Variables, variable: &[Ident]) -> Result<Outcome> {
     let name = shown_name(variable);
     if name != "all" {
-        let value = session.variables_now().show(&name)?;
+        let value = variables.show(&name)?;
         return text_rows(&shown_column(&name), vec![value], "SHOW");
     }
-    let all = session.variables_now().all();
+    let all = variables.all();
     let texts: [Vec<String>; 3] = [
         all.iter().map(|shown| shown.name.clone()).collect(),
         all.iter().map(|shown| shown.text.clone()).collect(),
@@ -265,7 +250,7 @@ pub(super) async fn reset(session: &mut Session, reset: &ResetStatement) -> Resu
 
 pub(super) async fn discard(session: &mut Session, object: &DiscardObject) -> Result<Outcome> {
     if *object == DiscardObject::ALL {
-        session.check_no_block("DISCARD ALL")?;
+        session.caller().check_no_block("DISCARD ALL")?;
         session.cursors.close_all();
         session.statements.clear();
         session.subscription.unlisten_all();

@@ -3,10 +3,10 @@
 use super::block::{Ending, State};
 use super::dispatch::{self, Plan, Typed};
 use super::measure::Measure;
-use super::parse::Parsed;
+use super::parse_memory::{parse_counted, reserve};
 use super::setting_statements::check_carried;
 use super::statement_cache::{self, CacheKey, SharedPlan};
-use super::{Session, copy, parse, temporary, write};
+use super::{Session, copy, temporary, write};
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::plan::Memory;
@@ -21,6 +21,8 @@ use service::{
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use syntax::parse;
+use syntax::parse::Parsed;
 use tokio_util::sync::CancellationToken;
 use types::TimeContext;
 
@@ -35,7 +37,7 @@ impl SqlSession for Session {
             let text = sql.trim().trim_end_matches(';').into();
             return Ok(vec![Statement { text, interruptible: true, body: Some(Arc::new(cache_key)) }]);
         }
-        let parsed = parse::parse_counted(&self.server.engine, sql)?;
+        let parsed = parse_counted(&self.server.engine, sql)?;
         if !matches!(&parsed[..], [only] if only.only.is_empty() && matches!(only.command, parse::Command::Sql(_))) {
             cache_key = None;
         }
@@ -66,7 +68,7 @@ impl SqlSession for Session {
                 Some(shared) => Ok(shared),
                 None => {
                     let parsed = parsed_anew(statement, &parsed)?;
-                    let prepared = Box::pin(dispatch::prepare(self, &parsed, &declared)).await;
+                    let prepared = Box::pin(dispatch::prepare(self, &parsed, &Arc::default(), &declared)).await;
                     prepared.map_err(|error| parsed.locate_bound(error))
                 }
             };
@@ -113,8 +115,9 @@ impl SqlSession for Session {
             {
                 // Its constants may have other types now.
                 own = parsed_anew(&prepared.statement, &own)?;
-                let typed =
-                    Box::pin(dispatch::prepare(self, &own, &[])).await.map_err(|error| own.locate_bound(error))?;
+                let typed = Box::pin(dispatch::prepare(self, &own, &Arc::default(), &[]))
+                    .await
+                    .map_err(|error| own.locate_bound(error))?;
                 if typed.columns.as_deref() != prepared.columns.as_deref() {
                     return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
                 }
@@ -126,7 +129,7 @@ impl SqlSession for Session {
                 own = parsed_anew(&prepared.statement, &own)?;
             }
             let measure = Measure::start(&self.server, self.presence.pid(), &prepared.statement.text);
-            let outcome = dispatch::execute(self, &own, plan, prepared, params).await;
+            let outcome = dispatch::execute(self, &own, binder::Variables::NONE, plan, prepared, params).await;
             let outcome = outcome.map_err(|error| located(&prepared.statement, &own, self.placed(error)));
             let outcome = match outcome {
                 Ok(Outcome::Rows { columns, stream, tag }) => {
@@ -380,7 +383,7 @@ fn parsed_anew(statement: &Statement, parsed: &Arc<Parsed>) -> Result<Arc<Parsed
 
 impl Session {
     fn reserve_for(&self, statement: &Statement) -> Result<Option<Memory>> {
-        parsed_of(statement).map_or(Ok(None), |parsed| parsed.reserve(&self.server.engine))
+        parsed_of(statement).map_or(Ok(None), |parsed| reserve(&parsed, &self.server.engine))
     }
 
     /// The plan that statements of this shape share, with the values of this one.

@@ -2,30 +2,28 @@
 //! the nodes when a query wants them.
 
 use super::cursor::Declared;
-use super::definitions;
-use super::privileges;
 use super::server::Shared;
-use super::settings::SERVER_VERSION;
-use super::temporary::with_own;
-use super::{Session, Variables};
-use crate::jobs::History;
-use crate::sql::pgcatalog::{
-    Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor,
-    PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View,
-};
+use super::{Session, privileges};
+use catalog::temporary::with_own;
 use catalog::{
     CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition,
     everybody, predefined,
 };
 use cluster::txn::locks::Object;
 use cluster::txn::{ListedReplica, ListedTransaction};
+use ddl::timescale::{Statistics, bytes_of};
 use engine::{ChunkDef, Replica, TableDef};
+use jobs::History;
 use parking_lot::Mutex;
-use proto::{ChunkStats, ReplicaId, TableId};
+use pgcatalog::{
+    Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor,
+    PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View, definitions,
+};
+use proto::{ChunkStats, TableId};
 use service::Statements;
 use service::access::Line;
-use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use settings::{SERVER_VERSION, Variables};
+use std::sync::Arc;
 use tree::Stored;
 
 pub(crate) struct System {
@@ -41,23 +39,23 @@ pub(crate) struct System {
     now_us: i64,
     statements: Statements,
     cursors: Vec<Arc<Declared>>,
-    stats: OnceLock<BTreeMap<ReplicaId, ChunkStats>>,
+    pub statistics: Statistics,
 }
 
 impl System {
     pub(crate) fn new(session: &Session, catalog: Arc<CatalogState>) -> System {
         System {
+            statistics: Statistics::new(session.cluster().clone(), catalog.clone(), session.database.clone()),
             catalog,
             server: session.server.clone(),
             current_user: session.current_user().to_owned(),
             database: session.database.clone(),
             variables: Mutex::new(session.variables_now()),
             pid: session.presence.pid(),
-            temporary_schema: session.temporary_schema().map(str::to_owned),
+            temporary_schema: session.temporary.schema().map(str::to_owned),
             now_us: session.block.now_us,
             statements: session.statements.clone(),
             cursors: session.cursors.iter().cloned().collect(),
-            stats: OnceLock::new(),
         }
     }
 
@@ -65,25 +63,6 @@ impl System {
     pub(crate) fn reread_settings(&self, session: &Session) {
         *self.variables.lock() = session.variables_now();
     }
-
-    /// What the nodes say of this database's chunks; those of a node that is down are missing. Asked once a statement.
-    pub(crate) fn stats(&self) -> &BTreeMap<ReplicaId, ChunkStats> {
-        self.stats.get_or_init(|| {
-            let runtime = tokio::runtime::Handle::current();
-            let tables = self.catalog.tables().filter(|table| table.database == self.database);
-            let chunks = tables.flat_map(|table| self.catalog.chunks(table.id).iter()).collect();
-            tokio::task::block_in_place(|| runtime.block_on(self.server.cluster.nodes().stats(chunks)))
-        })
-    }
-
-    /// Of one of its replicas that are in sync.
-    pub(crate) fn chunk_stats(&self, chunk: &ChunkDef) -> Option<&ChunkStats> {
-        chunk.in_sync().find_map(|replica| self.stats().get(&replica.id))
-    }
-}
-
-pub(crate) fn bytes_of(stats: &ChunkStats) -> u64 {
-    stats.disk_bytes + stats.delta_bytes
 }
 
 /// Whether `user` may see what a role runs.
@@ -147,7 +126,7 @@ impl SystemCatalog for System {
     }
 
     fn functions(&self) -> Vec<ListedFunction> {
-        crate::sql::timescale::listed()
+        ddl::timescale::listed()
     }
 
     fn schemas(&self) -> Vec<Schema> {
@@ -357,16 +336,16 @@ impl SystemCatalog for System {
 
     fn table_bytes(&self, table: TableId) -> Bytes {
         let chunks = self.catalog.chunks(table).iter();
-        let table = chunks.filter_map(|chunk| self.chunk_stats(chunk)).map(bytes_of).sum();
+        let table = chunks.filter_map(|chunk| self.statistics.chunk_stats(chunk)).map(bytes_of).sum();
         Bytes { table, index: 0 }
     }
 
     fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes {
-        Bytes { table: self.chunk_stats(chunk).map_or(0, bytes_of), index: 0 }
+        Bytes { table: self.statistics.chunk_stats(chunk).map_or(0, bytes_of), index: 0 }
     }
 
     fn database_bytes(&self, name: &str) -> u64 {
-        if name == self.database { self.stats().values().map(bytes_of).sum() } else { 0 }
+        if name == self.database { self.statistics.stats().values().map(bytes_of).sum() } else { 0 }
     }
 
     fn locks(&self) -> Vec<ListedLock> {
@@ -383,7 +362,7 @@ impl SystemCatalog for System {
     }
 
     fn replica(&self, chunk: &ChunkDef, replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
-        (self.server.cluster.replica_status(chunk, replica), self.stats().get(&replica.id).copied())
+        (self.server.cluster.replica_status(chunk, replica), self.statistics.stats().get(&replica.id).copied())
     }
 
     fn transactions(&self) -> Vec<ListedTransaction> {

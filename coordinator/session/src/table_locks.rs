@@ -6,9 +6,14 @@
 
 use super::Session;
 use super::block::{Isolation, State};
+use catalog::{Privilege, Relation};
 use cluster::txn::locks::{Mode, Object, Wanted};
+use ddl::no_relation;
 use engine::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState};
+use service::Outcome;
+use syntax::ast::{Lock, LockTableMode};
+use syntax::parse::object_name;
 
 impl Session {
     /// Takes a lock on a table till the transaction ends.
@@ -80,4 +85,45 @@ fn takes_rows_of(newest: &TableDef, known: &TableDef) -> bool {
         None => column.nullable && column.default.is_none() && column.source == ColumnSource::default(),
     };
     newest.columns.iter().all(fits) && newest.has_rules_of(known)
+}
+
+/// LOCK TABLE, against those who write or lock: who reads is never kept waiting.
+///
+/// # Errors
+/// `25P01` outside of a block, `42P01` for a relation that does not exist, `42501`, `55P03`, `40P01`.
+pub(super) async fn run(session: &mut Session, lock: &Lock) -> Result<Outcome> {
+    session.block.check_open("LOCK TABLE")?;
+    let mode = match lock.lock_mode {
+        Some(LockTableMode::AccessShare) => Mode::AccessShare,
+        Some(LockTableMode::RowShare) => Mode::RowShare,
+        Some(LockTableMode::RowExclusive) => Mode::RowExclusive,
+        Some(LockTableMode::ShareUpdateExclusive) => Mode::ShareUpdateExclusive,
+        Some(LockTableMode::Share) => Mode::Share,
+        Some(LockTableMode::ShareRowExclusive) => Mode::ShareRowExclusive,
+        Some(LockTableMode::Exclusive) => Mode::Exclusive,
+        Some(LockTableMode::AccessExclusive) | None => Mode::AccessExclusive,
+    };
+    for target in &lock.tables {
+        let name = object_name(&target.name);
+        let catalog = session.catalog().await;
+        let table = match session.find(&catalog, &name) {
+            Some(Relation::Table(table)) => table.clone(),
+            Some(found) => {
+                return Err(Error::unsupported(format!("LOCK TABLE of {} \"{}\"", found.kind(), name.1)));
+            }
+            None => return Err(no_relation(&name)),
+        };
+        let enough = match mode {
+            Mode::AccessShare => &[Privilege::Select, Privilege::Update, Privilege::Delete][..],
+            Mode::RowShare | Mode::RowExclusive => &[Privilege::Insert, Privilege::Update, Privilege::Delete],
+            _ => &[Privilege::Update, Privilege::Delete],
+        };
+        if !enough.iter().any(|privilege| catalog.may(session.current_user(), table.id, *privilege)) {
+            let text = format!("permission denied for table {}", table.name);
+            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+        }
+        session.lock_table(&table, mode, !lock.nowait).await?;
+    }
+    // What was committed while it waited is to be seen by the next statement, whose snapshot is its own.
+    Ok(Outcome::Done { tag: "LOCK TABLE".to_owned() })
 }

@@ -2,16 +2,14 @@
 //! search path and goes with the session; what a coordinator left behind that was lost goes when one leads again.
 
 use super::Session;
+use catalog::temporary::{PREFIX, is_temporary};
 use catalog::{CatalogChange, CatalogState, Object, Relation, Right, Schema};
 use cluster::txn::{Cluster, Transaction};
 use proto::{Error, Result, SqlState, TableId};
-use sqlparser::ast::OnCommit;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use syntax::ast::OnCommit;
 
-const PREFIX: &str = "pg_temp_";
-/// What a statement calls the session's own.
-const OWN: &str = "pg_temp";
 /// Owns the schemas; what lies in them belongs to who made it.
 const OWNER: &str = "postgres";
 
@@ -24,49 +22,13 @@ pub(super) struct Temporary {
     on_commit: Vec<(TableId, OnCommit)>,
 }
 
-pub(super) fn is_temporary(schema: &str) -> bool {
-    schema.starts_with(PREFIX)
-}
-
-/// Whether a name is of a temporary relation by its schema.
-pub(super) fn is_named(schema: Option<&str>) -> bool {
-    schema.is_some_and(|schema| schema == OWN || is_temporary(schema))
-}
-
-/// The schema that `name` means in a session with this search path.
-pub(super) fn named<'a>(name: &'a str, search_path: &'a [String]) -> &'a str {
-    match name {
-        OWN => search_path.iter().find(|schema| is_temporary(schema)).map_or(name, String::as_str),
-        name => name,
-    }
-}
-
-/// The session's own schema comes first, unless the path names it.
-pub(super) fn with_own(mut path: Vec<String>, own: Option<&str>) -> Vec<String> {
-    let Some(own) = own else { return path };
-    match path.iter_mut().find(|schema| *schema == OWN) {
-        Some(named) => own.clone_into(named),
-        None => path.insert(0, own.to_owned()),
-    }
-    path
-}
-
-/// Where a function is looked for: a temporary one only where it is named so.
-pub(super) fn functions_path<'a>(search_path: &'a [String], schema: Option<&'a str>) -> Vec<&'a str> {
-    match schema {
-        Some(schema) => vec![named(schema, search_path)],
-        None => search_path.iter().map(String::as_str).filter(|schema| !is_temporary(schema)).collect(),
-    }
-}
-
-impl Session {
-    /// Where relations are looked for that are named without a schema.
-    pub(crate) fn search_path(&self) -> Vec<String> {
-        with_own(self.variables.search_path(self.current_user()), self.temporary_schema())
+impl Temporary {
+    pub(super) fn schema(&self) -> Option<&str> {
+        self.schema.as_deref()
     }
 
-    pub(super) fn temporary_schema(&self) -> Option<&str> {
-        self.temporary.schema.as_deref()
+    pub(super) fn remember(&mut self, table: TableId, on_commit: OnCommit) {
+        self.on_commit.push((table, on_commit));
     }
 }
 
@@ -98,10 +60,6 @@ pub(super) async fn schema(session: &mut Session) -> Result<String> {
     }
     session.temporary.schema = Some(name.clone());
     Ok(name)
-}
-
-pub(super) fn remember(session: &mut Session, table: TableId, on_commit: OnCommit) {
-    session.temporary.on_commit.push((table, on_commit));
 }
 
 /// Before a commit: what `ON COMMIT` asked for.
@@ -208,19 +166,4 @@ fn drop_one(transaction: &mut Transaction, relation: TableId) -> Result<()> {
 
 fn reader(catalog: &CatalogState, relation: TableId) -> Option<TableId> {
     catalog.dependent_views(Object::Relation(relation)).first().map(Relation::id)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_own_schema_comes_first_unless_it_is_named() {
-        let path = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-        assert_eq!(with_own(path(&["public"]), None), ["public"]);
-        assert_eq!(with_own(path(&["public"]), Some("pg_temp_3")), ["pg_temp_3", "public"]);
-        assert_eq!(with_own(path(&["public", "pg_temp"]), Some("pg_temp_3")), ["public", "pg_temp_3"]);
-        assert_eq!(named("pg_temp", &path(&["public", "pg_temp_3"])), "pg_temp_3");
-        assert_eq!(named("pg_temp", &path(&["public"])), "pg_temp");
-    }
 }

@@ -4,7 +4,10 @@
 //! and how they are shown · `unit` numbers · `zone` time zones · `facts` what every statement asks for ·
 //! `unserved` values that are refused because they would have no effect.
 //!
-//! `SET` is transactional: `Variables` is a plain value; the transaction block keeps the copy to go back to.
+//! It runs no statements: `SET` and `SHOW` are the session's.
+//!
+//! Invariants
+//! - [`Variables`] is a plain value. `SET` is transactional because the transaction block keeps the copy to go back to.
 
 mod check;
 mod definitions;

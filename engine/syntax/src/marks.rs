@@ -95,3 +95,6 @@ pub fn call(name: &str, args: Vec<Expr>) -> Expr {
         within_group: Vec::new(),
     })
 }
+
+/// The parser cannot read `SET a[1] = x`. It gets `SET a = f(x, 1)` instead, with this name for `f`.
+pub const SET_ELEMENT: &str = "set element";

@@ -1,7 +1,7 @@
 //! Text to tokens, and tokens to a parser.
 
 use super::dialect::Postgres;
-use sqlparser::ast::Statement;
+use sqlparser::ast::{Expr, Statement};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, TokenizerError};
@@ -57,4 +57,12 @@ pub fn parser(sql: &str) -> Result<Parser<'static>, ParserError> {
 /// For a syntax error.
 pub fn statements(sql: &str) -> Result<Vec<Statement>, ParserError> {
     parser(sql)?.parse_statements()
+}
+
+/// Reads the expression that the text begins with.
+///
+/// # Errors
+/// For a syntax error.
+pub fn expression(sql: &str) -> Result<Expr, ParserError> {
+    parser(sql)?.parse_expr()
 }

@@ -21,6 +21,7 @@ mod decimal;
 mod digits;
 mod enumeration;
 mod float;
+mod identifier;
 mod interval;
 mod json;
 mod json_access;
@@ -45,6 +46,7 @@ pub use datetime::{DateOrder, DateStyle, IntervalStyle, Styles, TimeContext, Tim
 pub use decimal::{DecimalLimits, parse_decimal, write_decimal};
 pub use enumeration::Enumeration;
 pub use float::{parse_float4, parse_float8, write_float4, write_float8};
+pub use identifier::quote_ident;
 pub use interval::{format_interval, parse_interval, parse_interval_as, write_interval};
 pub use json::{check_json, json_quoted, normalize_jsonb};
 pub use json_access::{

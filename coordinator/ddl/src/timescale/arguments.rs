@@ -1,24 +1,24 @@
 //! The arguments of one call of a built-in function, by the names that its signature gives them.
 
-use crate::sql::pgcatalog::{Row, Value};
 use engine::PgType;
+use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState};
 use tree::Builtin;
 
 /// An untyped literal has become a text where the parameter takes any type.
-pub(crate) struct Argument {
+pub struct Argument {
     pub value: Value,
     pub ty: PgType,
 }
 
-pub(crate) struct Arguments {
+pub struct Arguments {
     pub function: Builtin,
     /// One for each parameter.
     pub given: Vec<Argument>,
 }
 
 /// What a function of type void returns: one empty value.
-pub(crate) fn void() -> Row {
+pub fn void() -> Row {
     vec![Value::text("")]
 }
 

@@ -2,10 +2,10 @@
 
 use super::arguments::{Arguments, void};
 use super::host::Host;
-use crate::sql::pgcatalog::{Row, Value};
 use catalog::{CatalogChange, NodeAlteration, ReplicaChange};
 use cluster::txn::ReplicaGoal;
 use engine::TableDef;
+use pgcatalog::{Row, Value};
 use proto::{Error, NodeName, Result, SqlState};
 use service::Notice;
 
@@ -170,7 +170,7 @@ fn too_few_nodes(table: &TableDef) -> Error {
 
 /// Returns when the node is empty. A drain whose statement was cancelled goes on; `drain => false` ends it.
 pub fn drain(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
-    host.session.check_no_block("drain_data_node()")?;
+    host.session.caller().check_no_block("drain_data_node()")?;
     host.session.check_writable("drain_data_node()")?;
     host.check_superuser("drain data nodes")?;
     let (name, draining) = (host.node(args.text("node_name"))?.name.clone(), args.bool("drain", true));

@@ -3,9 +3,9 @@
 use super::arguments::Arguments;
 use super::host::Host;
 use super::value::boundary;
-use crate::sql::pgcatalog::{Row, Value, chunk_oid};
 use catalog::CatalogChange;
 use engine::{ChunkDef, Hypertable, PgType, TableDef};
+use pgcatalog::{Row, Value, chunk_oid};
 use proto::{Error, Result, SqlState};
 use service::{Notice, Severity};
 use std::sync::Arc;
@@ -91,7 +91,7 @@ pub fn drop(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     }
     let is_aggregated = catalog.is_aggregated(table.id);
     if is_aggregated {
-        host.afterwards.upkeep.push(crate::sql::session::Upkeep::DropChunks(table.id, chunks.clone()));
+        host.afterwards.upkeep.push(crate::Upkeep::DropChunks(table.id, chunks.clone()));
     }
     let mut rows = Vec::with_capacity(chunks.len());
     for chunk in chunks {

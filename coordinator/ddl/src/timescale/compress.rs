@@ -8,9 +8,9 @@
 use super::arguments::Arguments;
 use super::chunks::object;
 use super::host::Host;
-use crate::sql::pgcatalog::{Row, Value};
 use catalog::CatalogChange;
 use engine::{ChunkDef, Compression, Hypertable, TableDef};
+use pgcatalog::{Row, Value};
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 use service::Notice;
 use std::collections::BTreeMap;
@@ -81,7 +81,7 @@ struct Sizes {
 
 impl Sizes {
     fn of(host: &Host<'_>, replica: ReplicaId) -> Sizes {
-        let stats = host.system.stats().get(&replica);
+        let stats = host.statistics.stats().get(&replica);
         stats.map_or(Sizes::default(), |stats| Sizes { before: stats.raw_bytes, after: stats.disk_bytes })
     }
 

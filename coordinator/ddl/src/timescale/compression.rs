@@ -1,12 +1,10 @@
 //! What the options of compression, which TimescaleDB now calls the columnstore, say of a hypertable.
 
 use super::options::{OptionKey, PREFIX, TimescaleOptions};
-use crate::sql::session::fold;
 use engine::{ColumnDef, Compression, Ordering, PgType, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{Expr, Ident, OrderByExpr, OrderBySort};
-use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::Token;
+use syntax::parse::{fold, lists};
 
 /// What a statement said; `None`: nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -91,22 +89,8 @@ fn twice(columns: &[ColumnId]) -> Option<ColumnId> {
     columns.iter().enumerate().find(|(n, column)| columns[..*n].contains(column)).map(|(_, column)| *column)
 }
 
-/// A comma-separated list to its last character; empty text is an empty list.
-fn list<T>(
-    text: &str,
-    item: impl FnMut(&mut Parser<'_>) -> std::result::Result<T, ParserError>,
-) -> std::result::Result<Vec<T>, ParserError> {
-    if text.trim().is_empty() {
-        return Ok(Vec::new());
-    }
-    let mut parser = syntax::parser(text)?;
-    let items = parser.parse_comma_separated(item)?;
-    parser.expect_token(&Token::EOF)?;
-    Ok(items)
-}
-
 fn segment_by(table: &TableDef, text: &str) -> Result<Vec<ColumnId>> {
-    let names = list(text, |parser| parser.parse_identifier()).map_err(|_| {
+    let names = lists::names(text).map_err(|_| {
         Error::new(SqlState::SYNTAX_ERROR, format!("unable to parse segmenting option \"{text}\""))
             .hint("The option timescaledb.compress_segmentby must be a set of columns separated by commas.")
     })?;
@@ -120,7 +104,7 @@ fn order_by(table: &TableDef, text: &str) -> Result<Vec<Ordering>> {
              commas. It is the same format as an ORDER BY clause.",
         )
     };
-    let items = list(text, |parser| parser.parse_order_by_expr()).map_err(|_| unreadable())?;
+    let items = lists::orderings(text).map_err(|_| unreadable())?;
     let ordering = |item: &OrderByExpr| {
         let Expr::Identifier(name) = &item.expr else { return Err(unreadable()) };
         let descending = item.options.sort == Some(OrderBySort::Desc);
@@ -132,13 +116,7 @@ fn order_by(table: &TableDef, text: &str) -> Result<Vec<Ordering>> {
 
 /// `minmax(a), bloom(b, c)`.
 fn check_sparse_index(table: &TableDef, text: &str) -> Result<()> {
-    let indexes = list(text, |parser| {
-        let kind = parser.parse_identifier()?;
-        parser.expect_token(&Token::LParen)?;
-        let columns = parser.parse_comma_separated(|parser| parser.parse_identifier())?;
-        parser.expect_token(&Token::RParen)?;
-        Ok((fold(&kind), columns))
-    });
+    let indexes = lists::calls(text);
     let unreadable = |_| Error::new(SqlState::SYNTAX_ERROR, format!("unable to parse sparse index option \"{text}\""));
     for (kind, columns) in indexes.map_err(unreadable)? {
         let kind_alone = kind.strip_prefix("compress_").unwrap_or(&kind);
@@ -162,9 +140,9 @@ fn column<'a>(table: &'a TableDef, name: &Ident, option: &str) -> Result<&'a Col
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sql::session::TableOption;
     use engine::{ColumnSource, PgType};
     use proto::TableId;
+    use syntax::parse::TableOption;
 
     fn table() -> TableDef {
         let column = |(n, name): (usize, &str)| ColumnDef {

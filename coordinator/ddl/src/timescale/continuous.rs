@@ -3,10 +3,10 @@
 use super::Host;
 use super::arguments::{Arguments, void};
 use super::value::boundary;
-use crate::sql::pgcatalog::Row;
-use crate::sql::session::{Refresh, Upkeep};
+use crate::{Refresh, Upkeep};
 use catalog::CatalogChange;
 use engine::continuous::ContinuousDef;
+use pgcatalog::Row;
 use proto::{Error, Result, SqlState, TimeRanges};
 use std::sync::Arc;
 

@@ -3,9 +3,9 @@
 use super::arguments::{Arguments, void};
 use super::host::Host;
 use super::value::width;
-use crate::sql::pgcatalog::{Row, Value};
 use catalog::CatalogChange;
 use engine::{ColumnDef, Dimension, Hypertable, Partitioning, PgType, SpaceDimension, TableDef};
+use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState, TimeSlicing};
 use service::Notice;
 

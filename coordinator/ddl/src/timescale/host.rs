@@ -1,13 +1,14 @@
 //! What the functions have of their session. They are synchronous: what needs a node waits for it here, on a thread that may wait.
 
+use super::Statistics;
 use super::arguments::{Arguments, void};
 use super::policies::{self, Kind};
 use super::{attachment, chunks, compress, dimensions, hypertable, jobs, nodes, replicas, sizes, skipping};
-use crate::sql::pgcatalog::{Row, Value, chunk_oid};
-use crate::sql::session::{Session, System, Upkeep};
+use crate::{Commits, Context, Upkeep};
 use catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef, Relation};
 use cluster::txn::ReplicaGoal;
 use engine::{ChunkDef, Hypertable, PgType, TableDef};
+use pgcatalog::{Row, Value, chunk_oid};
 use proto::{Error, NodeName, Result, SqlState, TableId};
 use service::Notice;
 use std::sync::Arc;
@@ -25,14 +26,14 @@ const OF_SIZES: &[&str] = &[
 ];
 
 pub(crate) struct Host<'a> {
-    pub(super) session: &'a mut Session,
-    pub(super) system: &'a System,
+    pub(super) session: &'a mut dyn Context,
+    pub(super) statistics: &'a Statistics,
     pub(super) afterwards: &'a mut Afterwards,
 }
 
 /// What calls leave for the end of their statement, where it can take long, be cancelled, and holds no snapshot.
 #[derive(Default)]
-pub(crate) struct Afterwards {
+pub struct Afterwards {
     pub(super) upkeep: Vec<Upkeep>,
     pub(super) goals: Vec<ReplicaGoal>,
 }
@@ -42,9 +43,10 @@ impl Afterwards {
     ///
     /// # Errors
     /// Those of the jobs, refreshes and moves.
-    pub(crate) async fn finish(self, session: &mut Session, may_commit: bool) -> Result<()> {
+    pub async fn finish(self, session: &mut dyn Context, may_commit: bool) -> Result<()> {
         for work in self.upkeep {
-            session.keep_up(work, may_commit).await?;
+            let commits = if may_commit { session.commits().await } else { Commits::Never };
+            session.keep_up(work, commits).await?;
         }
         replicas::wait_for(session, self.goals).await
     }
@@ -54,13 +56,13 @@ impl Afterwards {
 ///
 /// # Errors
 /// The function's own.
-pub(crate) fn call(
-    session: &mut Session,
-    system: &System,
+pub fn call(
+    session: &mut dyn Context,
+    statistics: &Statistics,
     afterwards: &mut Afterwards,
     args: &Arguments,
 ) -> Result<Vec<Row>> {
-    let (function, mut host) = (args.function, Host { session, system, afterwards });
+    let (function, mut host) = (args.function, Host { session, statistics, afterwards });
     tokio::task::block_in_place(|| {
         if OF_SIZES.contains(&function.implementation) && host.is_missing(&args.given[0].value) {
             return Ok(if function.kind == FunctionKind::Rows { Vec::new() } else { vec![vec![Value::Null]] });
@@ -73,13 +75,14 @@ pub(crate) fn call(
 
 /// Lets a definition do what functions do.
 pub(crate) async fn with_host<T>(
-    session: &mut Session,
-    work: impl FnOnce(&System, &mut Host<'_>) -> Result<T>,
+    session: &mut dyn Context,
+    work: impl FnOnce(&mut Host<'_>) -> Result<T>,
 ) -> Result<T> {
     let catalog = session.catalog().await;
-    let (system, mut afterwards) = (System::new(session, catalog), Afterwards::default());
-    let mut host = Host { session, system: &system, afterwards: &mut afterwards };
-    let done = tokio::task::block_in_place(|| work(&system, &mut host))?;
+    let (statistics, mut afterwards) =
+        (Statistics::new(Arc::clone(session.cluster()), catalog, session.database().to_owned()), Afterwards::default());
+    let mut host = Host { session, statistics: &statistics, afterwards: &mut afterwards };
+    let done = tokio::task::block_in_place(|| work(&mut host))?;
     afterwards.finish(session, false).await?;
     Ok(done)
 }

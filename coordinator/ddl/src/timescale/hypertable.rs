@@ -5,9 +5,9 @@ use super::dimensions::{self, Asked, check_time_type, column, refuse_given, spac
 use super::host::Host;
 use super::replicas;
 use super::value::default_width;
-use crate::sql::pgcatalog::{Row, Value};
 use catalog::{CatalogChange, ColumnAlteration};
 use engine::{Hypertable, TableDef};
+use pgcatalog::{Row, Value};
 use proto::{Error, NodeName, Result, SqlState, TimeSlicing};
 use service::{NO_USAGE_ON_NODES, Notice};
 

@@ -4,9 +4,10 @@ use super::arguments::{Arguments, void};
 use super::host::Host;
 use super::policies::{check_interval, time_zone};
 use super::value::{instant, interval, span};
-use crate::sql::pgcatalog::{Row, Value};
+use crate::{Commits, Upkeep};
 use catalog::{Action, Age, Call, CatalogChange, Job, Span};
 use engine::{PgType, TableDef};
+use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::sync::Arc;
@@ -60,7 +61,7 @@ pub fn add(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let config = args.text("config").map(str::to_owned);
     config.as_deref().map(object).transpose()?;
     let (schema, name) = procedure(host, oid, &[PgType::Int4, PgType::Jsonb])?;
-    let (context, now_us) = (host.session.times()?, host.session.settings().now_us);
+    let (context, now_us) = (host.session.times()?, host.session.caller().now_us);
     let fixed_schedule = args.bool("fixed_schedule", true);
     let initial_start_us = instant(args.argument("initial_start"), &context)?.or(fixed_schedule.then_some(now_us));
     let (database, owner) = (host.session.database().to_owned(), host.session.current_user().to_owned());
@@ -108,7 +109,8 @@ fn checked(host: &mut Host<'_>, args: &Arguments, mut action: Action) -> Result<
         call.check = Some(procedure(host, oid, &[PgType::Jsonb])?);
     }
     if let Some(check) = call.check.as_ref().filter(|_| named.is_some() || args.text("config").is_some()) {
-        let checking = host.session.check_config(&call.owner, check, call.config.as_deref());
+        let (owner, check, config) = (call.owner.clone(), check.clone(), call.config.clone());
+        let checking = host.session.keep_up(Upkeep::CheckConfig { owner, check, config }, Commits::Never);
         tokio::runtime::Handle::current().block_on(checking)?;
     }
     Ok(action)
@@ -125,7 +127,7 @@ pub fn delete(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
 /// Inside the caller's transaction, and without a trace in the job's statistics; as in TimescaleDB. It runs as its owner.
 pub fn run(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let Found { job, .. } = owned(host, job_id(args)?, "run")?;
-    host.afterwards.upkeep.push(crate::sql::session::Upkeep::Job(job));
+    host.afterwards.upkeep.push(Upkeep::Job(job));
     Ok(vec![void()])
 }
 
@@ -145,7 +147,7 @@ pub fn alter(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let hypertable = table.as_ref().and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
     let job = altered(host, args, &job, table.as_deref())?;
     host.change(CatalogChange::AlterJob(job.clone()))?;
-    let history = crate::jobs::History::of(&host.catalog(), job.id).unwrap_or_default();
+    let history = jobs::History::of(&host.catalog(), job.id).unwrap_or_default();
     let at = |us: Option<i64>| us.map_or(Value::Null, Value::Timestamp);
     Ok(vec![vec![
         Value::Int(job.id.into()),

@@ -1,7 +1,7 @@
 //! The functions as `\df` and `pg_proc` list them: those that manage hypertables, and those that the engine computes.
 
-use crate::sql::pgcatalog::{ListedArgument, ListedFunction};
 use engine::PgType;
+use pgcatalog::{ListedArgument, ListedFunction};
 use std::sync::LazyLock;
 use tree::Builtin;
 use tree::signatures::{Kind, Parameter, Place};
@@ -168,7 +168,7 @@ pub fn functions() -> &'static [ListedFunction] {
     &FUNCTIONS
 }
 
-pub(crate) fn listed() -> Vec<ListedFunction> {
+pub fn listed() -> Vec<ListedFunction> {
     let own = functions().iter().filter(|function| !UNLISTED.contains(&function.name)).cloned();
     let computed = COMPUTED.iter().map(|(name, result, kind, arguments)| ListedFunction {
         name,

@@ -1,13 +1,13 @@
 //! TimescaleDB's functions over our catalog, in their beta and final names. Its views are relations of `pgcatalog`.
 //!
-//! Their signatures are in `admin.txt` of `tree::signatures`, and plans call them through `session::host`.
+//! Their signatures are in `admin.txt` of `tree::signatures`, and plans call them through the session's `host`.
 //!
 //! `host` hands a call to its function, and `arguments` has what that is given · `listing` the functions for `\df` · `nodes` data
 //! nodes and distributed_exec · `attachment` which tables use which of them · `replicas` their factor, copies and moves ·
 //! `hypertable` making and changing hypertables · `chunks` showing and dropping chunks · `sizes` what they weigh · `compression`
 //! its table options · `compress` compressing chunks · `policies` adding and removing them · `jobs` changing and running jobs ·
 //! `continuous` refreshing continuous aggregates · `options` the names of options · `new_table` a hypertable from CREATE TABLE ·
-//! `skipping` chunk skipping.
+//! `skipping` chunk skipping · `label` hypertables from dumps · `statistics` what the nodes say of chunks.
 //!
 //! Invariants
 //! - A function only adds changes to the statement's transaction; whatever it did is undone by ROLLBACK. Adding a data
@@ -32,14 +32,17 @@ mod policies;
 mod replicas;
 mod sizes;
 mod skipping;
+mod statistics;
 mod value;
 
-pub(crate) use arguments::{Argument, Arguments, void};
+pub use arguments::{Argument, Arguments, void};
 pub(crate) use compression::CompressionOptions;
-pub(crate) use host::{Afterwards, Host, call, with_host};
-pub(crate) use label::{AggregateLabel, HypertableLabel};
+pub use host::{Afterwards, call};
+pub(crate) use host::{Host, with_host};
+pub(crate) use label::apply as apply_label;
 pub use listing::functions;
-pub(crate) use listing::listed;
+pub use listing::listed;
 pub(crate) use new_table::NewHypertable;
 pub(crate) use options::{OptionKey, TimescaleOptions};
-pub(crate) use value::interval_us;
+pub use statistics::{Statistics, bytes_of};
+pub use value::interval_us;

@@ -7,12 +7,12 @@ use super::dimensions::column;
 use super::host::Host;
 use super::options::{OptionKey, TimescaleOptions};
 use super::policies;
-use crate::sql::pgcatalog::Value;
-use crate::sql::session::TableOption;
 use catalog::CatalogChange;
 use engine::{ColumnDef, PgType, TableDef};
+use pgcatalog::Value;
 use proto::{Error, Result, SqlState};
 use service::Notice;
+use syntax::parse::TableOption;
 
 const ALLOWED: &[OptionKey] = &[
     OptionKey::Hypertable,

@@ -2,15 +2,15 @@
 
 use super::arguments::{Arguments, void};
 use super::host::Host;
-use crate::sql::pgcatalog::{Row, Value};
-use crate::sql::session::statement_kinds;
 use catalog::{CatalogChange, NodeAlteration};
 use cluster::txn::NewNode;
+use pgcatalog::{Row, Value};
 use proto::{Error, NodeName, Result, SqlState};
 use service::Notice;
+use syntax::parse::statement_kinds;
 
 pub fn add(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
-    host.session.check_no_block("add_data_node()")?;
+    host.session.caller().check_no_block("add_data_node()")?;
     host.check_superuser("add or remove data nodes")?;
     let name = args.text("node_name");
     let name = name.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "data node name cannot be NULL"))?;
@@ -101,7 +101,7 @@ pub fn distributed_exec(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "empty command string"));
     }
     if !args.bool("transactional", true) {
-        host.session.check_no_block("distributed_exec()")?;
+        host.session.caller().check_no_block("distributed_exec()")?;
     }
     let catalog = host.catalog();
     if let Some(names) = args.names("node_list") {

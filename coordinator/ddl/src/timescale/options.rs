@@ -3,11 +3,11 @@
 
 use super::arguments::Argument;
 use super::value::width;
-use crate::sql::pgcatalog::{Interval, Value};
-use crate::sql::session::TableOption;
 use engine::PgType;
+use pgcatalog::{Interval, Value};
 use proto::{Error, Result, SqlState, TimeSlicing};
 use std::sync::Arc;
+use syntax::parse::TableOption;
 use types::parse_interval;
 
 pub(super) const PREFIX: &str = "timescaledb.";

@@ -4,9 +4,9 @@
 use super::arguments::{Arguments, void};
 use super::host::Host;
 use super::value::{instant, span};
-use crate::sql::pgcatalog::{Row, Value};
 use catalog::{Action, Age, CatalogChange, Job, Span};
 use engine::{Hypertable, PgType, TableDef};
+use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState};
 use service::{Notice, Severity};
 use std::sync::Arc;

@@ -3,11 +3,11 @@
 
 use super::arguments::{Arguments, void};
 use super::host::Host;
-use crate::sql::pgcatalog::{Row, Value};
-use crate::sql::session::Session;
+use crate::Context;
 use catalog::{CatalogChange, ChunkKey, ReplicaChange};
 use cluster::txn::ReplicaGoal;
 use engine::{ChunkDef, Replica, ReplicaState, TableDef};
+use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use std::sync::Arc;
@@ -117,7 +117,7 @@ pub enum Source {
 
 pub fn copy(host: &mut Host<'_>, args: &Arguments, source: Source) -> Result<Vec<Row>> {
     let function = if source == Source::Stays { "copy_chunk" } else { "move_chunk" };
-    host.session.check_no_block(function)?;
+    host.session.caller().check_no_block(function)?;
     let (table, chunk, name) = chunk(host, args.oid("chunk"))?;
     host.check_owner(&table)?;
     let (Some(from), Some(to)) = (args.text("source_node"), args.text("destination_node")) else {
@@ -143,7 +143,7 @@ pub fn copy(host: &mut Host<'_>, args: &Arguments, source: Source) -> Result<Vec
 }
 
 /// Where the statement can be cancelled, and without holding on to its snapshot: it may take hours.
-pub(super) async fn wait_for(session: &mut Session, goals: Vec<ReplicaGoal>) -> Result<()> {
+pub(super) async fn wait_for(session: &mut dyn Context, goals: Vec<ReplicaGoal>) -> Result<()> {
     for goal in goals {
         while !session.cluster().has_reached(&goal)? {
             session.transaction().lock().await.refresh()?;
@@ -182,7 +182,7 @@ pub fn restore_stale(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
 
 /// For a node that has lost commits which no other node has. Gives the number of chunks that may have lost some.
 pub fn restore_stale_node(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
-    host.session.check_no_block("restore_stale_node()")?;
+    host.session.caller().check_no_block("restore_stale_node()")?;
     host.session.check_writable("restore_stale_node()")?;
     host.check_superuser("restore a stale data node")?;
     let node = host.node(args.text("node_name"))?;

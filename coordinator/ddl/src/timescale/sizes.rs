@@ -3,10 +3,10 @@
 
 use super::arguments::Arguments;
 use super::host::Host;
-use crate::sql::pgcatalog::{Row, Value};
-use crate::sql::session::bytes_of;
+use crate::timescale::bytes_of;
 use engine::ChunkDef;
 use engine::functions::size_pretty;
+use pgcatalog::{Row, Value};
 use proto::{NodeName, Result};
 use service::Notice;
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 /// Of each replica, with its node.
 fn replica_bytes<'a>(host: &Host<'_>, chunk: &'a ChunkDef) -> Vec<(&'a NodeName, u64)> {
-    let stats = host.system.stats();
+    let stats = host.statistics.stats();
     chunk.replicas.iter().map(|replica| (&replica.node, stats.get(&replica.id).map_or(0, bytes_of))).collect()
 }
 
@@ -121,6 +121,6 @@ pub fn chunks(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
 /// Exact as of the last commit each node has applied.
 pub fn rows(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let chunks = chunks_of(host, args.oid("relation"))?;
-    let rows = chunks.iter().filter_map(|chunk| host.system.chunk_stats(chunk)).map(|stats| stats.rows).sum();
+    let rows = chunks.iter().filter_map(|chunk| host.statistics.chunk_stats(chunk)).map(|stats| stats.rows).sum();
     Ok(vec![vec![number(rows)]])
 }

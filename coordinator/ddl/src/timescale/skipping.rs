@@ -3,8 +3,8 @@
 use super::arguments::Arguments;
 use super::dimensions::column;
 use super::host::Host;
-use crate::sql::pgcatalog::{Row, Value};
 use engine::{ColumnDef, Hypertable};
+use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 

@@ -1,11 +1,11 @@
 //! Arguments of "any" type as what a time dimension means by them: an interval, a point in time, a number of units.
 
 use super::arguments::Argument;
-use crate::sql::pgcatalog::{Interval, Value};
 use catalog::Span;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::functions::scalar_value::parse_scalar;
+use pgcatalog::{Interval, Value};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use types::{TimeContext, parse_interval};

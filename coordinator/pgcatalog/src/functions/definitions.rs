@@ -1,9 +1,9 @@
 //! Definitions as SQL: `pg_get_indexdef`, `pg_get_viewdef` and their kin.
 
 use super::Eval;
-use crate::sql::pgcatalog::relations::{Index, Parameter, indexes, oids, parameters, view_definition};
-use crate::sql::pgcatalog::schema::column_of;
-use crate::sql::pgcatalog::{Catalogs, ListedFunction, Value, quote_ident};
+use crate::relations::{Index, Parameter, indexes, oids, parameters, view_definition};
+use crate::schema::column_of;
+use crate::{Catalogs, ListedFunction, Value, quote_ident};
 use catalog::FunctionDef;
 use engine::{CheckDef, ColumnDef, IndexItem, PgType, ReferenceAction, TableDef};
 use proto::{ColumnId, Result};

@@ -30,7 +30,7 @@ static SCALARS: LazyLock<HashMap<&str, Eval>> = LazyLock::new(|| {
 });
 
 /// Whether the function is one of these.
-pub(crate) fn answers(function: Builtin) -> bool {
+pub fn answers(function: Builtin) -> bool {
     SCALARS.contains_key(function.implementation) || set(function).is_some()
 }
 
@@ -38,7 +38,7 @@ pub(crate) fn answers(function: Builtin) -> bool {
 ///
 /// # Errors
 /// The function's own.
-pub(crate) fn call(
+pub fn call(
     function: Builtin,
     arguments: &[ArrayRef],
     rows_count: usize,
@@ -55,7 +55,7 @@ pub(crate) fn call(
 ///
 /// # Errors
 /// The function's own.
-pub(crate) fn call_rows(function: Builtin, arguments: &[Value], catalogs: &Catalogs) -> Result<Vec<Row>> {
+pub fn call_rows(function: Builtin, arguments: &[Value], catalogs: &Catalogs) -> Result<Vec<Row>> {
     match set(function) {
         Some(_) if arguments.iter().any(Value::is_null) => Ok(Vec::new()),
         Some(body) => body(catalogs, arguments),

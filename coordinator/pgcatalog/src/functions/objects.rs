@@ -1,8 +1,8 @@
 //! What an oid means: names, visibility, comments, properties and sizes.
 
 use super::Eval;
-use crate::sql::pgcatalog::relations::{oids, serial_sequence, tables_with_partials};
-use crate::sql::pgcatalog::{Bytes, Catalogs, Value, acl, schema};
+use crate::relations::{oids, serial_sequence, tables_with_partials};
+use crate::{Bytes, Catalogs, Value, acl, schema};
 use engine::PgType;
 use proto::{Error, Result, SqlState, TableId};
 

@@ -2,10 +2,9 @@
 
 use super::Eval;
 use super::session::{as_text, database_name};
-use crate::sql::pgcatalog::Catalogs;
-use crate::sql::pgcatalog::quote_ident;
-use crate::sql::pgcatalog::schema::column_of;
-use crate::sql::pgcatalog::value::Value;
+use crate::schema::column_of;
+use crate::value::Value;
+use crate::{Catalogs, quote_ident};
 use engine::PgType;
 use proto::{Error, Result, SqlState};
 

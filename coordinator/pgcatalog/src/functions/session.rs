@@ -1,8 +1,8 @@
 //! Who asks, from where, with which settings; the server's state.
 
 use super::Eval;
-use crate::sql::pgcatalog::Catalogs;
-use crate::sql::pgcatalog::value::Value;
+use crate::Catalogs;
+use crate::value::Value;
 use proto::{Error, Result, SqlState};
 
 pub(super) const FUNCTIONS: &[(&str, Eval)] = &[

@@ -1,9 +1,8 @@
 //! Functions that return rows. A NULL argument gives no rows.
 
 use super::EvalSet;
-use crate::sql::pgcatalog::acl;
-use crate::sql::pgcatalog::schema;
-use crate::sql::pgcatalog::value::{Interval, Row, Value};
+use crate::value::{Interval, Row, Value};
+use crate::{acl, schema};
 use std::sync::Arc;
 use types::TimeZone;
 
@@ -33,7 +32,7 @@ pub(super) const FUNCTIONS: &[(&str, EvalSet)] = &[
         let row = |(name, version, comment): &(&str, &str, &str)| {
             vec![Value::text(*name), Value::text(*version), Value::text(*comment)]
         };
-        Ok(crate::sql::pgcatalog::extensions::AVAILABLE.iter().map(row).collect())
+        Ok(crate::extensions::AVAILABLE.iter().map(row).collect())
     }),
 ];
 

@@ -3,9 +3,9 @@
 use super::model::classes;
 use super::objects::{char, int, relation_oid, rule_oid};
 use super::oids;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 use std::collections::BTreeSet;
 
 /// Hypertables show the trigger that keeps rows out of the table itself.

@@ -4,10 +4,10 @@ use super::Maker;
 use super::model::Names;
 use super::objects::int;
 use super::{TIMESCALEDB_VERSION, oids};
-use crate::sql::pgcatalog::extensions::AVAILABLE;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::{ListedLock, SystemCatalog};
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::extensions::AVAILABLE;
+use crate::schema::Filler;
+use crate::system::{ListedLock, SystemCatalog};
+use crate::value::{Row, Value};
 use cluster::txn::locks::{AdvisoryKey, Object};
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
@@ -29,7 +29,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_hba_file_rules" => access_rules,
         "pg_locks" => locks,
         "pg_stat_database" => databases_statistics,
-        "pg_timezone_names" => |_, catalog| crate::sql::pgcatalog::functions::time_zones(catalog.now_us()),
+        "pg_timezone_names" => |_, catalog| crate::functions::time_zones(catalog.now_us()),
         "pg_available_extensions" => available_extensions,
         _ => return None,
     })
@@ -73,7 +73,7 @@ fn roles(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 /// Its settings for all databases.
-fn config(role: &crate::sql::pgcatalog::system::Role) -> Value {
+fn config(role: &crate::system::Role) -> Value {
     role.settings
         .iter()
         .find(|(database, _)| *database == 0)

@@ -3,9 +3,9 @@
 use super::Maker;
 use super::model::Names;
 use super::standard::yes_or_no;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 use engine::{ForeignKeyDef, KeyKind, ReferenceAction, TableDef};
 use proto::ColumnId;
 use std::sync::Arc;

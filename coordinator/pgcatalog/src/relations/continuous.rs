@@ -1,8 +1,8 @@
 //! TimescaleDB's view of continuous aggregates.
 
-use crate::sql::pgcatalog::SystemCatalog;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::SystemCatalog;
+use crate::schema::Filler;
+use crate::value::{Row, Value};
 use engine::TableDef;
 use std::sync::Arc;
 

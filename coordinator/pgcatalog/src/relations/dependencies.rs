@@ -6,10 +6,10 @@ use super::model::{TIMESCALEDB_SCHEMAS, What, chunk_schemas, classes};
 use super::objects::{default_oid, int, relation_oid, rule_oid};
 use super::timescale::hypertables_of;
 use super::{functions, oids, sequences};
-use crate::sql::pgcatalog::schema::{self, Filler};
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
-use crate::sql::timescale::{AggregateLabel, HypertableLabel};
+use crate::schema::{self, Filler};
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
+use crate::{AggregateLabel, HypertableLabel};
 use proto::TableId;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {

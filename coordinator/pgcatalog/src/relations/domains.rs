@@ -3,9 +3,9 @@
 use super::model::Names;
 use super::objects::{char, int};
 use super::standard::data_type;
-use crate::sql::pgcatalog::schema::{Filler, column_of};
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::schema::{Filler, column_of};
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 use catalog::DomainDef;
 
 /// As the types they are made of, which are built in or among `enums`.

@@ -2,9 +2,9 @@
 
 use super::model::Names;
 use super::objects::int;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 
 /// PostgreSQL's oids of `…_in`, `…_out`, `…_recv` and `…_send`.
 const ENUM_FUNCTIONS: [u32; 4] = [3506, 3507, 3532, 3533];

@@ -3,9 +3,9 @@
 use super::model::Names;
 use super::objects::int;
 use super::oids;
-use crate::sql::pgcatalog::schema::{self, Filler};
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::schema::{self, Filler};
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 use catalog::FunctionDef;
 use engine::PgType;
 

@@ -2,9 +2,9 @@
 
 use super::model::indexes;
 use super::objects::int;
-use crate::sql::pgcatalog::schema::{self, Filler};
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::schema::{self, Filler};
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 use engine::{IndexItem, KeyKind, PgType};
 use std::sync::LazyLock;
 

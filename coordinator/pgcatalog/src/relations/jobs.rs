@@ -1,11 +1,11 @@
 //! TimescaleDB's views of jobs, in their 2.13 shape.
 
-use crate::jobs::History;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Interval, Row, Value};
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Interval, Row, Value};
 use catalog::{Action, Job};
 use engine::TableDef;
+use jobs::History;
 use std::sync::Arc;
 
 /// With its table, if it is about one.

@@ -27,7 +27,8 @@ mod views;
 pub(super) use continuous::tables_with_partials;
 pub(super) use functions::{Parameter, parameters};
 pub(super) use model::{Index, indexes};
-pub(crate) use sequences::{sequence_rows, serial_sequence};
+pub use sequences::sequence_rows;
+pub(crate) use sequences::serial_sequence;
 pub(crate) use timescale::{TIMESCALEDB_COMMENT, TIMESCALEDB_VERSION};
 pub(super) use views::view_definition;
 

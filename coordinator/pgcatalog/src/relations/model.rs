@@ -1,8 +1,8 @@
 //! What exists, as `pg_class` would say it: one `Class` for each table, view, chunk and index.
 
 use super::oids;
-use crate::sql::pgcatalog::system::{Schema, SystemCatalog};
-use crate::sql::pgcatalog::{quote_ident, schema};
+use crate::system::{Schema, SystemCatalog};
+use crate::{quote_ident, schema};
 use engine::{ChunkDef, ColumnDef, IndexDef, IndexItem, KeyKind, PgType, TableDef};
 use proto::ColumnId;
 use std::collections::{BTreeMap, HashMap};
@@ -30,7 +30,7 @@ pub(super) enum What {
 
 /// A unique key, one of the indexes `create_hypertable` shows, or another that only has a name.
 #[derive(Clone)]
-pub(in crate::sql::pgcatalog) struct Index {
+pub(crate) struct Index {
     pub oid: u32,
     pub name: String,
     /// Column positions from 1, 0 for an expression, and whether they descend.
@@ -95,7 +95,7 @@ pub(super) fn chunk_kind(table: &TableDef) -> char {
     }
 }
 
-pub(in crate::sql::pgcatalog) fn indexes(table: &TableDef) -> Vec<Index> {
+pub(crate) fn indexes(table: &TableDef) -> Vec<Index> {
     let named = |index: IndexDef, key: Option<KeyKind>| {
         let place = |item: &IndexItem| match item {
             IndexItem::Column { column, descending, .. } => {

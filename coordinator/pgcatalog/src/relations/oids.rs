@@ -37,7 +37,7 @@ pub(crate) fn function_position(oid: i64) -> Option<usize> {
     usize::try_from(oid.checked_sub(i64::from(FUNCTIONS))?).ok()
 }
 
-pub(crate) fn chunk(id: ChunkId) -> u32 {
+pub fn chunk(id: ChunkId) -> u32 {
     0x4000_0000 | id.0
 }
 
@@ -56,6 +56,6 @@ pub(crate) fn trigger(table: TableId) -> u32 {
 }
 
 /// The constraint that an index serves.
-pub(crate) fn constraint(index: u32) -> u32 {
+pub fn constraint(index: u32) -> u32 {
     0x5000_0000 | index
 }

@@ -1,10 +1,10 @@
 //! Functions and triggers in `information_schema`.
 
 use super::standard::{data_type, yes_or_no};
-use crate::sql::pgcatalog::quote_ident;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::quote_ident;
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 use catalog::FunctionDef;
 use engine::{TableDef, TriggerDef};
 

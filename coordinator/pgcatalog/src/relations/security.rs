@@ -4,10 +4,10 @@ use super::Maker;
 use super::model::{Names, What, classes};
 use super::objects::{char, int};
 use super::standard::yes_or_no;
-use crate::sql::pgcatalog::acl;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::acl;
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 use engine::TableDef;
 use engine::security::{PolicyCommand, PolicyDef};
 

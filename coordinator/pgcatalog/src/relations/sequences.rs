@@ -2,10 +2,10 @@
 
 use super::Maker;
 use super::objects::{int, relation_oid};
-use crate::sql::pgcatalog::quote_ident;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::quote_ident;
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 use arrow::array::{BooleanArray, Int64Array, RecordBatch};
 use arrow::datatypes::Schema;
 use catalog::{SequenceDef, SequencePosition};
@@ -118,7 +118,7 @@ pub(crate) fn serial_sequence(catalog: &dyn SystemCatalog, table: TableId, colum
 }
 
 /// What `SELECT * FROM sequence` reads.
-pub(crate) fn sequence_rows(catalog: &dyn SystemCatalog, id: TableId) -> Relation {
+pub fn sequence_rows(catalog: &dyn SystemCatalog, id: TableId) -> Relation {
     let fields = vec![
         PgType::Int8.field("last_value", false),
         PgType::Int8.field("log_cnt", false),

@@ -3,9 +3,9 @@
 use super::Maker;
 use super::model::{Class, What, classes, schemas};
 use super::objects::shown_expression;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 use catalog::SequenceDef;
 use engine::{ColumnSource, PgType};
 use proto::{ColumnId, TableId};

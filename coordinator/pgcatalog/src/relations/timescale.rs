@@ -3,10 +3,10 @@
 use super::Maker;
 use super::continuous::tables_with_partials;
 use super::objects::int;
-use crate::sql::pgcatalog::quote_ident;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::{Bytes, DataNodeServer, SystemCatalog};
-use crate::sql::pgcatalog::value::{Interval, Row, Value};
+use crate::quote_ident;
+use crate::schema::Filler;
+use crate::system::{Bytes, DataNodeServer, SystemCatalog};
+use crate::value::{Interval, Row, Value};
 use engine::functions::size_pretty;
 use engine::{ColumnDef, Compression, Hypertable, Ordering, Partitioning, PgType, TableDef};
 use proto::ColumnId;

@@ -4,9 +4,9 @@
 use super::Maker;
 use super::objects::int;
 use super::timescale::hypertables_of;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 
 const FUNCTIONS: &str = "_timescaledb_functions";
 

@@ -3,10 +3,10 @@
 use super::Maker;
 use super::model::{What, classes, indexes};
 use super::objects::int;
-use crate::sql::pgcatalog::quote_ident;
-use crate::sql::pgcatalog::schema::Filler;
-use crate::sql::pgcatalog::system::SystemCatalog;
-use crate::sql::pgcatalog::value::{Row, Value};
+use crate::quote_ident;
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {

@@ -209,7 +209,7 @@ impl SystemCatalog for Tutorial {
         vec![node(16394, "dn1", 5501), node(16395, "dn2", 5502)]
     }
 
-    fn jobs(&self) -> Vec<(Arc<catalog::Job>, Option<crate::jobs::History>)> {
+    fn jobs(&self) -> Vec<(Arc<catalog::Job>, Option<jobs::History>)> {
         Vec::new()
     }
 

@@ -3,7 +3,7 @@
 //! statement, `---`, then the answer.
 
 use super::*;
-use crate::sql::pgcatalog::tests::fake::{CONDITIONS, DEVICES, WARM};
+use crate::tests::fake::{CONDITIONS, DEVICES, WARM};
 
 const FIXTURE: &str = include_str!("../fixtures/psql15.txt");
 

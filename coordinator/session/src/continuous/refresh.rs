@@ -1,12 +1,12 @@
 //! A refresh: the dirty spans of a window get new partials, in steps, the newest first.
 
-use super::Partials;
-use crate::sql::session::Session;
-use crate::sql::session::block::State;
-use crate::sql::session::write::Start;
+use crate::Session;
+use crate::block::State;
+use crate::write::Start;
+use ddl::{Commits, Partials, Refresh};
 use engine::continuous::RANGES_MAX;
 use engine::plan::Maintenance;
-use proto::{Error, Result, SqlState, TableId, TimeRanges};
+use proto::{Error, Result, SqlState, TimeRanges};
 use service::Notice;
 use std::sync::Arc;
 
@@ -14,14 +14,6 @@ use std::sync::Arc;
 const COMMIT_PARTIALS_MIN: u64 = 500_000;
 /// In time slices of the hypertable.
 const STEP_SLICES_MAX: u64 = 16;
-
-pub(crate) struct Refresh {
-    pub view: TableId,
-    /// Of whole buckets.
-    pub window: TimeRanges,
-    /// Also what is not dirty is computed again, from the source's rows alone: they replace history.
-    pub force: bool,
-}
 
 /// Which history in its window a refresh removes.
 #[derive(Clone, Copy, PartialEq)]
@@ -32,21 +24,14 @@ enum Replaced {
     Everything,
 }
 
-impl Refresh {
-    fn replaced(&self) -> Replaced {
-        match (self.force, self.window.contains(i64::MIN)) {
+impl Replaced {
+    fn by(refresh: &Refresh) -> Replaced {
+        match (refresh.force, refresh.window.contains(i64::MIN)) {
             (false, _) => Replaced::Nothing,
             (true, true) => Replaced::BucketsWithRows,
             (true, false) => Replaced::Everything,
         }
     }
-}
-
-/// Whether long work may commit what it has done so far.
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Commits {
-    AsItGoes,
-    Never,
 }
 
 impl Session {
@@ -58,7 +43,7 @@ impl Session {
     }
 
     /// Commits rows and definitions, and goes on in a new transaction.
-    pub(in crate::sql::session) async fn commit_so_far(&mut self) -> Result<()> {
+    pub(crate) async fn commit_so_far(&mut self) -> Result<()> {
         match self.transaction.take().map(Arc::try_unwrap) {
             Some(Ok(transaction)) => drop(transaction.into_inner().commit().await?),
             shared => self.transaction = shared.and_then(Result::err),
@@ -70,7 +55,7 @@ impl Session {
     /// Of the definition's query, of locks and of nodes. What was committed on the way stays.
     pub(crate) async fn refresh_aggregate(&mut self, mut refresh: Refresh, commits: Commits) -> Result<()> {
         let (mut slices, mut uncommitted, mut is_first) = (1, 0, true);
-        let replaced = refresh.replaced();
+        let replaced = Replaced::by(&refresh);
         while !refresh.window.is_empty() {
             let catalog = Partials::lock(self, &[refresh.view]).await?;
             let mut start = Start::of(self, catalog.partials_of(catalog.aggregate(refresh.view)?), false).await?;

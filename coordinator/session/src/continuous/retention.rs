@@ -1,9 +1,9 @@
 //! Dropping chunks that continuous aggregates depend on. The aggregates show afterwards what they showed before: the partials of
 //! the rows that go become history. Where these are clean and nothing else is in their spans, only the catalog changes.
 
-use super::{Commits, Partials, Refresh};
-use crate::sql::session::Session;
+use crate::Session;
 use catalog::CatalogChange;
+use ddl::{Commits, Partials, Refresh};
 use engine::ChunkDef;
 use engine::plan::Maintenance;
 use proto::{ChunkId, Result, TableId, TimeRanges};

@@ -3,11 +3,11 @@
 use super::body::{Body, Guard, Operation, Output, Slot, Sql};
 use super::compiler::{Around, Compiler, LATER, Returns};
 use super::site::{Source, Wanted};
-use crate::sql::session::parse::procedure::{Block, Declaration, Query, Step as Written, parse_block};
 use catalog::FunctionDef;
 use engine::PgType;
 use proto::{Error, Result, SqlState};
 use std::sync::OnceLock;
+use syntax::parse::procedure::{Block, Declaration, Query, Step as Written, parse_block};
 use tree::Expr;
 use tree::program::{Raise, Range, Step, Target};
 

@@ -2,9 +2,9 @@
 
 use super::body::{Body, Operation, Slot, Visible};
 use super::site::{Site, Source, Wanted};
-use crate::sql::session::parse::procedure::Name;
 use engine::PgType;
 use proto::{Error, Result, SqlState};
+use syntax::parse::procedure::Name;
 use tree::Expr;
 use tree::program::{Step, Target};
 

@@ -2,7 +2,7 @@
 
 use super::body::{Guard, Operation};
 use super::run::Run;
-use crate::sql::session::{Session, savepoint};
+use crate::{Session, savepoint};
 use proto::{Error, Result, SqlState};
 
 impl Run<'_> {

@@ -33,7 +33,6 @@ pub use values::Scope;
 
 use super::Session;
 use super::dispatch::done;
-use super::parse::procedure::parse_block;
 use arrow::array::ArrayRef;
 use body::Body;
 use catalog::FunctionDef;
@@ -43,6 +42,7 @@ use run::Run;
 use service::Outcome;
 use std::collections::HashMap;
 use std::sync::Arc;
+use syntax::parse::procedure::parse_block;
 
 /// A session that has called more functions than this compiles them all anew.
 const BODIES_MAX: usize = 1000;

@@ -5,20 +5,22 @@ use super::exceptions::diagnostic;
 use super::run::Run;
 use super::site::parameter_type;
 use super::statement::{Answer, Statement, nameless};
-use crate::sql::session::parse::{Command, Parsed, parse_counted};
-use crate::sql::session::{Session, savepoint};
+use crate::parse_memory::parse_counted;
+use crate::{Session, savepoint};
 use arrow::array::{Array, ArrayRef, StructArray, new_null_array};
 use arrow::datatypes::DataType;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
+use engine::plan::Engine;
 use engine::plan::Memory;
 use engine::routine::held_as;
 use engine::semantics::to_error;
 use proto::{Error, Result, SqlState};
 use service::{Notice, Severity};
-use sqlparser::ast;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use syntax::ast;
+use syntax::parse::{Command, Parsed};
 
 /// Rows as records, to be read one by one.
 pub(super) struct Cursor {
@@ -150,8 +152,10 @@ impl Run<'_> {
         self.sites.forget_session();
         match sql {
             Sql::Written { text, visible, statement } => {
-                let statement =
-                    statement.get_or_init(|| parsed(session, text).map(Box::new)).as_ref().map_err(Error::clone)?;
+                let statement = statement
+                    .get_or_init(|| parsed(&session.server.engine, text).map(Box::new))
+                    .as_ref()
+                    .map_err(Error::clone)?;
                 let variables = Arc::new(self.body.variables(*visible, |slot| parameter_type(&self.types[slot])));
                 let values = self.parameters(&variables, *visible)?;
                 statement.run_keeping(session, &variables, values, kept_count).await
@@ -159,8 +163,10 @@ impl Run<'_> {
             Sql::Computed { text, using } => {
                 let text = self.frame.value(*text)?;
                 // A table that an older release wrote may hold text with NUL, which no statement may contain.
-                let statement =
-                    parsed(session, types::utf8(text.try_as_str().flatten().unwrap_or_default().as_bytes())?)?;
+                let statement = parsed(
+                    &session.server.engine,
+                    types::utf8(text.try_as_str().flatten().unwrap_or_default().as_bytes())?,
+                )?;
                 let variables = nameless(using.iter().map(|slot| parameter_type(&self.types[*slot])).collect());
                 let values =
                     using.iter().zip(&variables.all).map(|(slot, variable)| self.parameter(*slot, &variable.ty));
@@ -171,8 +177,8 @@ impl Run<'_> {
     }
 }
 
-fn parsed(session: &Session, sql: &str) -> Result<Statement> {
-    let statements = parse_counted(&session.server.engine, sql).map_err(|error| Error { position: None, ..error })?;
+fn parsed(engine: &Engine, sql: &str) -> Result<Statement> {
+    let statements = parse_counted(engine, sql).map_err(|error| Error { position: None, ..error })?;
     let [parsed] =
         <[Parsed; 1]>::try_from(statements).map_err(|_| Error::unsupported("EXECUTE of more than one statement"))?;
     Ok(Statement::new(parsed))

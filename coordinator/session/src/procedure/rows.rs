@@ -4,11 +4,12 @@ use super::body::Output;
 use super::run::Run;
 use super::statement::Answer;
 use super::values::Scope;
-use crate::sql::session::Session;
+use crate::Session;
 use arrow::array::{Array, ArrayRef, new_empty_array};
 use arrow::compute::concat;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
+use engine::plan::Engine;
 use engine::plan::Memory;
 use engine::routine::held_as;
 use engine::semantics::to_error;
@@ -28,12 +29,12 @@ pub(super) struct Rows {
 }
 
 impl Rows {
-    fn push(&mut self, session: &Session, piece: Vec<ArrayRef>) -> Result<()> {
+    fn push(&mut self, engine: &Engine, piece: Vec<ArrayRef>) -> Result<()> {
         let is_large = bytes_of(&piece) >= SMALL_BYTES_MAX;
         self.pieces.push(piece);
         if is_large || self.pieces.len() - self.joined_count >= PIECES_MAX {
             let joined = joined(&self.pieces.split_off(self.joined_count))?;
-            let memory = self.memory.get_or_insert_with(|| session.server.engine.memory("rows of a function"));
+            let memory = self.memory.get_or_insert_with(|| engine.memory("rows of a function"));
             memory.grow(bytes_of(&joined))?;
             self.pieces.push(joined);
             self.joined_count += 1;
@@ -75,7 +76,7 @@ impl Run<'_> {
             },
         };
         let piece = values.iter().zip(&self.body.columns).map(|(values, ty)| held_as(values, ty));
-        self.rows.push(session, piece.collect::<Result<_>>()?)
+        self.rows.push(&session.server.engine, piece.collect::<Result<_>>()?)
     }
 
     /// # Errors
@@ -101,6 +102,6 @@ impl Run<'_> {
         }
         let scope = Scope::of(session).await?;
         let piece = columns.iter().enumerate().map(|(position, ty)| answer.column(position, ty, &scope.around));
-        self.rows.push(session, piece.collect::<Result<_>>()?)
+        self.rows.push(&session.server.engine, piece.collect::<Result<_>>()?)
     }
 }

@@ -4,7 +4,7 @@ use super::body::Body;
 use super::operations::Cursor;
 use super::rows::Rows;
 use super::values::Sites;
-use crate::sql::session::Session;
+use crate::Session;
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;

@@ -2,13 +2,13 @@
 
 use super::body::{Body, Visible};
 use super::values::Bound;
-use crate::sql::session::parse::procedure::{parse_expression, parse_typed_null};
-use crate::sql::session::parse::qualified_name;
 use binder::{BoundQuery, Environment, Variables, bind_expression};
 use engine::PgType;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use syntax::parse::procedure::{parse_expression, parse_typed_null};
+use syntax::parse::qualified_name;
 use tree::program::{assigned, field, output_text};
 use tree::{Expr, ExprKind, RelationName};
 

@@ -1,9 +1,9 @@
 //! An SQL statement within a routine: it is prepared once with the variables as its parameters, and its rows are read to their end.
 
 use super::values::Epoch;
-use crate::sql::session::Session;
-use crate::sql::session::dispatch::{self, Typed};
-use crate::sql::session::parse::{Command, Parsed};
+use crate::Session;
+use crate::dispatch::{self, Typed};
+use crate::parse_memory::reserve;
 use arrow::array::{ArrayRef, RecordBatch, new_empty_array};
 use arrow::compute::concat;
 use binder::{BoundQuery, Environment, Variables, bind_query};
@@ -18,8 +18,9 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use proto::{Error, Result};
 use service::{Outcome, OutputColumn, Prepared, Statement as Text};
-use sqlparser::ast;
 use std::sync::Arc;
+use syntax::ast;
+use syntax::parse::{Command, Parsed};
 use tree::program::assigned;
 use tree::{Expr, ExprKind};
 
@@ -30,8 +31,7 @@ pub struct Statement {
 
 struct Known {
     epoch: Arc<Epoch>,
-    /// With its variables.
-    parsed: Parsed,
+    variables: Arc<Variables>,
     typed: Typed,
 }
 
@@ -89,27 +89,25 @@ impl Statement {
         kept_count: usize,
     ) -> BoxFuture<'a, Result<Answer>> {
         Box::pin(async move {
-            let _memory = self.parsed.reserve(&session.server.engine)?;
+            let _memory = reserve(&self.parsed, &session.server.engine)?;
             begin(session, &self.parsed).await?;
             let epoch = Epoch::of(session).await;
             let known = self.known.lock().clone();
-            let known = match known.filter(|known| known.epoch.is_like(&epoch) && known.parsed.variables == *variables)
-            {
+            let known = match known.filter(|known| known.epoch.is_like(&epoch) && known.variables == *variables) {
                 Some(known) => known,
                 None => {
-                    let mut parsed = self.parsed.clone();
-                    // What PREPARE prepares outlives the routine, and has parameters of its own.
-                    if !matches!(parsed.command, Command::Sql(ast::Statement::Prepare { .. })) {
-                        parsed.variables = Arc::clone(variables);
-                    }
                     let declared = variables.all.iter().map(|variable| Some(variable.ty.clone())).collect::<Vec<_>>();
-                    let typed = Box::pin(dispatch::prepare(session, &parsed, &declared)).await;
-                    let known = Arc::new(Known { epoch, typed: typed.map_err(Error::without_location)?, parsed });
+                    let typed = Box::pin(dispatch::prepare(session, &self.parsed, variables, &declared)).await;
+                    let known = Arc::new(Known {
+                        epoch,
+                        typed: typed.map_err(Error::without_location)?,
+                        variables: Arc::clone(variables),
+                    });
                     *self.known.lock() = Some(Arc::clone(&known));
                     known
                 }
             };
-            answer(session, &known.parsed, &known.typed, values, kept_count).await
+            answer(session, &self.parsed, &known, values, kept_count).await
         })
     }
 }
@@ -147,7 +145,7 @@ async fn begin(session: &mut Session, parsed: &Parsed) -> Result<()> {
 async fn answer(
     session: &mut Session,
     parsed: &Parsed,
-    typed: &Typed,
+    Known { variables, typed, .. }: &Known,
     values: Vec<ScalarValue>,
     kept_count: usize,
 ) -> Result<Answer> {
@@ -160,7 +158,7 @@ async fn answer(
     };
     let depth = session.procedures_depth;
     session.procedures_depth += 1;
-    let outcome = Box::pin(dispatch::execute(session, parsed, Some(&typed.plan), &prepared, values)).await;
+    let outcome = Box::pin(dispatch::execute(session, parsed, variables, Some(&typed.plan), &prepared, values)).await;
     session.procedures_depth = depth;
     let memory = session.server.engine.memory("rows of a DO block");
     let mut answer = Answer { columns: Vec::new(), batches: Vec::new(), rows_count: 0, touched: 0, memory };

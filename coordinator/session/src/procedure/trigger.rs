@@ -5,7 +5,7 @@ use super::operations::records;
 use super::run::Run;
 use super::values::{Epoch, Scope};
 use super::{compile, pure};
-use crate::sql::session::Session;
+use crate::Session;
 use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::datatypes::DataType;
 use catalog::FunctionDef;

@@ -3,9 +3,9 @@
 use super::body::Body;
 use super::run::Run;
 use super::site::Meaning;
-use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::{LocalRelations, StatementRelations};
-use crate::sql::session::{Session, host};
+use crate::query::{self, QueryPlan};
+use crate::relations::{LocalRelations, StatementRelations};
+use crate::{Session, host};
 use binder::Variables;
 use catalog::CatalogState;
 use datafusion::logical_expr::ColumnarValue;

@@ -1,8 +1,8 @@
 //! Calls that are no part of a query: the statement CALL, and the routines of jobs.
 
 use super::{executable, run};
-use crate::sql::session::relations::LocalRelations;
-use crate::sql::session::{Session, dispatch, query};
+use crate::relations::LocalRelations;
+use crate::{Session, dispatch, query};
 use arrow::array::ArrayRef;
 use binder::{BoundQuery, Environment, Variables, bind_call_with, bind_procedure_call};
 use datafusion::common::ScalarValue;
@@ -13,8 +13,8 @@ use engine::semantics::to_error;
 use futures::TryStreamExt;
 use proto::{Error, Result};
 use service::Outcome;
-use sqlparser::ast::Function;
 use std::sync::Arc;
+use syntax::ast::Function;
 
 /// The types of the parameters of a CALL.
 ///

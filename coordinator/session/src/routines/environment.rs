@@ -3,10 +3,10 @@
 //! All are changes of the session's settings, so that a statement that is cancelled takes them back with its transaction.
 
 use super::RUNNING_MAX;
-use crate::sql::session::Session;
-use crate::sql::session::settings::{Variables, check_settable};
+use crate::Session;
 use catalog::FunctionDef;
 use proto::{Error, Result, SqlState, TableId};
+use settings::{Variables, check_settable};
 
 /// What the caller had.
 pub struct Caller {
@@ -30,7 +30,7 @@ impl Session {
     ///
     /// # Errors
     /// None for the name of a role.
-    pub(in crate::sql::session) async fn enter_owner(&mut self, owner: &str) -> Result<Option<Invoker>> {
+    pub(crate) async fn enter_owner(&mut self, owner: &str) -> Result<Option<Invoker>> {
         if owner == self.current_user() {
             return Ok(None);
         }
@@ -45,7 +45,7 @@ impl Session {
     }
 
     /// Also undoes every setting that the owner's code changed: its `search_path` must not outlive it.
-    pub(in crate::sql::session) fn leave_owner(&mut self, invoker: Option<Invoker>) {
+    pub(crate) fn leave_owner(&mut self, invoker: Option<Invoker>) {
         if let Some(Invoker { variables, was_definer, was_restricted }) = invoker {
             self.variables = variables;
             self.functions.is_definer = was_definer;
@@ -57,7 +57,7 @@ impl Session {
     ///
     /// # Errors
     /// `42501` between [`Session::enter_owner`] and [`Session::leave_owner`].
-    pub(in crate::sql::session) fn check_unrestricted(&self, action: &str) -> Result<()> {
+    pub(crate) fn check_unrestricted(&self, action: &str) -> Result<()> {
         if !self.functions.is_restricted {
             return Ok(());
         }
@@ -67,7 +67,7 @@ impl Session {
 
     /// # Errors
     /// `54001` for one function too many within each other; of a setting.
-    pub(in crate::sql::session) fn enter_function(&mut self, def: &FunctionDef) -> Result<Caller> {
+    pub(crate) fn enter_function(&mut self, def: &FunctionDef) -> Result<Caller> {
         if self.functions.depth >= RUNNING_MAX {
             return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
         }
@@ -90,7 +90,7 @@ impl Session {
 
     /// # Errors
     /// None for values that the settings had.
-    pub(in crate::sql::session) fn leave_function(&mut self, caller: Caller) -> Result<()> {
+    pub(crate) fn leave_function(&mut self, caller: Caller) -> Result<()> {
         self.functions.depth = self.functions.depth.saturating_sub(1);
         self.functions.is_definer = caller.was_definer;
         self.functions.written = caller.written;
@@ -102,7 +102,7 @@ impl Session {
 
     /// # Errors
     /// `42501` while a function runs as its owner.
-    pub(in crate::sql::session) fn check_no_definer(&self, setting: &str) -> Result<()> {
+    pub(crate) fn check_no_definer(&self, setting: &str) -> Result<()> {
         if !self.functions.is_definer {
             return Ok(());
         }

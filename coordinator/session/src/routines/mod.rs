@@ -1,21 +1,22 @@
 //! Users' functions and procedures, on the session's side. The binder resolves their calls and inlines what it can, from what
-//! `lookup` tells it. `run` runs all others, `call` is CALL and the entry of jobs, and `environment` gives a running routine
+//! `ddl::routines` tells it. `run` runs all others, `call` is CALL and the entry of jobs, and `environment` gives a running routine
 //! its role and settings. Bodies in PL/pgSQL are the `procedure` module's.
 
 mod call;
 mod environment;
-mod lookup;
 mod run;
 
-use super::procedure::Statement;
-use catalog::FunctionDef;
+use super::procedure::{self, Statement};
+use binder::{Environment, RoutineBody};
+use catalog::{CatalogState, FunctionDef};
+use ddl::routines;
 use engine::plan::Dependencies;
 use proto::{Error, Result, TableId};
 use std::collections::HashMap;
 use std::sync::Arc;
 
 pub(super) use call::{call, call_by_name, parameters_of};
-pub(super) use lookup::{body, declared, executable, named, query_of};
+pub(super) use ddl::routines::{declared, executable, named};
 pub(super) use run::run;
 
 /// Functions and triggers that run statements, within each other.
@@ -59,4 +60,15 @@ impl Running {
         )
         .hint("Declare it STABLE: it then sees the rows as they were before the statement."))
     }
+}
+
+/// As [`binder::Catalog::routine_body`].
+pub(super) fn body(catalog: &CatalogState, oid: u32, environment: &Environment) -> Result<RoutineBody> {
+    let def = routines::existing(catalog, oid)?;
+    let body = match def.language.as_str() {
+        _ if def.has_environment() => None,
+        "sql" => routines::query_of(&def)?.map(RoutineBody::Query),
+        _ => procedure::program(&def, environment).map(RoutineBody::Program),
+    };
+    Ok(body.unwrap_or(RoutineBody::Statements))
 }

@@ -1,9 +1,9 @@
 //! Runs one call of a routine that was not inlined.
 
+use super::Running;
 use super::{declared, executable};
-use crate::sql::session::Session;
-use crate::sql::session::parse::parse;
-use crate::sql::session::procedure::{self, Answer, Statement};
+use crate::Session;
+use crate::procedure::{self, Answer, Statement};
 use arrow::array::{Array, ArrayRef, AsArray, StringArray, StructArray, new_empty_array, new_null_array};
 use arrow::datatypes::DataType;
 use catalog::FunctionDef;
@@ -13,6 +13,7 @@ use engine::semantics::to_error;
 use engine::{PgType, Surroundings};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
+use syntax::parse::parse;
 
 /// Bodies whose statements a session keeps. With more it begins anew.
 const KEPT_MAX: usize = 1000;
@@ -71,7 +72,7 @@ async fn statements(
     def: &Arc<FunctionDef>,
     arguments: Vec<ScalarValue>,
 ) -> Result<Option<Vec<ArrayRef>>> {
-    let (body, variables) = (kept_body(session, def)?, Arc::new(declared(def).variables()));
+    let (body, variables) = (kept_body(&mut session.functions, def)?, Arc::new(declared(def).variables()));
     let mut last = None;
     for (statement, number) in body.iter().zip(1..) {
         let context = |error: Error| {
@@ -90,8 +91,8 @@ async fn statements(
     Ok((answer.rows_count > 0).then(|| columns.into_iter().map(first).collect()))
 }
 
-fn kept_body(session: &mut Session, def: &Arc<FunctionDef>) -> Result<Arc<[Statement]>> {
-    let bodies = &mut session.functions.bodies;
+fn kept_body(running: &mut Running, def: &Arc<FunctionDef>) -> Result<Arc<[Statement]>> {
+    let bodies = &mut running.bodies;
     if let Some((_, body)) = bodies.get(&def.oid).filter(|(known, _)| known == def) {
         return Ok(Arc::clone(body));
     }

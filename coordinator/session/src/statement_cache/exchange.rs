@@ -5,23 +5,16 @@
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::functions::scalar_value::parse_scalar;
-use sqlparser::ast::{
+use std::ops::ControlFlow;
+use syntax::ast::{
     BinaryOperator, Expr, Insert, Select, SetExpr, Statement, UnaryOperator, Value, ValueWithSpan, Visitor,
 };
-use sqlparser::tokenizer::Location;
-use std::ops::ControlFlow;
+use syntax::parse::Constant;
 use syntax::walk;
 use types::TimeContext;
 
 /// More rows of VALUES rarely come in the same number again.
 const ROWS_MAX: usize = 4;
-
-#[derive(Debug)]
-pub(super) struct Constant {
-    pub text: String,
-    pub at: Location,
-    pub number: bool,
-}
 
 /// A constant that a parameter stands for.
 #[derive(Debug)]

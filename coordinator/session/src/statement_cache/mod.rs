@@ -9,22 +9,21 @@
 mod exchange;
 
 use super::Session;
-use super::parse::{Command, Parsed, with_placeholders};
 use super::query::{self, QueryPlan};
 use super::write::{self, WritePlan};
 use catalog::CatalogState;
 use datafusion::scalar::ScalarValue;
 use engine::PgType;
-use exchange::{Constant, Exchanged, exchange};
+use exchange::{Exchanged, exchange};
 use lru::LruCache;
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
 use service::OutputColumn;
-use sqlparser::ast::Statement;
-use sqlparser::tokenizer::Token;
-use std::fmt::{self, Write};
+use std::fmt;
 use std::num::NonZeroUsize;
 use std::sync::{Arc, Weak};
+use syntax::ast::Statement;
+use syntax::parse::{Command, Constant, Parsed, normalize, with_placeholders};
 use types::TimeContext;
 
 /// Shapes that are remembered.
@@ -117,33 +116,10 @@ pub(super) fn look_up(session: &Session, sql: &str) -> Option<CacheKey> {
     if sql.len() > TEXT_BYTES_MAX || !may_have_plan(sql) {
         return None;
     }
-    let tokens = syntax::tokens(sql).ok()?;
     let user = session.current_user();
     let path = session.search_path().join(",");
     let mut key = format!("{}\0{user}\0{path}\0{}\0", session.database, session.variables.raw("TimeZone"));
-    let (mut constants, mut ended, mut parameterised) = (Vec::new(), false, false);
-    for token in &tokens {
-        let constant = |text: &str, number| Constant { text: text.to_owned(), at: token.span.start, number };
-        match &token.token {
-            Token::EOF => break,
-            Token::SemiColon => ended = true,
-            Token::Whitespace(_) => key.push(' '),
-            _ if ended => return None,
-            Token::SingleQuotedString(text) => {
-                constants.push(constant(text, false));
-                key.push_str("?s");
-            }
-            Token::Number(text, false) => {
-                constants.push(constant(text, true));
-                key.push_str("?n");
-            }
-            other => {
-                parameterised |= matches!(other, Token::Placeholder(_));
-                // As it is told apart from all others, not as it was written: quotes within quotes would look alike.
-                write!(key, "{other:?}").ok()?;
-            }
-        }
-    }
+    let (constants, parameterised) = normalize(sql, &mut key)?;
     let mut known = session.server.shapes.0.lock();
     let (shapes, worth_learning) = match known.get(&key) {
         None => {

@@ -1,9 +1,9 @@
 //! A statement that is alone in its transaction. What it writes on one node travels with the commit, which saves a call; so
 //! what others have against it comes out at its end, where nobody waits. It is executed again then, and waits as it goes.
 
-use crate::sql::session::Session;
-use crate::sql::session::block::State;
-use crate::sql::session::write::WritePlan;
+use crate::Session;
+use crate::block::State;
+use crate::write::WritePlan;
 use proto::{Error, Result, SqlState};
 
 /// Who has met others meets them again: so many statements take the way that waits.

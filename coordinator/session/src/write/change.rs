@@ -10,9 +10,9 @@ use super::row_key::RowKey;
 use super::target::{Target, Writing};
 use super::triggers::Event;
 use super::{Done, Kept};
-use crate::sql::session::Session;
-use crate::sql::session::policies::Clause;
-use crate::sql::session::query::{self, QueryPlan};
+use crate::Session;
+use crate::policies::Clause;
+use crate::query::{self, QueryPlan};
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use binder::BoundWrite;
@@ -182,7 +182,7 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
     };
     let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
     let coercion = RowCoercion::new(table, context);
-    let mut kept = Kept::new(session, plan.has_returning);
+    let mut kept = Kept::new(&session.server.engine, plan.has_returning);
     if rules.as_ref().is_some_and(|rules| rules.triggers().runs_before_rows()) {
         // What they write is not to be met here.
         let mut batches = Vec::new();

@@ -5,8 +5,8 @@ use super::assign::RowCoercion;
 use super::expressions::RowExpressions;
 use super::foreign_keys::PendingKeys;
 use super::triggers::{Event, Fired, Left, Triggers};
-use crate::sql::session::Session;
-use crate::sql::session::server::Shared;
+use crate::Session;
+use crate::server::Shared;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use catalog::FunctionDef;
 use engine::{ColumnDef, ColumnSource, TableDef, TriggerDef};
@@ -19,7 +19,7 @@ use types::TimeContext;
 const KEPT_MAX: usize = 8;
 
 /// The generated columns, constraints and triggers of a table, ready to be held against rows.
-pub(in crate::sql::session) struct RowRules {
+pub(crate) struct RowRules {
     table: Arc<TableDef>,
     /// The role that the expressions were prepared for.
     role: String,

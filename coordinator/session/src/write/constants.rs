@@ -8,23 +8,23 @@
 //! booleans, `now()` for timestamps, parameters; each of these also behind a cast to the column's own type.
 
 use super::target::Target;
-use crate::sql::session::Session;
-use crate::sql::session::ddl::object_name;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use binder::{bare_values, builtin_type, column_positions, is_default};
 use catalog::{CatalogState, Relation};
 use datafusion::scalar::ScalarValue;
+use ddl::Caller;
 use engine::functions::scalar_value::{append_scalar, parse_scalar};
 use engine::semantics::{assigned, to_error};
 use engine::{ColumnDef, ColumnSource, PgType, TableDef};
 use proto::{Error, Result};
-use sqlparser::ast::{
+use std::sync::Arc;
+use syntax::ast::{
     CastKind, DataType, Expr, Function, FunctionArguments, Insert, ObjectNamePart, TableObject, UnaryOperator,
     Value as Literal,
 };
-use std::sync::Arc;
 use syntax::marks::Overriding;
+use syntax::parse::object_name;
 use tree::{Coercion, Constant, ExprKind};
 use types::numeric::Numeric;
 use types::{ColumnBuilder, DecimalLimits, TimeContext, parse_decimal, parse_float4, parse_float8};
@@ -63,7 +63,7 @@ enum Cell<'a> {
 impl Constants {
     /// `None`: it is left to the binder, which also words all mistakes. `declared` are the client's types of the parameters.
     pub fn of(
-        session: &Session,
+        caller: Caller<'_>,
         catalog: &CatalogState,
         insert: &Insert,
         declared: &[Option<PgType>],
@@ -73,7 +73,7 @@ impl Constants {
             && !(insert.overwrite || insert.replace_into || insert.ignore);
         let (TableObject::TableName(name), true) = (&insert.table, is_plain) else { return None };
         let name = Some(name).filter(|name| name.0.len() <= 2).map(object_name)?;
-        let Some(Relation::Table(table)) = session.find(catalog, &name) else { return None };
+        let Some(Relation::Table(table)) = caller.find(catalog, &name) else { return None };
         let all = table.columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>();
         let named = insert.columns.iter().map(|name| object_name(name).1).collect::<Vec<_>>();
         let mut given = column_positions(&table.name, &all, &named).ok()?;

@@ -2,10 +2,10 @@
 //! a query if they have sub-queries.
 
 use super::renewal::{Basis, bound};
-use crate::sql::session::Session;
-use crate::sql::session::host::served;
-use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::{LocalRelations, StatementRelations};
+use crate::Session;
+use crate::host::served;
+use crate::query::{self, QueryPlan};
+use crate::relations::{LocalRelations, StatementRelations};
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch, UInt32Array, new_empty_array};
 use arrow::compute::{concat_batches, take_record_batch};
 use arrow::datatypes::{FieldRef, Int64Type, Schema};
@@ -21,7 +21,7 @@ use tree::{Builder, Column, Expr, ExprKind, FromItem, RelationName, Stored, Stor
 pub(super) const NUMBER: &str = "\0n";
 
 /// It is valid for one statement.
-pub(in crate::sql::session) struct RowExpressions {
+pub(crate) struct RowExpressions {
     compiled: Arc<Compiled>,
     surroundings: Surroundings,
     /// The host lives as long as these.
@@ -165,7 +165,7 @@ async fn queried(
 }
 
 /// Columns that stand for those of the table.
-pub(in crate::sql::session) fn row_of(table: &TableDef, builder: &mut Builder) -> Vec<Column> {
+pub(crate) fn row_of(table: &TableDef, builder: &mut Builder) -> Vec<Column> {
     table.columns.iter().map(|column: &ColumnDef| builder.column(&column.name, column.ty.clone())).collect()
 }
 

@@ -3,10 +3,10 @@
 use super::change;
 use super::expressions::row_of;
 use super::target::Target;
-use crate::sql::session::Session;
-use crate::sql::session::table_rewrite::value_for;
+use crate::Session;
 use binder::BoundWrite;
 use cluster::txn::locks::Mode;
+use ddl::value_for;
 use engine::plan::target::ADDRESS;
 use engine::{ColumnDef, PgType, TableDef};
 use proto::{ColumnId, Error, Result};

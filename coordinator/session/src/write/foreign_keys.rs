@@ -9,9 +9,9 @@ use super::expressions::internal;
 use super::key_lookups::{KeyRows, Lookups};
 use super::referring_rows::{Change, change_referring};
 use super::timing::Timing;
-use crate::sql::session::Session;
-use crate::sql::session::block::Isolation;
-use crate::sql::session::privileges::may_see_values;
+use crate::Session;
+use crate::block::Isolation;
+use crate::privileges::may_see_values;
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::kernels::cmp::distinct;
 use arrow::compute::{cast, concat_batches, filter, filter_record_batch, or};
@@ -31,7 +31,7 @@ const KEYS_MAX: usize = 1_000_000;
 
 /// What happened to a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::sql::session) enum KeyEvent {
+pub(crate) enum KeyEvent {
     /// Rows refer to it now.
     Referred,
     Deleted,
@@ -52,7 +52,7 @@ impl KeyEvent {
 
 /// The keys that are still to be looked for.
 #[derive(Default)]
-pub(in crate::sql::session) struct PendingKeys {
+pub(crate) struct PendingKeys {
     keys: Vec<Keys>,
     pub(super) timing: Timing,
     /// They outlast transactions.
@@ -233,7 +233,7 @@ fn changed(old: &[ArrayRef], new: &[ArrayRef]) -> std::result::Result<Vec<ArrayR
 ///
 /// # Errors
 /// `23503`; of what ON DELETE does to the rows that refer.
-pub(in crate::sql::session) async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()> {
+pub(crate) async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()> {
     loop {
         let due = session.pending_keys.lock().take(at_commit);
         if due.is_empty() {

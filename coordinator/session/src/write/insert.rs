@@ -10,10 +10,10 @@ use super::row_checks::RowChecks;
 use super::target::Target;
 use super::triggers::Event;
 use super::{Done, Kept};
-use crate::sql::session::Session;
-use crate::sql::session::policies::Clause;
-use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::LocalRelations;
+use crate::Session;
+use crate::policies::Clause;
+use crate::query::{self, QueryPlan};
+use crate::relations::LocalRelations;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use binder::BoundWrite;
@@ -25,9 +25,9 @@ use engine::{Evaluator, PgType, Surroundings, TableDef};
 use futures::{StreamExt, stream};
 use proto::{Error, Result};
 use service::RowStream;
-use sqlparser::ast::Insert;
 use std::convert::Infallible;
 use std::sync::Arc;
+use syntax::ast::Insert;
 use tree::signatures::Place;
 use tree::{Body, Builder, Expr, ExprKind, Query};
 
@@ -173,7 +173,7 @@ pub(super) async fn run(
     let rules = RowRules::of(session, &plan.target.table, Some(&Event::INSERT)).await?;
     begin(session, rules.as_ref()).await?;
     let checks = RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?;
-    let (kept, mut count) = (Kept::new(session, false), 0);
+    let (kept, mut count) = (Kept::new(&session.server.engine, false), 0);
     for rows in in_turn(rules.as_ref(), &rows) {
         let rows = inserted(session, rules.as_ref(), rows).await?;
         checks.check(session, &rows).await?;
@@ -248,7 +248,7 @@ async fn run_bound(session: &mut Session, plan: &InsertPlan, params: &[ScalarVal
     let checks = RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?;
     let mut stream = source_rows(session, plan, params).await?;
     let coercion = RowCoercion::new(table, session.times()?);
-    let mut kept = Kept::new(session, plan.has_returning);
+    let mut kept = Kept::new(&session.server.engine, plan.has_returning);
     if collect {
         let mut batches = Vec::new();
         while let Some(batch) = stream.next().await {

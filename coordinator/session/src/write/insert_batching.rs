@@ -10,10 +10,9 @@ use super::constants::Rows;
 use super::rerun::Start;
 use super::triggers::Event;
 use super::{Action, inserted, is_current};
-use crate::sql::session::Session;
-use crate::sql::session::dispatch::Plan;
-use crate::sql::session::parse::Command;
-use crate::sql::session::sql_session::parsed_of;
+use crate::Session;
+use crate::dispatch::Plan;
+use crate::sql_session::parsed_of;
 use catalog::CatalogState;
 use cluster::ingest::check_nulls;
 use cluster::txn::locks::Mode;
@@ -23,6 +22,7 @@ use proto::Result;
 use service::{Gathered, Prepared};
 use std::any::Any;
 use std::sync::Arc;
+use syntax::parse::Command;
 use types::TimeContext;
 
 /// About a batch of a query's rows. The answers held back for them take 200 KB.

@@ -6,9 +6,9 @@
 use super::assign::fitted;
 use super::expressions::{incoming, internal, row_of, schema_of};
 use super::target::Target;
-use crate::sql::session::Session;
-use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::LocalRelations;
+use crate::Session;
+use crate::query::{self, QueryPlan};
+use crate::relations::LocalRelations;
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use binder::BoundQuery;

@@ -10,8 +10,8 @@ use super::new_row::updated;
 use super::target::{Target, Writing};
 use super::triggers::Event;
 use super::{Done, Kept};
-use crate::sql::session::Session;
-use crate::sql::session::query::{self, QueryPlan};
+use crate::Session;
+use crate::query::{self, QueryPlan};
 use arrow::array::{Array, AsArray, RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use arrow::datatypes::Int32Type;
@@ -121,7 +121,7 @@ pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[Scala
     let own = plan.target.own(session).await?;
     let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
     let (coercion, width) = (RowCoercion::new(table, session.times()?), table.columns.len());
-    let kept = Kept::new(session, false);
+    let kept = Kept::new(&session.server.engine, false);
     // What triggers write is not to be met.
     let mut batches = Vec::new();
     while let Some(batch) = stream.next().await {

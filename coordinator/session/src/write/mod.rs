@@ -77,6 +77,7 @@ use arrow::datatypes::SchemaRef;
 use binder::writing_part;
 use change::ChangePlan;
 use datafusion::scalar::ScalarValue;
+use engine::plan::Engine;
 use engine::plan::{ExplainOptions, Explained, Memory};
 use futures::StreamExt;
 use insert::Way;
@@ -84,9 +85,9 @@ use plan::{Action, prepare_by};
 use proto::{Error, Result};
 use renewal::renew;
 use service::{Outcome, Tag};
-use sqlparser::ast::{Insert, Statement};
 use std::borrow::Cow;
 use std::sync::Arc;
+use syntax::ast::{Insert, Statement};
 
 /// Whether it is an INSERT, UPDATE, DELETE or MERGE, with or without a WITH in front of it.
 pub(super) fn writes(statement: &Statement) -> bool {
@@ -211,8 +212,8 @@ struct Kept {
 }
 
 impl Kept {
-    fn new(session: &Session, returning: bool) -> Kept {
-        Kept { memory: session.server.engine.memory("changed rows"), batches: returning.then(Vec::new) }
+    fn new(engine: &Engine, returning: bool) -> Kept {
+        Kept { memory: engine.memory("changed rows"), batches: returning.then(Vec::new) }
     }
 
     /// # Errors

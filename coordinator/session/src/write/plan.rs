@@ -9,15 +9,15 @@ use super::merge::{self, MergePlan};
 use super::renewal::{Basis, bound};
 use super::returning::Returning;
 use super::target::{Target, Writing};
-use crate::sql::session::Session;
+use crate::Session;
 use binder::{BoundWrite, Environment, Variables, bind_write};
 use engine::{ColumnDef, PgType, TableDef};
 use proto::{Error, Result, SqlState};
 use service::{Notice, OutputColumn};
-use sqlparser::ast::Statement;
 use std::sync::Arc;
+use syntax::ast::Statement;
 
-pub(in crate::sql::session) struct WritePlan {
+pub(crate) struct WritePlan {
     pub(super) has_several_rows: bool,
     pub(super) action: Action,
     pub(super) returning: Option<Returning>,
@@ -40,7 +40,7 @@ pub(super) enum Action {
 
 /// # Errors
 /// What PostgreSQL reports when it analyses the statement.
-pub(in crate::sql::session) async fn prepare(
+pub(crate) async fn prepare(
     session: &mut Session,
     statement: &Statement,
     declared: &[Option<PgType>],
@@ -49,7 +49,7 @@ pub(in crate::sql::session) async fn prepare(
 }
 
 /// As [`prepare`], for a statement of a routine. Its parameters are the variables, and RETURNING gives values in their own types.
-pub(in crate::sql::session) async fn prepare_in(
+pub(crate) async fn prepare_in(
     session: &mut Session,
     statement: &Statement,
     declared: &[Option<PgType>],
@@ -67,7 +67,9 @@ pub(super) async fn prepare_by(
 ) -> Result<WritePlan> {
     let (catalog, is_for_client) = (session.catalog().await, variables.all.is_empty());
     let plain = inserted(statement).filter(|_| way == Way::Shortest && is_for_client);
-    if let Some((target, constants)) = plain.and_then(|insert| Constants::of(session, &catalog, insert, declared)) {
+    if let Some((target, constants)) =
+        plain.and_then(|insert| Constants::of(session.caller(), &catalog, insert, declared))
+    {
         session.check_writable("INSERT")?;
         target.check_rights(session).await?;
         return Ok(WritePlan {
@@ -92,11 +94,7 @@ pub(super) async fn prepare_by(
 ///
 /// # Errors
 /// `42501`, `25006`, and those of planning its queries.
-pub(in crate::sql::session) async fn plan_of(
-    session: &mut Session,
-    bound: &BoundWrite,
-    is_for_client: bool,
-) -> Result<WritePlan> {
+pub(crate) async fn plan_of(session: &mut Session, bound: &BoundWrite, is_for_client: bool) -> Result<WritePlan> {
     planned(session, bound, is_for_client, Way::Shortest).await
 }
 

@@ -7,7 +7,7 @@ use super::foreign_keys::{columns_of, referred_columns, take_away};
 use super::key_lookups::KeyRows;
 use super::target::Writing;
 use super::triggers::Event;
-use crate::sql::session::Session;
+use crate::Session;
 use arrow::array::{RecordBatch, new_null_array};
 use arrow::compute::take_record_batch;
 use cluster::ingest::Addresses;

@@ -1,8 +1,8 @@
 //! Whether a plan to write is still good, and a new one when its table or something that it names has changed.
 
 use super::{WritePlan, prepare_in};
-use crate::sql::session::relations::LocalRelations;
-use crate::sql::session::{Session, query};
+use crate::relations::LocalRelations;
+use crate::{Session, query};
 use binder::Environment;
 use catalog::CatalogState;
 use cluster::txn::locks::Mode;
@@ -11,14 +11,14 @@ use engine::plan::Dependencies;
 use engine::resources::interrupt::stop_if_interrupted;
 use engine::semantics::Reading;
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::Statement;
+use syntax::ast::Statement;
 
 /// Each time somebody else has changed the table, or put another in its place.
 const RENEWALS_MAX: usize = 100;
 
 /// What the meaning of something that was bound rests on.
 #[derive(Clone)]
-pub(in crate::sql::session) struct Basis {
+pub(crate) struct Basis {
     dependencies: Dependencies,
     /// How its constants were read, if that matters.
     reading: Option<Reading>,
@@ -54,7 +54,7 @@ impl Basis {
 ///
 /// # Errors
 /// Those of `bind`.
-pub(in crate::sql::session) async fn bound<T: Send>(
+pub(crate) async fn bound<T: Send>(
     session: &mut Session,
     bind: impl FnOnce(&Environment) -> Result<T> + Send,
 ) -> Result<(T, Basis)> {
@@ -96,7 +96,7 @@ pub(super) async fn renew(
 }
 
 /// Whether the statement means to this session what it meant when its plan was made.
-pub(in crate::sql::session) async fn is_current(session: &mut Session, plan: &WritePlan) -> bool {
+pub(crate) async fn is_current(session: &mut Session, plan: &WritePlan) -> bool {
     let catalog = session.catalog().await;
     if !is_unchanged(&catalog, plan.table()) {
         return false;
@@ -109,7 +109,7 @@ pub(in crate::sql::session) async fn is_current(session: &mut Session, plan: &Wr
 }
 
 /// Whether a plan for the table as it was is good for it as it is.
-pub(in crate::sql::session) fn is_unchanged(catalog: &CatalogState, before: &TableDef) -> bool {
+pub(crate) fn is_unchanged(catalog: &CatalogState, before: &TableDef) -> bool {
     let is_same = |now: &TableDef| {
         let same = (&now.columns, &now.keys, &now.hypertable) == (&before.columns, &before.keys, &before.hypertable);
         same && now.next_column == before.next_column && now.has_rules_of(before)

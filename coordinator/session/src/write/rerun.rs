@@ -1,7 +1,7 @@
 //! A statement that lost a race runs again. It has told the client nothing yet: what it wrote is taken back, and it sees what
 //! others have committed meanwhile, as each statement does at READ COMMITTED.
 
-use crate::sql::session::Session;
+use crate::Session;
 use cluster::txn::Savepoint;
 use cluster::txn::locks::Mode;
 use engine::TableDef;

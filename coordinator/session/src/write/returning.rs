@@ -3,9 +3,9 @@
 
 use super::assign::fitted_array;
 use super::expressions::{internal, schema_of};
-use crate::sql::session::Session;
-use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::LocalRelations;
+use crate::Session;
+use crate::query::{self, QueryPlan};
+use crate::relations::LocalRelations;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use binder::{BoundQuery, BoundWrite};

@@ -3,8 +3,8 @@
 
 use super::expressions::{RowExpressions, row_of};
 use super::target::Target;
-use crate::sql::session::policies::Clause;
-use crate::sql::session::{Session, query};
+use crate::policies::Clause;
+use crate::{Session, query};
 use arrow::array::{AsArray, RecordBatch};
 use engine::security::PolicyCommand;
 use proto::{Error, Result, SqlState};

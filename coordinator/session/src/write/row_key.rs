@@ -1,7 +1,7 @@
 //! `WHERE id = $1`: the one row that an UPDATE or DELETE names by a unique key, and the statement's turn in the queue at it.
 
-use crate::sql::session::Session;
-use crate::sql::session::block::Isolation;
+use crate::Session;
+use crate::block::Isolation;
 use cluster::txn::locks::{RowName, RowTurn};
 use datafusion::scalar::ScalarValue;
 use engine::TableDef;

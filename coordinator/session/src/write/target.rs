@@ -1,10 +1,10 @@
 //! The table that a statement writes to: what the binder is told about it, and whether the session's role may write.
 
-use crate::sql::session::Session;
-use crate::sql::session::ddl::not_changeable;
-use crate::sql::session::relations::find;
+use crate::Session;
 use binder::{Generation, TableColumn, TableKey, Writable};
+use catalog::search_path::find;
 use catalog::{CatalogState, Privilege, Relation as Found, Securable};
+use ddl::not_changeable;
 use engine::plan::Relation;
 use engine::plan::target::Narrowing;
 use engine::{ColumnDef, ColumnSource, KeyDef, KeyKind, TableDef};
@@ -171,14 +171,14 @@ impl Target {
 
     /// Whose rights and policies count; `None`: nobody's.
     pub fn role(&self, session: &Session, catalog: &CatalogState) -> Option<String> {
-        self.role_name(session, catalog).map(str::to_owned)
+        self.role_name(session.current_user(), catalog).map(str::to_owned)
     }
 
-    fn role_name<'a>(&self, session: &'a Session, catalog: &'a CatalogState) -> Option<&'a str> {
+    fn role_name<'a>(&self, user: &'a str, catalog: &'a CatalogState) -> Option<&'a str> {
         match self.reader {
             Reader::System => None,
             Reader::OwnerOf(view) if let Some(view) = catalog.relation_by_id(view) => Some(view.owner()),
-            _ => Some(session.current_user()),
+            _ => Some(user),
         }
     }
 
@@ -218,7 +218,10 @@ impl Target {
     /// `0A000` where policies apply.
     pub async fn refuse_policies(&self, session: &mut Session, what: &str) -> Result<()> {
         let catalog = session.catalog().await;
-        match self.role_name(session, &catalog).is_some_and(|role| catalog.is_under_policies(role, &self.table)) {
+        match self
+            .role_name(session.current_user(), &catalog)
+            .is_some_and(|role| catalog.is_under_policies(role, &self.table))
+        {
             true => Err(Error::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
                 format!("{what} not supported with row-level security"),

@@ -3,8 +3,7 @@
 
 use super::insert::{Way, values_both_ways};
 use super::plan::{Action, prepare_by};
-use crate::sql::session::parse::{Command, parse};
-use crate::sql::session::{Session, SqlServer, SqlServerOptions};
+use crate::{Session, SqlServer, SqlServerOptions};
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::Float64Type;
 use cluster::txn::testing::World;
@@ -16,10 +15,11 @@ use engine::plan::Engine;
 use proto::{Clock, Error, Result, Rng};
 use service::Cancels;
 use service::{SqlSession, Startup};
-use sqlparser::ast::Statement;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use syntax::ast::Statement;
+use syntax::parse::{Command, parse};
 
 struct StoppedClock;
 

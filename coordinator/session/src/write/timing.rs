@@ -1,8 +1,8 @@
 //! `SET CONSTRAINTS`: whether foreign keys that are `DEFERRABLE` are looked after behind each statement or at the commit.
 
 use super::foreign_keys::check_pending;
-use crate::sql::session::Session;
-use crate::sql::session::block::State;
+use crate::Session;
+use crate::block::State;
 use engine::ForeignKeyDef;
 use proto::{Error, Result, SqlState};
 use service::Notice;

@@ -7,7 +7,7 @@ use proto::{ColumnId, TableId};
 const DEPTH_MAX: usize = 16;
 
 /// The columns of a view that stand for columns of a table; none when the view computes its rows.
-pub(in crate::sql::session) fn updatable_columns(catalog: &CatalogState, view: TableId) -> Vec<String> {
+pub(crate) fn updatable_columns(catalog: &CatalogState, view: TableId) -> Vec<String> {
     match catalog.relation_by_id(view) {
         Some(view @ Relation::View(_)) => {
             updatable(catalog, view, DEPTH_MAX).into_iter().map(|(_, name)| name).collect()

@@ -5,9 +5,9 @@ use super::assign::fitted_array;
 use super::expressions::{internal, schema_of};
 use super::plan::Action;
 use super::{Basis, WritePlan};
-use crate::sql::session::query::{self, QueryPlan};
-use crate::sql::session::relations::LocalRelations;
-use crate::sql::session::{Session, write};
+use crate::query::{self, QueryPlan};
+use crate::relations::LocalRelations;
+use crate::{Session, write};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::compute::concat_batches;
 use binder::{Environment, Part, Variables, bind_parts};
@@ -18,8 +18,8 @@ use engine::plan::{Bindable, ForClient, Memory, Relation};
 use futures::StreamExt;
 use proto::{Error, Result, SqlState, TableId};
 use service::{Outcome, OutputColumn};
-use sqlparser::ast::Statement;
 use std::sync::Arc;
+use syntax::ast::Statement;
 use tree::{Column, RelationName};
 
 /// Each time somebody else has changed one of the tables.
@@ -27,7 +27,7 @@ const RENEWALS_MAX: usize = 100;
 
 /// What the parts of a running statement know of each other.
 #[derive(Default)]
-pub(in crate::sql::session) struct WithParts {
+pub(crate) struct WithParts {
     rows: LocalRelations,
     /// Until all are done nobody looks for foreign keys.
     is_running: bool,
@@ -55,7 +55,7 @@ impl WithParts {
     }
 }
 
-pub(in crate::sql::session) struct WithPlan {
+pub(crate) struct WithPlan {
     /// With the columns that each gives. The last one is the statement itself.
     parts: Vec<(PartPlan, Vec<Column>)>,
     basis: Basis,
@@ -121,7 +121,7 @@ impl WithPlan {
 
 /// # Errors
 /// What PostgreSQL reports when it analyses one of the parts.
-pub(in crate::sql::session) async fn prepare(
+pub(crate) async fn prepare(
     session: &mut Session,
     statement: &Statement,
     declared: &[Option<PgType>],
@@ -187,7 +187,7 @@ fn looks_back(bound: &[Part], parts: &[(PartPlan, Vec<Column>)]) -> Result<bool>
 
 /// # Errors
 /// Of each part. The transaction is then to be rolled back.
-pub(in crate::sql::session) async fn run(
+pub(crate) async fn run(
     session: &mut Session,
     statement: &Statement,
     prepared: &WithPlan,

@@ -82,7 +82,7 @@ pub fn bind_call_with(
 /// Those of the expression; `0A000` unless it is a plain one.
 pub fn bind_default(parameter: &RoutineParameter, environment: &Environment) -> Result<BoundQuery> {
     let text = parameter.default.as_deref().unwrap_or("NULL");
-    let written = syntax::parser(text).and_then(|mut parser| parser.parse_expr());
+    let written = syntax::expression(text);
     let written = written.map_err(|error| errors::syntax(error.to_string()))?;
     let environment = Environment { variables: Variables::NONE, ..*environment };
     let bound = bind_expression(&written, Some(&parameter.ty), &environment).map_err(Error::without_location)?;

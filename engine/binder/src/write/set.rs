@@ -8,11 +8,9 @@ use crate::scope::Clause;
 use crate::{Binder, expr};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, AssignmentTarget, FunctionArg, FunctionArgExpr, FunctionArguments};
+use syntax::marks::SET_ELEMENT;
 use tree::{Assignments, Body, Distinct, Expr, ExprKind, Query, Right, SortKey, Subquery, SubqueryKind, Volatility};
 use types::PgType;
-
-/// The parser cannot read `SET a[1] = x`. It gets `SET a = f(x, 1)` instead, with this name for `f`.
-pub const SET_ELEMENT: &str = "set element";
 
 /// The new value of the column at `position` of the table.
 struct Item {

@@ -1,7 +1,6 @@
 //! Transactions in the past, in CockroachDB's words, and what `seriatim backup` and `seriatim restore` say.
 
 use super::words::Words;
-use catalog::BackupId;
 use proto::{ChunkId, CommitSeq, TableId};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -14,7 +13,7 @@ pub enum BackupCommand {
     /// `BACKUP CHUNK 7 OF 16384 AFTER 0`.
     Chunk { chunk: ChunkId, table: TableId, after: CommitSeq },
     /// `BACKUP END 123`, after the transaction of the backup with this id.
-    EndBackup(BackupId),
+    EndBackup(u64),
     /// `RESTORE CATALOG`.
     BeginRestore,
     /// `RESTORE ROWS OF 16384`.
@@ -29,7 +28,7 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<BackupCommand> {
         if words.take("CATALOG") {
             BackupCommand::Catalog
         } else if let Some(id) = number::<u64>(&mut words, "END") {
-            BackupCommand::EndBackup(BackupId(id))
+            BackupCommand::EndBackup(id)
         } else {
             BackupCommand::Chunk {
                 chunk: ChunkId(number(&mut words, "CHUNK")?),

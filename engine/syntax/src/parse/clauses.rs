@@ -4,11 +4,11 @@
 
 use super::grouping;
 use super::words::Words;
-use crate::sql::session::setting_statements::list_value;
+use crate::marks::{CONFLICT_EXPRESSION, CONFLICT_PREDICATE, VARIADIC};
+use crate::parse::list_value;
+use crate::print_token;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-use syntax::marks::{CONFLICT_EXPRESSION, CONFLICT_PREDICATE, VARIADIC};
-use syntax::print_token;
 
 /// `None` for a statement that has none of them.
 pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {

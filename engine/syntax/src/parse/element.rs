@@ -2,7 +2,7 @@
 //! What that means depends on the column's type, which the binder knows.
 
 use super::spelling::keyword_of;
-use binder::SET_ELEMENT;
+use crate::marks::SET_ELEMENT;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::ops::Range;

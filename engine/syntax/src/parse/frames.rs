@@ -2,10 +2,10 @@
 //! without EXCLUDE. `EXCLUDE NO OTHERS` says nothing; the others go behind the window's name, where the binder finds them.
 
 use super::fold;
+use crate::marks::exclusion_name;
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
-use syntax::marks::exclusion_name;
 
 /// The exclusions, by the numbers that `syntax::marks` gives them.
 const CURRENT_ROW: u8 = 1;

@@ -121,7 +121,7 @@ fn routines(words: &mut Words<'_>, to: &str) -> Option<Vec<FunctionDesc>> {
     }
     let head = ["DROP", "FUNCTION"].map(|word| TokenWithSpan::wrap(Token::make_keyword(word)));
     let tokens = head.into_iter().chain(words.tokens[start..words.next].iter().map(|token| (*token).clone()));
-    match syntax::parser_of(tokens.collect()).parse_statements().ok()?.pop()? {
+    match crate::parser_of(tokens.collect()).parse_statements().ok()?.pop()? {
         Statement::DropFunction(drop) => Some(drop.func_desc),
         _ => None,
     }

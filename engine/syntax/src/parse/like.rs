@@ -93,7 +93,7 @@ fn options(name: &str) -> Option<Vec<Copied>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sql::session::parse::parse;
+    use crate::parse::parse;
 
     #[test]
     fn options_add_up() {

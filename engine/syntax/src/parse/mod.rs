@@ -4,14 +4,17 @@
 //! `backup` what reads the past, `relation` what changes names and owners. `frames`, `merge`, `trigger`, `domain`, `comment` and `element` (`SET a[1] = x`) turn
 //! what sqlparser does not read into what it does, as do `clauses` and `grouping`. `table_action` reads the rest of ALTER TABLE.
 //! `plpgsql` and `plpgsql_errors` read the blocks of `procedure`. `position` points errors at their place, `unsupported` names what is not served.
-//! `cost` estimates the memory that a text needs. `secret` takes passwords out of texts that others may see. `values` reads long lists of
+//! `copy` reads COPY's options, and `lists` the lists within options. The result is a `parsed` statement with its `command`;
+//! `kinds` classifies it, `names` folds its names, and `placeholders` replaces its constants.
+//! `secret` takes passwords out of texts that others may see. `values` reads long lists of
 //! constants.
 
 mod backup;
 mod check_option;
 mod clauses;
+mod command;
 mod comment;
-mod cost;
+mod copy;
 mod database;
 mod domain;
 mod element;
@@ -19,11 +22,15 @@ mod frames;
 mod grant;
 mod grouping;
 mod into;
+mod kinds;
 mod like;
+pub mod lists;
 mod materialized;
 mod merge;
+mod names;
 mod options;
 mod overriding;
+mod parsed;
 mod placeholders;
 mod plpgsql;
 mod plpgsql_errors;
@@ -43,260 +50,32 @@ mod words;
 
 pub use backup::BackupCommand;
 pub use clauses::deferrable;
+pub use command::{ChannelCommand, Command, Direction, IdentityChange, TableOption};
 pub use comment::Commented;
+pub use copy::{CopySetting, SettingValue};
 pub use database::DatabaseOption;
 pub use grant::{Granted, Granting, Objects};
+pub use kinds::{StatementKind, statement_kinds};
 pub use like::{Copied, LikeTable};
-pub use placeholders::with_placeholders;
+pub use names::{fold, list_value, object_name, qualified_name, setting_text};
+pub use parsed::Parsed;
+pub use placeholders::{Constant, normalize, with_placeholders};
 pub use relation::{RelationChange, RelationKind, ViewChange, is_on};
 pub use rights::DefaultPrivileges;
 pub use secret::without_passwords;
 pub use sequence::{SequenceChange, SequenceCommand, SequenceSetting};
 pub use table_action::TableAction;
+pub use values::is_plain as is_plain_insert;
 
-use super::notifications::ChannelCommand;
-use cluster::ingest::copy::{Clauses, CopySetting};
-use engine::plan::{Engine, Memory};
-use engine::resources::interrupt;
-use position::{byte_offset, named_token, near, parser_error, position, quoted_literal, slice, syntax, token_at};
-use proto::{Error, Result, SqlState};
+use crate::adapted;
+use copy::Clauses;
+use position::{byte_offset, near, parser_error, position, slice, syntax};
+use proto::Result;
 use spelling::{RelationName, Spelled};
-use sqlparser::ast::{CreateFunction, CreateTable, Expr, Ident, Owner, Statement};
+use sqlparser::ast::Statement;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
-use std::sync::Arc;
-use syntax::{SQL_BYTES_MAX, adapted};
-
-/// To the column that is an identity.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum IdentityChange {
-    Sequence(Vec<SequenceSetting>),
-    /// Or BY DEFAULT.
-    Always(bool),
-    Drop {
-        if_exists: bool,
-    },
-}
-
-#[derive(Debug, Clone)]
-#[expect(clippy::large_enum_variant, reason = "nearly every command is a statement, and each is kept behind one Arc")]
-pub enum Command {
-    Sql(Statement),
-    Grant(Granting),
-    /// `ALTER GROUP g ADD USER u`.
-    Members(Granting),
-    /// `SET CONSTRAINTS`; without names, of all.
-    Constraints {
-        names: Option<Vec<RelationName>>,
-        deferred: bool,
-    },
-    TableAction {
-        table: (Option<String>, String),
-        if_exists: bool,
-        action: TableAction,
-    },
-    /// `ALTER TABLE t SET (name = value, …)`, whose names may have a dot.
-    TableOptions {
-        table: (Option<String>, String),
-        if_exists: bool,
-        options: Vec<TableOption>,
-    },
-    /// `ALTER TABLE t ALTER c SET STATISTICS 100` and its like: settings of files and estimates that there are none of.
-    ColumnStorage {
-        table: (Option<String>, String),
-        if_exists: bool,
-        columns: Vec<String>,
-    },
-    /// `CREATE MATERIALIZED VIEW v AS … [WITH [NO] DATA]`, whose statement is a CREATE VIEW.
-    MaterializedView {
-        create: Statement,
-        /// TimescaleDB's.
-        options: Vec<TableOption>,
-        with_data: bool,
-    },
-    /// `ALTER MATERIALIZED VIEW v SET (…)`.
-    AggregateOptions {
-        view: (Option<String>, String),
-        if_exists: bool,
-        options: Vec<TableOption>,
-    },
-    /// `REFRESH MATERIALIZED VIEW [CONCURRENTLY] v [WITH [NO] DATA]`.
-    Refresh {
-        view: (Option<String>, String),
-        concurrently: bool,
-        with_data: bool,
-    },
-    /// `SECURITY LABEL [FOR provider] ON TABLE t IS 'label'`.
-    Label {
-        provider: Option<String>,
-        table: (Option<String>, String),
-        label: String,
-    },
-    /// `ALTER TABLE t ALTER c RESTART`, and the like.
-    Identity {
-        table: (Option<String>, String),
-        if_exists: bool,
-        column: String,
-        changes: Vec<IdentityChange>,
-    },
-    /// COMMENT, without a text to take one away.
-    Comment {
-        object: Commented,
-        text: Option<String>,
-    },
-    CreateDatabase {
-        name: String,
-        if_not_exists: bool,
-        options: Vec<DatabaseOption>,
-    },
-    /// `ALTER DATABASE d OWNER TO r`.
-    DatabaseOwner {
-        name: String,
-        owner: Owner,
-    },
-    /// CREATE DOMAIN, read as a table with one column.
-    Domain(Box<CreateTable>),
-    /// CREATE PROCEDURE, read as a function.
-    Procedure(Box<CreateFunction>),
-    /// `DO $$ … $$`.
-    Do {
-        block: String,
-    },
-    /// CREATE and ALTER SEQUENCE.
-    Sequence {
-        name: (Option<String>, String),
-        command: SequenceCommand,
-    },
-    /// `ALTER VIEW v RENAME TO w`, also for indexes; `ALTER TABLE t SET SCHEMA s`.
-    AlterView {
-        name: (Option<String>, String),
-        if_exists: bool,
-        change: ViewChange,
-    },
-    AlterRelation {
-        kind: RelationKind,
-        name: (Option<String>, String),
-        if_exists: bool,
-        change: RelationChange,
-    },
-    /// `CREATE TABLE t (LIKE other INCLUDING ALL)`.
-    CreateLike(LikeTable),
-    /// `COPY` without what is in `setting_statements` and `condition`.
-    Copy {
-        statement: Statement,
-        settings: Vec<CopySetting>,
-        condition: Option<Expr>,
-    },
-    /// `FETCH`, or `MOVE`, which only passes rows.
-    Fetch {
-        cursor: String,
-        direction: Direction,
-        moves: bool,
-    },
-    /// LISTEN, UNLISTEN, NOTIFY.
-    Channel(ChannelCommand),
-    /// Nothing to do here: CHECKPOINT, VACUUM, REINDEX, … with the tag PostgreSQL answers.
-    Maintenance {
-        tag: &'static str,
-        /// Tables that must exist.
-        relations: Vec<RelationName>,
-    },
-    DefaultPrivileges(DefaultPrivileges),
-    Backup(BackupCommand),
-    /// REASSIGN OWNED; without `to` DROP OWNED.
-    Owned {
-        roles: Vec<String>,
-        to: Option<String>,
-        cascade: bool,
-    },
-    /// `PREPARE TRANSACTION`, …: known, and not served.
-    Refused {
-        what: &'static str,
-    },
-}
-
-/// Which rows of a cursor are wanted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Direction {
-    /// So many more; `u64::MAX` is all. 0 is the row it stands on.
-    Forward(u64),
-    /// The one at a place counted from 1, or from the end.
-    Absolute(i64),
-    /// The one so many rows away.
-    Relative(i64),
-    /// So many that were passed, the last one first.
-    Backward(u64),
-}
-
-/// `timescaledb.compress_segmentby = 'device'`; without a value it is switched on.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TableOption {
-    pub name: String,
-    pub value: Option<String>,
-}
-
-/// One statement and the text it was read from.
-#[derive(Debug, Clone)]
-pub struct Parsed {
-    pub command: Command,
-    pub text: String,
-    /// Characters before it in the query string.
-    pub offset: u32,
-    /// Where it begins in the text that the spans of `command` point into; `None` when they are not to be used.
-    pub start: Option<Location>,
-    /// Relations that it named with ONLY.
-    pub only: Vec<RelationName>,
-    /// The memory that working on it takes, if it is part of a long text.
-    pub memory_bytes: Option<usize>,
-    /// Those of the routine that it belongs to. They are its parameters.
-    pub variables: Arc<binder::Variables>,
-}
-
-impl Parsed {
-    pub fn new(command: Command, text: String, offset: u32, only: Vec<RelationName>) -> Parsed {
-        Parsed { command, text, offset, start: None, only, memory_bytes: None, variables: Arc::default() }
-    }
-
-    /// To be held while it is prepared or runs. A statement that only waits holds nothing, or a pool of idle connections would
-    /// keep everybody else out.
-    ///
-    /// # Errors
-    /// `53200` when there is not enough.
-    pub fn reserve(&self, engine: &Engine) -> Result<Option<Memory>> {
-        self.memory_bytes.map(|bytes| engine.statement_memory(bytes)).transpose()
-    }
-
-    /// As [`Parsed::locate`], for an error of preparing this very statement: the binder may have said where it is.
-    pub fn locate_bound(&self, error: Error) -> Error {
-        let position = error.location.zip(self.start).and_then(|(at, start)| token_at(&self.text, start, at));
-        match position {
-            Some(position) => error.without_location().position(self.offset + position),
-            None => self.locate(error.without_location()),
-        }
-    }
-
-    /// Points an error at the name or the literal it is about, as PostgreSQL does, where that is a token of the statement.
-    pub fn locate(&self, error: Error) -> Error {
-        if error.position.is_some() {
-            return error;
-        }
-        let position = match error.code {
-            SqlState::UNDEFINED_COLUMN | SqlState::UNDEFINED_TABLE | SqlState::UNDEFINED_FUNCTION => {
-                named_token(&self.text, &error.message)
-            }
-            SqlState::INVALID_TEXT_REPRESENTATION
-            | SqlState::INVALID_DATETIME_FORMAT
-            | SqlState::DATETIME_FIELD_OVERFLOW
-            | SqlState::NUMERIC_VALUE_OUT_OF_RANGE => quoted_literal(&self.text, &error.message),
-            _ => None,
-        };
-        match position {
-            Some(position) => error.position(self.offset + position),
-            None => error,
-        }
-    }
-}
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// Splits at top-level semicolons and parses each part. Empty statements vanish.
 ///
@@ -309,21 +88,9 @@ pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
     }
 }
 
-/// As [`parse`], for a text whose length a client decides: the memory for a long one is reserved first.
-///
-/// # Errors
-/// Also `53200` when there is not enough.
-pub fn parse_counted(engine: &Engine, sql: &str) -> Result<Vec<Parsed>> {
-    let Some(bytes) = cost::memory_bytes(sql).filter(|_| sql.len() <= SQL_BYTES_MAX) else { return parse(sql) };
-    let _memory = engine.statement_memory(bytes)?;
-    let mut statements = interrupt::blocking(|| parse(sql))?;
-    statements.iter_mut().for_each(|parsed| parsed.memory_bytes = Some(bytes));
-    Ok(statements)
-}
-
 fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
-    syntax::check_depth(sql)?;
-    let tokens = syntax::tokens(sql).map_err(|e| syntax(e.message, position(sql, e.location)))?;
+    crate::check_depth(sql)?;
+    let tokens = crate::tokens(sql).map_err(|e| syntax(e.message, position(sql, e.location)))?;
     check_numbers(sql, &tokens)?;
     check_unicode_escapes(sql, &tokens)?;
     let parts = tokens.split(|token| token.token == Token::SemiColon);
@@ -425,7 +192,7 @@ fn read<T>(
     parse: impl FnOnce(&mut Parser<'_>) -> std::result::Result<T, ParserError>,
 ) -> Result<(T, Vec<RelationName>)> {
     let Spelled { tokens: spelled, only } = spelling::spelled(tokens);
-    let mut parser = syntax::parser_of(merge::read_merges(frames::read_frames(adapted(spelled))));
+    let mut parser = crate::parser_of(merge::read_merges(frames::read_frames(adapted(spelled))));
     let read = parse(&mut parser).map_err(|error| parser_error(sql, tokens, error))?;
     match parser.peek_token() {
         TokenWithSpan { token: Token::EOF, .. } => Ok((read, only)),
@@ -433,56 +200,10 @@ fn read<T>(
     }
 }
 
-/// An identifier as PostgreSQL folds it: lower case unless quoted.
-pub fn fold(ident: &Ident) -> String {
-    match ident.quote_style {
-        Some(_) => ident.value.clone(),
-        None => ident.value.to_lowercase(),
-    }
-}
-
-/// What a statement is and whether it reads or writes rows, for those who only need to know that.
-pub(crate) struct StatementKind {
-    pub words: String,
-    pub touches_rows: bool,
-}
-
-/// # Errors
-/// As [`parse`].
-pub(crate) fn statement_kinds(sql: &str) -> Result<Vec<StatementKind>> {
-    let kinds = parse(sql)?.into_iter().map(|parsed| StatementKind {
-        touches_rows: matches!(
-            parsed.command,
-            Command::Sql(
-                Statement::Query(_)
-                    | Statement::Insert(_)
-                    | Statement::Update(_)
-                    | Statement::Delete(_)
-                    | Statement::Truncate(_)
-            ) | Command::Copy { .. }
-        ),
-        words: parsed.text.split_whitespace().next().unwrap_or_default().to_uppercase(),
-    });
-    Ok(kinds.collect())
-}
-
-/// Schema and name out of the text of a `regclass`.
-///
-/// # Errors
-/// `42602 invalid name syntax`.
-pub(crate) fn qualified_name(text: &str) -> Result<(Option<String>, String)> {
-    let invalid = || Error::new(SqlState::new("42602"), "invalid name syntax");
-    let mut parser = syntax::parser(text).map_err(|_| invalid())?;
-    let name = parser.parse_object_name(false).map_err(|_| invalid())?;
-    match parser.peek_token().token {
-        Token::EOF => Ok(super::ddl::object_name(&name)),
-        _ => Err(invalid()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proto::{Error, SqlState};
 
     #[test]
     fn statements_are_split_outside_quotes_only() {

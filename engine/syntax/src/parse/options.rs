@@ -7,7 +7,7 @@ use sqlparser::tokenizer::Token;
 
 impl TableOption {
     /// Those of a CREATE TABLE, which `with_clause` has prepared for sqlparser.
-    pub(crate) fn of_new_table(options: &CreateTableOptions) -> Vec<TableOption> {
+    pub fn of_new_table(options: &CreateTableOptions) -> Vec<TableOption> {
         let CreateTableOptions::With(options) = options else { return Vec::new() };
         let read = |option: &SqlOption| match option {
             SqlOption::KeyValue { key, value: Expr::Value(value) } => {

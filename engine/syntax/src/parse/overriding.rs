@@ -2,10 +2,10 @@
 //! kept where Hive has further columns.
 
 use super::frames::is_word;
+use crate::marks::Overriding;
 use proto::{Error, Result};
 use sqlparser::ast::{SetExpr, Statement};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-use syntax::marks::Overriding;
 
 /// The clause that begins here, and how many tokens it has.
 pub(super) fn clause(tokens: &[TokenWithSpan]) -> Option<(Overriding, usize)> {

@@ -13,7 +13,7 @@ const DEPTH_MAX: usize = 50;
 /// # Errors
 /// `42601` for what is no block, `0A000` for what is not served.
 pub fn parse_block(text: &str) -> Result<Block> {
-    let tokens = syntax::tokens(text).map_err(|error| syntax(error.message, position(text, error.location)))?;
+    let tokens = crate::tokens(text).map_err(|error| syntax(error.message, position(text, error.location)))?;
     let tokens = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF));
     let tokens = tokens.collect::<Vec<_>>();
     let mut parser =

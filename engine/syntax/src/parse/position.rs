@@ -9,7 +9,7 @@ use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 /// several, and when the value came from elsewhere.
 pub(super) fn quoted_literal(text: &str, message: &str) -> Option<u32> {
     let quoted = message.split_once('"')?.1.rsplit_once('"')?.0;
-    let tokens = syntax::tokens(text).ok()?;
+    let tokens = crate::tokens(text).ok()?;
     let is_quoted = |token: &&TokenWithSpan| match &token.token {
         Token::SingleQuotedString(literal) | Token::EscapedStringLiteral(literal) => literal == quoted,
         _ => false,
@@ -26,7 +26,7 @@ pub(super) fn named_token(text: &str, message: &str) -> Option<u32> {
         None => message.split('"').nth(1).or_else(|| message.split_whitespace().nth(1))?,
     };
     let name = name.rsplit('.').next()?;
-    let tokens = syntax::tokens(text).ok()?;
+    let tokens = crate::tokens(text).ok()?;
     let is_named =
         |token: &&TokenWithSpan| matches!(&token.token, Token::Word(word) if word.value.eq_ignore_ascii_case(name));
     let found = tokens.iter().position(|token| is_named(&token))?;
@@ -45,7 +45,7 @@ pub(super) fn token_at(text: &str, start: Location, (line, column): (u32, u32)) 
         0 => Location { line: 1, column: u64::from(column).checked_sub(start.column)? + 1 },
         below => Location { line: below + 1, column: column.into() },
     };
-    let tokens = syntax::tokens(text).ok()?;
+    let tokens = crate::tokens(text).ok()?;
     let mut rest = tokens.iter().skip_while(|token| token.span.start != at);
     let found = rest.find(|token| !matches!(token.token, Token::Whitespace(_)))?;
     Some(position(text, found.span.start))

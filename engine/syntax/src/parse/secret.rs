@@ -25,7 +25,7 @@ fn hidden(text: &str, depth: usize) -> Option<String> {
     if depth == 0 || !mentions_password(text) {
         return None;
     }
-    let tokens = syntax::tokens(text).ok()?;
+    let tokens = crate::tokens(text).ok()?;
     let tokens = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF));
     let tokens = tokens.collect::<Vec<_>>();
     let (mut shown, mut copied) = (String::with_capacity(text.len()), 0);

@@ -2,8 +2,8 @@
 
 use super::relation::{self, RelationChange};
 use super::words::Words;
-use engine::PgType;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use types::PgType;
 
 /// An option of CREATE and ALTER SEQUENCE, and of identity columns.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -156,13 +156,13 @@ pub(super) fn in_order(tokens: &[TokenWithSpan]) -> Option<(Vec<TokenWithSpan>, 
         SequenceSetting::As(_) | SequenceSetting::Restart(_) => String::new(),
     });
     let text = format!("({})", text.collect::<Vec<_>>().join(" "));
-    let ordered = syntax::bare_tokens(&text).ok()?;
+    let ordered = crate::bare_tokens(&text).ok()?;
     Some((ordered.into_iter().map(|token| TokenWithSpan::new(token, end.span)).collect(), taken))
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::sql::session::parse::{Command, SequenceCommand, SequenceSetting, parse};
+    use crate::parse::{Command, SequenceCommand, SequenceSetting, parse};
 
     fn one(sql: &str) -> SequenceCommand {
         match parse(sql).unwrap().remove(0).command {

@@ -282,7 +282,7 @@ fn ends_select_list(keyword: Keyword) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use crate::sql::session::parse::{Command, parse};
+    use crate::parse::{Command, parse};
 
     /// The statement as sqlparser writes it again.
     fn read(sql: &str) -> String {

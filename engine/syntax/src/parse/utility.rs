@@ -3,7 +3,7 @@
 use super::relation::{self, RelationKind};
 use super::words::Words;
 use super::{Command, Direction, IdentityChange, database, like, materialized, rights, sequence};
-use crate::sql::session::notifications::{self, ChannelCommand};
+use crate::parse::ChannelCommand;
 use sqlparser::ast::{Ident, ObjectName, Reset, ResetStatement, Statement};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -165,7 +165,7 @@ fn attribute(mut words: Words<'_>) -> Option<Command> {
 /// A longer name is cut, as PostgreSQL cuts every name.
 fn channel(words: &mut Words<'_>) -> Option<String> {
     let mut name = words.name()?;
-    while name.len() >= notifications::NAME_BYTES_MAX {
+    while name.len() >= ChannelCommand::NAME_BYTES_MAX {
         name.pop();
     }
     Some(name)
@@ -357,7 +357,7 @@ fn reset(mut words: Words<'_>) -> Option<Command> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sql::session::parse::parse;
+    use crate::parse::parse;
 
     fn one(sql: &str) -> Command {
         let mut parsed = parse(sql).unwrap();

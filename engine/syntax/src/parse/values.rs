@@ -2,8 +2,8 @@
 //! sees the first of them alone. Whatever is not plain makes it a statement like any other.
 
 use super::{Command, Parsed, parse_whole};
+use crate::SQL_BYTES_MAX;
 use sqlparser::ast::{Expr, Insert, SetExpr, Statement, UnaryOperator, Value};
-use syntax::SQL_BYTES_MAX;
 
 /// Shorter statements gain little.
 const TEXT_BYTES_MIN: usize = 2 << 10;
@@ -31,7 +31,7 @@ pub(super) fn parse(sql: &str) -> Option<Vec<Parsed>> {
 }
 
 /// Whether the text is INSERTs whose rows are all read here. It keeps nothing of what it reads.
-pub(super) fn is_plain(sql: &str) -> bool {
+pub fn is_plain(sql: &str) -> bool {
     /// What may follow the rows of the last INSERT.
     const REST_BYTES_MAX: usize = 4 << 10;
     let mut rest = sql;

@@ -12,7 +12,7 @@ mod from;
 mod query;
 mod words;
 
-pub use words::quote_ident;
+pub use types::quote_ident;
 
 use crate::{ColumnRef, CteRef, Stored, StoredColumn, StoredQuery};
 use proto::{ColumnId, TableId};

@@ -4,7 +4,7 @@
 //! (`parse`) turns a block into columns, taking each field (`fields`) straight to its column's builder, without a row
 //! in between. `CopyParser` (`parser`) is the two in a row. Blocks depend on nothing before them, so several threads parse a
 //! stream that one of them splits: `ParallelParser` (`parallel`), what sessions use.
-//! `clauses` reads the options from the statement, `options` checks them.
+//! `options` checks the statement's options.
 //! Out: `CopyWriter` (`writer`). `binary` has both ways of the binary form, on one thread: there is little to parse.
 //!
 //! Invariants
@@ -13,7 +13,6 @@
 //! - Delimiter, quote and escape are ASCII and no line ends: UTF-8 text may be cut at any of them.
 
 mod binary;
-mod clauses;
 mod fields;
 mod lines;
 mod options;
@@ -23,7 +22,6 @@ mod parser;
 mod writer;
 
 pub use binary::{BinaryParser, BinaryWriter};
-pub use clauses::{Clauses, CopySetting};
 pub use lines::{Block, LineSplitter, RECORD_BYTES_MAX};
 pub use options::{CopyDirection, CopyForm, CopyFormat, CopyOptions, Forced, HeaderLine};
 pub use parallel::ParallelParser;

@@ -1,8 +1,8 @@
 //! The options of a COPY statement, checked together as PostgreSQL checks them.
 
-use super::clauses::{CopySetting, SettingValue};
 use proto::{Error, Result, SqlState};
-use sqlparser::ast::{CopyLegacyCsvOption, CopyLegacyOption, Ident};
+use syntax::ast::{CopyLegacyCsvOption, CopyLegacyOption, Ident};
+use syntax::parse::{CopySetting, SettingValue};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CopyFormat {

@@ -2,17 +2,15 @@
 
 use super::*;
 use proto::{Error, Result};
-use sqlparser::ast::Statement;
+use syntax::ast::Statement;
 use types::{Formatter, PgType, TimeContext};
 
 fn options(sql: &str) -> Result<CopyOptions> {
-    let tokens = syntax::tokens(&format!("COPY t {sql}")).unwrap();
-    let clauses = Clauses::of(&tokens).unwrap();
-    let mut parser = syntax::parser_of(clauses.rest);
-    let statement = parser.parse_statement().unwrap();
+    let command = syntax::parse::parse(&format!("COPY t {sql}")).unwrap().remove(0).command;
+    let syntax::parse::Command::Copy { statement, settings, .. } = command else { panic!("{sql} is no COPY") };
     let Statement::Copy { to, legacy_options, .. } = statement else { panic!("{statement} is no COPY") };
     let direction = if to { CopyDirection::To } else { CopyDirection::From };
-    match CopyForm::parse(direction, &clauses.settings, &legacy_options)? {
+    match CopyForm::parse(direction, &settings, &legacy_options)? {
         CopyForm::Delimited(options) => Ok(options),
         CopyForm::Binary => panic!("not a delimited form: {sql}"),
     }

@@ -1,8 +1,8 @@
 //! AFTER triggers, from the moment their rows are written until the statement is done.
 
 use super::function::{Changed, is_selected};
-use crate::sql::session::Session;
-use crate::sql::session::write::computed::RowRules;
+use crate::Session;
+use crate::write::computed::RowRules;
 use arrow::array::RecordBatch;
 use engine::plan::Memory;
 use proto::Result;

@@ -1,8 +1,8 @@
 //! The function of one trigger, as a statement calls it: for a whole batch, for each row, or once.
 
 use super::super::target::Writing;
-use crate::sql::session::Session;
-use crate::sql::session::procedure::{Scope, TriggerBody};
+use crate::Session;
+use crate::procedure::{Scope, TriggerBody};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::compute::{concat, kernels::zip::zip};
 use arrow::error::ArrowError;

@@ -12,8 +12,8 @@ mod function;
 pub use fired::{Fired, run_fired};
 
 use super::target::Writing;
-use crate::sql::session::Session;
-use crate::sql::session::procedure::Scope;
+use crate::Session;
+use crate::procedure::Scope;
 use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{take, take_record_batch};
 use catalog::FunctionDef;

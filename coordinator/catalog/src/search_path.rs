@@ -1,16 +1,29 @@
-//! Enums and domains by their names.
+//! What the name of a relation or a type means along a search path.
 
-use super::Session;
-use catalog::{CatalogState, DomainDef, EnumDef};
+use crate::{CatalogState, EnumDef, Relation, temporary};
 use proto::{Error, Result};
 use std::sync::Arc;
 use types::{Enumeration, PgType};
+
+/// The table or view that a name means.
+pub fn find<'a>(
+    catalog: &'a CatalogState,
+    database: &str,
+    search_path: &[String],
+    schema: Option<&str>,
+    name: &str,
+) -> Option<Relation<'a>> {
+    match schema {
+        Some(schema) => catalog.relation(database, temporary::named(schema, search_path), name),
+        None => search_path.iter().find_map(|schema| catalog.relation(database, schema, name)),
+    }
+}
 
 /// The type that a name means anywhere but in the declaration of a column. A domain is its base type.
 ///
 /// # Errors
 /// `0A000` for a domain with constraints, which nothing would check.
-pub(super) fn find(
+pub fn find_type(
     catalog: &CatalogState,
     database: &str,
     path: &[String],
@@ -32,27 +45,10 @@ pub(super) fn find(
     found.transpose()
 }
 
-fn in_schemas<T>(path: &[String], named: Option<&str>, find: impl Fn(&str) -> Option<T>) -> Option<T> {
+/// What `find` finds in the named schema, or else in the first schema of the path that has it.
+pub fn in_schemas<T>(path: &[String], named: Option<&str>, find: impl Fn(&str) -> Option<T>) -> Option<T> {
     match named {
         Some(schema) => find(schema),
         None => path.iter().find_map(|schema| find(schema)),
-    }
-}
-
-impl Session {
-    pub(super) fn find_enum<'a>(
-        &self,
-        catalog: &'a CatalogState,
-        (schema, name): &(Option<String>, String),
-    ) -> Option<&'a Arc<EnumDef>> {
-        in_schemas(&self.search_path(), schema.as_deref(), |schema| catalog.find_enum(&self.database, schema, name))
-    }
-
-    pub(super) fn find_domain<'a>(
-        &self,
-        catalog: &'a CatalogState,
-        (schema, name): &(Option<String>, String),
-    ) -> Option<&'a Arc<DomainDef>> {
-        in_schemas(&self.search_path(), schema.as_deref(), |schema| catalog.find_domain(&self.database, schema, name))
     }
 }

@@ -1,0 +1,60 @@
+//! Who issues a statement, and what names mean to them.
+
+use catalog::search_path::{find, in_schemas};
+use catalog::temporary::with_own;
+use catalog::{CatalogState, DomainDef, EnumDef, Relation};
+use proto::{Error, Result, SqlState};
+use settings::Variables;
+use std::sync::Arc;
+
+type Name = (Option<String>, String);
+
+/// The part of a session that is only data.
+#[derive(Clone, Copy)]
+pub struct Caller<'a> {
+    pub login_user: &'a str,
+    pub database: &'a str,
+    pub variables: &'a Variables,
+    /// The schema of its temporary objects, once it has had one.
+    pub temporary_schema: Option<&'a str>,
+    /// The transaction's `now()`.
+    pub now_us: i64,
+    /// Whether it is between BEGIN and COMMIT.
+    pub is_in_block: bool,
+}
+
+impl Caller<'_> {
+    /// Where objects are looked for that are named without a schema.
+    pub fn search_path(&self) -> Vec<String> {
+        with_own(self.variables.search_path(self.variables.current_user()), self.temporary_schema)
+    }
+
+    /// The table, view or sequence that a name means.
+    pub fn find<'c>(&self, catalog: &'c CatalogState, (schema, name): &Name) -> Option<Relation<'c>> {
+        find(catalog, self.database, &self.search_path(), schema.as_deref(), name)
+    }
+
+    pub(crate) fn find_enum<'c>(&self, catalog: &'c CatalogState, (schema, name): &Name) -> Option<&'c Arc<EnumDef>> {
+        in_schemas(&self.search_path(), schema.as_deref(), |schema| catalog.find_enum(self.database, schema, name))
+    }
+
+    pub(crate) fn find_domain<'c>(
+        &self,
+        catalog: &'c CatalogState,
+        (schema, name): &Name,
+    ) -> Option<&'c Arc<DomainDef>> {
+        in_schemas(&self.search_path(), schema.as_deref(), |schema| catalog.find_domain(self.database, schema, name))
+    }
+
+    /// # Errors
+    /// `25001` between BEGIN and COMMIT.
+    pub fn check_no_block(&self, what: &str) -> Result<()> {
+        match self.is_in_block {
+            true => Err(Error::new(
+                SqlState::ACTIVE_SQL_TRANSACTION,
+                format!("{what} cannot run inside a transaction block"),
+            )),
+            false => Ok(()),
+        }
+    }
+}

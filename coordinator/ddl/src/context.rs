@@ -1,0 +1,234 @@
+//! What DDL asks of the session that runs it, and the operations that are built on that.
+
+use crate::{Caller, validation};
+use async_trait::async_trait;
+use catalog::{CatalogChange, CatalogState, ColumnAlteration, Job, Relation, Right};
+use cluster::txn::locks::Mode;
+use cluster::txn::{Cluster, Transaction};
+use engine::plan::{Bindable, Engine, QueryContext};
+use engine::{ChunkDef, ColumnDef, TableDef};
+use proto::{ColumnId, Error, Result, Rng, SqlState, TableId, TimeRanges};
+use service::{Notice, OutputColumn, RowStream};
+use sqlparser::ast::{OnCommit, Statement};
+use std::sync::Arc;
+use tokio::sync::Mutex;
+use types::TimeContext;
+
+/// The session, as DDL sees it. Queries and writes run in its transaction and fail as those of a client do.
+#[async_trait]
+pub trait Context: Send + 'static {
+    fn caller(&self) -> Caller<'_>;
+
+    fn server(&self) -> Server<'_>;
+
+    /// How many sessions are connected to the database.
+    fn sessions_count(&self, database: &str) -> usize;
+
+    fn notice(&mut self, notice: Notice);
+
+    /// The open transaction, begun now if there is none.
+    fn transaction(&mut self) -> Arc<Mutex<Transaction>>;
+
+    /// # Errors
+    /// `25006` in a read-only transaction, `55000` during a restore.
+    fn check_writable(&self, what: &str) -> Result<()>;
+
+    /// Locks the tables until the transaction ends. At READ COMMITTED it then takes a new snapshot.
+    async fn lock_tables(&mut self, tables: &[&TableDef], mode: Mode) -> Result<()>;
+
+    /// Locks a table whose rows are about to be checked or rewritten, and sees what its writers wrote.
+    async fn exclude_writers(&mut self, table: &TableDef, mode: Mode) -> Result<()>;
+
+    /// The schema for temporary objects, created if there is none yet.
+    async fn temporary_schema(&mut self) -> Result<String>;
+
+    /// Notes the `ON COMMIT` of a temporary table.
+    fn on_commit(&mut self, table: TableId, action: OnCommit);
+
+    /// The relations, settings and snapshot with which the engine binds and plans.
+    async fn query_context(&mut self) -> Result<QueryContext>;
+
+    /// Refuses a query that cannot be prepared or may not be read, and with `physical` one that has no physical plan.
+    async fn check_query(&mut self, query: Arc<dyn Bindable>, physical: bool) -> Result<()>;
+
+    /// Runs a query that is already bound.
+    async fn rows(&mut self, query: Arc<dyn Bindable>) -> Result<RowStream>;
+
+    /// The columns of a query as it was written, and `with_data` its rows. It may write and return them.
+    async fn select(&mut self, query: &Statement, with_data: bool) -> Result<(Arc<[OutputColumn]>, Option<RowStream>)>;
+
+    /// Stores the rows, and returns their number. No trigger or policy applies.
+    async fn insert(&mut self, table: &TableDef, rows: RowStream) -> Result<u64>;
+
+    /// Gives each row the default or the generated value of a column that was just added.
+    async fn fill_column(&mut self, table: &TableDef, column: ColumnId) -> Result<()>;
+
+    /// Applies the changes, and replaces the table's rows by those of the query. Returns their number. With an `owner`, the query
+    /// runs as that role.
+    async fn refill_table(
+        &mut self,
+        table: &TableDef,
+        query: Arc<dyn Bindable>,
+        changes: Vec<CatalogChange>,
+        owner: Option<&str>,
+    ) -> Result<u64>;
+
+    /// Whether a statement that begins now could commit as it goes.
+    async fn commits(&mut self) -> Commits;
+
+    async fn keep_up(&mut self, work: Upkeep, commits: Commits) -> Result<()>;
+}
+
+/// What all sessions of a server share.
+pub struct Server<'a> {
+    pub cluster: &'a Arc<Cluster>,
+    pub engine: &'a Engine,
+    pub rng: &'a dyn Rng,
+}
+
+/// Work that runs queries or users' code, and may take long.
+pub enum Upkeep {
+    Job(Arc<Job>),
+    Refresh(Refresh),
+    DropChunks(TableId, Vec<Arc<ChunkDef>>),
+    /// Has a job's check function look at its configuration, as the job's owner.
+    CheckConfig {
+        owner: String,
+        check: (String, String),
+        config: Option<String>,
+    },
+}
+
+pub struct Refresh {
+    pub view: TableId,
+    /// Of whole buckets.
+    pub window: TimeRanges,
+    /// Also what is not dirty is computed again, from the source's rows alone: they replace history.
+    pub force: bool,
+}
+
+/// Whether long work may commit what it has done so far.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Commits {
+    AsItGoes,
+    Never,
+}
+
+impl dyn Context {
+    /// The role whose rights count.
+    pub(crate) fn current_user(&self) -> &str {
+        self.caller().variables.current_user()
+    }
+
+    pub(crate) fn session_user(&self) -> &str {
+        self.caller().variables.raw("session_authorization")
+    }
+
+    pub(crate) fn database(&self) -> &str {
+        self.caller().database
+    }
+
+    pub(crate) fn search_path(&self) -> Vec<String> {
+        self.caller().search_path()
+    }
+
+    pub(crate) fn find<'a>(&self, catalog: &'a CatalogState, name: &(Option<String>, String)) -> Option<Relation<'a>> {
+        self.caller().find(catalog, name)
+    }
+
+    pub(crate) fn times(&self) -> Result<TimeContext> {
+        self.caller().variables.times(self.caller().now_us)
+    }
+
+    pub(crate) fn cluster(&self) -> &Arc<Cluster> {
+        self.server().cluster
+    }
+
+    pub(crate) fn new_oid(&self) -> u32 {
+        self.cluster().new_oid()
+    }
+
+    /// What exists, as the transaction sees it.
+    pub(crate) async fn catalog(&mut self) -> Arc<CatalogState> {
+        self.transaction().lock().await.catalog().clone()
+    }
+
+    /// Adds a change to the open transaction.
+    pub(crate) async fn change(&mut self, change: CatalogChange) -> Result<()> {
+        let transaction = self.transaction();
+        let mut transaction = transaction.lock().await;
+        transaction.change(change)
+    }
+
+    /// Before something is given to a role: views and functions act with the rights of their owners.
+    ///
+    /// # Errors
+    /// `42704` for an unknown role, `42501` for one that the current role is no member of.
+    pub(crate) async fn check_member_of(&mut self, role: &str) -> Result<()> {
+        let catalog = self.catalog().await;
+        catalog.role(role)?;
+        match self.is_superuser().await || catalog.memberships(self.current_user()).iter().any(|held| held == role) {
+            true => Ok(()),
+            false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be member of role \"{role}\""))),
+        }
+    }
+
+    /// As `change`, of a relation that the current role owns.
+    pub(crate) async fn change_relation(&mut self, change: CatalogChange) -> Result<()> {
+        if let CatalogChange::SetOwner { owner, .. } = &change {
+            self.check_member_of(owner).await?;
+        }
+        self.change(change).await
+    }
+
+    /// The schema new relations go to: the named one, else the first of the search path that exists.
+    pub(crate) async fn target_schema(&mut self, named: Option<&str>) -> Result<String> {
+        let catalog = self.catalog().await;
+        let database = catalog.database(self.database())?;
+        let no_schema =
+            |name: &str| Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
+        let found = match named {
+            Some(name) if !database.schemas.contains_key(name) => return Err(no_schema(name)),
+            Some(name) => name.to_owned(),
+            None => {
+                let path = self.caller().variables.search_path(self.current_user());
+                let found = path.into_iter().find(|name| database.schemas.contains_key(name));
+                let none = "no schema has been selected to create in";
+                found.ok_or_else(|| Error::new(SqlState::INVALID_SCHEMA_NAME, none))?
+            }
+        };
+        match catalog.may_in_schema(self.current_user(), self.database(), &found, Right::Create) {
+            true => Ok(found),
+            false => {
+                let text = format!("permission denied for schema {found}");
+                Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text))
+            }
+        }
+    }
+
+    /// # Errors
+    /// `42501 must be owner of table t`.
+    pub(crate) async fn check_owner(&mut self, table: &TableDef) -> Result<()> {
+        self.check_owner_of("table", &table.name, &table.owner).await
+    }
+
+    pub(crate) async fn check_owner_of(&mut self, kind: &str, name: &str, owner: &str) -> Result<()> {
+        match self.catalog().await.acts_as(self.current_user(), owner) {
+            true => Ok(()),
+            false => Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("must be owner of {kind} {name}"))),
+        }
+    }
+
+    pub(crate) async fn is_superuser(&mut self) -> bool {
+        let catalog = self.catalog().await;
+        catalog.role(self.current_user()).is_ok_and(|role| role.superuser)
+    }
+
+    /// # Errors
+    /// `23502` when a row has a NULL there.
+    pub(crate) async fn set_not_null(&mut self, table: &TableDef, column: &ColumnDef) -> Result<()> {
+        validation::not_null(self, table, column).await?;
+        let alteration = ColumnAlteration { nullable: Some(false), ..ColumnAlteration::default() };
+        self.change(CatalogChange::AlterColumn { table: table.id, column: column.id, alteration }).await
+    }
+}

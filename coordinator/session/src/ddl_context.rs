@@ -1,0 +1,137 @@
+//! The session's answers to what DDL asks of it.
+
+use super::block::State;
+use super::dispatch::rows_of_any;
+use super::{Session, SharedTransaction, query, temporary};
+use async_trait::async_trait;
+use catalog::CatalogChange;
+use cluster::txn::locks::Mode;
+use ddl::{Caller, Commits, Context, Server, Upkeep};
+use engine::TableDef;
+use engine::plan::{Bindable, ExplainOptions, QueryContext};
+use proto::{ColumnId, Result, TableId};
+use service::{Notice, OutputColumn, RowStream};
+use std::sync::Arc;
+use syntax::ast::{OnCommit, Statement};
+
+impl Session {
+    pub(crate) fn caller(&self) -> Caller<'_> {
+        Caller {
+            login_user: &self.login_user,
+            database: &self.database,
+            variables: &self.variables,
+            temporary_schema: self.temporary.schema(),
+            now_us: self.block.now_us,
+            is_in_block: self.block.state == State::Open,
+        }
+    }
+}
+
+// Where `Session` has a method of the same name, `Session::name` calls that one.
+#[async_trait]
+impl Context for Session {
+    fn caller(&self) -> Caller<'_> {
+        Session::caller(self)
+    }
+
+    fn server(&self) -> Server<'_> {
+        Server { cluster: &self.server.cluster, engine: &self.server.engine, rng: &*self.server.rng }
+    }
+
+    fn sessions_count(&self, database: &str) -> usize {
+        self.server.activity.lock().values().filter(|other| other.database == database).count()
+    }
+
+    fn notice(&mut self, notice: Notice) {
+        Session::notice(self, notice);
+    }
+
+    fn transaction(&mut self) -> SharedTransaction {
+        Session::transaction(self)
+    }
+
+    fn check_writable(&self, what: &str) -> Result<()> {
+        Session::check_writable(self, what)
+    }
+
+    async fn lock_tables(&mut self, tables: &[&TableDef], mode: Mode) -> Result<()> {
+        for table in tables {
+            self.lock_table(table, mode, true).await?;
+        }
+        self.refresh().await
+    }
+
+    async fn exclude_writers(&mut self, table: &TableDef, mode: Mode) -> Result<()> {
+        Session::exclude_writers(self, table, mode).await
+    }
+
+    async fn temporary_schema(&mut self) -> Result<String> {
+        temporary::schema(self).await
+    }
+
+    fn on_commit(&mut self, table: TableId, action: OnCommit) {
+        self.temporary.remember(table, action);
+    }
+
+    async fn query_context(&mut self) -> Result<QueryContext> {
+        let catalog = self.catalog().await;
+        Ok(query::context(self, &catalog, &Vec::new()).await?.0)
+    }
+
+    async fn check_query(&mut self, query: Arc<dyn Bindable>, physical: bool) -> Result<()> {
+        let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
+        if physical {
+            query::explain(self, &plan, &[], &Vec::new(), &ExplainOptions::new(false, false)).await?;
+        }
+        Ok(())
+    }
+
+    async fn rows(&mut self, query: Arc<dyn Bindable>) -> Result<RowStream> {
+        let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
+        Ok(query::rows(self, &plan, &[]).await?.1)
+    }
+
+    async fn select(&mut self, query: &Statement, with_data: bool) -> Result<(Arc<[OutputColumn]>, Option<RowStream>)> {
+        match with_data {
+            true => rows_of_any(self, query).await.map(|(columns, rows)| (columns, Some(rows))),
+            false => Ok((query::prepare(self, query, &[]).await?.columns().into(), None)),
+        }
+    }
+
+    async fn insert(&mut self, table: &TableDef, rows: RowStream) -> Result<u64> {
+        self.store_rows(table, rows).await
+    }
+
+    async fn fill_column(&mut self, table: &TableDef, column: ColumnId) -> Result<()> {
+        Session::fill_column(self, table, column).await
+    }
+
+    async fn refill_table(
+        &mut self,
+        table: &TableDef,
+        query: Arc<dyn Bindable>,
+        changes: Vec<CatalogChange>,
+        owner: Option<&str>,
+    ) -> Result<u64> {
+        let invoker = match owner {
+            Some(owner) => self.enter_owner(owner).await?,
+            None => None,
+        };
+        let filled = Session::refill_table(self, table, query, changes).await;
+        self.leave_owner(invoker);
+        filled
+    }
+
+    async fn commits(&mut self) -> Commits {
+        Session::commits(self).await
+    }
+
+    async fn keep_up(&mut self, work: Upkeep, commits: Commits) -> Result<()> {
+        match work {
+            Upkeep::Job(job) => self.run_job(&job, commits).await,
+            Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
+            Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits).await,
+            Upkeep::CheckConfig { owner, check, config } => self.check_config(&owner, &check, config.as_deref()).await,
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Opens the sessions in which `ddl::upgrade` binds the definitions that earlier releases stored as text.
+
+use super::server::{Shared, SqlServer};
+use catalog::CatalogState;
+use ddl::upgrade::{Pass, bind_schema, places};
+use proto::{Error, Result};
+use service::{SqlSession, Startup};
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// While a restore is under way no view can be bound, but its rows need their keys.
+///
+/// # Errors
+/// When the changes cannot be committed.
+pub async fn bind_former_definitions(server: &Arc<Shared>) -> Result<()> {
+    for pass in [Pass::Expressions, Pass::Views, Pass::LastExpressions] {
+        let catalog = server.cluster.catalog();
+        if catalog.is_restoring() && pass != Pass::Expressions {
+            break;
+        }
+        for (database, schema) in places(&catalog, pass) {
+            let registration = server.cancels.register(4, CancellationToken::new());
+            let mut session =
+                SqlServer::sharing(server).open(startup(&catalog, database, schema, registration.pid)?)?;
+            session.enter();
+            let done = match Box::pin(bind_schema(&mut session, schema, pass)).await {
+                Ok(()) => session.sync().await,
+                failed => {
+                    session.fail().await;
+                    failed
+                }
+            };
+            session.close().await;
+            done?;
+        }
+    }
+    Ok(())
+}
+
+/// A superuser's session that reads times as UTC. The texts found functions and sequences along the path of whoever used them,
+/// so its path has every schema: first the definition's own, then `public`.
+fn startup(catalog: &CatalogState, database: &str, schema: &str, pid: i32) -> Result<Startup> {
+    let superuser = catalog.roles().find(|role| role.superuser && role.login);
+    let user = superuser.ok_or_else(|| Error::internal("no superuser may log in"))?.name.clone();
+    let schemas = [schema, "public"].into_iter().chain(catalog.database(database)?.schemas.keys().map(String::as_str));
+    let path = schemas.map(pgcatalog::quote_ident).collect::<Vec<_>>().join(", ");
+    let options = [
+        ("search_path", path.as_str()),
+        ("TimeZone", "UTC"),
+        ("DateStyle", "ISO, MDY"),
+        ("IntervalStyle", "postgres"),
+        ("role", "none"),
+        ("default_transaction_isolation", "read committed"),
+        ("default_transaction_read_only", "off"),
+    ];
+    let options = options.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    Ok(Startup { user, database: database.to_owned(), options, origin: Default::default(), pid })
+}
