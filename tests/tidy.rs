@@ -101,7 +101,7 @@ const CRATES: &[Crate] = &[
     Crate {
         name: "functions",
         folder: "engine/functions",
-        edges: &["proto", "types", "tree", "definitions", "patterns"],
+        edges: &["proto", "types", "tree", "patterns", "definitions"],
     },
     Crate { name: "resources", folder: "engine/resources", edges: &["proto"] },
     Crate {
@@ -125,10 +125,10 @@ const CRATES: &[Crate] = &[
         edges: &[
             "proto",
             "types",
-            "tree",
-            "definitions",
             "syntax",
+            "tree",
             "binder",
+            "definitions",
             "functions",
             "resources",
             "semantics",
@@ -136,11 +136,7 @@ const CRATES: &[Crate] = &[
             "exec",
         ],
     },
-    Crate {
-        name: "node",
-        folder: "node",
-        edges: &["proto", "storage", "types", "tree", "definitions", "resources", "exec"],
-    },
+    Crate { name: "node", folder: "node", edges: &["proto", "storage", "types", "resources", "exec"] },
     Crate { name: "consensus", folder: "coordinator/raft", edges: &["proto", "storage"] },
     Crate {
         name: "catalog",
@@ -150,7 +146,7 @@ const CRATES: &[Crate] = &[
     Crate {
         name: "cluster",
         folder: "coordinator/cluster",
-        edges: &["proto", "storage", "types", "syntax", "tree", "definitions", "consensus", "catalog"],
+        edges: &["proto", "storage", "types", "syntax", "definitions", "consensus", "catalog"],
     },
     Crate { name: "service", folder: "coordinator/service", edges: &["proto", "types", "resources", "exec"] },
     Crate {
@@ -158,9 +154,50 @@ const CRATES: &[Crate] = &[
         folder: "coordinator/frontend",
         edges: &["proto", "types", "functions", "exec", "service"],
     },
+    Crate { name: "settings", folder: "coordinator/settings", edges: &["proto", "types", "service"] },
+    Crate { name: "jobs", folder: "coordinator/jobs", edges: &["proto", "types", "definitions", "catalog", "cluster"] },
     Crate {
-        name: "coordinator",
-        folder: "coordinator",
+        name: "pgcatalog",
+        folder: "coordinator/pgcatalog",
+        edges: &[
+            "proto",
+            "types",
+            "tree",
+            "binder",
+            "definitions",
+            "functions",
+            "planner",
+            "catalog",
+            "cluster",
+            "service",
+            "jobs",
+        ],
+    },
+    Crate {
+        name: "ddl",
+        folder: "coordinator/ddl",
+        edges: &[
+            "proto",
+            "storage",
+            "types",
+            "syntax",
+            "tree",
+            "binder",
+            "definitions",
+            "functions",
+            "lowering",
+            "planner",
+            "catalog",
+            "cluster",
+            "service",
+            "settings",
+            "jobs",
+            "pgcatalog",
+        ],
+    },
+    Crate {
+        name: "session",
+        folder: "coordinator/session",
         edges: &[
             "proto",
             "storage",
@@ -178,19 +215,23 @@ const CRATES: &[Crate] = &[
             "catalog",
             "cluster",
             "service",
+            "settings",
+            "jobs",
+            "pgcatalog",
+            "ddl",
         ],
     },
     Crate {
         name: "tools",
         folder: "coordinator/tools",
-        edges: &["proto", "storage", "types", "tree", "definitions", "catalog", "cluster"],
+        edges: &["proto", "storage", "types", "definitions", "catalog", "cluster"],
     },
     Crate { name: "bench", folder: "bench", edges: &[] },
 ];
 
 /// Edges for tests alone. They bind and plan real SQL, and talk to sessions through a real front end.
 const TEST_EDGES: &[(&str, &str)] =
-    &[("lowering", "syntax"), ("lowering", "binder"), ("node", "planner"), ("coordinator", "frontend")];
+    &[("lowering", "syntax"), ("lowering", "binder"), ("node", "planner"), ("session", "frontend")];
 
 /// Crates of others that would carry a layer where it does not belong, and those of ours that may name them.
 const CONFINED: &[(&str, &[&str])] = &[
@@ -206,11 +247,14 @@ const CONFINED: &[(&str, &[&str])] = &[
             "node",
             "service",
             "frontend",
-            "coordinator",
+            "pgcatalog",
+            "ddl",
+            "session",
         ],
     ),
     ("datafusion-proto", &["exec"]),
-    ("sqlparser", &["syntax", "binder", "planner", "cluster", "coordinator"]),
+    // Others that route statements get the types of the tree from `syntax::ast`, and no parser.
+    ("sqlparser", &["syntax", "binder", "planner", "ddl"]),
     ("raft", &["consensus"]),
     ("tonic", &["proto"]),
     ("prost", &["proto"]),
@@ -282,8 +326,7 @@ fn crate_sizes(tree: &Tree) -> Vec<String> {
 }
 
 /// Folders of a crate from the top down. None imports one above it.
-const LAYERS: &[(&str, &[&str])] =
-    &[("coordinator/src/", &["sql", "jobs"]), ("engine/exec/src/", &["operators", "fragment"])];
+const LAYERS: &[(&str, &[&str])] = &[("engine/exec/src/", &["operators", "fragment"])];
 
 fn layers(tree: &Tree) -> Vec<String> {
     let mut found = Vec::new();
@@ -326,18 +369,21 @@ const HOMES: &[Home] = &[
         words: &["SqlToRel", "statement_to_plan", "create_logical_plan", "create_logical_expr"],
         homes: &["nowhere"],
     },
+    Home { words: &["VisitorMut", "visit_mut", "visit_expressions_mut"], homes: &["engine/syntax/src/"] },
+    // Only `syntax` drives a parser.
+    Home { words: &["sqlparser::parser", "syntax::parser", "tokenizer::Token"], homes: &["engine/syntax/src/"] },
+    // Only these ask it for statements without `syntax::parse`: recorded answers, and views that earlier releases stored as text.
     Home {
-        words: &["VisitorMut", "visit_mut", "visit_expressions_mut"],
-        homes: &["engine/syntax/src/", "coordinator/src/sql/session/parse/"],
+        words: &["syntax::statements"],
+        homes: &["engine/planner/src/tests/answers.rs", "coordinator/ddl/src/former_views.rs"],
     },
+    // A syntax tree becomes text again only to be shown, or as the body of a function that is written as `RETURN expression`.
     Home {
-        words: &["syntax::parser", "syntax::parser_of", "syntax::statements"],
+        words: &["syntax::print"],
         homes: &[
-            "engine/binder/src/",
-            "coordinator/src/sql/session/parse/",
-            "coordinator/src/sql/session/ddl/",
-            "coordinator/src/sql/timescale/compression.rs",
-            "coordinator/cluster/src/ingest/copy/",
+            "coordinator/ddl/src/index.rs",
+            "coordinator/ddl/src/function.rs",
+            "coordinator/session/src/dispatch.rs",
         ],
     },
     Home { words: &["pgwire::"], homes: &["coordinator/frontend/src/pg/"] },

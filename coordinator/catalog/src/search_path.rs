@@ -1,0 +1,54 @@
+//! What the name of a relation or a type means along a search path.
+
+use crate::{CatalogState, EnumDef, Relation, temporary};
+use proto::{Error, Result};
+use std::sync::Arc;
+use types::{Enumeration, PgType};
+
+/// The table or view that a name means.
+pub fn find<'a>(
+    catalog: &'a CatalogState,
+    database: &str,
+    search_path: &[String],
+    schema: Option<&str>,
+    name: &str,
+) -> Option<Relation<'a>> {
+    match schema {
+        Some(schema) => catalog.relation(database, temporary::named(schema, search_path), name),
+        None => search_path.iter().find_map(|schema| catalog.relation(database, schema, name)),
+    }
+}
+
+/// The type that a name means anywhere but in the declaration of a column. A domain is its base type.
+///
+/// # Errors
+/// `0A000` for a domain with constraints, which nothing would check.
+pub fn find_type(
+    catalog: &CatalogState,
+    database: &str,
+    path: &[String],
+    schema: Option<&str>,
+    name: &str,
+) -> Result<Option<PgType>> {
+    let of_enum = |def: &Arc<EnumDef>| PgType::Enum(Box::new(def.ty.clone()));
+    // `PgType::in_sql` spells an enum with its oid.
+    if let Some(spelled) = Enumeration::parse(name) {
+        return Ok(catalog.enumeration(spelled.oid).map(of_enum));
+    }
+    let found = in_schemas(path, schema, |schema| match catalog.find_domain(database, schema, name) {
+        Some(domain) if domain.is_constrained() => {
+            Some(Err(Error::unsupported(format!("the domain \"{name}\", which has constraints, but for a column"))))
+        }
+        Some(domain) => Some(Ok(domain.ty.clone())),
+        None => catalog.find_enum(database, schema, name).map(of_enum).map(Ok),
+    });
+    found.transpose()
+}
+
+/// What `find` finds in the named schema, or else in the first schema of the path that has it.
+pub fn in_schemas<T>(path: &[String], named: Option<&str>, find: impl Fn(&str) -> Option<T>) -> Option<T> {
+    match named {
+        Some(schema) => find(schema),
+        None => path.iter().find_map(|schema| find(schema)),
+    }
+}

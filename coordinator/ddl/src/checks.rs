@@ -1,0 +1,87 @@
+//! CHECK constraints: those that a statement asks for, and those that a column takes from its domain.
+
+use super::columns::{checked_name, domain_of};
+use super::definition::{bind, of_table};
+use super::names::free_name;
+use crate::Context;
+use binder::Definition;
+use catalog::CatalogState;
+use definitions::{CheckDef, TableDef};
+use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{CheckConstraint, ColumnDef as ColumnAst, ColumnOption, Expr, TableConstraint};
+use syntax::parse::fold;
+use tree::Stored;
+
+/// A constraint as a statement asks for it.
+pub struct Wanted<'a> {
+    pub name: Option<String>,
+    condition: Condition<'a>,
+}
+
+enum Condition<'a> {
+    Written(&'a Expr),
+    OfDomain(Stored),
+}
+
+impl Wanted<'_> {
+    /// # Errors
+    /// Those of binding it.
+    pub async fn bound(&self, session: &mut dyn Context, table: binder::DefinedTable<'_>) -> Result<Stored> {
+        match &self.condition {
+            Condition::Written(condition) => bind(session, table, condition, Definition::Check).await,
+            Condition::OfDomain(condition) => Ok(condition.clone()),
+        }
+    }
+}
+
+/// Those among a column's own constraints, and then those of its domain.
+///
+/// # Errors
+/// For a domain whose checks are not bound.
+pub fn of_column<'a>(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    ast: &'a ColumnAst,
+    id: ColumnId,
+) -> Result<Vec<Wanted<'a>>> {
+    let own = ast.options.iter().filter_map(|option| match &option.option {
+        ColumnOption::Check(check) => {
+            let name = option.name.as_ref().or(check.name.as_ref()).map(fold);
+            Some(Ok(Wanted { name, condition: Condition::Written(&check.expr) }))
+        }
+        _ => None,
+    });
+    let inherited = domain_of(session, catalog, &ast.data_type).into_iter().flat_map(|domain| &domain.checks);
+    let inherited = inherited
+        .map(|check| Ok(Wanted { name: None, condition: Condition::OfDomain(check.condition.moved(|_| id)?) }));
+    own.chain(inherited).collect()
+}
+
+/// `None`: another kind of constraint.
+pub fn of_constraint(constraint: &TableConstraint) -> Option<Wanted<'_>> {
+    let TableConstraint::Check(CheckConstraint { name, expr, .. }) = constraint else { return None };
+    Some(Wanted { name: name.as_ref().map(fold), condition: Condition::Written(expr) })
+}
+
+/// Binds the constraint, and puts it among the table's.
+///
+/// # Errors
+/// `42710` for a name that is taken, `42804` for what is no condition, `0A000` for a sub-query.
+pub async fn add(session: &mut dyn Context, table: &mut TableDef, wanted: Wanted<'_>) -> Result<CheckDef> {
+    let condition = wanted.bound(session, of_table(table)).await?;
+    let named = table.columns.iter().filter(|column| condition.reads(column.id));
+    let named = named.map(|column| column.name.clone()).collect::<Vec<_>>();
+    let taken = |name: &str| table.checks.iter().any(|check| check.name == name) || table.key(name).is_some();
+    let name = match wanted.name {
+        Some(name) if taken(&name) => {
+            let text = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
+            return Err(Error::new(SqlState::DUPLICATE_OBJECT, text));
+        }
+        Some(name) => checked_name(name)?,
+        // Of several columns none is named.
+        None => free_name(&table.name, if named.len() == 1 { &named } else { &[] }, "check", taken),
+    };
+    let check = CheckDef { oid: session.new_oid(), name, condition };
+    table.checks.push(check.clone());
+    Ok(check)
+}

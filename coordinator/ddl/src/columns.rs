@@ -1,0 +1,281 @@
+//! Column definitions out of `CREATE TABLE` and `ALTER TABLE`.
+
+use super::definition::{bind, is_mutable, of_table};
+use super::sequence::{Numbered, serial_type, settings};
+use crate::Context;
+use binder::{DefinedTable, Definition};
+use catalog::search_path::find_type;
+use catalog::{CatalogState, DomainDef};
+use definitions::{ColumnDef, ColumnSource, TableDef};
+use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{ArrayElemTypeDef, ColumnDef as ColumnAst, ColumnOption, DataType, Expr};
+use std::sync::Arc;
+use syntax::parse::{SequenceSetting, fold, object_name};
+use tree::{Constant, ExprKind, Stored};
+use types::PgType;
+
+/// Longest identifier PostgreSQL keeps; longer ones are cut there and refused here.
+const NAME_BYTES_MAX: usize = 63;
+
+/// Without its own default and its generating expression, which [`bind_values`] adds once the table has all its columns.
+///
+/// # Errors
+/// A type nobody knows, a constraint that is not served, a name out of bounds.
+pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ColumnAst, id: ColumnId) -> Result<ColumnDef> {
+    let domain = domain_of(session, catalog, &ast.data_type);
+    let ty = serial_type(&ast.data_type).or_else(|| domain.map(|domain| domain.ty.clone()));
+    let mut column = ColumnDef {
+        id,
+        name: checked_name(fold(&ast.name))?,
+        ty: ty.map_or_else(|| column_type(session, catalog, &ast.data_type), Ok)?,
+        nullable: true,
+        default: domain.and_then(|domain| domain.default.clone()),
+        missing: None,
+        comment: None,
+        source: ColumnSource::Given,
+    };
+    for option in &ast.options {
+        match &option.option {
+            ColumnOption::Null => column.nullable = true,
+            ColumnOption::NotNull => column.nullable = false,
+            ColumnOption::Default(_) | ColumnOption::Generated { .. } => column.default = None,
+            ColumnOption::Collation(_) => {}
+            // `keys`, `checks` and `foreign_keys` read them.
+            ColumnOption::PrimaryKey(_)
+            | ColumnOption::Unique(_)
+            | ColumnOption::Check(_)
+            | ColumnOption::ForeignKey(_) => {}
+            other => return Err(unserved(&format!("column option {other}"))),
+        }
+    }
+    column.nullable &= domain.is_none_or(|domain| domain.nullable);
+    Ok(column)
+}
+
+/// Binds the defaults and the generating expressions of the table's last columns, which `written` declares.
+///
+/// # Errors
+/// Those of binding; `42P17` for a generating expression that is not a function of the row's ordinary columns.
+pub async fn bind_values(session: &mut dyn Context, table: &mut TableDef, written: &[ColumnAst]) -> Result<()> {
+    let first = table.columns.len() - written.len();
+    for (place, ast) in (first..).zip(written) {
+        for option in &ast.options {
+            let ColumnDef { name, ty, .. } = &table.columns[place];
+            match &option.option {
+                ColumnOption::Default(value) => {
+                    table.columns[place].default = bind_default(session, of_table(table), name, ty, value).await?;
+                }
+                ColumnOption::Generated { generation_expr: Some(value), .. } => {
+                    let value =
+                        bind(session, of_table(table), value, Definition::Generated { column: name, ty }).await?;
+                    table.columns[place].source = ColumnSource::Computed(value);
+                }
+                _ => {}
+            }
+        }
+    }
+    table.columns[first..].iter().try_for_each(|column| check_generated(table, column))
+}
+
+/// `None` for `DEFAULT NULL`, which is what a column without a default has.
+pub async fn bind_default(
+    session: &mut dyn Context,
+    table: DefinedTable<'_>,
+    column: &str,
+    ty: &PgType,
+    written: &Expr,
+) -> Result<Option<Stored>> {
+    let default = bind(session, table, written, Definition::Default { column, ty }).await?;
+    let mut value = default.expr()?;
+    while let ExprKind::Cast(inner, _) = &value.kind {
+        value = inner;
+    }
+    let is_null = value.as_constant() == Some(&Constant::Null);
+    Ok((!is_null).then_some(default))
+}
+
+fn check_generated(table: &TableDef, column: &ColumnDef) -> Result<()> {
+    let ColumnSource::Computed(value) = &column.source else { return Ok(()) };
+    if column.default.is_some() {
+        let text = format!("both default and generation expression specified for column \"{}\"", column.name);
+        return Err(Error::new(SqlState::SYNTAX_ERROR, text));
+    }
+    let invalid = |text: &str| Error::new(SqlState::INVALID_OBJECT_DEFINITION, text);
+    if value.reads_whole_row() {
+        return Err(invalid("cannot use whole-row variable in column generation expression")
+            .detail("This would cause the generated column to depend on its own value."));
+    }
+    let mut generated = table.columns.iter().filter(|other| matches!(other.source, ColumnSource::Computed(_)));
+    if let Some(other) = generated.find(|other| value.reads(other.id)) {
+        return Err(invalid(&format!(
+            "cannot use generated column \"{}\" in column generation expression",
+            other.name
+        ))
+        .detail("A generated column cannot reference another generated column."));
+    }
+    match is_mutable(value) {
+        true => Err(invalid("generation expression is not immutable")),
+        false => Ok(()),
+    }
+}
+
+/// The domain that a column is declared with.
+pub fn domain_of<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &DataType) -> Option<&'a Arc<DomainDef>> {
+    match ty {
+        DataType::Custom(name, modifiers) if modifiers.is_empty() => {
+            session.caller().find_domain(catalog, &object_name(name))
+        }
+        _ => None,
+    }
+}
+
+/// The sequence that the column is to have, if any.
+///
+/// # Errors
+/// Of the sequence's options.
+pub fn numbered(ast: &ColumnAst, id: ColumnId) -> Result<Option<Numbered>> {
+    let identity = ast.options.iter().find_map(|option| match &option.option {
+        ColumnOption::Generated { generated_as, sequence_options, generation_expr: None, .. } => {
+            Some((*generated_as, sequence_options))
+        }
+        _ => None,
+    });
+    Ok(match (identity, serial_type(&ast.data_type)) {
+        (Some((identity, options)), _) => {
+            let options = settings(options.as_deref().unwrap_or_default())?;
+            Some(Numbered { column: id, identity: Some(identity), options })
+        }
+        (None, Some(ty)) => {
+            let options = vec![SequenceSetting::As(ty)];
+            Some(Numbered { column: id, identity: None, options })
+        }
+        (None, None) => None,
+    })
+}
+
+pub fn unserved(what: &str) -> Error {
+    Error::unsupported(what)
+}
+
+/// # Errors
+/// `42622` for a name longer than PostgreSQL keeps, `42601` for an empty one.
+pub fn checked_name(name: String) -> Result<String> {
+    if name.is_empty() {
+        return Err(Error::new(SqlState::SYNTAX_ERROR, "zero-length delimited identifier"));
+    }
+    if name.len() > NAME_BYTES_MAX {
+        let message = format!("identifier \"{name}\" is longer than {NAME_BYTES_MAX} bytes");
+        return Err(Error::new(SqlState::new("42622"), message));
+    }
+    Ok(name)
+}
+
+/// # Errors
+/// `42704 type "x" does not exist`.
+pub fn column_type(session: &dyn Context, catalog: &CatalogState, ast: &DataType) -> Result<PgType> {
+    type_of(ast, &|schema, name| find_type(catalog, session.database(), &session.search_path(), schema, name))
+}
+
+fn type_of(ast: &DataType, user_type: &impl Fn(Option<&str>, &str) -> Result<Option<PgType>>) -> Result<PgType> {
+    if let DataType::Custom(name, modifiers) = ast
+        && modifiers.is_empty()
+        && let (schema, name) = object_name(name)
+        && let Some(own) = user_type(schema.as_deref(), &name)?
+    {
+        return Ok(own);
+    }
+    let ty = match ast {
+        DataType::Array(
+            ArrayElemTypeDef::SquareBracket(element, _)
+            | ArrayElemTypeDef::AngleBracket(element)
+            | ArrayElemTypeDef::Qualified(element, _),
+        ) => {
+            return type_of(element, user_type).map(|element| PgType::Array(Box::new(element)));
+        }
+        // Their precision and scale are checked there.
+        DataType::Numeric(_) | DataType::Decimal(_) | DataType::Dec(_) | DataType::Time(..) => {
+            return binder::builtin_type(ast);
+        }
+        other => spelled(&other.to_string()),
+    };
+    let ty = ty.ok_or_else(|| {
+        let name = ast.to_string().to_lowercase();
+        Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist"))
+    })?;
+    match ty {
+        PgType::Void | PgType::Record | PgType::Unknown => {
+            Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, format!("column has pseudo-type {ty}")))
+        }
+        ty => Ok(ty),
+    }
+}
+
+/// The spellings that only SQL text has, brought to those `PgType` knows: `float(24)`, `timestamp(3) with time zone`.
+fn spelled(text: &str) -> Option<PgType> {
+    let lower = text.to_lowercase().replace("pg_catalog.", "");
+    if let Some(bits) = lower.strip_prefix("float(").and_then(|rest| rest.strip_suffix(')')) {
+        return Some(if bits.parse::<u32>().ok()? <= 24 { PgType::Float4 } else { PgType::Float8 });
+    }
+    PgType::parse(&lower)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(text: &str) -> Result<PgType> {
+        let mut parser = syntax::parser(text).unwrap();
+        type_of(&parser.parse_data_type().unwrap(), &|_, _| Ok(None))
+    }
+
+    /// What `\d` shows for a column declared so, on PostgreSQL 15.
+    #[test]
+    fn spellings_name_the_types_postgres_names() {
+        for (text, shown) in [
+            ("float", "double precision"),
+            ("FLOAT(53)", "double precision"),
+            ("float(24)", "real"),
+            ("real", "real"),
+            ("int", "integer"),
+            ("INT8", "bigint"),
+            ("bigint", "bigint"),
+            ("timestamptz", "timestamp with time zone"),
+            ("timestamptz(6)", "timestamp(6) with time zone"),
+            ("TIMESTAMP WITH TIME ZONE", "timestamp with time zone"),
+            ("timestamp(3) without time zone", "timestamp(3) without time zone"),
+            ("time(0)", "time(0) without time zone"),
+            ("interval(2)", "interval(2)"),
+            ("interval day to second(3)", "interval day to second(3)"),
+            ("INTERVAL YEAR", "interval year"),
+            ("timestamp", "timestamp without time zone"),
+            ("varchar(20)", "character varying(20)"),
+            ("character varying", "character varying"),
+            ("char(22)", "character(22)"),
+            ("char", "character(1)"),
+            ("decimal(10,2)", "numeric(10,2)"),
+            ("numeric", "numeric"),
+            ("numeric(1000,-2)", "numeric(1000,-2)"),
+            ("boolean", "boolean"),
+            ("bool", "boolean"),
+            ("text[]", "text[]"),
+            ("double precision[]", "double precision[]"),
+            ("int[]", "integer[]"),
+            ("int4 ARRAY", "integer[]"),
+            ("text array[4]", "text[]"),
+            ("jsonb", "jsonb"),
+            ("bytea", "bytea"),
+            ("uuid", "uuid"),
+            ("interval", "interval"),
+            ("time", "time without time zone"),
+            ("date", "date"),
+        ] {
+            assert_eq!(parsed(text).map(|ty| ty.to_string()).as_deref(), Ok(shown), "{text}");
+        }
+        for (text, code) in [("numeric(1001,2)", "22023"), ("numeric(0)", "22023"), ("numeric(38,1001)", "22023")] {
+            assert_eq!(parsed(text).unwrap_err().code.as_str(), code, "{text}");
+        }
+        assert_eq!(parsed("nosuch").unwrap_err().code.as_str(), "42704");
+        // It is no type, but a way to write a column.
+        assert_eq!(parsed("serial").unwrap_err().code.as_str(), "42704");
+    }
+}

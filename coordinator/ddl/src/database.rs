@@ -1,0 +1,283 @@
+//! Databases, schemas and extensions.
+
+use super::alter::owner_name;
+use super::columns::{checked_name, unserved};
+use super::drop::{self, Kind};
+use super::{database_options, sequence, skip_or};
+use crate::Context;
+use catalog::{CatalogChange, CatalogState, Database, Extension, Object, Relation, Right, Rights, Schema};
+use pgcatalog::extensions::{AVAILABLE, served_part};
+use pgcatalog::is_system_schema;
+use proto::{Error, Result, SqlState};
+use service::Notice;
+use sqlparser::ast::{AlterSchema, AlterSchemaOperation, CreateExtension, DropExtension, Owner, SchemaName};
+use std::collections::BTreeMap;
+use syntax::parse::{DatabaseOption, fold, object_name};
+
+pub async fn create(
+    session: &mut dyn Context,
+    name: String,
+    if_not_exists: bool,
+    options: &[DatabaseOption],
+) -> Result<&'static str> {
+    session.caller().check_no_block("CREATE DATABASE")?;
+    session.check_writable("CREATE DATABASE")?;
+    let (name, wanted) = (checked_name(name)?, database_options::read(options)?);
+    let catalog = session.catalog().await;
+    let creator = catalog.role(session.current_user())?;
+    if !creator.superuser && !creator.create_db {
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied to create database"));
+    }
+    if if_not_exists && catalog.database(&name).is_ok() {
+        session.notice(Notice::notice(format!("database \"{name}\" already exists, skipping")));
+        return Ok("CREATE DATABASE");
+    }
+    let owner = wanted.owner.unwrap_or_else(|| session.current_user().to_owned());
+    session.check_member_of(&owner).await?;
+    let extensions = from_template(session, &catalog, wanted.template.as_deref())?;
+    let database = Database { extensions, ..Database::new(session.new_oid(), &name, &owner) };
+    session.change(CatalogChange::CreateDatabase(database)).await?;
+    for notice in wanted.notices {
+        session.notice(notice);
+    }
+    Ok("CREATE DATABASE")
+}
+
+/// The extensions of the template, which are all that can be copied.
+///
+/// # Errors
+/// `3D000`; `0A000` when a template is named that has more, or is an ordinary database.
+fn from_template(
+    session: &mut dyn Context,
+    catalog: &CatalogState,
+    named: Option<&str>,
+) -> Result<BTreeMap<String, Extension>> {
+    let name = named.unwrap_or("template1");
+    let template = catalog.database(name).map_err(|_| {
+        Error::new(SqlState::INVALID_CATALOG_NAME, format!("template database \"{name}\" does not exist"))
+    })?;
+    let is_empty = template.schemas.iter().all(|(name, schema)| name == "public" && schema.relations.is_empty())
+        && catalog.functions(name).count() + catalog.enums(name).count() + catalog.domains(name).count() == 0;
+    if template.is_template && is_empty {
+        return Ok(template.extensions.clone());
+    }
+    if named.is_some() {
+        return Err(Error::unsupported(format!("CREATE DATABASE with TEMPLATE {name}"))
+            .hint("Create an empty database, and copy the other into it with pg_dump."));
+    }
+    session.notice(Notice::warning(SqlState::FEATURE_NOT_SUPPORTED, "the objects in \"template1\" are not copied"));
+    Ok(BTreeMap::new())
+}
+
+pub async fn set_owner(session: &mut dyn Context, name: &str, owner: &Owner) -> Result<&'static str> {
+    session.check_writable("ALTER DATABASE")?;
+    let catalog = session.catalog().await;
+    let (database, owner) = (catalog.database(name)?, owner_name(session, owner));
+    session.check_owner_of("database", name, &database.owner).await?;
+    if owner == database.owner {
+        return Ok("ALTER DATABASE");
+    }
+    session.check_member_of(&owner).await?;
+    let role = catalog.role(session.current_user())?;
+    if !role.superuser && !role.create_db {
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied to change owner of database"));
+    }
+    session.change(CatalogChange::SetDatabaseOwner { name: name.to_owned(), owner }).await?;
+    Ok("ALTER DATABASE")
+}
+
+pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Result<()> {
+    session.caller().check_no_block("DROP DATABASE")?;
+    session.check_writable("DROP DATABASE")?;
+    let catalog = session.catalog().await;
+    let database = match catalog.database(name) {
+        Ok(database) => database,
+        Err(missing) => return skip_or(session, if_exists, missing),
+    };
+    session.check_owner_of("database", name, &database.owner).await?;
+    if name == session.database() {
+        return Err(Error::new(SqlState::new("55006"), "cannot drop the currently open database"));
+    }
+    let others = session.sessions_count(name);
+    if others > 0 {
+        let message = format!("database \"{name}\" is being accessed by other users");
+        let detail = format!("There {} using the database.", plural(others));
+        return Err(Error::new(SqlState::new("55006"), message).detail(detail));
+    }
+    session.change(CatalogChange::DropDatabase(name.to_owned())).await
+}
+
+fn plural(sessions: usize) -> String {
+    match sessions {
+        1 => "is 1 other session".to_owned(),
+        more => format!("are {more} other sessions"),
+    }
+}
+
+fn checked_schema_name(name: String) -> Result<String> {
+    let name = checked_name(name)?;
+    if name.starts_with("pg_") {
+        return Err(Error::new(SqlState::new("42939"), format!("unacceptable schema name \"{name}\""))
+            .detail("The prefix \"pg_\" is reserved for system schemas."));
+    }
+    Ok(name)
+}
+
+pub async fn create_schema(session: &mut dyn Context, name: &SchemaName, if_not_exists: bool) -> Result<&'static str> {
+    session.check_writable("CREATE SCHEMA")?;
+    let (name, owner) = match name {
+        SchemaName::Simple(name) => (object_name(name).1, session.current_user().to_owned()),
+        SchemaName::UnnamedAuthorization(owner) => (fold(owner), fold(owner)),
+        SchemaName::NamedAuthorization(name, owner) => (object_name(name).1, fold(owner)),
+    };
+    let name = checked_schema_name(name)?;
+    let catalog = session.catalog().await;
+    catalog.role(&owner)?;
+    let database = session.database().to_owned();
+    if if_not_exists && catalog.database(&database)?.schemas.contains_key(&name) {
+        session.notice(Notice::notice(format!("schema \"{name}\" already exists, skipping")));
+        return Ok("CREATE SCHEMA");
+    }
+    if !catalog.may_in_database(session.current_user(), &database, Right::Create) {
+        let text = format!("permission denied for database {database}");
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+    }
+    session.check_member_of(&owner).await?;
+    let rights = Some(Rights::new());
+    let schema = Schema { oid: session.new_oid(), owner, relations: BTreeMap::new(), comment: None, rights };
+    session.change(CatalogChange::CreateSchema { database, name, schema }).await?;
+    Ok("CREATE SCHEMA")
+}
+
+pub async fn alter_schema(session: &mut dyn Context, alter: &AlterSchema) -> Result<&'static str> {
+    session.check_writable("ALTER SCHEMA")?;
+    let (database, name) = (session.database().to_owned(), object_name(&alter.name).1);
+    let catalog = session.catalog().await;
+    let Some(schema) = catalog.database(&database)?.schemas.get(&name) else {
+        let missing = Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
+        return skip_or(session, alter.if_exists, missing).map(|()| "ALTER SCHEMA");
+    };
+    session.check_owner_of("schema", &name, &schema.owner).await?;
+    for operation in &alter.operations {
+        if let AlterSchemaOperation::OwnerTo { owner } = operation {
+            let owner = owner_name(session, owner);
+            session.check_member_of(&owner).await?;
+        }
+        session
+            .change(match operation {
+                AlterSchemaOperation::Rename { name: to } => {
+                    let to = checked_schema_name(object_name(to).1)?;
+                    CatalogChange::RenameSchema { database: database.clone(), name: name.clone(), to }
+                }
+                AlterSchemaOperation::OwnerTo { owner } => CatalogChange::SetSchemaOwner {
+                    database: database.clone(),
+                    name: name.clone(),
+                    owner: owner_name(session, owner),
+                },
+                _ => return Err(unserved("this form of ALTER SCHEMA")),
+            })
+            .await?;
+    }
+    Ok("ALTER SCHEMA")
+}
+
+pub async fn drop_schema(session: &mut dyn Context, name: &str, if_exists: bool, cascade: bool) -> Result<()> {
+    session.check_writable("DROP SCHEMA")?;
+    let catalog = session.catalog().await;
+    let database = session.database().to_owned();
+    let Some(schema) = catalog.database(&database)?.schemas.get(name) else {
+        let missing = Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
+        return skip_or(session, if_exists, missing);
+    };
+    session.check_owner_of("schema", name, &schema.owner).await?;
+    if cascade {
+        for relation in schema.relations.keys() {
+            let relation = (Some(name.to_owned()), relation.clone());
+            let now = session.catalog().await;
+            let kind = match now.relation(&database, name, &relation.1) {
+                Some(Relation::Table(table)) if table.query.is_some() => Kind::MaterializedView,
+                Some(Relation::Table(_)) => Kind::Table,
+                Some(Relation::View(view)) if catalog.aggregates().contains_key(&view.id) => Kind::MaterializedView,
+                Some(Relation::View(_)) => Kind::View,
+                Some(Relation::Sequence(sequence)) if sequence.is_identity => continue,
+                Some(Relation::Sequence(_)) => {
+                    sequence::drop(session, &relation, true, true).await?;
+                    continue;
+                }
+                // Went with another one before it.
+                None => continue,
+            };
+            drop::relation(session, kind, &relation, true, true).await?;
+        }
+        // Some may have gone with a table.
+        let left = session.catalog().await;
+        for own in left.functions(&database).filter(|own| own.schema == name) {
+            super::dependents::drop_dependents(session, Object::Routine(own.oid)).await?;
+            session.change(CatalogChange::DropFunction(own.oid)).await?;
+        }
+        for own in catalog.enums(&database).filter(|own| own.schema == name) {
+            super::dependents::drop_dependents(session, Object::Type(own.ty.oid)).await?;
+            session.change(CatalogChange::DropEnum(own.ty.oid)).await?;
+        }
+        // Some may have gone with a function or a type.
+        let catalog = session.catalog().await;
+        for own in catalog.domains(&database).filter(|own| own.schema == name) {
+            session.change(CatalogChange::DropDomain(own.oid)).await?;
+        }
+    }
+    session.change(CatalogChange::DropSchema { database, name: name.to_owned() }).await
+}
+
+pub async fn create_extension(session: &mut dyn Context, create: &CreateExtension) -> Result<&'static str> {
+    session.check_writable("CREATE EXTENSION")?;
+    let name = fold(&create.name);
+    let Some((_, version, _)) = AVAILABLE.iter().find(|(available, ..)| *available == name) else {
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("extension \"{name}\" is not available"))
+            .hint("The view pg_available_extensions lists those that are; others cannot be loaded."));
+    };
+    let catalog = session.catalog().await;
+    let database = session.database().to_owned();
+    if name == "plpgsql" || catalog.has_extension(&database, &name) {
+        let message = format!("extension \"{name}\" already exists");
+        if !create.if_not_exists {
+            return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
+        }
+        session.notice(Notice::notice(format!("{message}, skipping")));
+        return Ok("CREATE EXTENSION");
+    }
+    let schema = create.schema.as_ref().map_or_else(|| "public".to_owned(), fold);
+    if !is_system_schema(&schema)
+        && create.schema.is_some()
+        && !catalog.database(&database)?.schemas.contains_key(&schema)
+    {
+        return Err(Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{schema}\" does not exist")));
+    }
+    if create.version.as_ref().is_some_and(|asked| asked.value != *version) {
+        session.notice(Notice::notice(format!("extension \"{name}\" is installed in its only version, \"{version}\"")));
+    }
+    if let Some(function) = served_part(&name) {
+        session.notice(Notice::notice(format!("of extension \"{name}\" only {function}() is served")));
+    }
+    let extension = Extension { oid: session.new_oid(), version: (*version).to_owned(), schema };
+    session.change(CatalogChange::CreateExtension { database, name, extension }).await?;
+    Ok("CREATE EXTENSION")
+}
+
+pub async fn drop_extension(session: &mut dyn Context, drop: &DropExtension) -> Result<&'static str> {
+    session.check_writable("DROP EXTENSION")?;
+    for name in drop.names.iter().map(fold) {
+        let catalog = session.catalog().await;
+        let database = session.database().to_owned();
+        if !catalog.has_extension(&database, &name) {
+            let missing = Error::new(SqlState::UNDEFINED_OBJECT, format!("extension \"{name}\" does not exist"));
+            skip_or(session, drop.if_exists, missing)?;
+            continue;
+        }
+        let hypertables = catalog.tables().filter(|table| table.database == database && table.hypertable.is_some());
+        if name == "timescaledb" && hypertables.count() > 0 {
+            return Err(unserved("DROP EXTENSION while there are hypertables"));
+        }
+        session.change(CatalogChange::DropExtension { database, name }).await?;
+    }
+    Ok("DROP EXTENSION")
+}

@@ -1,0 +1,114 @@
+//! CREATE, ALTER and DROP DOMAIN.
+
+use super::columns::{self, bind_default, checked_name, unserved};
+use super::definition::of_domain;
+use super::names::free_name;
+use super::{checks, skip_or};
+use crate::Context;
+use binder::DefinedTable;
+use catalog::{CatalogChange, DomainDef};
+use definitions::CheckDef;
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{ColumnOption, CreateTable, DropBehavior, DropDomain};
+use std::sync::Arc;
+use syntax::parse::{RelationChange, object_name};
+use tree::StoredColumn;
+
+/// # Errors
+/// `42804` for a constraint that is no condition, `42710` for a name that is taken.
+pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<&'static str> {
+    session.check_writable("CREATE DOMAIN")?;
+    let (schema, name) = object_name(&create.name);
+    let name = checked_name(name)?;
+    let [column] = &create.columns[..] else {
+        return Err(Error::new(SqlState::SYNTAX_ERROR, "a domain has one type"));
+    };
+    let schema = session.target_schema(schema.as_deref()).await?;
+    let catalog = session.catalog().await;
+    // It may be made of another domain.
+    let base = columns::domain_of(session, &catalog, &column.data_type);
+    let ty =
+        base.map_or_else(|| columns::column_type(session, &catalog, &column.data_type), |base| Ok(base.ty.clone()))?;
+    let (mut nullable, mut default) = (true, base.and_then(|base| base.default.clone()));
+    for option in &column.options {
+        match &option.option {
+            ColumnOption::Null => nullable = true,
+            ColumnOption::NotNull => nullable = false,
+            ColumnOption::Default(value) => {
+                default = bind_default(session, DefinedTable::default(), &name, &ty, value).await?
+            }
+            ColumnOption::Collation(_) | ColumnOption::Check(_) => {}
+            other => {
+                let text = format!("{other} is not possible for domains");
+                return Err(Error::new(SqlState::SYNTAX_ERROR, text));
+            }
+        }
+    }
+    let mut def = DomainDef {
+        oid: session.new_oid(),
+        database: session.database().to_owned(),
+        schema,
+        name,
+        owner: session.current_user().to_owned(),
+        ty,
+        nullable: nullable && base.is_none_or(|base| base.nullable),
+        default,
+        checks: Vec::new(),
+    };
+    for wanted in checks::of_column(session, &catalog, column, StoredColumn::VALUE.id)? {
+        let condition = wanted.bound(session, of_domain(&def.ty)).await?;
+        let taken = |name: &str| def.checks.iter().any(|check| check.name == name);
+        let name = match wanted.name {
+            Some(name) if taken(&name) => {
+                let text = format!("constraint \"{name}\" for domain \"{}\" already exists", def.name);
+                return Err(Error::new(SqlState::DUPLICATE_OBJECT, text));
+            }
+            Some(name) => checked_name(name)?,
+            None => free_name(&def.name, &[], "check", taken),
+        };
+        def.checks.push(CheckDef { oid: session.new_oid(), name, condition });
+    }
+    session.change(CatalogChange::PutDomain(def)).await?;
+    Ok("CREATE DOMAIN")
+}
+
+async fn found(session: &mut dyn Context, name: &(Option<String>, String)) -> Result<Arc<DomainDef>> {
+    let catalog = session.catalog().await;
+    let def = session.caller().find_domain(&catalog, name).cloned().ok_or_else(|| {
+        let shown = name.0.iter().chain([&name.1]).map(String::as_str).collect::<Vec<_>>().join(".");
+        Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{shown}\" does not exist"))
+    })?;
+    session.check_owner_of("type", &def.name, &def.owner).await?;
+    Ok(def)
+}
+
+/// Gives the domain another name, schema or owner.
+///
+/// # Errors
+/// `42622` for a name that is too long; the catalog's own.
+pub async fn alter(session: &mut dyn Context, name: &(Option<String>, String), wanted: &RelationChange) -> Result<()> {
+    let mut altered = DomainDef::clone(&*found(session, name).await?);
+    match wanted {
+        RelationChange::Rename(name) => altered.name = checked_name(name.clone())?,
+        RelationChange::SetOwner(owner) => altered.owner.clone_from(owner),
+        RelationChange::SetSchema(schema) => altered.schema.clone_from(schema),
+    }
+    session.change(CatalogChange::PutDomain(altered)).await
+}
+
+/// Columns that were declared with it stay as they are.
+///
+/// # Errors
+/// `0A000` for CASCADE, which would take these columns.
+pub async fn drop(session: &mut dyn Context, drop: &DropDomain) -> Result<&'static str> {
+    session.check_writable("DROP DOMAIN")?;
+    if matches!(drop.drop_behavior, Some(DropBehavior::Cascade)) {
+        return Err(unserved("DROP DOMAIN … CASCADE"));
+    }
+    match found(session, &object_name(&drop.name)).await {
+        Ok(def) => session.change(CatalogChange::DropDomain(def.oid)).await?,
+        Err(error) if error.code == SqlState::UNDEFINED_OBJECT => skip_or(session, drop.if_exists, error)?,
+        Err(error) => return Err(error),
+    }
+    Ok("DROP DOMAIN")
+}

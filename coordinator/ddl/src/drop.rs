@@ -1,0 +1,145 @@
+//! DROP TABLE, DROP VIEW and DROP MATERIALIZED VIEW, and the views that go with what is dropped.
+
+use super::{foreign_keys, skip_or};
+use crate::Context;
+use catalog::{CatalogChange, CatalogState, Object, Relation};
+use proto::{Error, Result, SqlState, TableId};
+use service::Notice;
+use sqlparser::ast::ObjectName;
+use syntax::parse::object_name;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Table,
+    View,
+    MaterializedView,
+}
+
+impl Kind {
+    fn name(self) -> &'static str {
+        match self {
+            Kind::Table => "table",
+            Kind::View => "view",
+            Kind::MaterializedView => "materialized view",
+        }
+    }
+}
+
+/// # Errors
+/// `2BP01` when a view reads it and `cascade` is not given; `42809` when it is of the other kind.
+pub async fn relation(
+    session: &mut dyn Context,
+    kind: Kind,
+    name: &(Option<String>, String),
+    if_exists: bool,
+    cascade: bool,
+) -> Result<()> {
+    session.check_writable(&format!("DROP {}", kind.name().to_uppercase()))?;
+    let catalog = session.catalog().await;
+    let (found, owner, change) = match session.find(&catalog, name) {
+        Some(Relation::Table(table)) => {
+            let kind = if table.query.is_some() { Kind::MaterializedView } else { Kind::Table };
+            (kind, table.owner.clone(), CatalogChange::DropTable(table.id))
+        }
+        Some(Relation::View(view)) if catalog.aggregates().contains_key(&view.id) => {
+            if kind == Kind::View {
+                let error =
+                    Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot drop continuous aggregate using DROP VIEW");
+                return Err(error.hint("Use DROP MATERIALIZED VIEW to drop a continuous aggregate."));
+            }
+            (Kind::MaterializedView, view.owner.clone(), CatalogChange::DropView(view.id))
+        }
+        Some(Relation::View(view)) => (Kind::View, view.owner.clone(), CatalogChange::DropView(view.id)),
+        Some(Relation::Sequence(_)) => {
+            let text = format!("\"{}\" is not a {}", name.1, kind.name());
+            let hint = "Use DROP SEQUENCE to remove a sequence.";
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text).hint(hint));
+        }
+        None => {
+            let message = format!("{} \"{}\" does not exist", kind.name(), name.1);
+            return skip_or(session, if_exists, Error::new(SqlState::UNDEFINED_TABLE, message));
+        }
+    };
+    if found != kind {
+        let (kind, found) = (kind.name(), found.name());
+        return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a {kind}", name.1))
+            .hint(format!("Use DROP {} to remove a {found}.", found.to_uppercase())));
+    }
+    session.check_owner_of(kind.name(), &name.1, &owner).await?;
+    let (CatalogChange::DropTable(id) | CatalogChange::DropView(id)) = change else { return Ok(()) };
+    drop_dependants(session, id, cascade).await?;
+    foreign_keys::drop_referring(session, id, &[], cascade).await?;
+    session.change(change).await
+}
+
+/// Tables that refer to each other go together.
+pub async fn references_among(session: &mut dyn Context, names: &[ObjectName]) -> Result<()> {
+    let catalog = session.catalog().await;
+    let tables = names.iter().filter_map(|name| match session.find(&catalog, &object_name(name)) {
+        Some(Relation::Table(table)) => Some(table.id),
+        _ => None,
+    });
+    let tables = tables.collect::<Vec<_>>();
+    if tables.len() > 1 {
+        for table in &tables {
+            foreign_keys::drop_referring(session, *table, &tables, false).await?;
+        }
+    }
+    Ok(())
+}
+
+/// With CASCADE, the views that read `relation`, those that read them first. Without it the catalog refuses the drop.
+pub async fn drop_dependants(session: &mut dyn Context, relation: TableId, cascade: bool) -> Result<()> {
+    if !cascade {
+        return Ok(());
+    }
+    let catalog = session.catalog().await;
+    let mut order = vec![relation];
+    let mut next = 0;
+    while let Some(id) = order.get(next).copied() {
+        next += 1;
+        let views = catalog.views().map(|view| (view.id, &view.query));
+        let materialized = catalog.tables().filter_map(|table| Some((table.id, &table.query.as_ref()?.query)));
+        for (reader, _) in views.chain(materialized).filter(|(_, query)| query.dependencies().has_relation(id)) {
+            if !order.contains(&reader) {
+                order.push(reader);
+            }
+        }
+    }
+    for id in &order {
+        super::dependents::drop_parts(session, Object::Relation(*id)).await?;
+    }
+    order.remove(0);
+    // A view may have gone with a function.
+    let left = session.catalog().await;
+    order.retain(|id| left.relation_by_id(*id).is_some());
+    while !order.is_empty() {
+        let is_needed = |id: TableId| order.iter().any(|other| *other != id && depends_on(&catalog, *other, id));
+        let id = order.remove(order.iter().rposition(|id| !is_needed(*id)).unwrap_or(0));
+        drop_cascading(session, &catalog, id).await?;
+    }
+    Ok(())
+}
+
+/// Drops a view or a materialized view because something that it depends on goes, and its readers before it.
+pub async fn drop_view(session: &mut dyn Context, view: TableId) -> Result<()> {
+    drop_dependants(session, view, true).await?;
+    let catalog = session.catalog().await;
+    drop_cascading(session, &catalog, view).await
+}
+
+fn depends_on(catalog: &CatalogState, view: TableId, relation: TableId) -> bool {
+    let query = match catalog.relation_by_id(view) {
+        Some(Relation::View(view)) => Some(&view.query),
+        Some(Relation::Table(table)) => table.query.as_ref().map(|materialized| &materialized.query),
+        Some(Relation::Sequence(_)) | None => None,
+    };
+    query.is_some_and(|query| query.dependencies().has_relation(relation))
+}
+
+async fn drop_cascading(session: &mut dyn Context, catalog: &CatalogState, id: TableId) -> Result<()> {
+    let Some(found) = catalog.relation_by_id(id) else { return Ok(()) };
+    session.notice(Notice::notice(format!("drop cascades to {} {}", found.kind(), found.name())));
+    let is_stored = matches!(found, Relation::Table(_));
+    session.change(if is_stored { CatalogChange::DropTable(id) } else { CatalogChange::DropView(id) }).await
+}

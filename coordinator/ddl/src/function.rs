@@ -1,0 +1,426 @@
+//! CREATE, ALTER and DROP of functions and procedures.
+
+use super::alter::owner_name;
+use super::columns::{checked_name, column_type};
+use super::skip_or;
+use syntax::parse::{fold, list_value, object_name, setting_text};
+
+use crate::{Context, routines};
+use catalog::{ArgumentDef, CatalogChange, CatalogState, FunctionDef, Relation, row_fields, temporary};
+use settings::{needs_superuser, spelled};
+use syntax::parse::procedure::parse_block;
+
+use proto::{Error, Result, SqlState, TableId};
+use sqlparser::ast::{
+    AlterFunction, AlterFunctionAction, AlterFunctionOperation, ArgMode, CreateFunction, CreateFunctionBody, DataType,
+    DropBehavior, Expr, FunctionBehavior, FunctionCalledOnNull, FunctionDefinitionSetParam, FunctionDesc,
+    FunctionReturnType, FunctionSecurity, FunctionSetValue, OperateFunctionArg, ResetConfig, Value,
+};
+use std::sync::Arc;
+use syntax::print;
+use types::PgType;
+
+/// PostgreSQL's limit, too.
+const ARGUMENTS_MAX: usize = 100;
+
+fn invalid(text: String) -> Error {
+    Error::new(SqlState::new("42P13"), text)
+}
+
+pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_procedure: bool) -> Result<&'static str> {
+    let tag = if is_procedure { "CREATE PROCEDURE" } else { "CREATE FUNCTION" };
+    session.check_writable(tag)?;
+    let (schema, name) = object_name(&create.name);
+    let is_temporary = temporary::is_named(schema.as_deref());
+    let schema = match is_temporary {
+        true => session.temporary_schema().await?,
+        false => session.target_schema(schema.as_deref()).await?,
+    };
+    let name = checked_name(name)?;
+    let language = language(create)?;
+    if create.temporary {
+        return Err(Error::unsupported("CREATE TEMPORARY FUNCTION"));
+    }
+    let catalog = session.catalog().await;
+    let written = create.args.as_deref().unwrap_or_default();
+    let Parameters { arguments, out, is_variadic } = parameters(session, &catalog, written, is_procedure)?;
+    let has_out = !out.is_empty();
+    let returns_set = matches!(
+        create.return_type,
+        Some(FunctionReturnType::SetOf(_) | FunctionReturnType::DataType(DataType::Table(Some(_))))
+    );
+    let Returned { columns, names_columns, row_of } = match is_procedure || has_out {
+        true => Returned { columns: out, ..Returned::default() },
+        false => returned(session, &catalog, create.return_type.as_ref(), &name, &language)?,
+    };
+    // Nothing follows the table of such a column when that is changed.
+    if !is_temporary && columns.iter().any(|(_, ty)| matches!(ty, PgType::Composite(_))) {
+        return Err(Error::unsupported("rows of tables as OUT arguments but in pg_temp"));
+    }
+    let body = body(create.function_body.as_ref())?;
+    let volatility = create.behavior.as_ref().map_or('v', volatility);
+    let mut settings = Vec::new();
+    for param in &create.set_params {
+        set(session, &mut settings, param).await?;
+    }
+    let called = create.called_on_null.as_ref();
+    let strict = called.is_some_and(|called| !matches!(called, FunctionCalledOnNull::CalledOnNullInput));
+    let replaced = catalog
+        .functions_named(session.database(), &schema, &name)
+        .map(|other| catalog.current_function(other))
+        .find(|other| create.or_replace && other.has_types(arguments.iter().map(|argument| &argument.ty)));
+    let (oid, owner) = match &replaced {
+        Some(replaced) => {
+            session.check_owner_of("function", &name, &replaced.owner).await?;
+            (replaced.oid, replaced.owner.clone())
+        }
+        None => (session.new_oid(), session.current_user().to_owned()),
+    };
+    let database = session.database().to_owned();
+    let def = FunctionDef {
+        grants: catalog.function_defaults(&database, &schema, &owner)?,
+        oid,
+        database,
+        schema,
+        name,
+        owner,
+        arguments,
+        columns,
+        returns_set,
+        names_columns,
+        has_out,
+        volatility,
+        strict,
+        language,
+        is_procedure,
+        is_trigger: matches!(&create.return_type, Some(FunctionReturnType::DataType(ty)) if ty.to_string().eq_ignore_ascii_case("trigger")),
+        is_variadic,
+        row_of,
+        is_definer: matches!(create.security, Some(FunctionSecurity::Definer)),
+        settings,
+        body,
+    };
+    replaced.iter().try_for_each(|replaced| check_replaceable(&catalog, replaced, &def))?;
+    let change = if replaced.is_some() { CatalogChange::AlterFunction } else { CatalogChange::CreateFunction };
+    session.change(change(def.clone())).await?;
+    Box::pin(check(session, &def)).await?;
+    Ok(tag)
+}
+
+/// Stored definitions and prepared calls rely on what the function has declared so far.
+fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: &FunctionDef) -> Result<()> {
+    let refuse = |text: &str| {
+        Err(invalid(text.to_owned()).hint(format!("Use DROP {} {} first.", old.kind().to_uppercase(), old.signature())))
+    };
+    if old.is_procedure != new.is_procedure {
+        return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot change routine kind"));
+    }
+    let has_names = |def: &FunctionDef| def.columns.len() > 1 || def.names_columns;
+    let is_same = |((name, ty), (other, own)): (&(String, PgType), &(String, PgType))| {
+        ty.same_as(own) && (name == other || !has_names(old))
+    };
+    let shape = |def: &FunctionDef| (def.returns_set, def.is_trigger, def.row_of, def.columns.len());
+    if shape(old) != shape(new) || !old.columns.iter().zip(&new.columns).all(is_same) {
+        return refuse("cannot change return type of existing function");
+    }
+    match old.body == new.body && old.strict == new.strict {
+        true => Ok(()),
+        false => check_not_aggregated(catalog, old),
+    }
+}
+
+/// The stored rows of a continuous aggregate answer queries, so they must not be of another function than those call.
+fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef) -> Result<()> {
+    for aggregate in catalog.aggregates().values() {
+        let Some(Relation::View(view)) = catalog.relation_by_id(aggregate.view) else { continue };
+        let mut called = view.query.dependencies().routines.clone();
+        let mut unread = called.iter().filter_map(|oid| catalog.function(*oid)).collect::<Vec<_>>();
+        // A body is text, and may call any function whose name it contains.
+        while let Some(body) = unread.pop().map(|caller| caller.body.to_lowercase()) {
+            let named = catalog.functions(&def.database).filter(|other| body.contains(&other.name.to_lowercase()));
+            unread.extend(named.filter(|other| called.insert(other.oid)));
+        }
+        if called.contains(&def.oid) {
+            let what = format!(
+                "changing function {}, which the continuous aggregate \"{}\" calls,",
+                def.signature(),
+                view.name
+            );
+            return Err(Error::unsupported(what).hint("Drop the continuous aggregate first."));
+        }
+    }
+    Ok(())
+}
+
+/// Its defaults, and with `check_function_bodies` its body. A query may call the function itself.
+async fn check(session: &mut dyn Context, def: &FunctionDef) -> Result<()> {
+    let query = match def.language.as_str() {
+        _ if !session.caller().variables.is_on("check_function_bodies") => None,
+        "sql" => routines::query_of(def)?.filter(|_| def.settings.is_empty()),
+        _ => parse_block(&def.body).map(|_| None)?,
+    };
+    let (routine, context) = (routines::declared(def), session.query_context().await?);
+    session.server().engine.bind(&context, |environment| {
+        for parameter in routine.parameters.iter().filter(|parameter| parameter.default.is_some()) {
+            binder::bind_default(parameter, environment)?;
+        }
+        query.iter().try_for_each(|query| {
+            binder::bind_body(&routine, query, environment).map(|_| ()).map_err(Error::without_location)
+        })
+    })
+}
+
+/// A type, or the row type of a table. As in PostgreSQL, what a function takes and gives has no length, precision or scale.
+fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &DataType) -> Result<PgType> {
+    match table_of(session, catalog, declared).and_then(row_fields) {
+        Some(fields) => Ok(PgType::Composite(fields)),
+        None => column_type(session, catalog, declared).map(|ty| ty.without_modifiers()),
+    }
+}
+
+/// The relation whose rows the name means, if it is not that of a type.
+fn table_of<'a>(session: &dyn Context, catalog: &'a CatalogState, declared: &DataType) -> Option<Relation<'a>> {
+    let DataType::Custom(name, _) = declared else { return None };
+    session.find(catalog, &object_name(name)).filter(|_| column_type(session, catalog, declared).is_err())
+}
+
+fn volatility(behavior: &FunctionBehavior) -> char {
+    match behavior {
+        FunctionBehavior::Immutable => 'i',
+        FunctionBehavior::Stable => 's',
+        FunctionBehavior::Volatile => 'v',
+    }
+}
+
+/// `SET name = value` of a function.
+async fn set(
+    session: &mut dyn Context,
+    settings: &mut Vec<(String, String)>,
+    param: &FunctionDefinitionSetParam,
+) -> Result<()> {
+    let name = param.name.to_string().replace('"', "").to_lowercase();
+    if matches!(name.as_str(), "role" | "session_authorization") || name.starts_with("transaction_") {
+        return Err(Error::unsupported(format!("a function that sets {name}")));
+    }
+    if needs_superuser(&name) && !session.is_superuser().await {
+        return Err(Error::new(
+            SqlState::INSUFFICIENT_PRIVILEGE,
+            format!("permission denied to set parameter \"{name}\""),
+        ));
+    }
+    let name = spelled(&name).to_owned();
+    settings.retain(|(other, _)| *other != name);
+    let value = match &param.value {
+        FunctionSetValue::Default => return Ok(()),
+        FunctionSetValue::FromCurrent => session.caller().variables.show(&name)?,
+        FunctionSetValue::Values(values) => list_value(&name, values.iter().map(setting_text)),
+    };
+    session.caller().variables.clone().set(&name, &value)?;
+    settings.push((name, value));
+    Ok(())
+}
+
+async fn act(session: &mut dyn Context, def: &mut FunctionDef, action: &AlterFunctionAction) -> Result<()> {
+    match action {
+        AlterFunctionAction::CalledOnNull(called) => def.strict = *called != FunctionCalledOnNull::CalledOnNullInput,
+        AlterFunctionAction::Behavior(behavior) => def.volatility = volatility(behavior),
+        AlterFunctionAction::Security { security, .. } => def.is_definer = *security == FunctionSecurity::Definer,
+        AlterFunctionAction::Set(param) => set(session, &mut def.settings, param).await?,
+        AlterFunctionAction::Reset(ResetConfig::ALL) => def.settings.clear(),
+        AlterFunctionAction::Reset(ResetConfig::ConfigName(name)) => {
+            def.settings.retain(|(other, _)| !other.eq_ignore_ascii_case(&name.to_string().replace('"', "")));
+        }
+        // They tell a planner that is not ours.
+        AlterFunctionAction::Parallel(_) | AlterFunctionAction::Cost(_) | AlterFunctionAction::Rows(_) => {}
+        AlterFunctionAction::Leakproof(_) | AlterFunctionAction::Support(_) => {
+            return Err(Error::unsupported(format!("ALTER FUNCTION … {action}")));
+        }
+    }
+    Ok(())
+}
+
+fn language(create: &CreateFunction) -> Result<String> {
+    match create.language.as_ref().map(fold) {
+        Some(language) if ["sql", "plpgsql"].contains(&language.as_str()) => Ok(language),
+        Some(other) => Err(Error::unsupported(format!("functions in {other}"))),
+        None if matches!(create.function_body, Some(CreateFunctionBody::Return(_))) => Ok("sql".to_owned()),
+        None => Err(invalid("no language specified".to_owned())),
+    }
+}
+
+#[derive(Default)]
+struct Parameters {
+    arguments: Vec<ArgumentDef>,
+    /// What `OUT` and `INOUT` arguments give.
+    out: Vec<(String, PgType)>,
+    is_variadic: bool,
+}
+
+fn parameters(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    written: &[OperateFunctionArg],
+    is_procedure: bool,
+) -> Result<Parameters> {
+    if written.len() > ARGUMENTS_MAX {
+        let text = format!("functions cannot have more than {ARGUMENTS_MAX} arguments");
+        return Err(Error::new(SqlState::new("54023"), text));
+    }
+    let mut all = Parameters::default();
+    for arg in written {
+        let name = arg.name.as_ref().map_or(Ok(String::new()), |name| checked_name(fold(name)))?;
+        let (ty, default) = (type_of(session, catalog, &arg.data_type)?, arg.default_expr.as_ref().map(print));
+        if matches!(arg.mode, Some(ArgMode::Out | ArgMode::InOut)) {
+            if is_procedure {
+                return Err(Error::unsupported("OUT and INOUT arguments of procedures"));
+            }
+            let column = if name.is_empty() { format!("column{}", all.out.len() + 1) } else { name.clone() };
+            all.out.push((column, ty.clone()));
+        }
+        if arg.mode == Some(ArgMode::Out) {
+            continue;
+        }
+        if all.is_variadic {
+            return Err(invalid("VARIADIC parameter must be the last input parameter".to_owned()));
+        }
+        all.is_variadic = arg.mode == Some(ArgMode::Variadic);
+        if all.is_variadic && !matches!(ty, PgType::Array(_)) {
+            return Err(invalid("VARIADIC parameter must be an array".to_owned()));
+        }
+        if !name.is_empty() && all.arguments.iter().any(|other| other.name == name) {
+            return Err(invalid(format!("parameter name \"{name}\" used more than once")));
+        }
+        let row_of = table_of(session, catalog, &arg.data_type).map(|table| table.id());
+        all.arguments.push(ArgumentDef { name, ty, default, row_of });
+    }
+    Ok(all)
+}
+
+#[derive(Default)]
+struct Returned {
+    columns: Vec<(String, PgType)>,
+    names_columns: bool,
+    row_of: Option<TableId>,
+}
+
+fn returned(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    written: Option<&FunctionReturnType>,
+    name: &str,
+    language: &str,
+) -> Result<Returned> {
+    let ty = match written {
+        None => return Err(invalid("function result type must be specified".to_owned())),
+        Some(FunctionReturnType::DataType(DataType::Table(Some(columns)))) => {
+            let columns = columns
+                .iter()
+                .map(|column| Ok((checked_name(fold(&column.name))?, type_of(session, catalog, &column.data_type)?)));
+            return Ok(Returned { columns: columns.collect::<Result<_>>()?, names_columns: true, row_of: None });
+        }
+        Some(FunctionReturnType::DataType(ty) | FunctionReturnType::SetOf(ty)) => ty,
+    };
+    match ty.to_string().to_lowercase().as_str() {
+        "void" => return Ok(Returned::default()),
+        "trigger" if language == "plpgsql" => return Ok(Returned::default()),
+        "trigger" | "record" => return Err(Error::unsupported(format!("functions that return {ty}"))),
+        _ => {}
+    }
+    Ok(match (type_of(session, catalog, ty)?, table_of(session, catalog, ty)) {
+        (PgType::Composite(columns), Some(table)) => {
+            Returned { columns, names_columns: false, row_of: Some(table.id()) }
+        }
+        (ty, _) => Returned { columns: vec![(name.to_owned(), ty)], ..Returned::default() },
+    })
+}
+
+fn body(body: Option<&CreateFunctionBody>) -> Result<String> {
+    match body {
+        Some(CreateFunctionBody::AsBeforeOptions { body: Expr::Value(value), link_symbol: None }) => match &value.value
+        {
+            Value::SingleQuotedString(text) => Ok(text.clone()),
+            Value::DollarQuotedString(text) => Ok(text.value.clone()),
+            _ => Err(invalid("no function body specified".to_owned())),
+        },
+        Some(CreateFunctionBody::Return(value)) => Ok(format!("SELECT {}", print(value))),
+        _ => Err(invalid("no function body specified".to_owned())),
+    }
+}
+
+pub async fn alter(session: &mut dyn Context, alter: &AlterFunction) -> Result<&'static str> {
+    session.check_writable("ALTER FUNCTION")?;
+    let catalog = session.catalog().await;
+    let def = found(session, &catalog, &alter.function)?.ok_or_else(|| missing(&alter.function))?;
+    session.check_owner_of("function", &def.name, &def.owner).await?;
+    let mut def = FunctionDef::clone(&def);
+    match &alter.operation {
+        AlterFunctionOperation::RenameTo { new_name } => def.name = checked_name(fold(new_name))?,
+        AlterFunctionOperation::OwnerTo(owner) => {
+            def.owner = owner_name(session, owner);
+            session.check_member_of(&def.owner).await?;
+        }
+        AlterFunctionOperation::Actions { actions, .. } => {
+            for action in actions {
+                act(session, &mut def, action).await?;
+            }
+        }
+        AlterFunctionOperation::SetSchema { schema_name } => {
+            def.schema = session.target_schema(Some(&object_name(schema_name).1)).await?;
+        }
+        _ => return Err(Error::unsupported("this ALTER FUNCTION")),
+    }
+    session.change(CatalogChange::AlterFunction(def)).await?;
+    Ok("ALTER FUNCTION")
+}
+
+pub fn missing(wanted: &FunctionDesc) -> Error {
+    Error::new(SqlState::UNDEFINED_FUNCTION, format!("function {wanted} does not exist"))
+}
+
+pub async fn drop(
+    session: &mut dyn Context,
+    all: &[FunctionDesc],
+    if_exists: bool,
+    behavior: Option<DropBehavior>,
+    procedures: bool,
+) -> Result<()> {
+    session.check_writable(if procedures { "DROP PROCEDURE" } else { "DROP FUNCTION" })?;
+    for wanted in all {
+        let catalog = session.catalog().await;
+        match found(session, &catalog, wanted)?.filter(|def| def.is_procedure == procedures) {
+            Some(def) => {
+                session.check_owner_of("function", &def.name, &def.owner).await?;
+                if behavior == Some(DropBehavior::Cascade) {
+                    super::dependents::drop_dependents(session, catalog::Object::Routine(def.oid)).await?;
+                }
+                session.change(CatalogChange::DropFunction(def.oid)).await?;
+            }
+            None => {
+                skip_or(session, if_exists, missing(wanted))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+pub fn found(session: &dyn Context, catalog: &CatalogState, wanted: &FunctionDesc) -> Result<Option<Arc<FunctionDef>>> {
+    let (schema, name) = object_name(&wanted.name);
+    let inputs = wanted.args.iter().flatten().filter(|arg| arg.mode != Some(ArgMode::Out));
+    let types = inputs.map(|arg| type_of(session, catalog, &arg.data_type)).collect::<Result<Vec<_>>>()?;
+    let path = session.search_path();
+    for schema in temporary::functions_path(&path, schema.as_deref()) {
+        let named = catalog.functions_named(session.database(), schema, &name);
+        let mut fitting =
+            named.filter(|def| wanted.args.is_none() || catalog.current_function(def).has_types(types.iter()));
+        if let Some(found) = fitting.next() {
+            return match fitting.next() {
+                None => Ok(Some(Arc::clone(found))),
+                Some(_) => {
+                    let error = Error::new(SqlState::new("42725"), format!("function name \"{name}\" is not unique"));
+                    Err(error.hint("Specify the argument list to select the function unambiguously."))
+                }
+            };
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,196 @@
+//! CREATE INDEX and DROP INDEX. A unique index is a key of its table; any other index would be of no use, since chunks are
+//! kept sorted and carry statistics, and has a name only.
+
+use super::columns::{checked_name, unserved};
+use super::definition::{bind, of_table};
+use super::names::free_name;
+use super::relation::renamed_part;
+use super::table::owned;
+use super::{computed_key, foreign_keys, keys, no_relation, skip_or};
+use crate::Context;
+use binder::Definition;
+use catalog::{CatalogChange, CatalogState};
+use definitions::{IndexDef, IndexItem, KeyKind, TableDef};
+use proto::{Error, Result, SqlState};
+use service::Notice;
+use sqlparser::ast::{CreateIndex, Expr, OrderByExpr, OrderBySort};
+use std::sync::Arc;
+use syntax::parse::object_name;
+use tree::signatures::Kind;
+use tree::{ExprKind, Stored};
+
+pub async fn create(session: &mut dyn Context, create: &CreateIndex) -> Result<&'static str> {
+    session.check_writable("CREATE INDEX")?;
+    let catalog = session.catalog().await;
+    let on = session.find(&catalog, &object_name(&create.table_name));
+    if let Some(view) = on.filter(|found| catalog.aggregates().contains_key(&found.id()) && !create.unique) {
+        session.check_owner_of("continuous aggregate", view.name(), view.owner()).await?;
+        session.notice(Notice::notice(format!("continuous aggregate \"{}\" needs no index, skipping", view.name())));
+        return Ok("CREATE INDEX");
+    }
+    let Some(table) = owned(session, &object_name(&create.table_name), false).await? else {
+        return Ok("CREATE INDEX");
+    };
+    if create.unique {
+        check_unique(create)?;
+    }
+    let mut items = Vec::new();
+    for column in &create.columns {
+        let value = bound(session, &table, create, &column.column.expr, Definition::IndexExpression).await?;
+        items.push(item(value, &column.column));
+    }
+    let condition = match &create.predicate {
+        Some(condition) => Some(bound(session, &table, create, condition, Definition::IndexPredicate).await?),
+        None => None,
+    };
+    let catalog = session.catalog().await;
+    let name = match &create.name {
+        Some(name) => object_name(name).1,
+        None => default_name(&catalog, &table, &items),
+    };
+    if create.if_not_exists && is_taken(&catalog, &table, &name) {
+        session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
+        return Ok("CREATE INDEX");
+    }
+    let method = create.using.as_ref().map_or_else(|| "btree".to_owned(), |using| using.to_string().to_lowercase());
+    let index = IndexDef { oid: session.new_oid(), name: checked_name(name)?, method, items, condition };
+    if !create.unique {
+        session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
+        session.notice(
+            Notice::notice(format!("no index was built on \"{}\"", table.name))
+                .detail("Chunks are kept sorted by their space column and time, with statistics for everything else."),
+        );
+    } else if computed_key::is_needed_for(&index) {
+        computed_key::add(session, &table, index).await?;
+    } else {
+        let columns = index.items.iter().filter_map(|item| name_of(&table, item)).collect();
+        let wanted = keys::Wanted { name: Some(index.name), kind: KeyKind::Index, columns };
+        let key = keys::resolved(session, &catalog, &table, wanted)?;
+        keys::check_rows(session, &table, &key).await?;
+        session.change(CatalogChange::AddKey { table: table.id, key }).await?;
+    }
+    Ok("CREATE INDEX")
+}
+
+fn check_unique(create: &CreateIndex) -> Result<()> {
+    let unserved_parts = [
+        (!create.include.is_empty(), "INCLUDE in a UNIQUE index"),
+        (create.nulls_distinct == Some(false), "NULLS NOT DISTINCT"),
+        (
+            create.using.as_ref().is_some_and(|using| !using.to_string().eq_ignore_ascii_case("btree")),
+            "this index type",
+        ),
+    ];
+    unserved_parts.iter().find(|(given, _)| *given).map_or(Ok(()), |(_, what)| Err(unserved(what)))
+}
+
+/// An index that is only a name may use functions, operators and types that do not exist here, such as `to_tsvector`. Such an
+/// expression is kept as text, to be shown.
+async fn bound(
+    session: &mut dyn Context,
+    table: &TableDef,
+    create: &CreateIndex,
+    written: &Expr,
+    definition: Definition<'_>,
+) -> Result<Stored> {
+    match bind(session, of_table(table), written, definition).await {
+        Err(error)
+            if !create.unique && [SqlState::UNDEFINED_FUNCTION, SqlState::UNDEFINED_OBJECT].contains(&error.code) =>
+        {
+            Ok(Stored::text(syntax::print(written)))
+        }
+        bound => bound,
+    }
+}
+
+fn item(value: Stored, given: &OrderByExpr) -> IndexItem {
+    let descending = given.options.sort == Some(OrderBySort::Desc);
+    match value.expr().map(|expr| &expr.kind) {
+        Ok(ExprKind::Parameter(at)) => IndexItem::Column {
+            column: value.columns()[*at].id,
+            descending,
+            nulls_first: given.options.nulls_first.unwrap_or(descending),
+        },
+        _ => IndexItem::Expression(value),
+    }
+}
+
+fn is_taken(catalog: &CatalogState, table: &TableDef, name: &str) -> bool {
+    table.key(name).is_some()
+        || catalog.has_key(&table.database, &table.schema, name)
+        || catalog.relation(&table.database, &table.schema, name).is_some()
+}
+
+/// The one PostgreSQL gives.
+pub fn default_name(catalog: &CatalogState, table: &TableDef, items: &[IndexItem]) -> String {
+    let names = items.iter().filter_map(|item| name_of(table, item)).collect::<Vec<_>>();
+    free_name(&table.name, &names, "idx", |name| is_taken(catalog, table, name))
+}
+
+/// As PostgreSQL calls a column of an index.
+fn name_of(table: &TableDef, item: &IndexItem) -> Option<String> {
+    match item {
+        IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| column.name.clone()),
+        IndexItem::Expression(stored) => Some(match stored.expr().map(|expr| &expr.kind) {
+            Ok(ExprKind::Call(call)) if call.function.kind != Kind::Operator => call.function.label().to_owned(),
+            _ => "expr".to_owned(),
+        }),
+    }
+}
+
+/// The table that has an index of this name.
+pub fn table_with<'a>(
+    session: &dyn Context,
+    catalog: &'a CatalogState,
+    name: &(Option<String>, String),
+) -> Option<&'a Arc<TableDef>> {
+    let schemas = match &name.0 {
+        Some(schema) => vec![schema.clone()],
+        None => session.search_path(),
+    };
+    let has = |table: &TableDef| table.key(&name.1).is_some() || table.indexes.iter().any(|index| index.name == name.1);
+    schemas.iter().find_map(|schema| {
+        catalog.tables().find(|table| table.database == session.database() && table.schema == *schema && has(table))
+    })
+}
+
+pub async fn rename(
+    session: &mut dyn Context,
+    name: &(Option<String>, String),
+    if_exists: bool,
+    new: &str,
+) -> Result<()> {
+    let catalog = session.catalog().await;
+    let Some(table) = table_with(session, &catalog, name) else {
+        return skip_or(session, if_exists, no_relation(name));
+    };
+    session.check_owner_of("index", &name.1, &table.owner).await?;
+    for change in renamed_part(table, &name.1, new)?.into_iter().flatten() {
+        session.change(change).await?;
+    }
+    Ok(())
+}
+
+pub async fn drop(session: &mut dyn Context, name: &(Option<String>, String), if_exists: bool) -> Result<()> {
+    session.check_writable("DROP INDEX")?;
+    let catalog = session.catalog().await;
+    let Some(table) = table_with(session, &catalog, name) else {
+        let missing = Error::new(SqlState::UNDEFINED_OBJECT, format!("index \"{}\" does not exist", name.1));
+        return skip_or(session, if_exists, missing);
+    };
+    session.check_owner_of("index", &name.1, &table.owner).await?;
+    let Some(key) = table.key(&name.1) else {
+        return session.change(CatalogChange::DropIndex { table: table.id, index: name.1.clone() }).await;
+    };
+    if key.kind != KeyKind::Index {
+        let constraint = format!("constraint {} on table {}", key.name, table.name);
+        let text = format!("cannot drop index {} because {constraint} requires it", key.name);
+        return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text)
+            .hint(format!("You can drop {constraint} instead.")));
+    }
+    if foreign_keys::needs_key(&catalog, table, key) {
+        let text = format!("cannot drop index {} because other objects depend on it", key.name);
+        return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
+    }
+    session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await
+}

@@ -1,0 +1,223 @@
+//! PRIMARY KEY, UNIQUE and unique indexes out of `CREATE TABLE`, `ALTER TABLE` and `CREATE UNIQUE INDEX`: which columns,
+//! and the name PostgreSQL would give where the statement gives none. Keys are checked where rows are staged; there is
+//! no index to build.
+
+use super::columns::{checked_name, unserved};
+use super::names::free_name;
+use super::validation;
+use crate::Context;
+use binder::Violation;
+use catalog::{CatalogChange, CatalogState, errors};
+use definitions::{KeyDef, KeyKind, TableDef};
+use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{ColumnDef as ColumnAst, ColumnOption, Expr, IndexColumn, NullsDistinctOption, TableConstraint};
+use syntax::parse::fold;
+use types::PgType;
+
+/// PostgreSQL's limit on the columns of an index.
+pub const COLUMNS_MAX: usize = 32;
+
+/// A key as a statement asks for it.
+pub struct Wanted {
+    pub name: Option<String>,
+    pub kind: KeyKind,
+    pub columns: Vec<String>,
+}
+
+/// The keys among a column's own constraints.
+pub fn of_column(ast: &ColumnAst) -> Result<Vec<Wanted>> {
+    let mut wanted = Vec::new();
+    for option in &ast.options {
+        let (kind, characteristics) = match &option.option {
+            ColumnOption::PrimaryKey(key) => (KeyKind::Primary, &key.characteristics),
+            ColumnOption::Unique(key) => {
+                refuse_nulls(&key.nulls_distinct)?;
+                (KeyKind::Unique, &key.characteristics)
+            }
+            _ => continue,
+        };
+        refuse_deferrable(characteristics.is_some())?;
+        wanted.push(Wanted { name: option.name.as_ref().map(fold), kind, columns: vec![fold(&ast.name)] });
+    }
+    Ok(wanted)
+}
+
+/// Those of another table that are over columns, without their names.
+pub fn of_other(table: &TableDef) -> Vec<Wanted> {
+    let name = |id: &ColumnId| table.column_by_id(*id).map(|column| column.name.clone());
+    let wanted =
+        |key: &KeyDef| Wanted { name: None, kind: key.kind, columns: key.columns.iter().filter_map(name).collect() };
+    table.keys.iter().filter(|key| key.computed.is_none()).map(wanted).collect()
+}
+
+/// # Errors
+/// 0A000 for every other constraint.
+pub fn of_constraint(constraint: &TableConstraint) -> Result<Wanted> {
+    let (name, kind, columns, characteristics) = match constraint {
+        TableConstraint::PrimaryKey(key) => (&key.name, KeyKind::Primary, &key.columns, &key.characteristics),
+        TableConstraint::Unique(key) => {
+            refuse_nulls(&key.nulls_distinct)?;
+            (&key.name, KeyKind::Unique, &key.columns, &key.characteristics)
+        }
+        _ => return Err(unserved("this table constraint")),
+    };
+    refuse_deferrable(characteristics.is_some())?;
+    Ok(Wanted { name: name.as_ref().map(fold), kind, columns: column_names(columns)? })
+}
+
+fn refuse_nulls(nulls: &NullsDistinctOption) -> Result<()> {
+    match nulls {
+        NullsDistinctOption::NotDistinct => Err(unserved("UNIQUE NULLS NOT DISTINCT")),
+        NullsDistinctOption::Distinct | NullsDistinctOption::None => Ok(()),
+    }
+}
+
+fn refuse_deferrable(given: bool) -> Result<()> {
+    if given { Err(unserved("a DEFERRABLE key")) } else { Ok(()) }
+}
+
+/// # Errors
+/// 0A000 for an expression.
+fn column_names(columns: &[IndexColumn]) -> Result<Vec<String>> {
+    let name = |column: &IndexColumn| match &column.column.expr {
+        Expr::Identifier(ident) => Ok(fold(ident)),
+        _ => Err(unserved("a unique key over an expression")),
+    };
+    columns.iter().map(name).collect()
+}
+
+/// The keys of a new table; columns of its primary key become NOT NULL.
+pub fn of_table(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    table: &mut TableDef,
+    wanted: Vec<Wanted>,
+) -> Result<()> {
+    // Names are given to the primary key first.
+    let (primary, others): (Vec<_>, Vec<_>) = wanted.into_iter().partition(|key| key.kind == KeyKind::Primary);
+    if primary.len() > 1 {
+        return Err(errors::several_primary_keys(&table.name));
+    }
+    for key in primary.into_iter().chain(others) {
+        let key = resolved(session, catalog, table, key)?;
+        table.add_key(key);
+    }
+    Ok(())
+}
+
+/// # Errors
+/// A column that is not there or named twice, a type without an order, a name that is taken.
+pub fn resolved(session: &dyn Context, catalog: &CatalogState, table: &TableDef, wanted: Wanted) -> Result<KeyDef> {
+    let columns = columns(table, &wanted)?;
+    let taken = |name: &str| {
+        name == table.name
+            || table.key(name).is_some()
+            || catalog.relation(&table.database, &table.schema, name).is_some()
+            || catalog.has_key(&table.database, &table.schema, name)
+    };
+    let name = match wanted.name {
+        Some(name) if taken(&name) => {
+            return Err(Error::new(SqlState::DUPLICATE_TABLE, format!("relation \"{name}\" already exists")));
+        }
+        Some(name) => checked_name(name)?,
+        None => {
+            let (columns, label) = name_parts(&wanted);
+            free_name(&table.name, columns, label, taken)
+        }
+    };
+    Ok(KeyDef { oid: session.new_oid(), name, kind: wanted.kind, columns, computed: None })
+}
+
+/// Whether the rows that are there keep a new key. Writers are kept out from now on.
+///
+/// # Errors
+/// `23505` with a key that rows share; `23502` for a primary key with a NULL in it.
+pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &KeyDef) -> Result<()> {
+    if session.catalog().await.chunks(table.id).is_empty() {
+        return Ok(());
+    }
+    let columns = key.columns.iter().filter_map(|id| table.column_by_id(*id)).collect::<Vec<_>>();
+    for column in &columns {
+        if key.kind == KeyKind::Primary && column.nullable {
+            validation::not_null(session, table, column).await?;
+        }
+    }
+    let Some(values) = validation::find(session, table, Violation::Duplicate(key.columns.clone())).await? else {
+        // The nodes compare what is stored, and rows that are older than a column have its default nowhere.
+        return match columns.iter().any(|column| column.missing.is_some()) {
+            true => rewrite_rows(session, table, Vec::new()).await,
+            false => Ok(()),
+        };
+    };
+    let plain = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
+    let text = format!("could not create unique index \"{}\"", key.name);
+    let detail = format!("Key ({plain})=({}) is duplicated.", values.join(", "));
+    Err(Error::new(SqlState::UNIQUE_VIOLATION, text).detail(detail))
+}
+
+/// Writes all rows again, as they are, behind these changes.
+///
+/// # Errors
+/// `0A000` for a hypertable with compression.
+pub async fn rewrite_rows(session: &mut dyn Context, table: &TableDef, changes: Vec<CatalogChange>) -> Result<()> {
+    if table.hypertable.as_ref().is_some_and(|hypertable| hypertable.compression.is_some()) {
+        let text = "operation not supported on hypertables that have compression enabled";
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+    }
+    session.rewrite_table(table, &[], changes).await
+}
+
+fn columns(table: &TableDef, wanted: &Wanted) -> Result<Vec<ColumnId>> {
+    let mut columns: Vec<ColumnId> = Vec::with_capacity(wanted.columns.len());
+    for name in &wanted.columns {
+        let column = table.column(name).ok_or_else(|| {
+            let text = match wanted.kind {
+                KeyKind::Index => format!("column \"{name}\" does not exist"),
+                _ => format!("column \"{name}\" named in key does not exist"),
+            };
+            Error::new(SqlState::UNDEFINED_COLUMN, text)
+        })?;
+        check_type(&column.ty)?;
+        if columns.contains(&column.id) && wanted.kind != KeyKind::Index {
+            let of = if wanted.kind == KeyKind::Primary { "primary key" } else { "unique" };
+            let text = format!("column \"{name}\" appears twice in {of} constraint");
+            return Err(Error::new(SqlState::DUPLICATE_COLUMN, text));
+        }
+        if !columns.contains(&column.id) {
+            columns.push(column.id);
+        }
+    }
+    match columns.len() > COLUMNS_MAX {
+        true => Err(too_many_columns()),
+        false => Ok(columns),
+    }
+}
+
+pub fn too_many_columns() -> Error {
+    Error::new(SqlState::new("54011"), format!("cannot use more than {COLUMNS_MAX} columns in an index"))
+}
+
+/// # Errors
+/// For a type whose values the nodes cannot compare.
+pub fn check_type(ty: &PgType) -> Result<()> {
+    match ty.unlimited() {
+        PgType::Json => Err(Error::new(
+            SqlState::UNDEFINED_OBJECT,
+            format!("data type {ty} has no default operator class for access method \"btree\""),
+        )
+        .hint(
+            "You must specify an operator class for the index or define a default operator class for the data type.",
+        )),
+        PgType::Jsonb | PgType::Array(_) | PgType::Interval => Err(unserved(&format!("a key over type {ty}"))),
+        _ => Ok(()),
+    }
+}
+
+/// The parts of the name PostgreSQL gives a key.
+fn name_parts(wanted: &Wanted) -> (&[String], &'static str) {
+    match wanted.kind {
+        KeyKind::Primary => (&[], "pkey"),
+        KeyKind::Unique => (&wanted.columns, "key"),
+        KeyKind::Index => (&wanted.columns, "idx"),
+    }
+}

@@ -1,0 +1,110 @@
+//! Materialized views: a table, and the query that fills it. REFRESH puts new chunks in the place of the old ones in one
+//! transaction, so that readers never wait and never see half of it.
+
+use super::columns::checked_name;
+use super::{no_relation, table, view};
+use crate::Context;
+use binder::{BoundQuery, Environment};
+use catalog::{CatalogChange, Relation};
+use definitions::TableDef;
+use definitions::view::{Materialized, ViewQuery};
+use planner::Bindable;
+use proto::{ColumnId, Error, Result, SqlState, TableId};
+use service::{Notice, Outcome};
+use sqlparser::ast::CreateView;
+use std::sync::Arc;
+use syntax::parse::object_name;
+use tree::Reader;
+
+/// The query of a view or a materialized view, as a statement that reads with the rights of its owner.
+pub struct Definition {
+    pub view: TableId,
+    pub query: ViewQuery,
+}
+
+impl Bindable for Definition {
+    fn bind(&self, environment: &Environment) -> Result<BoundQuery> {
+        binder::bind_stored(self.query.bound()?, Reader::OwnerOf(self.view), environment)
+    }
+}
+
+/// # Errors
+/// Of its query; `0A000` when that reads temporary relations.
+pub async fn create(session: &mut dyn Context, create: &CreateView, with_data: bool) -> Result<Outcome> {
+    session.check_writable("CREATE MATERIALIZED VIEW")?;
+    let (schema, name) = object_name(&create.name);
+    let schema = session.target_schema(schema.as_deref()).await?;
+    let name = checked_name(name)?;
+    let catalog = session.catalog().await;
+    if create.if_not_exists && catalog.relation(session.database(), &schema, &name).is_some() {
+        session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
+        return Ok(Outcome::Done { tag: "CREATE MATERIALIZED VIEW".to_owned() });
+    }
+    let (query, columns) = view::bound(session, create).await?;
+    if view::reads_temporary(&catalog, &query) {
+        let text = "materialized views must not use temporary tables or views";
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+    }
+    table::check_columns(&columns)?;
+    let query = Some(Materialized { query, is_populated: false });
+    let next_column = ColumnId(columns.len() as u32 + 1);
+    let view = TableDef { columns, next_column, query, ..table::new_table(session, schema, name) };
+    session.change(CatalogChange::CreateTable(view.clone())).await?;
+    let tag = match with_data {
+        true => format!("SELECT {}", fill(session, &view).await?),
+        false => "CREATE MATERIALIZED VIEW".to_owned(),
+    };
+    Ok(Outcome::Done { tag })
+}
+
+/// # Errors
+/// `42809` for another relation, `42501`, those of the query.
+pub async fn refresh(
+    session: &mut dyn Context,
+    name: &(Option<String>, String),
+    concurrently: bool,
+    with_data: bool,
+) -> Result<&'static str> {
+    session.check_writable("REFRESH MATERIALIZED VIEW")?;
+    if concurrently && !with_data {
+        let text = "REFRESH options CONCURRENTLY and WITH NO DATA cannot be used together";
+        return Err(Error::new(SqlState::SYNTAX_ERROR, text));
+    }
+    let catalog = session.catalog().await;
+    let view = match session.find(&catalog, name) {
+        Some(Relation::Table(view)) if view.query.is_some() => view.clone(),
+        Some(found) if catalog.aggregates().contains_key(&found.id()) => {
+            let hint = "Use \"refresh_continuous_aggregate\" or set up a policy to refresh the continuous aggregate.";
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "operation not supported on continuous aggregate")
+                .hint(hint));
+        }
+        Some(_) => {
+            let text = format!("\"{}\" is not a materialized view", name.1);
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+        }
+        None => return Err(no_relation(name)),
+    };
+    session.check_owner_of("materialized view", &view.name, &view.owner).await?;
+    if concurrently && !view.query.as_ref().is_some_and(|query| query.is_populated) {
+        let text = "CONCURRENTLY cannot be used when the materialized view is not populated";
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+    }
+    match with_data {
+        true => {
+            fill(session, &view).await?;
+        }
+        false => {
+            session.change(CatalogChange::Truncate(view.id)).await?;
+            session.change(CatalogChange::MarkPopulated { table: view.id, is_populated: false }).await?;
+        }
+    }
+    Ok("REFRESH MATERIALIZED VIEW")
+}
+
+/// Runs its query as its owner, whoever asks. Returns the number of rows it has now.
+async fn fill(session: &mut dyn Context, view: &TableDef) -> Result<u64> {
+    let query = view.query.as_ref().ok_or_else(|| Error::internal("a materialized view has a query"))?;
+    let query = Arc::new(Definition { view: view.id, query: query.query.clone() });
+    let changes = vec![CatalogChange::MarkPopulated { table: view.id, is_populated: true }];
+    session.refill_table(view, query, changes, Some(&view.owner)).await
+}

@@ -1,0 +1,323 @@
+//! CREATE and TRUNCATE TABLE.
+
+use super::columns::{bind_values, checked_name, column, numbered, unserved};
+use super::table_action::not_partitioned;
+use super::{check_exist, checks, foreign_keys, keys, no_relation, not_changeable, sequence, skip_or};
+use crate::timescale::{Host, NewHypertable, with_host};
+use crate::{Context, done};
+use catalog::{CatalogChange, Privilege, Relation, SequenceDef, temporary};
+use definitions::{CheckDef, ColumnDef, ColumnSource, TableDef};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
+use service::{Notice, Outcome};
+use sqlparser::ast::{CascadeOption, CreateTable, OnCommit, Statement, Truncate, TruncateIdentityOption};
+use std::sync::Arc;
+use syntax::parse::{Copied, LikeTable, TableOption, object_name};
+use types::PgType;
+
+/// PostgreSQL's own limit.
+const COLUMNS_COUNT_MAX: usize = 1600;
+
+pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<Outcome> {
+    session.check_writable("CREATE TABLE")?;
+    refuse_unserved(session, create).await?;
+    let hypertable = NewHypertable::parse(&TableOption::of_new_table(&create.table_options))?;
+    if hypertable.is_some() && create.query.is_some() {
+        return Err(unserved("CREATE TABLE AS with timescaledb.hypertable")
+            .hint("Create the hypertable first, and fill it with INSERT … SELECT."));
+    }
+    let (schema, name) = object_name(&create.name);
+    let is_temporary = create.temporary || temporary::is_named(schema.as_deref());
+    let schema = match is_temporary {
+        true => temporary_schema(session, schema.as_deref()).await?,
+        false => session.target_schema(schema.as_deref()).await?,
+    };
+    if create.on_commit.is_some() && !is_temporary {
+        let message = "ON COMMIT can only be used on temporary tables";
+        return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message));
+    }
+    let (name, catalog) = (checked_name(name)?, session.catalog().await);
+    let tag = if create.query.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
+    if create.if_not_exists && catalog.relation(session.database(), &schema, &name).is_some() {
+        session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
+        return done(tag);
+    }
+    let mut filling = None;
+    let columns = match &create.query {
+        None => {
+            let declared = create.columns.iter().enumerate().map(|(n, ast)| column(session, &catalog, ast, id_at(n)));
+            declared.collect::<Result<Vec<_>>>()?
+        }
+        Some(query) => {
+            let query = Statement::Query(query.clone());
+            let (output, rows) = session.select(&query, create.with_data.as_ref().is_none_or(|with| with.data)).await?;
+            filling = rows;
+            let plain = |(n, column): (usize, &service::OutputColumn)| new_column(id_at(n), &column.name, &column.ty);
+            output.iter().enumerate().map(plain).collect()
+        }
+    };
+    check_columns(&columns)?;
+    let (mut wanted, mut numbers, mut conditions, mut references) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    for (n, ast) in create.columns.iter().enumerate() {
+        wanted.extend(keys::of_column(ast)?);
+        numbers.extend(numbered(ast, id_at(n))?);
+        conditions.extend(checks::of_column(session, &catalog, ast, id_at(n))?);
+        references.extend(foreign_keys::of_column(ast));
+    }
+    for constraint in &create.constraints {
+        match (checks::of_constraint(constraint), foreign_keys::of_constraint(constraint)) {
+            (Some(check), _) => conditions.push(check),
+            (_, Some(key)) => references.push(key.clone()),
+            (None, None) => wanted.push(keys::of_constraint(constraint)?),
+        }
+    }
+    let next_column = id_at(columns.len());
+    let mut table = TableDef { next_column, columns, ..new_table(session, schema, name) };
+    if create.query.is_none() {
+        bind_values(session, &mut table, &create.columns).await?;
+    }
+    keys::of_table(session, &catalog, &mut table, wanted)?;
+    let sequences = sequence::of_table(session, &catalog, &mut table, numbers)?;
+    for condition in conditions {
+        checks::add(session, &mut table, condition).await?;
+    }
+
+    let mut known = table.clone();
+    for wanted in &references {
+        let key = foreign_keys::resolved(session, &known, wanted).await?;
+        known.foreign_keys.push(key);
+    }
+    add(session, &table, sequences).await?;
+    for key in known.foreign_keys {
+        session.change(CatalogChange::AddForeignKey { table: table.id, key }).await?;
+    }
+    if let Some(hypertable) = &hypertable {
+        Box::pin(with_host(session, |host: &mut Host<'_>| hypertable.make(host, &table))).await?;
+    }
+    if let Some(on_commit @ (OnCommit::Drop | OnCommit::DeleteRows)) = create.on_commit {
+        session.on_commit(table.id, on_commit);
+    }
+    let Some(stream) = filling else { return done(tag) };
+    let rows = session.insert(&table, stream).await?;
+    Ok(Outcome::Done { tag: format!("SELECT {rows}") })
+}
+
+/// The table, and then the sequences that belong to it.
+async fn add(session: &mut dyn Context, table: &TableDef, sequences: Vec<SequenceDef>) -> Result<()> {
+    session.change(CatalogChange::CreateTable(table.clone())).await?;
+    for sequence in sequences {
+        session.change(CatalogChange::CreateSequence(sequence)).await?;
+    }
+    Ok(())
+}
+
+/// `CREATE TABLE t (LIKE other …)`.
+///
+/// # Errors
+/// As PostgreSQL.
+pub async fn create_like(session: &mut dyn Context, like: &LikeTable) -> Result<&'static str> {
+    session.check_writable("CREATE TABLE")?;
+    let (schema, name) = &like.name;
+    let schema = match like.is_temporary || temporary::is_named(schema.as_deref()) {
+        true => temporary_schema(session, schema.as_deref()).await?,
+        false => session.target_schema(schema.as_deref()).await?,
+    };
+    let name = checked_name(name.clone())?;
+    let catalog = session.catalog().await;
+    if like.if_not_exists && catalog.relation(session.database(), &schema, &name).is_some() {
+        session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
+        return Ok("CREATE TABLE");
+    }
+    let found = session.find(&catalog, &like.source).ok_or_else(|| no_relation(&like.source))?;
+    if !catalog.may(session.current_user(), found.id(), Privilege::Select) {
+        let text = format!("permission denied for {} {}", found.kind(), found.name());
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+    }
+    let source = match found {
+        Relation::Table(source) => TableDef::clone(source),
+        Relation::View(view) => {
+            TableDef { columns: view.columns.clone(), ..new_table(session, String::new(), String::new()) }
+        }
+        Relation::Sequence(_) => {
+            let text = format!("relation \"{}\" is invalid in LIKE clause", found.name());
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text));
+        }
+    };
+    let copies = |option: Copied| like.copied.contains(&option);
+    let mut table = new_table(session, schema, name);
+    let mut numbers = Vec::new();
+    let copy_of = |id| id_at(source.columns.iter().position(|column| column.id == id).expect("it is one of them"));
+    for (n, column) in source.columns.iter().enumerate() {
+        let mut copy = ColumnDef { id: id_at(n), missing: None, ..column.clone() };
+        let is_identity = matches!(column.source, ColumnSource::Identity { .. });
+        copy.source = match &column.source {
+            ColumnSource::Computed(value) if copies(Copied::Generated) => ColumnSource::Computed(value.moved(copy_of)?),
+            _ => ColumnSource::Given,
+        };
+        if is_identity && copies(Copied::Identity) {
+            numbers.extend(sequence::copied(&catalog, &source, column, copy.id));
+        }
+
+        if is_identity || !copies(Copied::Defaults) {
+            copy.default = None;
+        }
+        copy.comment = copy.comment.filter(|_| copies(Copied::Comments));
+        table.columns.push(copy);
+    }
+    table.next_column = id_at(table.columns.len());
+    if copies(Copied::Constraints) {
+        for CheckDef { name, condition, .. } in &source.checks {
+            table.checks.push(CheckDef {
+                oid: session.new_oid(),
+                name: name.clone(),
+                condition: condition.moved(copy_of)?,
+            });
+        }
+    }
+    if copies(Copied::Indexes) {
+        keys::of_table(session, &catalog, &mut table, keys::of_other(&source))?;
+        super::computed_key::copy(session, &catalog, &source, &mut table, &copy_of).await?;
+    }
+    let sequences = sequence::of_table(session, &catalog, &mut table, numbers)?;
+    add(session, &table, sequences).await?;
+    Ok("CREATE TABLE")
+}
+
+/// One without columns.
+pub fn new_table(session: &dyn Context, schema: String, name: String) -> TableDef {
+    TableDef {
+        id: TableId(session.new_oid()),
+        database: session.database().to_owned(),
+        schema,
+        name,
+        owner: session.current_user().to_owned(),
+        next_column: id_at(0),
+        columns: Vec::new(),
+        hypertable: None,
+        keys: Vec::new(),
+        checks: Vec::new(),
+        triggers: Vec::new(),
+        indexes: Vec::new(),
+        foreign_keys: Vec::new(),
+        referenced_by: Default::default(),
+        query: None,
+        comment: None,
+        security: Default::default(),
+        known_schema: Default::default(),
+    }
+}
+
+/// # Errors
+/// `42P16` for a schema that is not the session's own.
+pub async fn temporary_schema(session: &mut dyn Context, named: Option<&str>) -> Result<String> {
+    if named.is_some() && !temporary::is_named(named) {
+        let message = "cannot create temporary relation in non-temporary schema";
+        return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message));
+    }
+    session.temporary_schema().await
+}
+
+fn id_at(position: usize) -> ColumnId {
+    ColumnId(position as u32 + 1)
+}
+
+pub fn new_column(id: ColumnId, name: &str, ty: &PgType) -> ColumnDef {
+    let name = name.to_owned();
+    ColumnDef {
+        id,
+        name,
+        ty: ty.clone(),
+        nullable: true,
+        default: None,
+        missing: None,
+        comment: None,
+        source: ColumnSource::Given,
+    }
+}
+
+async fn refuse_unserved(session: &mut dyn Context, create: &CreateTable) -> Result<()> {
+    if let Some(parent) = &create.partition_of
+        && let Some(parent) = owned(session, &object_name(parent), false).await?
+    {
+        return Err(not_partitioned(&parent));
+    }
+    check_exist(session, &create.inherits.iter().flatten().map(object_name).collect::<Vec<_>>()).await?;
+    let unserved_parts = [
+        (create.external || create.location.is_some(), "an external table"),
+        (create.like.is_some(), "this form of CREATE TABLE … LIKE"),
+        (create.inherits.is_some(), "INHERITS"),
+        (create.partition_by.is_some(), "declarative partitioning"),
+    ];
+    match unserved_parts.iter().find(|(given, _)| *given) {
+        Some((_, what)) => Err(unserved(what)),
+        None => Ok(()),
+    }
+}
+
+pub fn check_columns(columns: &[ColumnDef]) -> Result<()> {
+    if columns.len() > COLUMNS_COUNT_MAX {
+        return Err(Error::new(SqlState::new("54011"), format!("tables can have at most {COLUMNS_COUNT_MAX} columns")));
+    }
+    for (n, column) in columns.iter().enumerate() {
+        if columns[..n].iter().any(|other| other.name == column.name) {
+            let message = format!("column \"{}\" specified more than once", column.name);
+            return Err(Error::new(SqlState::DUPLICATE_COLUMN, message));
+        }
+    }
+    Ok(())
+}
+
+/// The table, which the session's role owns. `None` when it is missing and may be.
+pub async fn owned(
+    session: &mut dyn Context,
+    name: &(Option<String>, String),
+    if_exists: bool,
+) -> Result<Option<Arc<TableDef>>> {
+    let catalog = session.catalog().await;
+    match session.find(&catalog, name) {
+        Some(Relation::Table(table)) => {
+            let table = table.clone();
+            session.check_owner(&table).await?;
+            Ok(Some(table))
+        }
+        Some(_) => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", name.1))),
+        None => skip_or(session, if_exists, not_changeable(name)).map(|()| None),
+    }
+}
+
+pub fn column_of<'a>(table: &'a TableDef, name: &str) -> Result<&'a ColumnDef> {
+    table.column(name).ok_or_else(|| no_column(table, name))
+}
+
+pub fn no_column(table: &TableDef, name: &str) -> Error {
+    let message = format!("column \"{name}\" of relation \"{}\" does not exist", table.name);
+    Error::new(SqlState::UNDEFINED_COLUMN, message)
+}
+
+pub async fn truncate(session: &mut dyn Context, truncate: &Truncate) -> Result<&'static str> {
+    session.check_writable("TRUNCATE TABLE")?;
+    let mut tables = Vec::new();
+    for target in &truncate.table_names {
+        let (catalog, name) = (session.catalog().await, object_name(&target.name));
+        let table = match session.find(&catalog, &name) {
+            Some(Relation::Table(table)) if catalog.may(session.current_user(), table.id, Privilege::Truncate) => {
+                Some(Arc::clone(table))
+            }
+            Some(Relation::Table(table)) => {
+                return Err(catalog.denied(catalog::Securable::Relation(table.id)));
+            }
+            _ => owned(session, &name, truncate.if_exists).await?,
+        };
+        if let Some(view) = table.iter().find(|table| table.query.is_some()) {
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", view.name)));
+        }
+        tables.extend(table.map(|table| table.id));
+    }
+    foreign_keys::truncated_with(session, &mut tables, truncate.cascade == Some(CascadeOption::Cascade)).await?;
+    for table in tables {
+        session.change(CatalogChange::Truncate(table)).await?;
+        if truncate.identity == Some(TruncateIdentityOption::Restart) {
+            sequence::restart_of(session, table).await?;
+        }
+    }
+    Ok("TRUNCATE TABLE")
+}

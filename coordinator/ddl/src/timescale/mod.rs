@@ -1,0 +1,48 @@
+//! TimescaleDB's functions over our catalog, in their beta and final names. Its views are relations of `pgcatalog`.
+//!
+//! Their signatures are in `admin.txt` of `tree::signatures`, and plans call them through the session's `host`.
+//!
+//! `host` hands a call to its function, and `arguments` has what that is given · `listing` the functions for `\df` · `nodes` data
+//! nodes and distributed_exec · `attachment` which tables use which of them · `replicas` their factor, copies and moves ·
+//! `hypertable` making and changing hypertables · `chunks` showing and dropping chunks · `sizes` what they weigh · `compression`
+//! its table options · `compress` compressing chunks · `policies` adding and removing them · `jobs` changing and running jobs ·
+//! `continuous` refreshing continuous aggregates · `options` the names of options · `new_table` a hypertable from CREATE TABLE ·
+//! `skipping` chunk skipping · `label` hypertables from dumps · `statistics` what the nodes say of chunks.
+//!
+//! Invariants
+//! - A function only adds changes to the statement's transaction; whatever it did is undone by ROLLBACK. Adding a data
+//!   node, copies, moves and drains are the exceptions, and refused inside a transaction block. Sealing rows (`compress`) changes no answer.
+
+mod arguments;
+mod attachment;
+mod chunks;
+mod compress;
+mod compression;
+mod continuous;
+mod dimensions;
+mod host;
+mod hypertable;
+mod jobs;
+mod label;
+mod listing;
+mod new_table;
+mod nodes;
+mod options;
+mod policies;
+mod replicas;
+mod sizes;
+mod skipping;
+mod statistics;
+mod value;
+
+pub use arguments::{Argument, Arguments, void};
+pub(crate) use compression::CompressionOptions;
+pub use host::{Afterwards, call};
+pub(crate) use host::{Host, with_host};
+pub(crate) use label::apply as apply_label;
+pub use listing::functions;
+pub use listing::listed;
+pub(crate) use new_table::NewHypertable;
+pub(crate) use options::{OptionKey, TimescaleOptions};
+pub use statistics::{Statistics, bytes_of};
+pub use value::interval_us;

@@ -1,0 +1,124 @@
+//! Data nodes: adding, changing, asking; and `distributed_exec`, which has little to do where nodes hold no definitions.
+
+use super::arguments::{Arguments, void};
+use super::host::Host;
+use catalog::{CatalogChange, NodeAlteration};
+use cluster::txn::NewNode;
+use pgcatalog::{Row, Value};
+use proto::{Error, NodeName, Result, SqlState};
+use service::Notice;
+use syntax::parse::statement_kinds;
+
+pub fn add(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    host.session.caller().check_no_block("add_data_node()")?;
+    host.check_superuser("add or remove data nodes")?;
+    let name = args.text("node_name");
+    let name = name.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, "data node name cannot be NULL"))?;
+    let address = args.text("host").ok_or_else(|| {
+        Error::new(SqlState::INVALID_PARAMETER_VALUE, "a host needs to be specified")
+            .hint("Provide a host name or IP address of a data node to add.")
+    })?;
+    let port = args.int("port")?.map(checked_port).transpose()?;
+    let name = NodeName(name.to_owned());
+    if args.bool("if_not_exists", false) {
+        let catalog = host.catalog();
+        if let Ok(node) = catalog.node(&name) {
+            let row = row(&node.name, &node.host, node.port, &node.database, false);
+            host.notice(Notice::notice(format!("data node \"{name}\" already exists, skipping")));
+            return Ok(vec![row]);
+        }
+    }
+    let database = args.text("database").unwrap_or(host.session.database()).to_owned();
+    let owner = host.session.current_user().to_owned();
+    let new = NewNode { name, host: address.to_owned(), port, database, owner };
+    let cluster = host.session.cluster().clone();
+    let node = host.wait(cluster.add_node(new))?;
+    Ok(vec![row(&node.name, &node.host, node.port, &node.database, true)])
+}
+
+fn checked_port(port: i64) -> Result<i32> {
+    match u16::try_from(port) {
+        Ok(port) if port > 0 => Ok(i32::from(port)),
+        _ => Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid port number {port}"))
+            .hint("The port number must be between 1 and 65535.")),
+    }
+}
+
+fn row(name: &NodeName, host: &str, port: u16, database: &str, created: bool) -> Row {
+    let created = Value::Bool(created);
+    vec![
+        Value::text(name.as_str()),
+        Value::text(host),
+        Value::Int(i64::from(port)),
+        Value::text(database),
+        created.clone(),
+        created.clone(),
+        created,
+    ]
+}
+
+/// Without anything to change it shows the node as it is. The next check of the nodes acts on it.
+pub fn alter(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let name = host.node(args.text("node_name"))?.name.clone();
+    let alteration = NodeAlteration {
+        host: args.text("host").map(str::to_owned),
+        port: args.int("port")?.map(checked_port).transpose()?.map(|port| port as u16),
+        database: args.text("database").map(str::to_owned),
+        available: (!args.value("available").is_null()).then(|| args.bool("available", true)),
+        draining: None,
+    };
+    if alteration != NodeAlteration::default() {
+        host.check_superuser("alter data nodes")?;
+        host.change(CatalogChange::AlterNode { name, alteration })?;
+    }
+    let node = host.node(args.text("node_name"))?;
+    let (port, available) = (Value::Int(node.port.into()), Value::Bool(node.available));
+    Ok(vec![vec![
+        Value::text(node.name.as_str()),
+        Value::text(&node.host),
+        port,
+        Value::text(&node.database),
+        available,
+    ]])
+}
+
+pub fn ping(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let name = NodeName(args.text("node_name").unwrap_or_default().to_owned());
+    host.catalog().node(&name)?;
+    let node = host.session.cluster().nodes().get(&name);
+    let answered = match node {
+        Ok(node) => host.wait(node.hello()).is_ok(),
+        Err(_) => false,
+    };
+    Ok(vec![vec![Value::Bool(answered)]])
+}
+
+/// Roles, databases and definitions belong to the whole cluster, so a statement that would make them alike on the nodes
+/// has nothing left to do. It is parsed all the same, and whatever would read or write rows is refused.
+pub fn distributed_exec(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    let query = args.text("query").unwrap_or_default();
+    if query.trim().is_empty() {
+        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "empty command string"));
+    }
+    if !args.bool("transactional", true) {
+        host.session.caller().check_no_block("distributed_exec()")?;
+    }
+    let catalog = host.catalog();
+    if let Some(names) = args.names("node_list") {
+        if names.is_empty() {
+            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "invalid data nodes list")
+                .hint("Must specify a non-empty list of data nodes."));
+        }
+        for name in names {
+            catalog.node(&NodeName(name))?;
+        }
+    }
+    for kind in statement_kinds(query)? {
+        if kind.touches_rows {
+            return Err(Error::unsupported(format!("{} by distributed_exec()", kind.words))
+                .hint("Data nodes hold chunks only: run the statement here and it reaches all of them."));
+        }
+    }
+    host.notice(Notice::notice("nothing to do on the data nodes: definitions belong to the whole cluster"));
+    Ok(vec![void()])
+}

@@ -1,0 +1,123 @@
+//! CREATE and DROP TRIGGER.
+
+use super::columns::checked_name;
+use super::definition::{bind, of_table};
+use super::function::{found, missing};
+use super::skip_or;
+use super::table::{column_of, owned};
+use crate::Context;
+use binder::Definition;
+use catalog::CatalogChange;
+use definitions::TriggerDef;
+use proto::{Error, Result, SqlState};
+use sqlparser::ast::{
+    CreateTrigger, DataType, DropTrigger, Expr, FunctionDesc, OperateFunctionArg, TriggerEvent, TriggerObject,
+    TriggerObjectKind, TriggerPeriod,
+};
+use syntax::parse::{fold, object_name};
+
+pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result<&'static str> {
+    session.check_writable("CREATE TRIGGER")?;
+    let after = match create.period {
+        Some(TriggerPeriod::Before) => false,
+        Some(TriggerPeriod::After) => true,
+        _ => return Err(Error::unsupported("triggers INSTEAD OF something")),
+    };
+    if create.is_constraint || !create.referencing.is_empty() {
+        return Err(Error::unsupported("constraint triggers, and REFERENCING of triggers"));
+    }
+    let each_statement = !matches!(
+        create.trigger_object,
+        Some(TriggerObjectKind::For(TriggerObject::Row) | TriggerObjectKind::ForEach(TriggerObject::Row))
+    );
+    let name = checked_name(object_name(&create.name).1)?;
+    let table = owned(session, &object_name(&create.table_name), false).await?;
+    let table = table.ok_or_else(|| Error::internal("a table that must exist was skipped"))?;
+    let replaced = table.triggers.iter().find(|trigger| trigger.name == name);
+    if replaced.is_some() && !create.or_replace {
+        let text = format!("trigger \"{name}\" for relation \"{}\" already exists", table.name);
+        return Err(Error::new(SqlState::DUPLICATE_OBJECT, text));
+    }
+    let body = create.exec_body.as_ref().ok_or_else(|| Error::unsupported("a trigger without a function"))?;
+    let catalog = session.catalog().await;
+    let constant = |argument: &OperateFunctionArg| match &argument.data_type {
+        DataType::Custom(name, _) => Ok(object_name(name).1),
+        _ => Err(Error::new(SqlState::SYNTAX_ERROR, "the arguments of a trigger's function are constants")),
+    };
+    let arguments = body.func_desc.args.iter().flatten().map(constant).collect::<Result<_>>()?;
+    let called = FunctionDesc { name: body.func_desc.name.clone(), args: Some(Vec::new()) };
+    let function = found(session, &catalog, &called)?.ok_or_else(|| missing(&called))?;
+    crate::routines::check_callable(&catalog, session.current_user(), &function)?;
+    if !function.is_trigger {
+        let text = format!("function {} must return type trigger", function.name);
+        return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, text));
+    }
+    let condition = match &create.condition {
+        None => None,
+        Some(Expr::Nested(condition)) => {
+            Some(bind(session, of_table(&table), condition, Definition::TriggerCondition).await?)
+        }
+        Some(_) => return Err(Error::new(SqlState::SYNTAX_ERROR, "the condition of a trigger stands in parentheses")),
+    };
+    let mut trigger = TriggerDef {
+        oid: replaced.map_or_else(|| session.new_oid(), |replaced| replaced.oid),
+        name,
+        function: function.oid,
+        on_insert: false,
+        on_update: false,
+        on_delete: false,
+        after,
+        each_statement,
+        columns: Vec::new(),
+        arguments,
+        condition,
+    };
+    for event in &create.events {
+        match event {
+            TriggerEvent::Insert => trigger.on_insert = true,
+            TriggerEvent::Delete => trigger.on_delete = true,
+            TriggerEvent::Update(columns) => {
+                trigger.on_update = true;
+                for name in columns.iter().map(fold) {
+                    let id = column_of(&table, &name)?.id;
+                    if trigger.columns.contains(&id) {
+                        let text = format!("column \"{name}\" specified more than once");
+                        return Err(Error::new(SqlState::DUPLICATE_COLUMN, text));
+                    }
+                    trigger.columns.push(id);
+                }
+            }
+            TriggerEvent::Truncate => return Err(Error::unsupported("triggers for TRUNCATE")),
+        }
+    }
+    if each_statement && trigger.condition.is_some() {
+        return Err(Error::unsupported("WHEN of a trigger FOR EACH STATEMENT"));
+    }
+    for read in trigger.condition.iter().flat_map(|condition| condition.columns()) {
+        let text = match read.old {
+            true if trigger.on_insert => "INSERT trigger's WHEN condition cannot reference OLD values",
+            false if trigger.on_delete => "DELETE trigger's WHEN condition cannot reference NEW values",
+            _ => continue,
+        };
+        return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, text));
+    }
+    session.change(CatalogChange::AddTrigger { table: table.id, trigger }).await?;
+    Ok("CREATE TRIGGER")
+}
+
+pub async fn drop(session: &mut dyn Context, drop: &DropTrigger) -> Result<&'static str> {
+    session.check_writable("DROP TRIGGER")?;
+    let name = object_name(&drop.trigger_name).1;
+    let Some(of) = &drop.table_name else {
+        return Err(Error::new(SqlState::SYNTAX_ERROR, "DROP TRIGGER names a table"));
+    };
+    let Some(table) = owned(session, &object_name(of), drop.if_exists).await? else { return Ok("DROP TRIGGER") };
+    match table.triggers.iter().any(|trigger| trigger.name == name) {
+        true => session.change(CatalogChange::DropTrigger { table: table.id, trigger: name }).await?,
+        false => {
+            let text = format!("trigger \"{name}\" for table \"{}\" does not exist", table.name);
+            skip_or(session, drop.if_exists, Error::new(SqlState::UNDEFINED_OBJECT, text))?;
+        }
+    }
+    Ok("DROP TRIGGER")
+}

@@ -1,0 +1,231 @@
+//! CREATE VIEW and ALTER VIEW. The query is bound once, here, and kept as a tree.
+
+use super::columns::checked_name;
+use super::table::temporary_schema;
+use super::{no_relation, skip_or};
+use crate::Context;
+use catalog::{CatalogChange, CatalogState, Relation, ViewDef, errors, temporary};
+use definitions::view::ViewQuery;
+use definitions::{ColumnDef, ColumnSource};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
+use service::Notice;
+use sqlparser::ast::{CreateTableOptions, CreateView, SqlOption};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use syntax::parse::{ViewChange, fold, is_on, object_name};
+use tree::{CheckOption, StoredQuery};
+use types::PgType;
+
+pub async fn create(session: &mut dyn Context, create: &CreateView) -> Result<&'static str> {
+    session.check_writable("CREATE VIEW")?;
+    define(session, create).await?;
+    Ok("CREATE VIEW")
+}
+
+/// A view, or that of a continuous aggregate.
+pub async fn define(session: &mut dyn Context, create: &CreateView) -> Result<TableId> {
+    let (schema, name) = object_name(&create.name);
+    let name = checked_name(name)?;
+    let (query, columns) = bound(session, create).await?;
+    let asked = create.temporary || temporary::is_named(schema.as_deref());
+    let is_temporary = asked || reads_temporary(&*session.catalog().await, &query);
+    if is_temporary && !asked {
+        session.notice(Notice::notice(format!("view \"{name}\" will be a temporary view")));
+    }
+    let schema = match is_temporary {
+        true => temporary_schema(session, schema.as_deref()).await?,
+        false => session.target_schema(schema.as_deref()).await?,
+    };
+    let catalog = session.catalog().await;
+    let existing = catalog.relation(session.database(), &schema, &name).map(|found| match found {
+        Relation::View(view) if create.materialized == catalog.aggregates().contains_key(&view.id) => Ok(view.clone()),
+        _ => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a view"))),
+    });
+    let replaced = match (existing, create.or_replace) {
+        (Some(existing), true) => Some(existing?),
+        _ => None,
+    };
+    if let Some(replaced) = &replaced {
+        session.check_owner_of("view", &name, &replaced.owner).await?;
+        check_replacement(&replaced.columns, &columns)?;
+        check_not_circular(&catalog, replaced, query.reads().into_iter().collect())?;
+    }
+    let replaces = replaced.is_some();
+    let (id, owner) = match replaced {
+        Some(replaced) => (replaced.id, replaced.owner.clone()),
+        None => (TableId(session.new_oid()), session.current_user().to_owned()),
+    };
+    let database = session.database().to_owned();
+    let mut view = ViewDef {
+        id,
+        database,
+        schema,
+        name,
+        owner,
+        query,
+        columns,
+        is_barrier: false,
+        check_option: None,
+        comment: None,
+    };
+    set_options(&mut view, &written_options(&create.options))?;
+    session.change(if replaces { CatalogChange::ReplaceView(view) } else { CatalogChange::CreateView(view) }).await?;
+    Ok(id)
+}
+
+pub fn reads_temporary(catalog: &CatalogState, query: &ViewQuery) -> bool {
+    let mut read = query.reads().into_iter().filter_map(|id| catalog.relation_by_id(id));
+    read.any(|found| temporary::is_temporary(found.place().1))
+}
+
+fn written_options(options: &CreateTableOptions) -> Vec<(String, Option<String>)> {
+    let CreateTableOptions::With(options) = options else { return Vec::new() };
+    let read = |option: &SqlOption| match option {
+        SqlOption::KeyValue { key, value } => (fold(key), Some(value.to_string())),
+        SqlOption::Ident(name) => (fold(name), Some("true".to_owned())),
+        other => (other.to_string(), None),
+    };
+    options.iter().map(read).collect()
+}
+
+/// An option without a value is reset.
+///
+/// # Errors
+/// For other options: a view reads with the rights of its owner.
+fn set_options(view: &mut ViewDef, options: &[(String, Option<String>)]) -> Result<()> {
+    let invalid = |text: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, text);
+    for (name, value) in options {
+        let value = value.as_deref().map(|value| value.trim_matches('\'').to_lowercase());
+        match (name.as_str(), value.as_deref()) {
+            ("security_barrier", value) => view.is_barrier = value.is_some_and(is_on),
+            ("security_invoker", value) if !value.is_some_and(is_on) => {}
+            ("security_invoker", _) => return Err(Error::unsupported(format!("the option {name} of a view"))),
+            ("check_option", Some("local")) => view.check_option = Some(CheckOption::Local),
+            ("check_option", Some("cascaded")) => view.check_option = Some(CheckOption::Cascaded),
+            ("check_option", Some(other)) if is_on(other) => {
+                return Err(invalid(format!("invalid value for enum option \"{name}\": {other}")));
+            }
+            ("check_option", _) => view.check_option = None,
+            _ => return Err(invalid(format!("unrecognized parameter \"{name}\""))),
+        }
+    }
+    if view.check_option.is_some()
+        && let Err(kind) = view.query.bound()?.as_simple()
+    {
+        let text = "WITH CHECK OPTION is supported only on automatically updatable views";
+        return Err(
+            Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(format!("{kind} are not automatically updatable."))
+        );
+    }
+    Ok(())
+}
+
+pub async fn alter(
+    session: &mut dyn Context,
+    name: &(Option<String>, String),
+    if_exists: bool,
+    change: &ViewChange,
+) -> Result<&'static str> {
+    session.check_writable("ALTER VIEW")?;
+    let catalog = session.catalog().await;
+    let mut view = match session.find(&catalog, name) {
+        Some(Relation::View(view)) if !catalog.aggregates().contains_key(&view.id) => ViewDef::clone(view),
+        Some(_) => return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a view", name.1))),
+        None => return skip_or(session, if_exists, no_relation(name)).map(|()| "ALTER VIEW"),
+    };
+    session.check_owner_of("view", &view.name, &view.owner).await?;
+    match change {
+        ViewChange::Options(options) => set_options(&mut view, options)?,
+        ViewChange::RenameColumn(old, new) => {
+            let place = |name: &str| view.columns.iter().position(|column| column.name == name);
+            let missing = || Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist"));
+            let at = place(old).ok_or_else(missing)?;
+            if place(new).is_some() {
+                return Err(errors::column_exists(new, &view.name));
+            }
+            view.columns[at].name = checked_name(new.clone())?;
+            let mut stored = view.query.bound()?.clone();
+            stored.rename_column(at, &view.columns[at].name);
+            view.query = ViewQuery::new(stored);
+        }
+    }
+    session.change(CatalogChange::ReplaceView(view)).await?;
+    Ok("ALTER VIEW")
+}
+
+/// The query of a view or a materialized view, and its columns under the names that the statement gives them.
+///
+/// # Errors
+/// Of the query, and of more names than it has columns.
+pub async fn bound(session: &mut dyn Context, create: &CreateView) -> Result<(ViewQuery, Vec<ColumnDef>)> {
+    let context = session.query_context().await?;
+    let (bound, mut stored) = session.server().engine.bind(&context, |environment| {
+        let bound = binder::bind_query(&create.query, &[], environment)?;
+        let stored = binder::store_query(bound.query.clone(), environment.catalog)?;
+        Ok((bound, stored))
+    })?;
+    if !bound.parameters.is_empty() {
+        return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
+    }
+    if create.columns.len() > stored.query.columns.len() {
+        return Err(Error::new(SqlState::SYNTAX_ERROR, "CREATE VIEW specifies more column names than columns"));
+    }
+    // What cannot be planned, or may not be read, is refused now.
+    session.check_query(Arc::new(bound), false).await?;
+    for (at, given) in create.columns.iter().enumerate() {
+        stored.rename_column(at, &checked_name(fold(&given.name))?);
+    }
+    let columns = columns_of(&stored);
+    Ok((ViewQuery::new(stored), columns))
+}
+
+pub fn columns_of(stored: &StoredQuery) -> Vec<ColumnDef> {
+    let columns = stored.query.columns.iter().zip(1..).map(|(column, id)| ColumnDef {
+        id: ColumnId(id),
+        name: column.name.clone(),
+        ty: column.ty.external(),
+        nullable: true,
+        default: None,
+        missing: None,
+        comment: None,
+        source: ColumnSource::Given,
+    });
+    columns.collect()
+}
+
+/// An enum may have got further labels.
+fn is_same_type(old: &PgType, new: &PgType) -> bool {
+    old == new || (matches!(old.innermost().0, PgType::Enum(_)) && old.same_as(new))
+}
+
+/// What uses the view keeps working: the columns there were stay as they are, and new ones come behind them.
+fn check_replacement(before: &[ColumnDef], after: &[ColumnDef]) -> Result<()> {
+    let refused = |message: String| Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message));
+    if after.len() < before.len() {
+        return refused("cannot drop columns from view".to_owned());
+    }
+    for (old, new) in before.iter().zip(after) {
+        if old.name != new.name {
+            return refused(format!("cannot change name of view column \"{}\" to \"{}\"", old.name, new.name));
+        }
+        if !is_same_type(&old.ty, &new.ty) {
+            let (column, from, to) = (&old.name, &old.ty, &new.ty);
+            return refused(format!("cannot change data type of view column \"{column}\" from {from} to {to}"));
+        }
+    }
+    Ok(())
+}
+
+fn check_not_circular(catalog: &CatalogState, view: &ViewDef, mut reads: Vec<TableId>) -> Result<()> {
+    let mut seen = BTreeSet::new();
+    while let Some(id) = reads.pop() {
+        if id == view.id {
+            let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
+            return Err(Error::new(SqlState::new("42P17"), message));
+        }
+        if let (true, Some(Relation::View(read))) = (seen.insert(id), catalog.relation_by_id(id)) {
+            reads.extend(read.query.reads());
+        }
+    }
+    Ok(())
+}

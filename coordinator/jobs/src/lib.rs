@@ -1,0 +1,21 @@
+//! Jobs at work: when each runs, what it does, and what became of it. Which jobs there are is the catalog's knowledge.
+//!
+//! `history` a job's runs and when the next one is due · `policy` which chunks a job is about · `scheduler` the task that runs
+//! jobs, a few at a time, each in transactions of its own. What needs SQL is run by a session of the job's owner, which is above
+//! (`JobRunner`).
+//!
+//! Invariants
+//! - The start of a run is in the catalog before it does anything, and its success commits with its last transaction. A run that is
+//!   one transaction therefore happens once, whoever leads; the next leader records one that was cut short as failed.
+//! - A job has one run at a time.
+//! - A job that fails is tried again later and later; it never stops the scheduler.
+
+mod history;
+mod policy;
+mod scheduler;
+#[cfg(test)]
+mod tests;
+
+pub use history::History;
+pub use policy::due_chunks;
+pub use scheduler::{JobRunner, Scheduler, Success};

@@ -1,0 +1,28 @@
+//! The extensions that CREATE EXTENSION takes. All they bring is there without them.
+
+use super::relations::{TIMESCALEDB_COMMENT, TIMESCALEDB_VERSION};
+
+/// Name, version and comment.
+pub const AVAILABLE: &[(&str, &str, &str)] = &[
+    ("btree_gin", "1.3", "operator classes of plain types for GIN indexes"),
+    ("btree_gist", "1.7", "operator classes of plain types for GiST indexes"),
+    ("pgcrypto", "1.3", "cryptographic functions"),
+    ("plpgsql", "1.0", "PL/pgSQL procedural language"),
+    ("timescaledb", TIMESCALEDB_VERSION, TIMESCALEDB_COMMENT),
+    ("timescaledb_toolkit", "1.18.0", "hyperfunctions"),
+    ("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
+];
+
+/// What an extension says of itself.
+pub fn extension_comment(name: &str) -> Option<&'static str> {
+    AVAILABLE.iter().find(|(other, ..)| *other == name).map(|(_, _, comment)| *comment)
+}
+
+/// Of these only a part is served.
+pub fn served_part(name: &str) -> Option<&'static str> {
+    match name {
+        "pgcrypto" => Some("gen_random_uuid"),
+        "uuid-ossp" => Some("uuid_generate_v4"),
+        _ => None,
+    }
+}

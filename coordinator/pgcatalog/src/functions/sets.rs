@@ -1,0 +1,60 @@
+//! Functions that return rows. A NULL argument gives no rows.
+
+use super::EvalSet;
+use crate::value::{Interval, Row, Value};
+use crate::{acl, schema};
+use std::sync::Arc;
+use types::TimeZone;
+
+pub(super) const FUNCTIONS: &[(&str, EvalSet)] = &[
+    ("pg_get_keywords", |_, _| Ok(schema::KEYWORDS.lines().filter_map(keyword).collect())),
+    ("pg_timezone_names", |catalogs, _| Ok(time_zones(catalogs.system().now_us()))),
+    // Tables here are not partitions: none has ancestors.
+    ("pg_partition_ancestors", |_, _| Ok(Vec::new())),
+    ("pg_partition_tree", |_, _| Ok(Vec::new())),
+    ("aclexplode", |catalogs, args| {
+        let mut rows = Vec::new();
+        for item in args[0].elements() {
+            for acl::Exploded { grantor, grantee, privilege, is_grantable } in acl::exploded(item.as_str()) {
+                let oid = |name: String| match name.is_empty() {
+                    true => Value::Int(0),
+                    false => {
+                        catalogs.lookup_value("pg_authid", "rolname", &Value::text(name), "oid").unwrap_or(Value::Null)
+                    }
+                };
+                rows.push(vec![oid(grantor), oid(grantee), Value::text(privilege), Value::Bool(is_grantable)]);
+            }
+        }
+        Ok(rows)
+    }),
+    ("pg_get_publication_tables", |_, _| Ok(Vec::new())),
+    ("pg_available_extensions", |_, _| {
+        let row = |(name, version, comment): &(&str, &str, &str)| {
+            vec![Value::text(*name), Value::text(*version), Value::text(*comment)]
+        };
+        Ok(crate::extensions::AVAILABLE.iter().map(row).collect())
+    }),
+];
+
+fn keyword(line: &str) -> Option<Row> {
+    let mut parts = line.split(' ');
+    let (word, category, bare) = (parts.next()?, parts.next()?, parts.next()? == "t");
+    let meaning = match category {
+        "U" => "unreserved",
+        "C" => "unreserved (cannot be function or type name)",
+        "T" => "reserved (can be function or type name)",
+        _ => "reserved",
+    };
+    let label = if bare { "can be bare label" } else { "requires AS" };
+    Some(vec![Value::text(word), Value::text(category), Value::Bool(bare), Value::text(meaning), Value::text(label)])
+}
+
+pub(crate) fn time_zones(now_us: i64) -> Vec<Row> {
+    let zones = TimeZone::all().map(|zone| {
+        let now = TimeZone::Named(zone).period_at_utc(now_us);
+        let offset = Interval { months: 0, days: 0, micros: i64::from(now.east_s) * 1_000_000 };
+        let abbreviation = Value::text(now.abbreviation.as_str());
+        vec![Value::text(&zone.name), abbreviation, Value::Interval(Arc::new(offset)), Value::Bool(now.is_dst)]
+    });
+    zones.collect()
+}

@@ -1,0 +1,110 @@
+//! What hangs on relations: triggers, comments, and the rules that views are.
+
+use super::model::classes;
+use super::objects::{char, int, relation_oid, rule_oid};
+use super::oids;
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
+use std::collections::BTreeSet;
+
+/// Hypertables show the trigger that keeps rows out of the table itself.
+pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let hypertables = catalog.tables().into_iter().filter(|table| table.hypertable.is_some());
+    let rows = hypertables.map(|table| {
+        fill.row([
+            ("oid", int(oids::trigger(table.id))),
+            ("tgrelid", int(table.id.0)),
+            ("tgname", Value::text("ts_insert_blocker")),
+            ("tgfoid", int(oids::INSERT_BLOCKER)),
+            // ROW, BEFORE, INSERT.
+            ("tgtype", int(7)),
+            ("tgenabled", char('O')),
+        ])
+    });
+    let tables = catalog.tables();
+    let own = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table.id, trigger)));
+    let own = own.map(|(table, trigger)| {
+        let bits = [!trigger.each_statement, !trigger.after, trigger.on_insert, trigger.on_delete, trigger.on_update];
+        let kind = bits.iter().enumerate().map(|(bit, is_set)| u32::from(*is_set) << bit).sum::<u32>();
+        fill.row([
+            ("oid", int(trigger.oid)),
+            ("tgrelid", int(table.0)),
+            ("tgname", Value::text(&trigger.name)),
+            ("tgfoid", int(trigger.function)),
+            ("tgnargs", int(trigger.arguments.len() as u32)),
+            ("tgtype", int(kind)),
+            ("tgenabled", char('O')),
+        ])
+    });
+    rows.chain(own).collect()
+}
+
+/// The oids of all that comments may be about and that is still there.
+fn commented(catalog: &dyn SystemCatalog) -> BTreeSet<u32> {
+    let mut there = classes(catalog).iter().map(|class| class.oid).collect::<BTreeSet<_>>();
+    there.extend(catalog.routines().iter().map(|own| own.oid));
+    there.extend(catalog.enums().iter().map(|own| own.ty.oid));
+    there.extend(catalog.domains().iter().map(|own| own.oid));
+    for table in catalog.tables() {
+        there.extend(table.checks.iter().map(|check| check.oid));
+        there.extend(table.foreign_keys.iter().map(|key| key.oid));
+        there.extend(table.keys.iter().map(|key| oids::constraint(key.oid)));
+        there.extend(table.security.policies.iter().map(|policy| policy.oid));
+        there.extend(table.triggers.iter().map(|trigger| trigger.oid));
+    }
+    there
+}
+
+pub(super) fn descriptions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let row = |oid: u32, class: &str, sub: i64, text: &str| {
+        fill.row([
+            ("objoid", int(oid)),
+            ("classoid", relation_oid(class)),
+            ("objsubid", Value::Int(sub)),
+            ("description", Value::text(text)),
+        ])
+    };
+    let mut rows = vec![
+        row(oids::PG_CATALOG, "pg_namespace", 0, "system catalog schema"),
+        row(oids::PLPGSQL_EXTENSION, "pg_extension", 0, "PL/pgSQL procedural language"),
+    ];
+    if catalog.timescaledb() {
+        rows.push(row(oids::TIMESCALEDB_EXTENSION, "pg_extension", 0, super::TIMESCALEDB_COMMENT));
+    }
+    if let Some(public) = catalog.schemas().iter().find(|schema| schema.name == "public") {
+        rows.push(row(public.oid, "pg_namespace", 0, "standard public schema"));
+    }
+    for table in catalog.tables() {
+        if let Some(comment) = &table.comment {
+            rows.push(row(table.id.0, "pg_class", 0, comment));
+        }
+        for (at, column) in table.columns.iter().enumerate() {
+            if let Some(comment) = &column.comment {
+                rows.push(row(table.id.0, "pg_class", at as i64 + 1, comment));
+            }
+        }
+    }
+    let comments = catalog.comments();
+    if !comments.is_empty() {
+        let there = commented(catalog);
+        let own = comments.iter().filter(|(_, oid, ..)| there.contains(oid));
+        rows.extend(own.map(|(class, oid, part, text)| row(*oid, class, i64::from(*part), text)));
+    }
+    rows
+}
+
+pub(super) fn rewrites(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let views = classes(catalog).into_iter().filter(|class| matches!(class.kind, 'v' | 'm'));
+    let rows = views.map(|class| {
+        fill.row([
+            ("oid", rule_oid(class.oid)),
+            ("rulename", Value::text("_RETURN")),
+            ("ev_class", int(class.oid)),
+            ("ev_type", char('1')),
+            ("ev_enabled", char('O')),
+            ("is_instead", Value::Bool(true)),
+        ])
+    });
+    rows.collect()
+}

@@ -1,0 +1,186 @@
+//! Constraints in `information_schema`.
+
+use super::Maker;
+use super::model::Names;
+use super::standard::yes_or_no;
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
+use definitions::{ForeignKeyDef, KeyKind, ReferenceAction, TableDef};
+use proto::ColumnId;
+use std::sync::Arc;
+
+pub(super) fn maker(name: &str) -> Option<Maker> {
+    Some(match name {
+        "table_constraints" => |fill, catalog| of_each_table(fill, catalog, table_constraints),
+        "check_constraints" => |fill, catalog| of_each_table(fill, catalog, check_constraints),
+        "key_column_usage" => |fill, catalog| of_each_table(fill, catalog, key_column_usage),
+        "referential_constraints" => |fill, catalog| of_each_table(fill, catalog, referential_constraints),
+        "constraint_column_usage" => |fill, catalog| of_each_table(fill, catalog, constraint_column_usage),
+        _ => return None,
+    })
+}
+
+fn of_each_table(fill: &Filler, catalog: &dyn SystemCatalog, rows: fn(&TableDef, &Source<'_>) -> Vec<Row>) -> Vec<Row> {
+    let tables = catalog.tables();
+    let source = Source { tables: &tables, schemas: Names::schemas(catalog), fill, catalog };
+    tables.iter().flat_map(|table| rows(table, &source)).collect()
+}
+
+/// What the rows are made of.
+struct Source<'a> {
+    tables: &'a [Arc<TableDef>],
+    schemas: Names,
+    fill: &'a Filler,
+    catalog: &'a dyn SystemCatalog,
+}
+
+/// What each row begins with.
+fn named(table: &TableDef, constraint: &str, catalog: &dyn SystemCatalog) -> [(&'static str, Value); 3] {
+    [
+        ("constraint_catalog", Value::text(catalog.current_database())),
+        ("constraint_schema", Value::text(&table.schema)),
+        ("constraint_name", Value::text(constraint)),
+    ]
+}
+
+fn table_named(table: &TableDef, catalog: &dyn SystemCatalog) -> [(&'static str, Value); 3] {
+    [
+        ("table_catalog", Value::text(catalog.current_database())),
+        ("table_schema", Value::text(&table.schema)),
+        ("table_name", Value::text(&table.name)),
+    ]
+}
+
+/// PRIMARY KEY and UNIQUE: name, kind and columns.
+fn unique_keys(table: &TableDef) -> impl Iterator<Item = (&str, &'static str, &[ColumnId])> {
+    let keys = table.keys.iter().filter(|key| key.kind != KeyKind::Index);
+    keys.map(|key| {
+        let kind = if key.kind == KeyKind::Primary { "PRIMARY KEY" } else { "UNIQUE" };
+        (&*key.name, kind, &*key.columns)
+    })
+}
+
+/// NOT NULL is a CHECK to the standard: its name as PostgreSQL makes it up, and the column.
+fn not_null<'a>(table: &'a TableDef, schemas: &Names) -> impl Iterator<Item = (String, &'a str)> {
+    let schema = schemas.oid(&table.schema);
+    let columns = table.columns.iter().enumerate().filter(|(_, column)| !column.nullable);
+    columns.map(move |(at, column)| (format!("{schema}_{}_{}_not_null", table.id.0, at + 1), &*column.name))
+}
+
+fn table_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
+    let Source { fill, catalog, .. } = *from;
+    let not_null = not_null(table, &from.schemas).collect::<Vec<_>>();
+    let not_null = not_null.iter().map(|(name, _)| (&**name, "CHECK", (false, false)));
+    let keys = unique_keys(table).map(|(name, kind, _)| (name, kind, (false, false)));
+    let checks = table.checks.iter().map(|check| (&*check.name, "CHECK", (false, false)));
+    let foreign = table.foreign_keys.iter().map(|key| (&*key.name, "FOREIGN KEY", (key.is_deferrable(), key.deferred)));
+    let rows = keys.chain(checks).chain(foreign).chain(not_null).map(|(name, kind, (deferrable, deferred))| {
+        let rest = [
+            ("constraint_type", Value::text(kind)),
+            ("is_deferrable", yes_or_no(deferrable)),
+            ("initially_deferred", yes_or_no(deferred)),
+            ("enforced", yes_or_no(true)),
+            ("nulls_distinct", if kind == "UNIQUE" { yes_or_no(true) } else { Value::Null }),
+        ];
+        fill.row(named(table, name, catalog).into_iter().chain(table_named(table, catalog)).chain(rest))
+    });
+    rows.collect()
+}
+
+fn check_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
+    let Source { fill, catalog, .. } = *from;
+    let checks = table.checks.iter().map(|check| {
+        (check.name.clone(), format!("({})", catalog.expression_text(&check.condition, Some(table), false)))
+    });
+    let not_null = not_null(table, &from.schemas).map(|(name, column)| (name, format!("{column} IS NOT NULL")));
+    let rows = checks.chain(not_null).map(|(name, clause)| {
+        let clause = ("check_clause", Value::text(clause));
+        fill.row(named(table, &name, catalog).into_iter().chain([clause]))
+    });
+    rows.collect()
+}
+
+fn other<'a>(key: &ForeignKeyDef, tables: &'a [Arc<TableDef>]) -> Option<&'a Arc<TableDef>> {
+    tables.iter().find(|table| table.id == key.references)
+}
+
+/// The unique key of the other table that a foreign key refers to.
+fn unique_key<'a>(key: &ForeignKeyDef, table: &'a TableDef) -> Option<(&'a str, &'a [ColumnId])> {
+    let same = |columns: &[ColumnId]| {
+        columns.len() == key.referenced.len() && columns.iter().all(|column| key.referenced.contains(column))
+    };
+    unique_keys(table).find(|(_, _, columns)| same(columns)).map(|(name, _, columns)| (name, columns))
+}
+
+fn key_column_usage(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
+    let Source { tables, fill, catalog, .. } = *from;
+    let row = |name: &str, place: usize, column: &ColumnId, referred: Option<usize>| {
+        let column = table.column_by_id(*column)?;
+        let place_in = |place: usize| Value::Int(place as i64 + 1);
+        let rest = [
+            ("column_name", Value::text(&column.name)),
+            ("ordinal_position", place_in(place)),
+            ("position_in_unique_constraint", referred.map_or(Value::Null, place_in)),
+        ];
+        Some(fill.row(named(table, name, catalog).into_iter().chain(table_named(table, catalog)).chain(rest)))
+    };
+    let mut rows = Vec::new();
+    for (name, _, columns) in unique_keys(table) {
+        rows.extend(columns.iter().enumerate().filter_map(|(place, column)| row(name, place, column, None)));
+    }
+    for key in &table.foreign_keys {
+        let unique = other(key, tables).and_then(|other| unique_key(key, other));
+        let place_there = |place: usize| unique?.1.iter().position(|column| *column == key.referenced[place]);
+        let columns = key.columns.iter().enumerate();
+        rows.extend(columns.filter_map(|(place, column)| row(&key.name, place, column, place_there(place))));
+    }
+    rows
+}
+
+fn referential_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
+    let Source { tables, fill, catalog, .. } = *from;
+    let rule = |action: ReferenceAction| {
+        Value::text(match action {
+            ReferenceAction::NoAction => "NO ACTION",
+            ReferenceAction::Restrict => "RESTRICT",
+            ReferenceAction::Cascade => "CASCADE",
+            ReferenceAction::SetNull => "SET NULL",
+            ReferenceAction::SetDefault => "SET DEFAULT",
+        })
+    };
+    let rows = table.foreign_keys.iter().map(|key| {
+        let other = other(key, tables);
+        let unique = other.and_then(|other| unique_key(key, other)).map_or(Value::Null, |(name, _)| Value::text(name));
+        let rest = [
+            ("unique_constraint_catalog", Value::text(catalog.current_database())),
+            ("unique_constraint_schema", other.map_or(Value::Null, |other| Value::text(&other.schema))),
+            ("unique_constraint_name", unique),
+            ("match_option", Value::text("NONE")),
+            ("update_rule", rule(key.on_update)),
+            ("delete_rule", rule(key.on_delete)),
+        ];
+        fill.row(named(table, &key.name, catalog).into_iter().chain(rest))
+    });
+    rows.collect()
+}
+
+/// The columns that a constraint reads: of a foreign key, those that it refers to.
+fn constraint_column_usage(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
+    let Source { tables, fill, catalog, .. } = *from;
+    let row = |name: &str, of: &TableDef, column: &ColumnId| {
+        let column = ("column_name", Value::text(&of.column_by_id(*column)?.name));
+        Some(fill.row(table_named(of, catalog).into_iter().chain([column]).chain(named(table, name, catalog))))
+    };
+    let mut rows = Vec::new();
+    for (name, _, columns) in unique_keys(table) {
+        rows.extend(columns.iter().filter_map(|column| row(name, table, column)));
+    }
+    for key in &table.foreign_keys {
+        let Some(other) = other(key, tables) else {
+            continue;
+        };
+        rows.extend(key.referenced.iter().filter_map(|column| row(&key.name, other, column)));
+    }
+    rows
+}

@@ -1,0 +1,197 @@
+//! `pg_proc`: the input and output functions of types, PostgreSQL's functions as far as they exist here, TimescaleDB's.
+
+use super::model::Names;
+use super::objects::int;
+use super::oids;
+use crate::schema::{self, Filler};
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
+use catalog::FunctionDef;
+use types::PgType;
+
+/// Languages.
+const INTERNAL: i32 = 12;
+const C: i32 = 13;
+const SQL: i32 = 14;
+/// As `pg_language` lists it.
+const PLPGSQL: i32 = 13_563;
+
+/// The oid of the pseudo-type `trigger`.
+const TRIGGER: u32 = 2279;
+
+/// An argument of a user's function, or a column of its result that is declared like one.
+pub(crate) struct Parameter<'a> {
+    pub name: &'a str,
+    pub ty: &'a PgType,
+    /// The row type of a table has the table's oid.
+    pub type_oid: u32,
+    /// As in `proargmodes`.
+    pub mode: char,
+    pub default: Option<&'a str>,
+}
+
+/// The arguments, and then the columns.
+pub(crate) fn parameters(own: &FunctionDef) -> Vec<Parameter<'_>> {
+    let is_out = |name: &str| own.has_out && !name.is_empty() && own.columns.iter().any(|(other, _)| other == name);
+    let given = own.arguments.iter().enumerate().map(|(at, argument)| Parameter {
+        name: &argument.name,
+        ty: &argument.ty,
+        type_oid: argument.row_of.map_or_else(|| argument.ty.oid(), |relation| relation.0),
+        mode: match own.is_variadic && at + 1 == own.arguments.len() {
+            true => 'v',
+            false if is_out(&argument.name) => 'b',
+            false => 'i',
+        },
+        default: argument.default.as_deref(),
+    });
+    let mode = if own.has_out { 'o' } else { 't' };
+    let is_given = |name: &str| is_out(name) && own.arguments.iter().any(|argument| argument.name == name);
+    let columns = own.columns.iter().filter(|(name, _)| (own.has_out || own.names_columns) && !is_given(name));
+    given.chain(columns.map(|(name, ty)| Parameter { name, ty, type_oid: ty.oid(), mode, default: None })).collect()
+}
+
+fn char(c: char) -> Value {
+    Value::text(c.to_string())
+}
+
+fn number(text: &str) -> Value {
+    text.parse().map_or(Value::Null, Value::Int)
+}
+
+fn oids_in(text: &str) -> Value {
+    Value::array(text.split_whitespace().filter_map(|oid| oid.parse().ok()).map(Value::Int))
+}
+
+/// The oids of the functions that come with the extension.
+pub(super) fn of_timescaledb(catalog: &dyn SystemCatalog) -> impl Iterator<Item = u32> {
+    [oids::INSERT_BLOCKER].into_iter().chain((0..catalog.functions().len()).map(oids::function))
+}
+
+fn procedure_row(fill: &Filler, oid: Value, name: &str, schema: i64, language: i32) -> Row {
+    fill.row([
+        ("oid", oid),
+        ("proname", Value::text(name)),
+        ("pronamespace", Value::Int(schema)),
+        ("proowner", int(10)),
+        ("prolang", int(language)),
+        ("procost", Value::Float(1.0)),
+        ("prokind", char('f')),
+        ("proparallel", char('s')),
+        ("prosrc", Value::text(name)),
+    ])
+}
+
+/// PostgreSQL's functions.
+pub(super) fn built_in(fill: &Filler) -> Vec<Row> {
+    let procedure = |oid: Value, name: &str| procedure_row(fill, oid, name, oids::PG_CATALOG.into(), INTERNAL);
+    let mut rows = Vec::new();
+    for recorded in schema::static_rows("pg_proc") {
+        let mut row = procedure(number(recorded[0]), recorded[1]);
+        let set = [
+            ("pronargs", number(recorded[2])),
+            ("prorettype", number(recorded[3])),
+            ("proargtypes", oids_in(recorded[4])),
+            ("provolatile", Value::text(recorded[5])),
+            ("proisstrict", Value::Bool(recorded[6] == "t")),
+        ];
+        set.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
+        rows.push(row);
+    }
+    for recorded in schema::static_rows("functions").filter(|recorded| functions::exists(recorded[1])) {
+        let [oid, name, kind, set, returns, arguments, volatile, strict, defaults, variadic] = recorded[..] else {
+            continue;
+        };
+        let mut row = procedure(number(oid), name);
+        let set = [
+            ("prokind", Value::text(kind)),
+            ("proretset", Value::Bool(set == "t")),
+            ("pronargs", Value::Int(arguments.split_whitespace().count() as i64)),
+            ("prorettype", number(returns)),
+            ("proargtypes", oids_in(arguments)),
+            ("provolatile", Value::text(volatile)),
+            ("proisstrict", Value::Bool(strict == "t")),
+            ("pronargdefaults", number(defaults)),
+            ("provariadic", number(variadic)),
+        ];
+        set.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
+        rows.push(row);
+    }
+    rows
+}
+
+/// The users' functions, and TimescaleDB's.
+pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (schemas, roles, mut rows) = (Names::schemas(catalog), Names::roles(catalog), Vec::new());
+    let procedure = |oid: Value, name: &str, schema: &str, language: i32| {
+        procedure_row(fill, oid, name, schemas.oid(schema), language)
+    };
+    for own in catalog.routines() {
+        let language = if own.language == "sql" { SQL } else { PLPGSQL };
+        let mut row = procedure(int(own.oid), &own.name, &own.schema, language);
+        let all = parameters(&own);
+        let (named, has_modes) = (all.iter().any(|it| !it.name.is_empty()), all.iter().any(|it| it.mode != 'i'));
+        let each = |is_shown: bool, value: fn(&Parameter) -> Value| match is_shown {
+            true => Value::array(all.iter().map(value)),
+            false => Value::Null,
+        };
+        let returned = match (own.row_of, &own.columns[..]) {
+            (Some(relation), _) => relation.0,
+            (None, []) if own.is_trigger => TRIGGER,
+            (None, []) => PgType::Void.oid(),
+            (None, [(_, ty)]) => ty.oid(),
+            (None, _) => PgType::Record.oid(),
+        };
+        let variadic = own.arguments.last().filter(|_| own.is_variadic).map_or(0, |last| last.ty.innermost().0.oid());
+        let defaults = own.arguments.iter().filter_map(|argument| argument.default.clone()).collect::<Vec<_>>();
+        let settings = own.settings.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>();
+        let set = [
+            ("proowner", Value::Int(roles.oid(&own.owner))),
+            ("prosrc", Value::text(&own.body)),
+            ("proacl", catalog.acl(own.oid, None).map_or(Value::Null, Value::texts)),
+            ("prokind", char(if own.is_procedure { 'p' } else { 'f' })),
+            ("proparallel", char('u')),
+            ("procost", Value::Float(100.0)),
+            ("prorows", Value::Float(if own.returns_set { 1000.0 } else { 0.0 })),
+            ("proretset", Value::Bool(own.returns_set)),
+            ("provolatile", char(own.volatility)),
+            ("proisstrict", Value::Bool(own.strict)),
+            ("prosecdef", Value::Bool(own.is_definer)),
+            ("proconfig", if settings.is_empty() { Value::Null } else { Value::texts(settings) }),
+            ("pronargs", Value::Int(own.arguments.len() as i64)),
+            ("pronargdefaults", Value::Int(defaults.len() as i64)),
+            ("proargdefaults", if defaults.is_empty() { Value::Null } else { Value::text(defaults.join(", ")) }),
+            ("prorettype", int(returned)),
+            ("provariadic", int(variadic)),
+            ("proargtypes", Value::array(all[..own.arguments.len()].iter().map(|it| int(it.type_oid)))),
+            ("proargnames", each(named, |it| Value::text(it.name))),
+            ("proargmodes", each(has_modes, |it| char(it.mode))),
+            ("proallargtypes", each(has_modes, |it| int(it.type_oid))),
+        ];
+        set.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
+        rows.push(row);
+    }
+    if catalog.timescaledb() {
+        let mut blocker = procedure(int(oids::INSERT_BLOCKER), "insert_blocker", "_timescaledb_functions", C);
+        fill.set(&mut blocker, "prorettype", int(TRIGGER));
+        fill.set(&mut blocker, "provolatile", char('v'));
+        rows.push(blocker);
+        for (position, function) in catalog.functions().iter().enumerate() {
+            let mut row = procedure(int(oids::function(position)), function.name, "public", C);
+            let (arguments, names) = (&function.arguments, function.arguments.iter().map(|a| Value::text(a.name)));
+            let optional = arguments.iter().filter(|argument| !argument.default.is_empty()).count();
+            let set = [
+                ("prokind", char(function.kind)),
+                ("proretset", Value::Bool(function.set)),
+                ("provolatile", char('v')),
+                ("pronargs", Value::Int(arguments.len() as i64)),
+                ("pronargdefaults", Value::Int(optional as i64)),
+                ("prorettype", int(function.result_oid())),
+                ("proargtypes", Value::array(function.argument_oids().into_iter().map(|oid| Value::Int(oid.into())))),
+                ("proargnames", Value::array(names)),
+            ];
+            set.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
+            rows.push(row);
+        }
+    }
+    rows
+}

@@ -1,0 +1,128 @@
+//! TimescaleDB's views of jobs, in their 2.13 shape.
+
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Interval, Row, Value};
+use catalog::{Action, Job};
+use definitions::TableDef;
+use jobs::History;
+use std::sync::Arc;
+
+/// With its table, if it is about one.
+type Entry = (Arc<Job>, Option<History>, Option<Arc<TableDef>>);
+
+fn entries(catalog: &dyn SystemCatalog) -> Vec<Entry> {
+    let tables = super::continuous::tables_with_partials(catalog);
+    let table_of = |job: &Job| tables.iter().find(|table| Some(table.id) == job.table).cloned();
+    catalog.jobs().into_iter().map(|(job, history)| (job.clone(), history, table_of(&job))).collect()
+}
+
+fn interval(months: i32, days: i32, micros: i64) -> Value {
+    Value::Interval(Arc::new(Interval { months, days, micros }))
+}
+
+fn at(us: Option<i64>) -> Value {
+    us.map_or(Value::Null, Value::Timestamp)
+}
+
+/// `None`: it starts as soon as it is seen.
+fn next_start(job: &Job, history: &Option<History>) -> Option<i64> {
+    history.as_ref().map_or(job.next_start_us, |history| history.next_start_us(job))
+}
+
+pub(super) fn jobs(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = entries(catalog).into_iter().map(|(job, history, table)| {
+        let hypertable = table.as_ref().and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
+        let table = table.as_deref();
+        let owner = match &job.action {
+            Action::Call(call) => Some(&call.owner),
+            _ => table.map(|table| &table.owner),
+        };
+        let (schema, procedure) = job.procedure();
+        let (check_schema, check) = job.check().unzip();
+        let span = |span: catalog::Span| interval(span.months, span.days, span.micros);
+        fill.row([
+            ("job_id", Value::Int(job.id.into())),
+            ("application_name", Value::text(job.application_name())),
+            ("schedule_interval", span(job.schedule_interval)),
+            ("max_runtime", span(job.max_runtime)),
+            ("max_retries", Value::Int(job.max_retries.into())),
+            ("retry_period", span(job.retry_period)),
+            ("proc_schema", Value::text(schema)),
+            ("proc_name", Value::text(procedure)),
+            ("owner", Value::opt_text(owner)),
+            ("scheduled", Value::Bool(job.scheduled)),
+            ("fixed_schedule", Value::Bool(job.fixed_schedule)),
+            ("config", Value::opt_text(job.config(hypertable))),
+            ("next_start", at(next_start(&job, &history))),
+            ("initial_start", at(job.initial_start_us)),
+            ("hypertable_schema", Value::opt_text(table.map(|table| &table.schema))),
+            ("hypertable_name", Value::opt_text(table.map(|table| &table.name))),
+            ("check_schema", Value::opt_text(check_schema)),
+            ("check_name", Value::opt_text(check)),
+        ])
+    });
+    rows.collect()
+}
+
+/// Jobs that ran or know when they will.
+pub(super) fn job_stats(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let known = |(job, history, _): &Entry| history.is_some() || job.next_start_us.is_some();
+    let rows = entries(catalog).into_iter().filter(known).map(|(job, history, table)| {
+        let next_start = next_start(&job, &history);
+        let history = history.unwrap_or_default();
+        let status = match (history.running(), job.scheduled) {
+            (true, _) => "Running",
+            (false, true) => "Scheduled",
+            (false, false) => "Paused",
+        };
+        let ended = &history.ended;
+        let outcome = ended.last_succeeded.map(|succeeded| if succeeded { "Success" } else { "Failed" });
+        let count = |count: u64| Value::Int(i64::try_from(count).unwrap_or(i64::MAX));
+        let idle = job.scheduled && !history.running();
+        // TimescaleDB's "never".
+        let moment = |us: Option<i64>| Value::Timestamp(us.unwrap_or(i64::MIN));
+        fill.row([
+            ("hypertable_schema", Value::opt_text(table.as_ref().map(|table| &table.schema))),
+            ("hypertable_name", Value::opt_text(table.as_ref().map(|table| &table.name))),
+            ("job_id", Value::Int(job.id.into())),
+            ("last_run_started_at", moment(history.last_start_us())),
+            ("last_successful_finish", moment(ended.last_success_us)),
+            ("last_run_status", Value::opt_text(outcome)),
+            ("job_status", Value::text(status)),
+            ("last_run_duration", ended.last_duration_us.map_or(Value::Null, |us| interval(0, 0, us))),
+            ("next_start", if idle { at(next_start) } else { Value::Null }),
+            ("total_runs", count(history.runs_count())),
+            ("total_successes", count(ended.successes_count)),
+            ("total_failures", count(ended.failures_count)),
+        ])
+    });
+    rows.collect()
+}
+
+/// `job_history`, or without successes `job_errors`.
+pub(super) fn runs(fill: &Filler, catalog: &dyn SystemCatalog, with_successes: bool) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (job, history, table) in entries(catalog) {
+        let hypertable = table.and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
+        for run in history.unwrap_or_default().log.iter().filter(|run| with_successes || run.error.is_some()) {
+            let (code, message) = run.error.clone().unzip();
+            let of_errors = [
+                ("job_id", Value::Int(job.id.into())),
+                ("proc_schema", Value::text(job.procedure().0)),
+                ("proc_name", Value::text(job.procedure().1)),
+                ("start_time", Value::Timestamp(run.start_us)),
+                ("finish_time", Value::Timestamp(run.finish_us)),
+                ("sqlerrcode", Value::opt_text(code)),
+                ("err_message", Value::opt_text(message)),
+            ];
+            let of_history = [
+                ("id", Value::Int(run.number as i64)),
+                ("succeeded", Value::Bool(run.error.is_none())),
+                ("config", Value::opt_text(job.config(hypertable))),
+            ];
+            rows.push(fill.row(of_errors.into_iter().chain(of_history.into_iter().filter(|_| with_successes))));
+        }
+    }
+    rows
+}

@@ -1,0 +1,260 @@
+//! What exists, as `pg_class` would say it: one `Class` for each table, view, chunk and index.
+
+use super::oids;
+use crate::system::{Schema, SystemCatalog};
+use crate::{quote_ident, schema};
+use definitions::{ChunkDef, ColumnDef, IndexDef, IndexItem, KeyKind, TableDef};
+use proto::ColumnId;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use tree::signatures::Kind;
+use tree::{Expr, ExprKind};
+use types::PgType;
+
+pub(super) struct Class {
+    pub oid: u32,
+    pub schema: String,
+    pub name: String,
+    pub owner: String,
+    /// `pg_class.relkind`.
+    pub kind: char,
+    pub what: What,
+}
+
+pub(super) enum What {
+    Table(Arc<TableDef>),
+    View(Vec<(String, PgType)>),
+    Chunk(Arc<TableDef>, Arc<ChunkDef>),
+    Index(Arc<TableDef>, Index),
+    Sequence,
+}
+
+/// A unique key, one of the indexes `create_hypertable` shows, or another that only has a name.
+#[derive(Clone)]
+pub(crate) struct Index {
+    pub oid: u32,
+    pub name: String,
+    /// Column positions from 1, 0 for an expression, and whether they descend.
+    pub columns: Vec<(usize, bool)>,
+    pub key: Option<KeyKind>,
+    /// What it was asked to be, unless it is a key over columns or a default.
+    pub named: Option<IndexDef>,
+}
+
+impl Index {
+    /// The column or expression at a place, as PostgreSQL writes it.
+    pub fn item(
+        &self,
+        catalog: &dyn SystemCatalog,
+        table: &TableDef,
+        at: usize,
+        with_order: bool,
+        pretty: bool,
+    ) -> Option<String> {
+        if let Some(IndexItem::Expression(expression)) = self.named.as_ref().and_then(|index| index.items.get(at)) {
+            let text = catalog.expression_text(expression, Some(table), pretty);
+            let is_call =
+                |expr: &Expr| matches!(&expr.kind, ExprKind::Call(call) if call.function.kind != Kind::Operator);
+            return Some(if expression.expr().is_ok_and(is_call) { text } else { format!("({text})") });
+        }
+        let (position, descending) = *self.columns.get(at)?;
+        let nulls_first = match self.named.as_ref().and_then(|index| index.items.get(at)) {
+            Some(IndexItem::Column { nulls_first, .. }) => *nulls_first,
+            _ => descending,
+        };
+        let order = match (descending, nulls_first) {
+            _ if !with_order => "",
+            (true, true) => " DESC",
+            (true, false) => " DESC NULLS LAST",
+            (false, true) => " NULLS FIRST",
+            (false, false) => "",
+        };
+        Some(quote_ident(&table.columns.get(position.checked_sub(1)?)?.name) + order)
+    }
+
+    /// `CREATE INDEX …`, on `relation`.
+    pub fn definition(&self, catalog: &dyn SystemCatalog, table: &TableDef, relation: &str, pretty: bool) -> String {
+        let items = (0..self.columns.len())
+            .filter_map(|at| self.item(catalog, table, at, true, pretty))
+            .collect::<Vec<_>>()
+            .join(", ");
+        let (name, unique) = (quote_ident(&self.name), if self.key.is_some() { "UNIQUE " } else { "" });
+        let method = self.named.as_ref().map_or("btree", |index| &index.method);
+        let condition = self.named.as_ref().and_then(|index| index.condition.as_ref());
+        let condition = condition.map_or(String::new(), |condition| {
+            format!(" WHERE {}", catalog.expression_text(condition, Some(table), pretty))
+        });
+        format!("CREATE {unique}INDEX {name} ON {relation} USING {method} ({items}){condition}")
+    }
+}
+
+/// Chunks of distributed hypertables are foreign tables on the access node.
+pub(super) fn chunk_kind(table: &TableDef) -> char {
+    match table.hypertable.as_ref().is_some_and(|hypertable| hypertable.distributed) {
+        true => 'f',
+        false => 'r',
+    }
+}
+
+pub(crate) fn indexes(table: &TableDef) -> Vec<Index> {
+    let named = |index: IndexDef, key: Option<KeyKind>| {
+        let place = |item: &IndexItem| match item {
+            IndexItem::Column { column, descending, .. } => {
+                (position(table, *column).map_or(0, |at| at + 1), *descending)
+            }
+            IndexItem::Expression(_) => (0, false),
+        };
+        let columns = index.items.iter().map(place).collect();
+        Index { oid: index.oid, name: index.name.clone(), columns, key, named: Some(index) }
+    };
+    let keys = table.keys.iter().map(|key| {
+        if let Some(index) = key.index() {
+            return named(index, Some(key.kind));
+        }
+        let columns = key.columns.iter().filter_map(|id| position(table, *id)).map(|at| (at + 1, false));
+        Index { oid: key.oid, name: key.name.clone(), columns: columns.collect(), key: Some(key.kind), named: None }
+    });
+    let others = table.indexes.iter().map(|index| named(index.clone(), None));
+    default_indexes(table).into_iter().chain(keys).chain(others).collect()
+}
+
+fn position(table: &TableDef, id: ColumnId) -> Option<usize> {
+    table.columns.iter().position(|column: &ColumnDef| column.id == id)
+}
+
+fn default_indexes(table: &TableDef) -> Vec<Index> {
+    let Some(hypertable) = table.hypertable.as_ref().filter(|hypertable| hypertable.default_indexes) else {
+        return Vec::new();
+    };
+    let Some(time) = position(table, hypertable.time_column) else {
+        return Vec::new();
+    };
+    let time_name = &table.columns[time].name;
+    let index = |number, name, columns| {
+        let oid = oids::index(table.id, number);
+        Index { oid, name, columns, key: None, named: None }
+    };
+    let by_time = index(0, format!("{}_{time_name}_idx", table.name), vec![(time + 1, true)]);
+    let by_space = hypertable.space.as_ref().and_then(|space| position(table, space.column)).map(|space| {
+        let name = format!("{}_{}_{time_name}_idx", table.name, table.columns[space].name);
+        index(1, name, vec![(space + 1, false), (time + 1, true)])
+    });
+    by_space.into_iter().chain([by_time]).collect()
+}
+
+pub(super) fn classes(catalog: &dyn SystemCatalog) -> Vec<Class> {
+    let mut classes = Vec::new();
+    for table in catalog.tables() {
+        let own = |oid, schema: &str, name: String, kind, what| Class {
+            oid,
+            schema: schema.to_owned(),
+            name,
+            owner: table.owner.clone(),
+            kind,
+            what,
+        };
+        let kind = if table.query.is_some() { 'm' } else { 'r' };
+        classes.push(own(table.id.0, &table.schema, table.name.clone(), kind, What::Table(table.clone())));
+        for index in indexes(&table) {
+            classes.push(own(index.oid, &table.schema, index.name.clone(), 'i', What::Index(table.clone(), index)));
+        }
+        if let Some(hypertable) = &table.hypertable {
+            for chunk in catalog.chunks(table.id) {
+                let (oid, name) = (oids::chunk(chunk.id), chunk.name(hypertable));
+                let what = What::Chunk(table.clone(), chunk);
+                classes.push(own(oid, &hypertable.chunk_schema, name, chunk_kind(&table), what));
+            }
+        }
+    }
+    for (sequence, _) in catalog.sequences() {
+        classes.push(Class {
+            oid: sequence.id.0,
+            schema: sequence.schema.clone(),
+            name: sequence.name.clone(),
+            owner: sequence.owner.clone(),
+            kind: 'S',
+            what: What::Sequence,
+        });
+    }
+    for view in catalog.views() {
+        classes.push(Class {
+            oid: view.oid,
+            schema: view.schema,
+            name: view.name,
+            owner: view.owner,
+            kind: 'v',
+            what: What::View(view.columns),
+        });
+    }
+    classes
+}
+
+const SYSTEM_SCHEMAS: [(u32, &str); 3] = [
+    (oids::PG_CATALOG, schema::PG_CATALOG),
+    (oids::PG_TOAST, "pg_toast"),
+    (oids::INFORMATION_SCHEMA, "information_schema"),
+];
+
+pub(super) const TIMESCALEDB_SCHEMAS: [(u32, &str); 6] = [
+    (oids::SERIATIM_INFORMATION, "seriatim_information"),
+    (oids::TIMESCALEDB_INFORMATION, "timescaledb_information"),
+    (oids::TIMESCALEDB_EXPERIMENTAL, "timescaledb_experimental"),
+    (oids::TIMESCALEDB_CATALOG, "_timescaledb_catalog"),
+    (oids::TIMESCALEDB_INTERNAL, "_timescaledb_internal"),
+    (oids::TIMESCALEDB_FUNCTIONS, "_timescaledb_functions"),
+];
+
+pub(super) fn system_schema_oid(name: &str) -> u32 {
+    SYSTEM_SCHEMAS.iter().chain(&TIMESCALEDB_SCHEMAS).find(|(_, own)| *own == name).map_or(0, |(oid, _)| *oid)
+}
+
+/// All schemas, the system's first.
+pub(super) fn schemas(catalog: &dyn SystemCatalog) -> Vec<Schema> {
+    let superuser =
+        catalog.roles().into_iter().find(|role| role.oid == 10).map_or("postgres".to_owned(), |role| role.name);
+    let own = |oid, name: &str| Schema { oid, name: name.to_owned(), owner: superuser.clone(), acl: None };
+    let system = SYSTEM_SCHEMAS.iter().chain(TIMESCALEDB_SCHEMAS.iter().filter(|_| catalog.timescaledb()));
+    let mut schemas = system.map(|(oid, name)| own(*oid, name)).collect::<Vec<_>>();
+    schemas.extend(chunk_schemas(catalog).into_iter().map(|(name, oid)| own(oid, &name)));
+    let known: Vec<String> = schemas.iter().map(|schema| schema.name.clone()).collect();
+    schemas.extend(catalog.schemas().into_iter().filter(|schema| !known.contains(&schema.name)));
+    schemas
+}
+
+/// The schemas that chunks are in although nobody created them, with their OIDs. Hypertables work without the extension,
+/// and `associated_schema_name` may name any schema; `pg_dump` fails on a relation whose schema it does not find.
+pub(super) fn chunk_schemas(catalog: &dyn SystemCatalog) -> BTreeMap<String, u32> {
+    let mut homes = BTreeMap::new();
+    for table in catalog.tables() {
+        match table.hypertable.as_ref().map(|hypertable| hypertable.chunk_schema.as_str()) {
+            None => {}
+            Some("_timescaledb_internal") if catalog.timescaledb() => {}
+            Some(name) if schema::is_system_schema(name) => {}
+            Some(name) => {
+                homes.entry(name.to_owned()).or_insert(oids::chunk_schema(table.id));
+            }
+        }
+    }
+    for created in catalog.schemas() {
+        homes.remove(&created.name);
+    }
+    homes
+}
+
+/// OIDs by name; 0 where a name is unknown.
+pub(super) struct Names(HashMap<String, u32>);
+
+impl Names {
+    pub(super) fn schemas(catalog: &dyn SystemCatalog) -> Names {
+        Names(schemas(catalog).into_iter().map(|schema| (schema.name, schema.oid)).collect())
+    }
+
+    pub(super) fn roles(catalog: &dyn SystemCatalog) -> Names {
+        Names(catalog.roles().into_iter().map(|role| (role.name, role.oid)).collect())
+    }
+
+    pub(super) fn oid(&self, name: &str) -> i64 {
+        let predefined = (name == "pg_database_owner").then_some(6171);
+        self.0.get(name).copied().or(predefined).unwrap_or(0) as i64
+    }
+}

@@ -1,0 +1,436 @@
+//! `pg_class` and what hangs on it.
+
+use super::Maker;
+use super::model::{Class, Names, What, classes, indexes, schemas, system_schema_oid};
+use super::sequences::identity;
+use super::{attached, domains, enums, index_rows, oids};
+use crate::schema::{self, Filler, RelationDef};
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
+use definitions::{ColumnDef, ColumnSource, KeyDef, KeyKind, ReferenceAction, TableDef};
+use proto::ColumnId;
+use std::sync::Arc;
+use types::PgType;
+
+pub(super) fn maker(name: &str) -> Option<Maker> {
+    Some(match name {
+        "pg_namespace" => namespaces,
+        "pg_class" => class_rows,
+        "pg_attribute" => attributes,
+        "pg_attrdef" => defaults,
+        "pg_index" => index_rows::rows,
+        "pg_constraint" => constraints,
+        "pg_inherits" => inherits,
+        "pg_trigger" => attached::triggers,
+        "pg_description" => attached::descriptions,
+        "pg_foreign_table" => foreign_tables,
+        "pg_rewrite" => attached::rewrites,
+        "pg_type" => types,
+        "pg_proc" => super::functions::procedures,
+        "pg_enum" => enums::labels,
+        _ => return None,
+    })
+}
+
+fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = enums::types(fill, catalog);
+    rows.extend(domains::types(fill, catalog, &rows));
+    rows
+}
+
+pub(super) fn int(n: impl Into<i64>) -> Value {
+    Value::Int(n.into())
+}
+
+pub(super) fn char(c: char) -> Value {
+    Value::text(c.to_string())
+}
+
+pub(super) fn relation_oid(name: &str) -> Value {
+    int(schema::find(None, name).map_or(0, |def| def.oid))
+}
+
+fn namespaces(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let roles = Names::roles(catalog);
+    let rows = schemas(catalog).into_iter().map(|schema| {
+        let acl = schema.acl.map_or(Value::Null, Value::texts);
+        let owner = Value::Int(roles.oid(&schema.owner));
+        fill.row([
+            ("oid", int(schema.oid)),
+            ("nspname", Value::text(schema.name)),
+            ("nspowner", owner),
+            ("nspacl", acl),
+        ])
+    });
+    rows.collect()
+}
+
+fn system_relations(timescaledb: bool) -> impl Iterator<Item = &'static RelationDef> {
+    schema::relations().iter().filter(move |def| timescaledb || !schema::comes_with_timescaledb(&def.schema))
+}
+
+pub(super) fn system_classes(fill: &Filler, timescaledb: bool) -> Vec<Row> {
+    let rows = system_relations(timescaledb).map(|def| {
+        let mut row = class_row(fill, def.oid, &def.name, def.kind, def.columns.len());
+        fill.set(&mut row, "relnamespace", int(system_schema_oid(&def.schema)));
+        fill.set(&mut row, "relowner", int(10));
+        row
+    });
+    rows.collect()
+}
+
+fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (schema_oids, roles) = (Names::schemas(catalog), Names::roles(catalog));
+    let is_wanted = |class: &Class| fill.wants_oid("oid", class.oid) && fill.wants_name("relname", &class.name);
+    let view_options =
+        catalog.views().into_iter().filter(|view| view.is_barrier || view.check_option.is_some()).map(|view| {
+            let barrier = view.is_barrier.then(|| "security_barrier=true".to_owned());
+            (
+                view.oid,
+                barrier.into_iter().chain(view.check_option.map(|option| format!("check_option={option}"))).collect(),
+            )
+        });
+    let view_options = view_options.collect::<Vec<(u32, Vec<String>)>>();
+    let rows = classes(catalog).into_iter().filter(is_wanted).map(|class| {
+        let columns = match &class.what {
+            What::Table(table) | What::Chunk(table, _) => table.columns.len(),
+            What::View(columns) => columns.len(),
+            What::Index(_, index) => index.columns.len(),
+            What::Sequence => SEQUENCE_COLUMNS.len(),
+        };
+        let mut row = class_row(fill, class.oid, &class.name, class.kind, columns);
+        let (has_index, has_trigger) = match &class.what {
+            What::Table(table) => {
+                (!indexes(table).is_empty(), table.hypertable.is_some() || !table.triggers.is_empty())
+            }
+            _ => (false, false),
+        };
+        let has_children = matches!(&class.what, What::Table(table) if !catalog.chunks(table.id).is_empty());
+        let set = [
+            ("relnamespace", Value::Int(schema_oids.oid(&class.schema))),
+            ("relowner", Value::Int(roles.oid(&class.owner))),
+            ("relhasindex", Value::Bool(has_index)),
+            ("relhastriggers", Value::Bool(has_trigger)),
+            ("relhassubclass", Value::Bool(has_children)),
+            ("relchecks", int(if let What::Table(table) = &class.what { table.checks.len() as i32 } else { 0 })),
+            ("relpersistence", char(if class.schema.starts_with("pg_temp_") { 't' } else { 'p' })),
+        ];
+        set.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
+        if let What::Table(table) = &class.what {
+            fill.set(&mut row, "relrowsecurity", Value::Bool(table.security.is_enabled));
+            fill.set(&mut row, "relforcerowsecurity", Value::Bool(table.security.is_forced));
+        }
+        if let Some((_, options)) = view_options.iter().find(|(oid, _)| *oid == class.oid) {
+            fill.set(&mut row, "reloptions", Value::texts(options.clone()));
+        }
+        if let Some(acl) = catalog.acl(class.oid, None) {
+            fill.set(&mut row, "relacl", Value::texts(acl));
+        }
+        row
+    });
+    rows.collect()
+}
+
+fn class_row(fill: &Filler, oid: u32, name: &str, kind: char, columns: usize) -> Row {
+    let access = match kind {
+        'r' | 'm' => oids::HEAP,
+        'i' => oids::BTREE,
+        _ => 0,
+    };
+    fill.row([
+        ("oid", int(oid)),
+        ("relname", Value::text(name)),
+        ("relam", int(access)),
+        ("relfilenode", int(if access == 0 { 0 } else { oid })),
+        ("reltuples", Value::Float(-1.0)),
+        ("relpersistence", char('p')),
+        ("relkind", char(kind)),
+        ("relnatts", Value::Int(columns as i64)),
+        ("relhasrules", Value::Bool(matches!(kind, 'v' | 'm'))),
+        ("relispopulated", Value::Bool(true)),
+        ("relreplident", char(if access == oids::HEAP { 'd' } else { 'n' })),
+        ("relfrozenxid", int(if access == oids::HEAP { 1 } else { 0 })),
+        ("relminmxid", int(if access == oids::HEAP { 1 } else { 0 })),
+    ])
+}
+
+/// One column, as `pg_attribute` needs it.
+struct Attribute<'a> {
+    name: &'a str,
+    ty: &'a PgType,
+    not_null: bool,
+    has_default: bool,
+    inherited: bool,
+    identity: &'a str,
+    computed: bool,
+}
+
+/// Of each sequence.
+const SEQUENCE_COLUMNS: [(&str, PgType); 3] =
+    [("last_value", PgType::Int8), ("log_cnt", PgType::Int8), ("is_called", PgType::Bool)];
+
+pub(super) fn system_attributes(fill: &Filler, timescaledb: bool) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for def in system_relations(timescaledb) {
+        for (at, column) in def.columns.iter().enumerate() {
+            let attribute = Attribute {
+                name: &column.name,
+                ty: &column.ty,
+                not_null: column.not_null,
+                has_default: false,
+                inherited: false,
+                identity: "",
+                computed: false,
+            };
+            rows.push(attribute_row(fill, def.oid, at, &attribute));
+        }
+    }
+    rows
+}
+
+fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for class in classes(catalog).into_iter().filter(|class| fill.wants_oid("attrelid", class.oid)) {
+        let plain = |name, ty, not_null| Attribute {
+            name,
+            ty,
+            not_null,
+            has_default: false,
+            inherited: false,
+            identity: "",
+            computed: false,
+        };
+        let stored = |column, inherited| of_column(column, inherited);
+        let columns = match &class.what {
+            What::Table(table) => table.columns.iter().map(|column| stored(column, false)).collect::<Vec<_>>(),
+            What::Chunk(table, _) => table.columns.iter().map(|column| stored(column, true)).collect(),
+            What::View(columns) => columns.iter().map(|(name, ty)| plain(name, ty, false)).collect(),
+            What::Sequence => SEQUENCE_COLUMNS.iter().map(|(name, ty)| plain(name, ty, true)).collect(),
+            What::Index(table, index) => {
+                let column = |(position, _): &(usize, bool)| match position.checked_sub(1) {
+                    Some(at) => plain(&*table.columns[at].name, &table.columns[at].ty, false),
+                    None => plain("expr", &PgType::Text, false),
+                };
+                index.columns.iter().map(column).collect()
+            }
+        };
+        for (at, attribute) in columns.iter().enumerate() {
+            let mut row = attribute_row(fill, class.oid, at, attribute);
+            fill.set(&mut row, "attacl", catalog.acl(class.oid, Some(at)).map_or(Value::Null, Value::texts));
+            rows.push(row);
+        }
+    }
+    rows
+}
+
+fn of_column(column: &ColumnDef, inherited: bool) -> Attribute<'_> {
+    let computed = matches!(column.source, ColumnSource::Computed(_));
+    let identity = identity(column);
+    Attribute {
+        name: &column.name,
+        ty: &column.ty,
+        not_null: !column.nullable,
+        has_default: column.default.is_some() && identity.is_empty() || computed,
+        inherited,
+        identity,
+        computed,
+    }
+}
+
+fn attribute_row(fill: &Filler, relation: u32, at: usize, attribute: &Attribute) -> Row {
+    let ty = attribute.ty;
+    let by_value = matches!(ty.len(), 1 | 2 | 4 | 8);
+    let alignment = match ty.len() {
+        1 => 'c',
+        2 => 's',
+        8 | 16 => 'd',
+        _ if *ty == PgType::Name || *ty == PgType::Uuid => 'c',
+        _ => 'i',
+    };
+    let storage = match ty {
+        PgType::Numeric(_) | PgType::Inet | PgType::Cidr => 'm',
+        ty if ty.len() == -1 && !matches!(ty, PgType::Int2Vector | PgType::OidVector) => 'x',
+        _ => 'p',
+    };
+    let collation = match ty {
+        PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_) => oids::DEFAULT_COLLATION,
+        PgType::Name => oids::C_COLLATION,
+        PgType::Array(inner) if matches!(**inner, PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_)) => {
+            oids::DEFAULT_COLLATION
+        }
+        _ => 0,
+    };
+    fill.row([
+        ("attrelid", int(relation)),
+        ("attname", Value::text(attribute.name)),
+        ("atttypid", int(ty.oid())),
+        ("attstattarget", int(-1)),
+        ("attlen", int(ty.len())),
+        ("attnum", Value::Int(at as i64 + 1)),
+        ("attndims", int(matches!(ty, PgType::Array(_)) as i32)),
+        ("attcacheoff", int(-1)),
+        ("atttypmod", int(ty.typmod())),
+        ("attbyval", Value::Bool(by_value)),
+        ("attalign", char(alignment)),
+        ("attstorage", char(storage)),
+        ("attnotnull", Value::Bool(attribute.not_null)),
+        ("atthasdef", Value::Bool(attribute.has_default)),
+        ("attidentity", Value::text(attribute.identity)),
+        ("attgenerated", Value::text(if attribute.computed { "s" } else { "" })),
+        ("attislocal", Value::Bool(!attribute.inherited)),
+        ("attinhcount", int(attribute.inherited as i32)),
+        ("attcollation", int(collation)),
+    ])
+}
+
+/// The tables and chunks that have a column default.
+fn with_columns(catalog: &dyn SystemCatalog) -> impl Iterator<Item = (Class, std::sync::Arc<TableDef>)> {
+    classes(catalog).into_iter().filter_map(|class| {
+        let table = match &class.what {
+            What::Table(table) | What::Chunk(table, _) => table.clone(),
+            _ => return None,
+        };
+        Some((class, table))
+    })
+}
+
+/// A column's default, or what generates it. That of an identity column is not shown.
+pub(super) fn shown_expression(catalog: &dyn SystemCatalog, table: &TableDef, column: &ColumnDef) -> Option<String> {
+    let expression = column.expression().filter(|_| identity(column).is_empty())?;
+    Some(catalog.expression_text(expression, Some(table), false))
+}
+
+pub(super) fn default_oid(relation: u32, number: i64) -> Value {
+    Value::Int((relation as i64) << 11 & 0xffff_ffff | number)
+}
+
+pub(super) fn rule_oid(view: u32) -> Value {
+    Value::Int(0x2000_0000 | i64::from(view))
+}
+
+fn defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (class, table) in with_columns(catalog).filter(|(class, _)| fill.wants_oid("adrelid", class.oid)) {
+        for (at, column) in table.columns.iter().enumerate() {
+            if let Some(default) = shown_expression(catalog, &table, column) {
+                let number = at as i64 + 1;
+                rows.push(fill.row([
+                    ("oid", default_oid(class.oid, number)),
+                    ("adrelid", int(class.oid)),
+                    ("adnum", Value::Int(number)),
+                    ("adbin", Value::text(default)),
+                ]));
+            }
+        }
+    }
+    rows
+}
+
+/// PRIMARY KEY, UNIQUE, CHECK and FOREIGN KEY.
+fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let schemas = Names::schemas(catalog);
+    let mut rows = Vec::new();
+    rows.extend(domains::constraints(fill, catalog));
+    let tables = catalog.tables();
+    for table in tables.iter().filter(|table| fill.wants_oid("conrelid", table.id.0)) {
+        for index in indexes(table) {
+            let kind = match index.key {
+                Some(KeyKind::Primary) => 'p',
+                Some(KeyKind::Unique) => 'u',
+                Some(KeyKind::Index) | None => continue,
+            };
+            rows.push(fill.row([
+                ("oid", int(oids::constraint(index.oid))),
+                ("conname", Value::text(&index.name)),
+                ("connamespace", Value::Int(schemas.oid(&table.schema))),
+                ("contype", char(kind)),
+                ("convalidated", Value::Bool(true)),
+                ("conrelid", int(table.id.0)),
+                ("conindid", int(index.oid)),
+                ("conislocal", Value::Bool(true)),
+                ("connoinherit", Value::Bool(true)),
+                ("conkey", Value::array(index.columns.iter().map(|(position, _)| Value::Int(*position as i64)))),
+            ]));
+        }
+        rows.extend(table.checks.iter().map(|check| {
+            fill.row([
+                ("oid", int(check.oid)),
+                ("conname", Value::text(&check.name)),
+                ("connamespace", Value::Int(schemas.oid(&table.schema))),
+                ("contype", char('c')),
+                ("convalidated", Value::Bool(true)),
+                ("conrelid", int(table.id.0)),
+                ("conislocal", Value::Bool(true)),
+                ("conbin", Value::text(catalog.expression_text(&check.condition, Some(table), false))),
+            ])
+        }));
+        for key in &table.foreign_keys {
+            let other = tables.iter().find(|other| other.id == key.references);
+            let places = |of: Option<&Arc<TableDef>>, ids: &[ColumnId]| {
+                let place = |id: &ColumnId| of?.columns.iter().position(|column| column.id == *id);
+                Value::array(ids.iter().filter_map(place).map(|at| Value::Int(at as i64 + 1)))
+            };
+            rows.push(fill.row([
+                ("oid", int(key.oid)),
+                ("conname", Value::text(&key.name)),
+                ("connamespace", Value::Int(schemas.oid(&table.schema))),
+                ("contype", char('f')),
+                ("condeferrable", Value::Bool(key.is_deferrable())),
+                ("condeferred", Value::Bool(key.deferred)),
+                ("convalidated", Value::Bool(true)),
+                ("conrelid", int(table.id.0)),
+                ("confrelid", int(key.references.0)),
+                ("conindid", int(other.and_then(|other| key_over(other, &key.referenced)).unwrap_or(0))),
+                ("confupdtype", char(action(key.on_update))),
+                ("confdeltype", char(action(key.on_delete))),
+                ("confmatchtype", char('s')),
+                ("conislocal", Value::Bool(true)),
+                ("connoinherit", Value::Bool(true)),
+                ("conkey", places(Some(table), &key.columns)),
+                ("confkey", places(other, &key.referenced)),
+            ]));
+        }
+    }
+    rows
+}
+
+/// The unique key over these columns, in whatever order.
+fn key_over(table: &TableDef, columns: &[ColumnId]) -> Option<u32> {
+    let is_over =
+        |key: &&KeyDef| key.columns.len() == columns.len() && key.columns.iter().all(|id| columns.contains(id));
+    table.keys.iter().find(is_over).map(|key| key.oid)
+}
+
+fn action(action: ReferenceAction) -> char {
+    match action {
+        ReferenceAction::NoAction => 'a',
+        ReferenceAction::Restrict => 'r',
+        ReferenceAction::Cascade => 'c',
+        ReferenceAction::SetNull => 'n',
+        ReferenceAction::SetDefault => 'd',
+    }
+}
+
+fn inherits(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = classes(catalog).into_iter().filter_map(|class| match &class.what {
+        What::Chunk(table, _) => {
+            Some(fill.row([("inhrelid", int(class.oid)), ("inhparent", int(table.id.0)), ("inhseqno", int(1))]))
+        }
+        _ => None,
+    });
+    rows.collect()
+}
+
+/// A chunk's first replica is its server.
+fn foreign_tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let servers = catalog.data_nodes();
+    let rows = classes(catalog).into_iter().filter(|class| class.kind == 'f').filter_map(|class| {
+        let What::Chunk(_, chunk) = &class.what else {
+            return None;
+        };
+        let node = chunk.nodes().next()?;
+        let server = servers.iter().find(|server| server.name == node.as_str())?;
+        Some(fill.row([("ftrelid", int(class.oid)), ("ftserver", int(server.oid))]))
+    });
+    rows.collect()
+}

@@ -1,0 +1,233 @@
+//! `information_schema`.
+
+use super::Maker;
+use super::model::{Class, What, classes, schemas};
+use super::objects::shown_expression;
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
+use catalog::SequenceDef;
+use definitions::ColumnSource;
+use proto::{ColumnId, TableId};
+use std::sync::Arc;
+use types::PgType;
+
+pub(super) fn maker(name: &str) -> Option<Maker> {
+    Some(match name {
+        "schemata" => schemata,
+        "tables" => tables,
+        "columns" => columns,
+        "views" => views,
+        "domains" => super::domains::standard,
+        "routines" => super::programs::routines,
+        "triggers" => super::programs::triggers,
+        "information_schema_catalog_name" => {
+            |fill, catalog| vec![fill.row([("catalog_name", Value::text(catalog.current_database()))])]
+        }
+        "enabled_roles" => |fill, catalog| {
+            let is_held = |role: &String| catalog.has_privilege(&catalog.current_user(), "role", role, "USAGE", false);
+            let held = catalog.roles().into_iter().map(|role| role.name).filter(is_held);
+            held.map(|role| fill.row([("role_name", Value::text(role))])).collect()
+        },
+        _ => return super::constraints::maker(name),
+    })
+}
+
+pub(super) fn yes_or_no(yes: bool) -> Value {
+    Value::text(if yes { "YES" } else { "NO" })
+}
+
+fn schemata(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = schemas(catalog).into_iter().map(|schema| {
+        fill.row([
+            ("catalog_name", Value::text(catalog.current_database())),
+            ("schema_name", Value::text(schema.name)),
+            ("schema_owner", Value::text(schema.owner)),
+        ])
+    });
+    rows.collect()
+}
+
+/// Tables, chunks and views; indexes and sequences are no tables, and materialized views are unknown to the standard.
+fn tabular(catalog: &dyn SystemCatalog) -> impl Iterator<Item = Class> {
+    classes(catalog).into_iter().filter(|class| !matches!(class.kind, 'i' | 'S' | 'm'))
+}
+
+fn is_updatable(catalog: &dyn SystemCatalog, view: u32) -> bool {
+    !catalog.updatable_columns(TableId(view)).is_empty()
+}
+
+fn tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = tabular(catalog).map(|class| {
+        let kind = match class.kind {
+            'v' => "VIEW",
+            'f' => "FOREIGN",
+            _ if class.schema.starts_with("pg_temp_") => "LOCAL TEMPORARY",
+            _ => "BASE TABLE",
+        };
+        fill.row([
+            ("table_catalog", Value::text(catalog.current_database())),
+            ("table_schema", Value::text(class.schema)),
+            ("table_name", Value::text(class.name)),
+            ("table_type", Value::text(kind)),
+            ("is_insertable_into", yes_or_no(class.kind != 'v' || is_updatable(catalog, class.oid))),
+            ("is_typed", yes_or_no(false)),
+        ])
+    });
+    rows.collect()
+}
+
+fn views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = catalog.views().into_iter().map(|view| {
+        fill.row([
+            ("table_catalog", Value::text(catalog.current_database())),
+            ("table_schema", Value::text(view.schema)),
+            ("table_name", Value::text(view.name)),
+            ("view_definition", super::view_definition(catalog, view.oid, false)),
+            ("check_option", Value::text(view.check_option.unwrap_or("none").to_uppercase())),
+            ("is_updatable", yes_or_no(is_updatable(catalog, view.oid))),
+            ("is_insertable_into", yes_or_no(is_updatable(catalog, view.oid))),
+            ("is_trigger_updatable", yes_or_no(false)),
+            ("is_trigger_deletable", yes_or_no(false)),
+            ("is_trigger_insertable_into", yes_or_no(false)),
+        ])
+    });
+    rows.collect()
+}
+
+/// One column of one relation.
+struct Column {
+    name: String,
+    ty: PgType,
+    nullable: bool,
+    /// Its default, or what generates it.
+    expression: Option<String>,
+    source: ColumnSource,
+    updatable: bool,
+    /// That an identity column takes its numbers from.
+    sequence: Option<Arc<SequenceDef>>,
+}
+
+fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (mut rows, sequences) = (Vec::new(), catalog.sequences());
+    let sequence_of = |table: TableId, column: ColumnId| {
+        let found = sequences.iter().find(|(own, _)| own.is_identity && own.owned_by == Some((table, column)));
+        found.map(|(sequence, _)| Arc::clone(sequence))
+    };
+    for class in tabular(catalog).filter(|class| fill.wants_name("table_name", &class.name)) {
+        let columns: Vec<Column> = match &class.what {
+            What::Table(table) | What::Chunk(table, _) => {
+                let stored = table.columns.iter().map(|column| Column {
+                    name: column.name.clone(),
+                    ty: column.ty.clone(),
+                    nullable: column.nullable,
+                    expression: shown_expression(catalog, table, column),
+                    source: column.source.clone(),
+                    updatable: true,
+                    sequence: sequence_of(table.id, column.id),
+                });
+                stored.collect()
+            }
+            What::View(columns) => {
+                let updatable = catalog.updatable_columns(TableId(class.oid));
+                let shown = columns.iter().map(|(name, ty)| Column {
+                    name: name.clone(),
+                    ty: ty.clone(),
+                    nullable: true,
+                    expression: None,
+                    source: ColumnSource::Given,
+                    updatable: updatable.contains(name),
+                    sequence: None,
+                });
+                shown.collect()
+            }
+            What::Index(..) | What::Sequence => Vec::new(),
+        };
+        rows.extend(columns.iter().enumerate().map(|(at, column)| column_row(fill, catalog, &class, at, column)));
+    }
+    rows
+}
+
+/// How the standard's views name a type.
+pub(super) fn data_type(ty: &PgType) -> String {
+    match ty {
+        PgType::Array(_) => "ARRAY".to_owned(),
+        PgType::Enum(_) => "USER-DEFINED".to_owned(),
+        // Without its modifier.
+        PgType::Varchar(_) => PgType::Varchar(None).to_string(),
+        PgType::Bpchar(_) => PgType::Bpchar(None).to_string(),
+        PgType::Numeric(_) => PgType::Numeric(None).to_string(),
+        ty => ty.unlimited().to_string(),
+    }
+}
+
+fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usize, column: &Column) -> Row {
+    let database = || Value::text(catalog.current_database());
+    let optional = |n: Option<i64>| n.map_or(Value::Null, Value::Int);
+    let (precision, radix, scale) = match &column.ty {
+        PgType::Int2 => (Some(16), Some(2), Some(0)),
+        PgType::Int4 => (Some(32), Some(2), Some(0)),
+        PgType::Int8 => (Some(64), Some(2), Some(0)),
+        PgType::Float4 => (Some(24), Some(2), None),
+        PgType::Float8 => (Some(53), Some(2), None),
+        PgType::Numeric(None) => (None, Some(10), None),
+        PgType::Numeric(Some((precision, scale))) => (Some(*precision as i64), Some(10), Some(*scale as i64)),
+        _ => (None, None, None),
+    };
+    let (length, octets) = match &column.ty {
+        PgType::Varchar(Some(n)) | PgType::Bpchar(Some(n)) => (Some(*n as i64), Some(*n as i64 * 4)),
+        PgType::Text | PgType::Varchar(None) => (None, Some(1 << 30)),
+        _ => (None, None),
+    };
+    let fraction = match &column.ty {
+        PgType::Limited(_, limits) => Some(limits.precision.map_or(6, i64::from)),
+        PgType::Timestamptz | PgType::Timestamp | PgType::Time | PgType::Interval => Some(6),
+        PgType::Date => Some(0),
+        _ => None,
+    };
+    let number = |of: fn(&SequenceDef) -> i64| {
+        Value::opt_text(column.sequence.as_ref().map(|sequence| of(sequence).to_string()))
+    };
+    let computed = match &column.source {
+        ColumnSource::Computed(_) => column.expression.as_ref(),
+        _ => None,
+    };
+    fill.row([
+        ("table_catalog", database()),
+        ("table_schema", Value::text(&class.schema)),
+        ("table_name", Value::text(&class.name)),
+        ("column_name", Value::text(&column.name)),
+        ("ordinal_position", Value::Int(at as i64 + 1)),
+        ("column_default", Value::opt_text(column.expression.as_ref().filter(|_| computed.is_none()))),
+        ("is_nullable", yes_or_no(column.nullable)),
+        ("data_type", Value::text(data_type(&column.ty))),
+        ("character_maximum_length", optional(length)),
+        ("character_octet_length", optional(octets)),
+        ("numeric_precision", optional(precision)),
+        ("numeric_precision_radix", optional(radix)),
+        ("numeric_scale", optional(scale)),
+        ("datetime_precision", optional(fraction)),
+        ("udt_catalog", database()),
+        ("udt_schema", Value::text("pg_catalog")),
+        ("udt_name", Value::text(column.ty.internal_name())),
+        ("dtd_identifier", Value::text((at + 1).to_string())),
+        ("is_self_referencing", yes_or_no(false)),
+        ("is_identity", yes_or_no(matches!(column.source, ColumnSource::Identity { .. }))),
+        (
+            "identity_generation",
+            match column.source {
+                ColumnSource::Identity { always: true } => Value::text("ALWAYS"),
+                ColumnSource::Identity { always: false } => Value::text("BY DEFAULT"),
+                _ => Value::Null,
+            },
+        ),
+        ("identity_start", number(|sequence| sequence.start)),
+        ("identity_increment", number(|sequence| sequence.increment)),
+        ("identity_maximum", number(|sequence| sequence.max)),
+        ("identity_minimum", number(|sequence| sequence.min)),
+        ("identity_cycle", yes_or_no(column.sequence.as_ref().is_some_and(|sequence| sequence.cycle))),
+        ("is_generated", Value::text(if computed.is_some() { "ALWAYS" } else { "NEVER" })),
+        ("generation_expression", Value::opt_text(computed)),
+        ("is_updatable", yes_or_no(column.updatable)),
+    ])
+}

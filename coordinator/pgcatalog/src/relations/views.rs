@@ -1,0 +1,120 @@
+//! The views of `pg_catalog` over tables, views and indexes.
+
+use super::Maker;
+use super::model::{What, classes, indexes};
+use super::objects::int;
+use crate::quote_ident;
+use crate::schema::Filler;
+use crate::system::SystemCatalog;
+use crate::value::{Row, Value};
+
+pub(super) fn maker(name: &str) -> Option<Maker> {
+    Some(match name {
+        "pg_tables" => tables,
+        "pg_views" => views,
+        "pg_matviews" => materialized_views,
+        "pg_indexes" => index_rows,
+        "pg_stat_user_tables" | "pg_stat_all_tables" => statistics,
+        _ => return None,
+    })
+}
+
+fn tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = classes(catalog).into_iter().filter(|class| class.kind == 'r').map(|class| {
+        let (has_index, has_trigger) = match &class.what {
+            What::Table(table) => (!indexes(table).is_empty(), table.hypertable.is_some()),
+            _ => (false, false),
+        };
+        fill.row([
+            ("schemaname", Value::text(class.schema)),
+            ("tablename", Value::text(class.name)),
+            ("tableowner", Value::text(class.owner)),
+            ("hasindexes", Value::Bool(has_index)),
+            ("hasrules", Value::Bool(false)),
+            ("hastriggers", Value::Bool(has_trigger)),
+            ("rowsecurity", Value::Bool(matches!(&class.what, What::Table(table) if table.security.is_enabled))),
+        ])
+    });
+    rows.collect()
+}
+
+/// As `pg_get_viewdef` gives it; NULL for a relation that has no query.
+pub(crate) fn view_definition(catalog: &dyn SystemCatalog, oid: u32, pretty: bool) -> Value {
+    Value::opt_text(catalog.query_text(proto::TableId(oid), pretty).map(|query| format!(" {query};")))
+}
+
+fn views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let rows = catalog.views().into_iter().map(|view| {
+        fill.row([
+            ("schemaname", Value::text(view.schema)),
+            ("viewname", Value::text(view.name)),
+            ("viewowner", Value::text(view.owner)),
+            ("definition", view_definition(catalog, view.oid, false)),
+        ])
+    });
+    rows.collect()
+}
+
+fn materialized_views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let tables = catalog.tables();
+    let views = tables.iter().filter_map(|table| Some((table, table.query.as_ref()?)));
+    let rows = views.map(|(table, query)| {
+        fill.row([
+            ("schemaname", Value::text(&table.schema)),
+            ("matviewname", Value::text(&table.name)),
+            ("matviewowner", Value::text(&table.owner)),
+            ("hasindexes", Value::Bool(!indexes(table).is_empty())),
+            ("ispopulated", Value::Bool(query.is_populated)),
+            ("definition", view_definition(catalog, table.id.0, false)),
+        ])
+    });
+    rows.collect()
+}
+
+fn index_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for table in catalog.tables() {
+        for index in indexes(&table) {
+            let relation = format!("{}.{}", quote_ident(&table.schema), quote_ident(&table.name));
+            rows.push(fill.row([
+                ("schemaname", Value::text(&table.schema)),
+                ("tablename", Value::text(&table.name)),
+                ("indexname", Value::text(&index.name)),
+                ("indexdef", Value::text(index.definition(catalog, &table, &relation, false))),
+            ]));
+        }
+    }
+    rows
+}
+
+/// Nothing is counted yet: the tables with zeros, which is what a fresh PostgreSQL shows.
+fn statistics(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let counters = [
+        "seq_scan",
+        "seq_tup_read",
+        "idx_scan",
+        "idx_tup_fetch",
+        "n_tup_ins",
+        "n_tup_upd",
+        "n_tup_del",
+        "n_tup_hot_upd",
+        "n_live_tup",
+        "n_dead_tup",
+        "n_mod_since_analyze",
+        "n_ins_since_vacuum",
+        "vacuum_count",
+        "autovacuum_count",
+        "analyze_count",
+        "autoanalyze_count",
+    ];
+    let rows = classes(catalog).into_iter().filter(|class| class.kind == 'r').map(|class| {
+        let mut row = fill.row([
+            ("relid", int(class.oid)),
+            ("schemaname", Value::text(class.schema)),
+            ("relname", Value::text(class.name)),
+        ]);
+        counters.iter().for_each(|counter| fill.set(&mut row, counter, int(0)));
+        row
+    });
+    rows.collect()
+}

@@ -1,0 +1,346 @@
+//! What the catalogs are made from: the objects that exist, and the session that asks. It is synchronous, and blocks where it
+//! has to ask the data nodes.
+
+use catalog::{DomainDef, EnumDef, FunctionDef, Job, SequenceDef, SequencePosition};
+use cluster::txn::locks::Wanted;
+use cluster::txn::{ListedReplica, ListedTransaction};
+use definitions::{ChunkDef, Replica, TableDef};
+use jobs::History;
+use proto::tls::Protection;
+use proto::{ChunkStats, TableId};
+use service::access::Line;
+use std::sync::Arc;
+use tree::Stored;
+use types::PgType;
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Schema {
+    pub oid: u32,
+    pub name: String,
+    pub owner: String,
+    pub acl: Option<Vec<String>>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct View {
+    pub oid: u32,
+    pub is_barrier: bool,
+    /// `local` or `cascaded`.
+    pub check_option: Option<&'static str>,
+    pub schema: String,
+    pub name: String,
+    pub owner: String,
+    pub columns: Vec<(String, PgType)>,
+    /// The relations it needs.
+    pub reads: Vec<TableId>,
+    /// Of a continuous aggregate, with the table of its partials.
+    pub continuous: Option<(Arc<definitions::continuous::ContinuousDef>, Arc<TableDef>)>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Role {
+    pub oid: u32,
+    pub name: String,
+    pub superuser: bool,
+    pub inherit: bool,
+    pub create_role: bool,
+    pub create_db: bool,
+    pub login: bool,
+    pub connection_limit: i32,
+    pub valid_until_us: Option<i64>,
+    pub member_of: Vec<String>,
+    pub admin_of: Vec<String>,
+    pub bypass_rls: bool,
+    pub replication: bool,
+    /// `name=value`, by the oid of the database that they are for; 0 is all.
+    pub settings: Vec<(u32, Vec<String>)>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Database {
+    pub oid: u32,
+    pub name: String,
+    pub owner: String,
+    pub acl: Option<Vec<String>>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct DataNodeServer {
+    pub oid: u32,
+    pub name: String,
+    pub owner: String,
+    pub host: String,
+    pub port: u16,
+    pub dbname: String,
+    pub available: bool,
+    /// The node answered when last asked.
+    pub up: bool,
+    /// `role=U/grantor` items.
+    pub acl: Option<Vec<String>>,
+}
+
+/// As `pg_settings` shows it; texts are empty where it has NULL.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Setting {
+    pub name: String,
+    /// Without its unit.
+    pub value: String,
+    pub unit: &'static str,
+    pub category: &'static str,
+    pub description: &'static str,
+    /// `user`, `superuser`, `postmaster`, `internal`.
+    pub context: &'static str,
+    /// `bool`, `integer`, `string`, `enum`, `real`.
+    pub vartype: &'static str,
+    /// `default`, `client`, `session`.
+    pub source: &'static str,
+    pub min: String,
+    pub max: String,
+    pub choices: &'static [&'static str],
+    pub default: String,
+    pub reset: String,
+}
+
+/// One backend, for `pg_stat_activity`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Activity {
+    pub pid: i32,
+    pub user: String,
+    pub database: String,
+    pub application: String,
+    /// `None`: the one who asks has no right to know more.
+    pub details: Option<ActivityDetails>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct ActivityDetails {
+    pub tls: Option<Arc<Protection>>,
+    pub client_addr: Option<String>,
+    pub client_port: Option<i32>,
+    pub backend_start_us: i64,
+    pub xact_start_us: Option<i64>,
+    pub query_start_us: Option<i64>,
+    /// `active`, `idle`, `idle in transaction`.
+    pub state: String,
+    pub query: String,
+}
+
+/// A statement that this session has prepared, for `pg_prepared_statements`.
+#[derive(Debug, Clone)]
+pub struct PreparedStatement {
+    pub name: String,
+    pub text: Arc<str>,
+    pub made_us: i64,
+    pub params: Vec<PgType>,
+    /// By PREPARE and not by the protocol.
+    pub from_sql: bool,
+}
+
+/// An open cursor of this session, for `pg_cursors`.
+#[derive(Debug, Clone)]
+pub struct OpenCursor {
+    pub name: String,
+    pub text: Arc<str>,
+    pub made_us: i64,
+    pub holdable: bool,
+    pub scrollable: bool,
+}
+
+/// For `pg_locks`.
+#[derive(Debug, Clone)]
+pub struct ListedLock {
+    pub wanted: Wanted,
+    /// Else it is waited for.
+    pub granted: bool,
+    /// In which its object is.
+    pub database: Option<String>,
+}
+
+/// Bytes of a table: heap and index. Zero where nothing is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Bytes {
+    pub table: u64,
+    pub index: u64,
+}
+
+/// What exists in the session's database and cluster, and who asks.
+pub trait SystemCatalog: Send + Sync {
+    fn tables(&self) -> Vec<Arc<TableDef>>;
+    fn views(&self) -> Vec<View>;
+    /// As `pg_get_expr` prints it. The expressions of a domain have no `table`.
+    fn expression_text(&self, expr: &Stored, table: Option<&TableDef>, pretty: bool) -> String;
+    fn trigger_condition_text(&self, expr: &Stored, table: &TableDef, pretty: bool) -> String;
+    /// The query of a view, a materialized view or a continuous aggregate, without a `;`.
+    fn query_text(&self, relation: TableId, pretty: bool) -> Option<String>;
+    /// The columns of a view that statements may change.
+    fn updatable_columns(&self, view: TableId) -> Vec<String>;
+    /// All but `pg_catalog`, `information_schema`, `pg_toast` and TimescaleDB's own.
+    fn schemas(&self) -> Vec<Schema>;
+    fn roles(&self) -> Vec<Role>;
+    fn databases(&self) -> Vec<Database>;
+    fn data_nodes(&self) -> Vec<DataNodeServer>;
+    fn chunks(&self, table: TableId) -> Vec<Arc<ChunkDef>>;
+    /// Of this database, by number, with what became of their runs.
+    fn jobs(&self) -> Vec<(Arc<Job>, Option<History>)>;
+    /// Whether `CREATE EXTENSION timescaledb` was run in this database.
+    fn timescaledb(&self) -> bool;
+    fn enums(&self) -> Vec<Arc<EnumDef>>;
+    /// Class, oid and part of what has a comment that no other method tells, and the comment.
+    fn comments(&self) -> Vec<(String, u32, u32, String)> {
+        Vec::new()
+    }
+    fn domains(&self) -> Vec<Arc<DomainDef>> {
+        Vec::new()
+    }
+    /// Name, oid, schema and version of the other extensions that were created.
+    fn other_extensions(&self) -> Vec<(String, u32, String, String)>;
+
+    fn session_user(&self) -> String;
+    fn current_user(&self) -> String;
+    fn current_database(&self) -> String;
+    /// As set, without the implicit `pg_catalog`; `"$user"` already replaced.
+    fn search_path(&self) -> Vec<String>;
+    /// Where this session's temporary relations are, which is in its search path.
+    fn temporary_schema(&self) -> Option<String>;
+    fn settings(&self) -> Vec<Setting>;
+    /// One setting by its lower-case name; also those `settings` does not list.
+    fn setting(&self, name: &str) -> Option<String>;
+    fn backend_pid(&self) -> i32;
+    /// `15.18 (Seriatim 0.1.0)`: what `server_version` shows.
+    fn server_version(&self) -> String;
+    /// The transaction's `now()`.
+    fn now_us(&self) -> i64;
+    fn started_us(&self) -> i64;
+    fn in_recovery(&self) -> bool {
+        false
+    }
+
+    fn table_bytes(&self, table: TableId) -> Bytes;
+    fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes;
+    fn database_bytes(&self, name: &str) -> u64;
+    fn activity(&self) -> Vec<Activity>;
+    /// Of a relation, of its column at a place, or of a function; `None` when nothing was granted.
+    fn acl(&self, oid: u32, column: Option<usize>) -> Option<Vec<String>> {
+        let _ = (oid, column);
+        None
+    }
+    /// Role, schema, `r`, `S` or `f`, and what is granted on those it makes.
+    fn default_acls(&self) -> Vec<(String, Option<String>, char, Vec<String>)> {
+        Vec::new()
+    }
+    /// The lines of `pg_hba.conf`, as they are now.
+    fn access_lines(&self) -> Vec<Line> {
+        Vec::new()
+    }
+    /// Whether the current user may read a relation of `pg_catalog`.
+    fn may_read(&self, relation: &str) -> bool {
+        let _ = relation;
+        true
+    }
+    fn prepared_statements(&self) -> Vec<PreparedStatement> {
+        Vec::new()
+    }
+    fn cursors(&self) -> Vec<OpenCursor> {
+        Vec::new()
+    }
+    fn locks(&self) -> Vec<ListedLock> {
+        Vec::new()
+    }
+    /// With the last number that was given.
+    fn sequences(&self) -> Vec<(Arc<SequenceDef>, SequencePosition)> {
+        Vec::new()
+    }
+    /// How it is, and what its node says of it.
+    fn replica(&self, _chunk: &ChunkDef, _replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
+        (ListedReplica::default(), None)
+    }
+    /// Those that the user may see.
+    fn slow_queries(&self) -> Vec<SlowQuery> {
+        Vec::new()
+    }
+    /// What has not ended everywhere.
+    fn transactions(&self) -> Vec<ListedTransaction> {
+        Vec::new()
+    }
+    /// The user's.
+    fn routines(&self) -> Vec<Arc<FunctionDef>> {
+        Vec::new()
+    }
+    /// What `pg_proc` lists besides these and PostgreSQL's own; their oids follow from their order.
+    fn functions(&self) -> Vec<ListedFunction> {
+        Vec::new()
+    }
+
+    /// Privileges: `has_table_privilege` and its family. `object` is `table`, `schema`, `database`, `server`, …; relations of
+    /// users are named by their oid. `to_grant`: to give it to others.
+    fn has_privilege(&self, role: &str, object: &str, name: &str, privilege: &str, to_grant: bool) -> bool {
+        let _ = (role, object, name, privilege, to_grant);
+        true
+    }
+}
+
+/// A function as `\df` shows it; types are spelled as `format_type` does.
+#[derive(Debug, Clone)]
+pub struct ListedFunction {
+    pub name: &'static str,
+    /// `f` function, `a` aggregate, `p` procedure.
+    pub kind: char,
+    pub arguments: Vec<ListedArgument>,
+    /// `SETOF text`, `TABLE(a integer, …)`; empty for a procedure.
+    pub result: String,
+    pub set: bool,
+}
+
+#[derive(Debug, Clone)]
+pub struct ListedArgument {
+    /// Empty when it has none.
+    pub name: &'static str,
+    pub ty: &'static str,
+    /// Empty when it must be given.
+    pub default: &'static str,
+}
+
+impl ListedFunction {
+    pub fn argument_list(&self, with_defaults: bool) -> String {
+        let spelled = self.arguments.iter().map(|argument| {
+            let name = match argument.name {
+                "" => String::new(),
+                name => format!("{} ", super::quote_ident(name)),
+            };
+            let default = match argument.default {
+                default if with_defaults && !default.is_empty() => format!(" DEFAULT {default}"),
+                _ => String::new(),
+            };
+            format!("{name}{}{default}", argument.ty)
+        });
+        spelled.collect::<Vec<_>>().join(", ")
+    }
+
+    pub fn argument_oids(&self) -> Vec<u32> {
+        self.arguments.iter().map(|argument| type_oid(argument.ty)).collect()
+    }
+
+    pub fn result_oid(&self) -> u32 {
+        type_oid(self.result.trim_start_matches("SETOF "))
+    }
+}
+
+/// Records for tables; 0 for a name that means nothing.
+fn type_oid(ty: &str) -> u32 {
+    match ty {
+        "\"any\"" => 2276,
+        "anyelement" => 2283,
+        "" => PgType::Void.oid(),
+        table if table.starts_with("TABLE(") => PgType::Record.oid(),
+        other => PgType::parse(other).map_or(0, |ty| ty.oid()),
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct SlowQuery {
+    pub user: String,
+    pub database: String,
+    pub text: Arc<str>,
+    pub started_us: i64,
+    pub duration: std::time::Duration,
+}

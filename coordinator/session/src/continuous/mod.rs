@@ -1,0 +1,10 @@
+//! Continuous aggregates kept up (`semantics::continuous` says what they are; `ddl` makes them).
+//!
+//! `refresh` replaces dirty partials · `retention` turns those of dropped rows into history. Both write through `ddl::Partials`.
+//!
+//! Invariants
+//! - Partials and the coverage that describes them change in one transaction.
+//! - One transaction at a time changes an aggregate: it locks the table of partials. Readers and writers of rows never wait.
+
+mod refresh;
+mod retention;

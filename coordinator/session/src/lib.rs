@@ -1,0 +1,338 @@
+//! One client's session: its identity, settings, transaction block, prepared statements and cursors. It runs queries and writes,
+//! and hands definitions to `ddl`.
+//!
+//! It stores no rows (nodes do, behind `proto::DataNode`) and speaks no protocol: `frontend` does, and reaches it through the
+//! traits of `service`. `binder` gives SQL its meaning, and `cluster` routes rows and decides commits.
+//!
+//! The life of a statement: `server` lets the client in. `sql_session` has the text parsed, or finds its plan in the
+//! `statement_cache`. `dispatch` routes it, `block` tracks its transaction, and `ending` commits that.
+//!
+//! - Queries: `query`, `explain`, `cursor` and `locking`. `relations` and `lookups` resolve their names, `policies` and
+//!   `restricted` limit what a role sees, and `host` answers the calls of their plans.
+//! - Writes: `write/` and `copy`. Routines: `routines/` calls them, and `procedure/` compiles PL/pgSQL.
+//! - The session's own state: `control`, `savepoint`, `setting_statements`, `prepared`, `notifications`, `sequences` and `temporary`.
+//! - For the crates below: `ddl_context` answers `ddl`, `system` answers `pgcatalog`, and `job` runs jobs.
+//! - Maintenance: `continuous/` refreshes aggregates, `backup` reads the past and restores, and `upgrade` binds old definitions.
+//!
+//! Invariants
+//! - Every statement runs inside a transaction, the block's or an implicit one that `sync` ends.
+//! - No text of a statement that others may see has a password.
+//! - A session is in the list of open ones as long as its `Presence` lives.
+
+mod audited;
+mod backup;
+mod block;
+mod continuous;
+mod control;
+mod copy;
+mod copy_file;
+mod cursor;
+mod ddl_context;
+mod dispatch;
+mod ending;
+mod endpoints;
+mod explain;
+mod functions;
+mod gate;
+mod host;
+mod job;
+mod key_values;
+mod locking;
+mod lookups;
+mod measure;
+mod nodes;
+mod notifications;
+mod parse_memory;
+mod policies;
+mod prepared;
+mod privileges;
+mod procedure;
+mod query;
+mod relations;
+mod restricted;
+mod routines;
+mod savepoint;
+mod scroll;
+mod sequences;
+mod server;
+mod setting_statements;
+mod sql_session;
+mod statement_cache;
+mod system;
+mod table_locks;
+mod table_rewrite;
+mod temporary;
+#[cfg(test)]
+mod tests;
+mod text_rows;
+mod upgrade;
+mod write;
+
+pub use gate::Gate;
+pub use server::{Load, SqlServer, SqlServerOptions};
+
+use block::{Block, Isolation};
+use catalog::{CatalogChange, CatalogState, Relation};
+use cluster::txn::locks::{Owner, Term};
+use cluster::txn::{Cluster, Reads, Snapshot, Transaction};
+use cursor::Cursors;
+use definitions::{AggregateUse, Settings, Shuffling};
+use proto::{Error, Result, SqlState, TxnId};
+use service::{Cancels, Configuration, Notice, Statements};
+use settings::Variables;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use temporary::Temporary;
+use tokio::sync::Mutex;
+use types::TimeContext;
+
+/// The open transaction. Shared with a COPY's sink, which outlives the statement's `execute`; never held by two at once.
+pub(crate) type SharedTransaction = Arc<Mutex<Transaction>>;
+
+pub struct Session {
+    server: Arc<server::Shared>,
+    presence: server::Presence,
+    /// Who logged in.
+    login_user: String,
+    database: String,
+    variables: Variables,
+    /// What the client was last told of the reported settings.
+    told: Option<Variables>,
+    block: Block,
+    transaction: Option<SharedTransaction>,
+    statements: Statements,
+    cursors: Cursors,
+    /// Rows of statements that are not written yet.
+    group: Option<write::insert_batching::Group>,
+    temporary: Temporary,
+    /// Whether a statement that may change something ran in the open transaction.
+    wrote: AtomicBool,
+    autocommit: write::Autocommit,
+    /// Of the last SELECT, until its transaction ends.
+    source: Option<endpoints::Source>,
+    notices: Vec<Notice>,
+    subscription: notifications::Subscription,
+    /// What it got of sequences.
+    given: Arc<parking_lot::Mutex<sequences::Given>>,
+    /// Keys that foreign keys are still to be looked after for.
+    pending_keys: Arc<parking_lot::Mutex<write::PendingKeys>>,
+    /// Triggers that are still to run.
+    fired: Arc<parking_lot::Mutex<write::Fired>>,
+    /// Of a statement with others in its WITH, while it runs.
+    parts: write::WithParts,
+    functions: routines::Running,
+    /// How many statements of procedures, functions and triggers are under way, one within the other.
+    procedures_depth: u32,
+    /// The compiled bodies of the PL/pgSQL functions that it has called.
+    bodies: procedure::Bodies,
+    /// Tables whose trigger runs while earlier rows of its statement are not stored yet. In PostgreSQL it would see them.
+    unstored: Vec<proto::TableId>,
+    /// Of the tables it wrote to last.
+    rules: Vec<Arc<write::RowRules>>,
+}
+
+impl Session {
+    /// The role whose rights count: SET ROLE's, else the session's user.
+    pub(crate) fn current_user(&self) -> &str {
+        self.variables.current_user()
+    }
+
+    /// Who logged in, unless a superuser has said SET SESSION AUTHORIZATION.
+    fn session_user(&self) -> &str {
+        self.variables.raw("session_authorization")
+    }
+
+    pub(crate) fn notice(&mut self, notice: Notice) {
+        if self.variables.sends(notice.severity) {
+            self.notices.push(notice);
+        }
+    }
+
+    /// How long a lock is held that ends with the open transaction, begun now if there is none. What that waits for from
+    /// now on, it waits for as long as `lock_timeout` says.
+    pub(crate) async fn transaction_term(&mut self) -> Term {
+        let (transaction, limit) = (self.transaction(), self.lock_timeout());
+        let mut transaction = transaction.lock().await;
+        transaction.set_lock_timeout(limit);
+        Term::Transaction(transaction.id().number)
+    }
+
+    /// The open transaction, begun now if there is none.
+    pub(crate) fn transaction(&mut self) -> SharedTransaction {
+        let (cluster, owner) = (&self.server.cluster, self.lock_owner());
+        self.transaction.get_or_insert_with(|| Arc::new(Mutex::new(cluster.begin_for(owner)))).clone()
+    }
+
+    /// Who takes its locks.
+    pub(crate) fn lock_owner(&self) -> Owner {
+        Owner::session(self.presence.pid())
+    }
+
+    /// `lock_timeout`.
+    pub(crate) fn lock_timeout(&self) -> Option<Duration> {
+        self.variables.lock_timeout()
+    }
+
+    /// Before each statement: at READ COMMITTED it sees what others have committed by now.
+    ///
+    /// # Errors
+    /// When another transaction committed what makes this one's definitions impossible.
+    pub(crate) async fn refresh(&mut self) -> Result<()> {
+        match (&self.transaction, self.block.characteristics.isolation) {
+            (Some(transaction), Isolation::ReadCommitted) => transaction.lock().await.refresh(),
+            _ => Ok(()),
+        }
+    }
+
+    /// What exists, as this transaction sees it.
+    pub(crate) async fn catalog(&mut self) -> Arc<CatalogState> {
+        let transaction = self.transaction();
+        let transaction = transaction.lock().await;
+        transaction.catalog().clone()
+    }
+
+    /// What the current statement reads, and the transaction's own rows.
+    ///
+    /// # Errors
+    /// Of rows still on their way to the nodes.
+    pub(crate) async fn snapshot(&mut self) -> Result<(Arc<Snapshot>, Option<TxnId>)> {
+        let transaction = self.transaction();
+        let mut transaction = transaction.lock().await;
+        transaction.align_snapshot().await?;
+        if self.parts.hides_own() {
+            return Ok((Arc::clone(transaction.snapshot()), None));
+        }
+        Ok((Arc::clone(transaction.snapshot()), transaction.read_txn().await?))
+    }
+
+    /// Where to note what a SERIALIZABLE transaction reads.
+    async fn reads(&mut self) -> Option<Arc<Reads>> {
+        if self.block.characteristics.isolation != Isolation::Serializable {
+            return None;
+        }
+        Some(self.transaction().lock().await.reads())
+    }
+
+    pub(crate) fn cluster(&self) -> &Arc<Cluster> {
+        &self.server.cluster
+    }
+
+    pub(crate) fn configuration(&self) -> &Configuration {
+        &self.server.options.configuration
+    }
+
+    pub(crate) fn cancels(&self) -> &Cancels {
+        &self.server.cancels
+    }
+
+    pub(crate) fn shown(&self, name: &str) -> Result<String> {
+        self.variables_now().show(name)
+    }
+
+    /// The settings, and those that are the transaction's.
+    fn variables_now(&self) -> Variables {
+        let mut now = self.variables.clone();
+        let block::Characteristics { isolation, read_only, deferrable } = self.block.characteristics;
+        now.set_base("transaction_isolation", isolation.name());
+        now.set_base("transaction_read_only", if read_only { "on" } else { "off" });
+        now.set_base("transaction_deferrable", if deferrable { "on" } else { "off" });
+        now
+    }
+
+    /// The role may have changed.
+    fn note_superuser(&mut self, catalog: &CatalogState) {
+        let superuser = catalog.role(self.current_user()).is_ok_and(|role| role.superuser);
+        self.variables.set_base("is_superuser", if superuser { "on" } else { "off" });
+    }
+
+    /// A new object's oid.
+    pub(crate) fn new_oid(&self) -> u32 {
+        self.server.cluster.new_oid()
+    }
+
+    /// Whether the session's role may stop the session with this process number.
+    pub(crate) fn may_stop(&self, pid: i32) -> bool {
+        let catalog = self.server.cluster.catalog();
+        let user = self.current_user();
+        let owner = self.server.activity.lock().get(&pid).map(|other| other.user.clone());
+        catalog.role(user).is_ok_and(|role| role.superuser)
+            || owner.is_some_and(|owner| {
+                let held = catalog.inherited(user);
+                let is_superuser = catalog.role(&owner).is_ok_and(|role| role.superuser);
+                held.contains(&owner) || (!is_superuser && held.iter().any(|role| role == "pg_signal_backend"))
+            })
+    }
+
+    /// The table or view that a name means in this session.
+    fn find<'a>(&self, catalog: &'a CatalogState, name: &(Option<String>, String)) -> Option<Relation<'a>> {
+        self.caller().find(catalog, name)
+    }
+
+    /// Where relations are looked for that are named without a schema.
+    fn search_path(&self) -> Vec<String> {
+        self.caller().search_path()
+    }
+
+    /// Adds a change to the open transaction.
+    async fn change(&mut self, change: CatalogChange) -> Result<()> {
+        self.transaction().lock().await.change(change)
+    }
+
+    async fn is_superuser(&mut self) -> bool {
+        self.catalog().await.role(self.current_user()).is_ok_and(|role| role.superuser)
+    }
+
+    /// How this transaction reads and writes times.
+    ///
+    /// # Errors
+    /// 22023 when the session's zone is not known.
+    pub(crate) fn times(&self) -> Result<TimeContext> {
+        self.variables.times(self.block.now_us)
+    }
+
+    pub(crate) fn settings(&self) -> Settings {
+        let user = self.current_user().to_owned();
+        Settings {
+            time_zone: self.variables.raw("TimeZone").to_owned(),
+            styles: self.variables.styles(),
+            now_us: self.block.now_us,
+            search_path: self.variables.search_path(&user),
+            user,
+            database: self.database.clone(),
+            push_down: self.variables.is_on("enable_partitionwise_aggregate"),
+            shuffle: match self.variables.raw(settings::SHUFFLE) {
+                "on" => Shuffling::On,
+                "off" => Shuffling::Off,
+                _ => Shuffling::Auto,
+            },
+            aggregates: match self.variables.raw(settings::USE_AGGREGATES) {
+                // Whatever of the hypertable changes would keep it from committing.
+                _ if self.block.characteristics.isolation == Isolation::Serializable => AggregateUse::Off,
+                "on" => AggregateUse::On,
+                "exact" => AggregateUse::Exact,
+                _ => AggregateUse::Off,
+            },
+            unnest: self.variables.is_on(settings::UNNEST),
+            partitions: self.server.partitions,
+        }
+    }
+
+    /// # Errors
+    /// `25006` in a read-only transaction; `55000` during a restore, because running it again would undo the write.
+    pub(crate) fn check_writable(&self, what: &str) -> Result<()> {
+        self.check_not_read_only(what)?;
+        self.server.cluster.catalog().check_not_restoring()?;
+        self.wrote.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    fn check_not_read_only(&self, what: &str) -> Result<()> {
+        match self.block.characteristics.read_only {
+            true => {
+                Err(Error::new(SqlState::new("25006"), format!("cannot execute {what} in a read-only transaction")))
+            }
+            false => Ok(()),
+        }
+    }
+}

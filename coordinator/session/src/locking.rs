@@ -1,0 +1,318 @@
+//! SELECT … FOR UPDATE and FOR SHARE: the rows are read with their addresses, locked on their nodes until the transaction
+//! ends, and shown then. Who meets one that another transaction holds waits, as a statement that writes does (`write::rerun`).
+//!
+//! What FROM names is locked, not what views and sub-queries read.
+
+use super::Session;
+use super::query::{self, QueryPlan};
+use super::relations::LocalRelations;
+use super::write::{self, Basis, Start, Target, is_unchanged};
+use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
+use arrow::compute::{filter_record_batch, is_not_null, take_record_batch};
+use binder::{BoundLocking, Environment, LockStrength, RowsCount, Variables, Waiting, bind_locking};
+use cluster::ingest::{Addresses, Met};
+use cluster::txn::locks::{Mode, RowName, RowTurn};
+use datafusion::scalar::ScalarValue;
+use futures::StreamExt;
+use planner::target::ADDRESS;
+use planner::{Bindable, ForClient, Memory};
+use proto::{Error, Result, SqlState, WriteKind};
+use service::{Outcome, OutputColumn, Tag};
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+use syntax::ast::Query;
+use types::PgType;
+
+pub struct LockingPlan {
+    /// Its last columns are the addresses of each target's rows.
+    query: QueryPlan,
+    /// How many columns come before them.
+    shown_count: usize,
+    targets: Vec<(Target, WriteKind)>,
+    waiting: Waiting,
+    basis: Basis,
+    variables: Arc<Variables>,
+}
+
+impl LockingPlan {
+    pub fn params(&self) -> Vec<PgType> {
+        self.query.params()
+    }
+
+    /// Whether it skips rows at which another statement has the turn, without asking their nodes.
+    fn skips_by_turns(&self) -> bool {
+        matches!((self.waiting, &self.targets[..]), (Waiting::Skip { .. }, [(_, WriteKind::Lock)]))
+    }
+
+    pub fn columns(&self) -> Vec<OutputColumn> {
+        self.query.columns().into_iter().take(self.shown_count).collect()
+    }
+}
+
+/// `None` when the query locks no table's rows.
+///
+/// # Errors
+/// `0A000` for what has no rows of a table to lock; `42501` without the right to change them.
+pub(super) async fn prepare(
+    session: &mut Session,
+    query: &Query,
+    declared: &[Option<PgType>],
+    variables: &Arc<Variables>,
+) -> Result<Option<LockingPlan>> {
+    if query.locks.is_empty() {
+        return Ok(None);
+    }
+    let bind = |environment: &Environment| bind_locking(query, declared, &Environment { variables, ..*environment });
+    let (BoundLocking { query: bound, targets, waiting }, basis) = Box::pin(write::bound(session, bind)).await?;
+    if targets.is_empty() {
+        return Ok(None);
+    }
+    let basis = basis.with_time(session, bound.reads_zone, bound.reads_clock);
+    let catalog = session.catalog().await;
+    let targets = targets.iter().map(|(target, strength)| {
+        let kind = if *strength == LockStrength::Share { WriteKind::Share } else { WriteKind::Lock };
+        Ok((Target::of(&catalog, target)?, kind))
+    });
+    let targets = targets.collect::<Result<Vec<_>>>()?;
+    let shown_count = bound.query.columns.len() - ADDRESS.len() * targets.len();
+    let bound: Arc<dyn Bindable> = if variables.all.is_empty() { Arc::new(ForClient(bound)) } else { Arc::new(bound) };
+    let own = relations(session, &targets).await?;
+    let query = query::prepare_bindable(session, bound, &own).await?;
+    Ok(Some(LockingPlan { query, shown_count, targets, waiting, basis, variables: Arc::clone(variables) }))
+}
+
+/// `None` where there is no count, or it is NULL. `clause` is LIMIT or OFFSET, and `code` that of its error.
+fn count_of(count: RowsCount, params: &[ScalarValue], clause: &str, code: &'static str) -> Result<Option<u64>> {
+    let count = match count {
+        RowsCount::Absent => None,
+        RowsCount::Known(count) => Some(count),
+        RowsCount::Parameter(at) => match params.get(at).map(|value| value.cast_to(&PgType::Int8.arrow())) {
+            Some(Ok(ScalarValue::Int64(count))) => count,
+            _ => return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("{clause} must be a number"))),
+        },
+    };
+    let negative = |_| Error::new(SqlState::new(code), format!("{clause} must not be negative"));
+    count.map(|count| u64::try_from(count).map_err(negative)).transpose()
+}
+
+/// # Errors
+/// `55P03` for NOWAIT; `40001`, `40P01`, and those of the query.
+pub(super) async fn run(
+    session: &mut Session,
+    query: &Query,
+    plan: &LockingPlan,
+    params: &[ScalarValue],
+) -> Result<Outcome> {
+    let shares = plan.targets.iter().all(|(_, kind)| *kind == WriteKind::Share);
+    session.check_writable(if shares { "SELECT FOR SHARE" } else { "SELECT FOR UPDATE" })?;
+    let tables = plan.targets.iter().map(|(target, _)| &*target.table).collect::<Vec<_>>();
+    let mut start = Start::of_locking(session, &tables).await?;
+    let (memory, batches) = loop {
+        let renewed = renewed(session, query, plan).await?;
+        match attempt(session, renewed.as_ref().unwrap_or(plan), params).await {
+            Ok(locked) => break locked,
+            Err(error) => start.again(session, error, false).await?,
+        }
+    };
+    let columns = plan.columns().into();
+    let stream = futures::stream::iter(batches).map(move |batch| {
+        let _ = &memory;
+        Ok(batch)
+    });
+    Ok(Outcome::Rows { columns, stream: stream.boxed(), tag: Tag::Counted("SELECT".into()) })
+}
+
+/// # Errors
+/// `42501`; of policies.
+async fn relations(session: &mut Session, targets: &[(Target, WriteKind)]) -> Result<LocalRelations> {
+    let mut own = LocalRelations::new();
+    for (target, _) in targets {
+        target.check_rights(session).await?;
+        own.extend(target.own(session).await?);
+    }
+    Ok(own)
+}
+
+/// The query planned anew, if one of its relations has changed.
+async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Result<Option<LockingPlan>> {
+    let catalog = session.catalog().await;
+    if plan.targets.iter().all(|(target, _)| is_unchanged(&catalog, &target.table)) && plan.basis.holds(session).await?
+    {
+        return Ok(None);
+    }
+    let declared = plan.params().into_iter().map(Some).collect::<Vec<_>>();
+    match Box::pin(prepare(session, query, &declared, &plan.variables)).await? {
+        Some(renewed) if renewed.columns() == plan.columns() => {
+            for (target, _) in &renewed.targets {
+                session.lock_for_rows(&target.table, Mode::RowShare).await?;
+            }
+            Ok(Some(renewed))
+        }
+        _ => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")),
+    }
+}
+
+async fn attempt(
+    session: &mut Session,
+    plan: &LockingPlan,
+    params: &[ScalarValue],
+) -> Result<(Memory, Vec<RecordBatch>)> {
+    let own = relations(session, &plan.targets).await?;
+    // These may be changed by the time they are tried, and would make the statement begin again.
+    let held = if plan.skips_by_turns() { session.server.cluster.locks().row_queues.taken() } else { HashSet::new() };
+    let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
+    let memory = session.server.engine.memory("locked rows");
+    let mut batches = Vec::new();
+    while let Some(batch) = stream.next().await {
+        let batch = batch?;
+        memory.grow(batch.get_array_memory_size())?;
+        batches.push(batch);
+    }
+    drop(stream);
+    let kept = match plan.waiting {
+        Waiting::Skip { limit, offset } => {
+            let limit = count_of(limit, params, "LIMIT", "2201W")?.unwrap_or(u64::MAX);
+            let offset = count_of(offset, params, "OFFSET", "2201X")?.unwrap_or(0);
+            free(session, plan, (limit, offset), batches, &held).await?
+        }
+        Waiting::Wait | Waiting::NoWait => {
+            lock(session, plan, &batches, plan.waiting == Waiting::NoWait).await?;
+            batches
+        }
+    };
+    let places = (0..plan.shown_count).collect::<Vec<_>>();
+    let shown = |batch: RecordBatch| batch.project(&places).map_err(|error| Error::internal(error.to_string()));
+    Ok((memory, kept.into_iter().map(shown).collect::<Result<_>>()?))
+}
+
+/// Locks the rows of each table that the batches come from.
+async fn lock(session: &mut Session, plan: &LockingPlan, batches: &[RecordBatch], at_once: bool) -> Result<()> {
+    let limit = session.lock_timeout();
+    let transaction = session.transaction();
+    let mut transaction = transaction.lock().await;
+    transaction.set_lock_timeout(if at_once { Some(Duration::ZERO) } else { limit });
+    for (number, (target, kind)) in plan.targets.iter().enumerate() {
+        let (mut met, mut found) = (Met::default(), Vec::new());
+        for batch in batches {
+            let addresses = addresses(plan, batch, number)?;
+            let first = met.first(&addresses);
+            found.push(addresses.chosen(&first)?);
+        }
+        let locked = match transaction.claim(&target.table, &Addresses::all(&found), *kind).await {
+            Ok(()) => transaction.flush().await,
+            refused => refused,
+        };
+        locked.map_err(|error| match error.code {
+            SqlState::LOCK_NOT_AVAILABLE if at_once => {
+                let text = format!("could not obtain lock on row in relation \"{}\"", target.table.name);
+                Error::new(SqlState::LOCK_NOT_AVAILABLE, text)
+            }
+            _ => error,
+        })?;
+    }
+    Ok(())
+}
+
+/// The target's rows, without those that an outer join has made up.
+fn addresses(plan: &LockingPlan, batch: &RecordBatch, target: usize) -> Result<Addresses> {
+    let failed = |error: arrow::error::ArrowError| Error::internal(error.to_string());
+    let first = plan.shown_count + target * ADDRESS.len();
+    let addresses = batch.project(&(first..first + ADDRESS.len()).collect::<Vec<_>>()).map_err(failed)?;
+    let there = is_not_null(addresses.column(0)).map_err(failed)?;
+    let there: BooleanArray = there;
+    match there.true_count() == there.len() {
+        true => Addresses::of(&addresses),
+        false => Addresses::of(&filter_record_batch(&addresses, &there).map_err(failed)?),
+    }
+}
+
+/// SKIP LOCKED: the first rows that nobody else holds, now locked. Others had the turn at `held` when the statement began.
+async fn free(
+    session: &mut Session,
+    plan: &LockingPlan,
+    (limit, offset): (u64, u64),
+    batches: Vec<RecordBatch>,
+    held: &HashSet<RowName>,
+) -> Result<Vec<RecordBatch>> {
+    let as_count = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
+    // No more than is wanted: what is locked stays so.
+    let (mut missing, mut offset) =
+        (if limit == 0 { 0 } else { as_count(limit.saturating_add(offset)) }, as_count(offset));
+    let mut kept = Vec::new();
+    for batch in batches {
+        let mut rows = 0..batch.num_rows();
+        while missing > 0 && !rows.is_empty() {
+            let candidates = candidates(session, plan, &batch, &mut rows, missing, held).await?;
+            let locked = lock_free(session, plan, &batch, candidates).await?;
+            let passed_over = offset.min(locked.len());
+            (missing, offset) = (missing - locked.len(), offset - passed_over);
+            if passed_over < locked.len() {
+                kept.push(taken(&batch, &locked[passed_over..])?);
+            }
+        }
+    }
+    Ok(kept)
+}
+
+/// A row of a batch, with the turn at it.
+type Candidate = (u32, Option<RowTurn>);
+
+/// The next `count` of the `rows` that nobody else is known to hold.
+async fn candidates(
+    session: &mut Session,
+    plan: &LockingPlan,
+    batch: &RecordBatch,
+    rows: &mut std::ops::Range<usize>,
+    count: usize,
+    held: &HashSet<RowName>,
+) -> Result<Vec<Candidate>> {
+    let addresses = addresses(plan, batch, 0)?;
+    if !plan.skips_by_turns() || addresses.len() != batch.num_rows() {
+        return Ok(rows.take(count).map(|row| (row as u32, None)).collect());
+    }
+    let (queues, transaction) = (Arc::clone(&session.server.cluster.locks().row_queues), session.transaction());
+    let transaction = transaction.lock().await;
+    // A join may show one row several times.
+    let mut own = HashSet::new();
+    let candidate = |row: usize| {
+        let name = RowName::Address(addresses.get(row));
+        if own.contains(&name) || transaction.has_turn(name) {
+            return Some((row as u32, None));
+        }
+        let turn = if held.contains(&name) { None } else { queues.try_enter(name) }?;
+        own.insert(name);
+        Some((row as u32, Some(turn)))
+    };
+    Ok(rows.filter_map(candidate).take(count).collect())
+}
+
+/// Those of the rows that could be locked. They are tried together; where one of them is held, by halves.
+async fn lock_free(
+    session: &mut Session,
+    plan: &LockingPlan,
+    batch: &RecordBatch,
+    rows: Vec<Candidate>,
+) -> Result<Vec<u32>> {
+    let (mut tries, mut locked) = (vec![rows], Vec::new());
+    while let Some(mut tried) = tries.pop().filter(|tried| !tried.is_empty()) {
+        let rows = tried.iter().map(|(row, _)| *row).collect::<Vec<_>>();
+        match lock(session, plan, &[taken(batch, &rows)?], true).await {
+            Ok(()) => {
+                locked.extend(rows);
+                session.transaction().lock().await.keep_turns(tried.into_iter().filter_map(|(_, turn)| turn));
+            }
+            Err(error) if error.code != SqlState::LOCK_NOT_AVAILABLE => return Err(error),
+            Err(_) if tried.len() == 1 => {}
+            Err(_) => {
+                let later = tried.split_off(tried.len() / 2);
+                tries.extend([later, tried]);
+            }
+        }
+    }
+    Ok(locked)
+}
+
+fn taken(batch: &RecordBatch, rows: &[u32]) -> Result<RecordBatch> {
+    take_record_batch(batch, &UInt32Array::from(rows.to_vec())).map_err(|error| Error::internal(error.to_string()))
+}

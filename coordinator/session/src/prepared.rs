@@ -1,0 +1,102 @@
+//! PREPARE, EXECUTE, DEALLOCATE and their arguments.
+
+use super::Session;
+use super::dispatch::{self, Plan, done};
+use super::sql_session::parsed_of;
+use super::write::{self, RowExpressions};
+use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::datatypes::Schema;
+use binder::{Environment, bind_expression};
+use datafusion::scalar::ScalarValue;
+use functions::error::to_error;
+use proto::{Error, Result, SqlState};
+use service::Statements;
+use service::{Outcome, OutputColumn, Prepared, SqlSession, Statement as WireStatement};
+use std::sync::Arc;
+use syntax::ast::{Expr, Ident, Statement};
+use syntax::parse::{Command, Parsed, fold};
+use types::PgType;
+
+/// The statement inside is shown by the text of the whole PREPARE.
+pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<str>) -> Result<Outcome> {
+    let Command::Sql(Statement::Prepare { name, data_types, statement }) = &around.command else {
+        return Err(Error::internal("not a PREPARE"));
+    };
+    let name = fold(name);
+    session.statements.check_free(&name)?;
+    let catalog = session.catalog().await;
+    let types = data_types.iter().map(|ty| ddl::column_type(session, &catalog, ty).map(|ty| ty.oid()));
+    let types = types.collect::<Result<Vec<_>>>()?;
+    let parsed = Parsed { command: Command::Sql((**statement).clone()), ..around.clone() };
+    let wire = WireStatement {
+        text: text.clone(),
+        interruptible: dispatch::is_interruptible(&parsed.command),
+        body: Some(Arc::new(parsed)),
+    };
+    let prepared = Box::pin(session.prepare(&wire, &types)).await?;
+    session.statements.insert(&name, prepared)?;
+    done("PREPARE")
+}
+
+fn executed<'a>(statements: &'a Statements, statement: &Statement) -> Result<&'a Prepared> {
+    let Statement::Execute { name: Some(name), .. } = statement else {
+        return Err(Error::unsupported("EXECUTE without a name"));
+    };
+    statements.get(&syntax::parse::object_name(name).1)
+}
+
+pub(super) fn execute_columns(statements: &Statements, statement: &Statement) -> Option<Vec<OutputColumn>> {
+    executed(statements, statement).ok()?.columns.as_ref().map(|columns| columns.to_vec())
+}
+
+pub(super) async fn execute(session: &mut Session, statement: &Statement) -> Result<Outcome> {
+    let prepared = executed(&session.statements, statement)?.clone();
+    let Statement::Execute { parameters, name, .. } = statement else { return Err(Error::internal("not an EXECUTE")) };
+    if parameters.len() != prepared.params.len() {
+        let name = name.as_ref().map(ToString::to_string).unwrap_or_default();
+        let message = format!("wrong number of parameters for prepared statement \"{name}\"");
+        let detail = format!("Expected {} parameters but got {}.", prepared.params.len(), parameters.len());
+        return Err(Error::new(SqlState::SYNTAX_ERROR, message).detail(detail));
+    }
+    let values = constants(session, parameters, &prepared.params).await?;
+    let Some(parsed) = parsed_of(&prepared.statement) else {
+        return Err(Error::internal("a prepared statement keeps its text"));
+    };
+    let plan = prepared.body.clone();
+    let plan = plan.as_ref().and_then(|body| body.downcast_ref::<Plan>());
+    dispatch::execute(session, &parsed, binder::Variables::NONE, plan, &prepared, values).await
+}
+
+/// What constant expressions evaluate to, each as a value of its parameter's type.
+async fn constants(session: &mut Session, exprs: &[Expr], types: &[PgType]) -> Result<Vec<ScalarValue>> {
+    if exprs.is_empty() {
+        return Ok(Vec::new());
+    }
+    let argument = |(expr, ty): (&Expr, &PgType), environment: &Environment| {
+        let bound = bind_expression(expr, Some(ty), environment)?;
+        if !bound.parameters.is_empty() {
+            return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
+        }
+        let subquery = |query| Box::new(tree::Subquery { kind: tree::SubqueryKind::Scalar, query });
+        let plain = bound.as_expression().cloned();
+        Ok(plain.unwrap_or_else(|| tree::Expr::new(ty.clone(), tree::ExprKind::Subquery(subquery(bound.query)))))
+    };
+    let bind = |environment: &Environment| exprs.iter().zip(types).map(|it| argument(it, environment)).collect();
+    let (arguments, _): (Vec<tree::Expr>, _) = write::bound(session, bind).await?;
+    let options = RecordBatchOptions::new().with_row_count(Some(1));
+    let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &options);
+    let row = row.map_err(|error| to_error(error.into()))?;
+    let values = RowExpressions::new(session, &arguments, &[]).await?.values(session, &row).await?;
+    values.iter().map(|value| ScalarValue::try_from_array(value, 0).map_err(to_error)).collect()
+}
+
+pub(super) fn deallocate(statements: &mut Statements, name: &Ident) -> Result<Outcome> {
+    let folded = fold(name);
+    if name.quote_style.is_none() && folded == "all" {
+        statements.clear();
+        return done("DEALLOCATE ALL");
+    }
+    statements.get(&folded)?;
+    statements.remove(&folded);
+    done("DEALLOCATE")
+}

@@ -1,0 +1,90 @@
+//! PL/pgSQL: DO blocks, functions, procedures and the functions of triggers.
+//!
+//! The life of a body:
+//! 1. `parse::procedure` reads its statements. Their expressions and SQL stay text.
+//! 2. `compile` turns them into a [`Body`]: steps over slots (`tree::program`), a `site` for each expression, and an operation
+//!    for each thing that only a session can do.
+//! 3. If it needs no session, `pure` binds all its expressions, and the engine runs it over whole batches, on any node.
+//! 4. Otherwise `run` executes it for one row, within the transaction of its caller. `values` binds each expression when it is
+//!    first reached, so a body may use a table that it creates. `operations` runs each SQL `statement`, `exceptions` catches
+//!    errors, and `rows` collects the result.
+//!
+//! Invariants
+//! - The engine's `Frame` gives each step its meaning, however the body is run.
+//! - What is bound is kept until the catalog, the role, the search path, the zone or the type of a variable changes.
+
+mod body;
+mod compile;
+mod compiler;
+mod exceptions;
+mod operations;
+mod pure;
+mod rows;
+mod run;
+mod site;
+mod statement;
+mod trigger;
+mod values;
+
+pub use pure::program;
+pub use statement::{Answer, InRoutine, Statement, execute};
+pub use trigger::TriggerBody;
+pub use values::Scope;
+
+use super::Session;
+use super::dispatch::done;
+use arrow::array::ArrayRef;
+use body::Body;
+use catalog::FunctionDef;
+use datafusion::scalar::ScalarValue;
+use proto::Result;
+use run::Run;
+use service::Outcome;
+use std::collections::HashMap;
+use std::sync::Arc;
+use syntax::parse::procedure::parse_block;
+
+/// A session that has called more functions than this compiles them all anew.
+const BODIES_MAX: usize = 1000;
+
+/// By the oids of their functions.
+#[derive(Default)]
+pub(super) struct Bodies(HashMap<u32, (Arc<FunctionDef>, Arc<Body>)>);
+
+impl Bodies {
+    fn of(&mut self, def: &Arc<FunctionDef>) -> Result<Arc<Body>> {
+        if let Some((_, body)) = self.0.get(&def.oid).filter(|(known, _)| Arc::ptr_eq(known, def) || known == def) {
+            return Ok(Arc::clone(body));
+        }
+        if self.0.len() >= BODIES_MAX {
+            self.0.clear();
+        }
+        let body = Arc::new(compile::function(def)?);
+        self.0.insert(def.oid, (Arc::clone(def), Arc::clone(&body)));
+        Ok(body)
+    }
+}
+
+/// `DO`.
+///
+/// # Errors
+/// Those of the block and of its statements.
+pub(super) async fn run(session: &mut Session, block: &str) -> Result<Outcome> {
+    let body = compile::anonymous(&parse_block(block)?);
+    Run::new(&body, Vec::new())?.finish(session).await?;
+    done("DO")
+}
+
+/// Runs a function or a procedure. It gives one array for each of its columns.
+///
+/// # Errors
+/// Those of its statements; `2F005` when it should have returned something.
+pub async fn call(session: &mut Session, def: &Arc<FunctionDef>, arguments: Vec<ScalarValue>) -> Result<Vec<ArrayRef>> {
+    let body = session.bodies.of(def)?;
+    let run = Run::new(&body, arguments)?.finish(session).await;
+    let mut run = run.map_err(|error| error.context(format!("PL/pgSQL function {}", def.signature())))?;
+    if !def.returns_set {
+        run.return_next(session, &body.output)?;
+    }
+    run.rows.finish(&body.columns)
+}

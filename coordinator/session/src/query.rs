@@ -1,0 +1,289 @@
+//! SELECT: a query is prepared and run by the engine, with the relations, the snapshot and the host of its statement.
+
+use super::Session;
+use super::endpoints::Source;
+use super::host::{StatementHost, answering, served};
+use super::nodes::{ClusterNodes, with_failover};
+use super::relations::{LocalRelations, StatementRelations};
+use crate::system::System;
+use arrow::array::RecordBatch;
+use arrow::compute::concat_batches;
+
+use catalog::{CatalogState, Relation as Found};
+use datafusion::scalar::ScalarValue;
+use functions::error::to_error;
+use futures::{StreamExt, TryStreamExt, stream};
+use planner::{Bindable, Engine, ExplainOptions, Explained, Memory, Prepared, QueryContext};
+use proto::{Error, Result, SqlState};
+use resources::bytes_of;
+use resources::interrupt::stop_if_interrupted;
+use service::{Notice, Outcome, OutputColumn, RowStream, Tag};
+use std::sync::Arc;
+use syntax::ast::Statement;
+use types::PgType;
+
+/// Rows that come one by one are kept in batches of at least so many.
+const KEPT_ROWS_MIN: usize = 1024;
+
+pub(super) struct QueryPlan {
+    pub prepared: Prepared,
+    columns: Vec<OutputColumn>,
+}
+
+impl QueryPlan {
+    pub fn params(&self) -> Vec<PgType> {
+        self.prepared.params().to_vec()
+    }
+
+    pub fn columns(&self) -> Vec<OutputColumn> {
+        self.columns.clone()
+    }
+
+    /// For other sessions too. `None` for one that causes a warning.
+    pub fn shared(self) -> Option<QueryPlan> {
+        let prepared = Some(self.prepared).filter(|prepared| prepared.warnings().is_empty())?.shared()?;
+        Some(QueryPlan { prepared, columns: self.columns })
+    }
+}
+
+/// # Errors
+/// What PostgreSQL reports when it analyses a query.
+pub(super) async fn prepare(
+    session: &mut Session,
+    statement: &Statement,
+    declared: &[Option<PgType>],
+) -> Result<QueryPlan> {
+    prepare_with(session, statement, declared, &LocalRelations::default()).await
+}
+
+/// With relations of the statement's own.
+pub(super) async fn prepare_with(
+    session: &mut Session,
+    statement: &Statement,
+    declared: &[Option<PgType>],
+    own: &LocalRelations,
+) -> Result<QueryPlan> {
+    prepared(session, own, |engine, context| engine.prepare(statement, declared, context)).await
+}
+
+/// A query that is no statement of its own.
+///
+/// # Errors
+/// As [`prepare`].
+pub(super) async fn prepare_bindable(
+    session: &mut Session,
+    query: Arc<dyn Bindable>,
+    own: &LocalRelations,
+) -> Result<QueryPlan> {
+    prepared(session, own, |engine, context| engine.prepare_bindable(query, context)).await
+}
+
+/// A plan that does not depend on who asks. `None` as [`QueryPlan::shared`] says.
+///
+/// # Errors
+/// As [`prepare`].
+pub(super) async fn prepare_shared(
+    session: &mut Session,
+    statement: &Statement,
+    declared: &[Option<PgType>],
+) -> Result<Option<QueryPlan>> {
+    Ok(prepare(session, statement, declared).await?.shared())
+}
+
+/// Whether a plan's relations are what they were when it was made.
+pub(super) async fn is_current(session: &mut Session, catalog: &Arc<CatalogState>, plan: &QueryPlan) -> bool {
+    let context = context(session, catalog, &LocalRelations::default()).await;
+    context.is_ok_and(|(context, _)| plan.prepared.is_current(&context))
+}
+
+async fn prepared(
+    session: &mut Session,
+    own: &LocalRelations,
+    prepare: impl FnOnce(&Engine, &QueryContext) -> Result<Prepared>,
+) -> Result<QueryPlan> {
+    let catalog = session.catalog().await;
+    let (context, relations) = context(session, &catalog, own).await?;
+    let prepared = prepare(&session.server.engine, &context);
+    stop_if_interrupted().await;
+    let prepared = prepared?;
+    relations.check_readable(session.current_user())?;
+    prepared.warnings().iter().for_each(|warning| warn_once(session, warning));
+    let columns = prepared.columns().iter().map(|column| output_column(&catalog, column)).collect();
+    Ok(QueryPlan { prepared, columns })
+}
+
+/// A statement that writes prepares the same expression in several queries.
+fn warn_once(session: &mut Session, warning: &Error) {
+    let notice = Notice::warning(warning.code, &warning.message);
+    if !session.notices.contains(&notice) {
+        session.notice(notice);
+    }
+}
+
+fn output_column(catalog: &CatalogState, column: &planner::OutputColumn) -> OutputColumn {
+    let place = column.table.zip(column.column).and_then(|(table, id)| {
+        let Found::Table(def) = catalog.relation_by_id(table)? else { return None };
+        def.columns.iter().position(|column| column.id == id)
+    });
+    OutputColumn {
+        name: column.name.clone(),
+        ty: column.ty.clone(),
+        table_oid: place.and(column.table).map_or(0, |table| table.0),
+        attnum: place.map_or(0, |place| place as i16 + 1),
+    }
+}
+
+/// One statement's view of the world.
+pub(super) async fn context(
+    session: &mut Session,
+    catalog: &Arc<CatalogState>,
+    own: &LocalRelations,
+) -> Result<(QueryContext, Arc<StatementRelations>)> {
+    let settings = session.settings();
+    let (snapshot, txn) = session.snapshot().await?;
+    let host = StatementHost::new(System::new(session, catalog.clone()));
+    let replicas = session.transaction().lock().await.replica_choice().await?;
+    let chunks = (replicas, session.transaction().lock().await.change_view());
+    let relations = StatementRelations::new(catalog.clone(), &session.database, session.search_path(), host, chunks);
+    let reads = session.reads().await;
+    let relations = relations.with_sequences(session.sequences(catalog)).with_own(session.parts.beside(own));
+    let relations = Arc::new(relations.noting(reads.clone()).with_unstored(session.unstored.clone()));
+    let context = QueryContext {
+        settings,
+        relations: relations.clone(),
+        snapshot: snapshot.seq(),
+        nodes: Arc::new(ClusterNodes { cluster: session.server.cluster.clone(), reads }),
+        txn,
+        query: session.server.next_query(),
+    };
+    Ok((context, relations))
+}
+
+/// # Errors
+/// Of planning and of starting; later errors come out of the stream.
+pub(super) async fn run(
+    session: &mut Session,
+    plan: &QueryPlan,
+    params: &[ScalarValue],
+    columns: Option<Arc<[OutputColumn]>>,
+) -> Result<Outcome> {
+    let (stream, source) = start(session, plan, params, &LocalRelations::default(), true).await?;
+    session.source = source;
+    let columns = columns.unwrap_or_else(|| plan.columns.clone().into());
+    Ok(Outcome::Rows { columns, stream, tag: Tag::Counted("SELECT".into()) })
+}
+
+/// The rows of a prepared query, for whoever consumes them: the client, a cursor, an INSERT, a COPY.
+pub(super) async fn rows(
+    session: &mut Session,
+    plan: &QueryPlan,
+    params: &[ScalarValue],
+) -> Result<(Arc<[OutputColumn]>, RowStream)> {
+    rows_with(session, plan, params, &LocalRelations::default()).await
+}
+
+/// As [`rows`], of a query prepared with relations of the statement's own.
+pub(super) async fn rows_with(
+    session: &mut Session,
+    plan: &QueryPlan,
+    params: &[ScalarValue],
+    own: &LocalRelations,
+) -> Result<(Arc<[OutputColumn]>, RowStream)> {
+    let (stream, _) = start(session, plan, params, own, false).await?;
+    Ok((plan.columns.clone().into(), stream))
+}
+
+/// A stream cannot borrow the session, so a plan that calls it is run to its end here. `is_alone`: the query is all that its
+/// statement does.
+async fn start(
+    session: &mut Session,
+    plan: &QueryPlan,
+    params: &[ScalarValue],
+    own: &LocalRelations,
+    is_alone: bool,
+) -> Result<(RowStream, Option<Source>)> {
+    let catalog = session.catalog().await;
+    let (context, relations) = context(session, &catalog, own).await?;
+    session.functions.check_complete(plan.prepared.dependencies())?;
+    let result = session.server.engine.run(&plan.prepared, params, &context).await?;
+    relations.check_readable(session.current_user())?;
+    // A cursor is read long after its statement. The context knows no more than a number, for plans keep it.
+    let (snapshot, _) = session.snapshot().await?;
+    if result.calls_session {
+        let memory = session.server.engine.memory("rows of a query that calls functions");
+        let (rows, afterwards) = Box::pin(answering(session, &relations, in_memory(result.stream, memory))).await?;
+        drop((snapshot, relations, context));
+        Box::pin(afterwards.finish(session, is_alone)).await?;
+        return Ok((rows, None));
+    }
+    let source = result.direct.map(|direct| Source { direct, snapshot: Arc::clone(&snapshot) });
+    let stream = match relations.replicas.has_alternatives() {
+        true => with_failover(result.stream, &session.server, &plan.prepared, params, context),
+        false => result.stream,
+    };
+    // A plan does not keep its host alive.
+    let host = Arc::clone(&relations.host);
+    let stream = stream.inspect(move |_| {
+        let _kept = (&snapshot, &host);
+    });
+    Ok((stream.boxed(), source))
+}
+
+/// Reads all rows. They count as `memory` until the new stream is dropped.
+async fn in_memory(mut rows: RowStream, memory: Memory) -> Result<RowStream> {
+    let (mut kept, mut small, mut small_count) = (Vec::new(), Vec::<RecordBatch>::new(), 0);
+    loop {
+        let next = rows.try_next().await?;
+        let has_ended = next.is_none();
+        small_count += next.as_ref().map_or(0, RecordBatch::num_rows);
+        small.extend(next);
+        if let Some(first) = small.first().filter(|_| has_ended || small_count >= KEPT_ROWS_MIN) {
+            let batch = concat_batches(first.schema_ref(), &small).map_err(|error| to_error(error.into()))?;
+            memory.grow(bytes_of(&batch))?;
+            kept.push(Ok(batch));
+            (small, small_count) = (Vec::new(), 0);
+        }
+        if has_ended {
+            let rows = stream::iter(kept).inspect(move |_| {
+                let _kept = &memory;
+            });
+            return Ok(rows.boxed());
+        }
+    }
+}
+
+/// Prepares and runs a query without parameters.
+pub(super) async fn rows_of(session: &mut Session, statement: &Statement) -> Result<(Arc<[OutputColumn]>, RowStream)> {
+    let plan = prepare(session, statement, &[]).await?;
+    if !plan.params().is_empty() {
+        return Err(Error::new(SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
+    }
+    rows(session, &plan, &[]).await
+}
+
+/// `CALL` of a built-in function, which `query` calls: its effects, and none of its rows.
+pub(super) async fn call(session: &mut Session, query: Arc<dyn Bindable>, params: &[ScalarValue]) -> Result<()> {
+    let own = LocalRelations::default();
+    let plan = prepare_bindable(session, query, &own).await?;
+    let (mut rows, _) = start(session, &plan, params, &own, true).await?;
+    while rows.try_next().await?.is_some() {}
+    Ok(())
+}
+
+/// The plan of a query; with `analyze`, after running it.
+///
+/// # Errors
+/// As [`run`].
+pub(super) async fn explain(
+    session: &mut Session,
+    plan: &QueryPlan,
+    params: &[ScalarValue],
+    own: &LocalRelations,
+    options: &ExplainOptions,
+) -> Result<Explained> {
+    let (catalog, engine) = (session.catalog().await, session.server.engine.clone());
+    let (context, relations) = context(session, &catalog, own).await?;
+    let _snapshot = session.snapshot().await?;
+    let explained = served(session, &relations, engine.explain(&plan.prepared, params, &context, options)).await?;
+    relations.check_readable(session.current_user()).map(|()| explained)
+}

@@ -1,0 +1,112 @@
+//! While a function runs statements: `SECURITY DEFINER` makes its owner the current role, `SET` gives settings other values.
+//! Jobs and the queries of materialized views run as their owners in the same way.
+//! All are changes of the session's settings, so that a statement that is cancelled takes them back with its transaction.
+
+use super::RUNNING_MAX;
+use crate::Session;
+use catalog::FunctionDef;
+use proto::{Error, Result, SqlState, TableId};
+use settings::{Variables, check_settable};
+
+/// What the caller had.
+pub struct Caller {
+    /// `None`: it had not set it.
+    settings: Vec<(String, Option<String>)>,
+    written: Option<TableId>,
+    was_definer: bool,
+}
+
+/// The state of a session before it began to run another role's code.
+pub struct Invoker {
+    variables: Variables,
+    was_definer: bool,
+    was_restricted: bool,
+}
+
+impl Session {
+    /// Makes `owner` the current role until [`Session::leave_owner`]. Code that runs meanwhile cannot switch roles or
+    /// leave anything in the session: it is a security-restricted operation, as PostgreSQL calls it.
+    /// Returns `None` when `owner` is the current role already.
+    ///
+    /// # Errors
+    /// None for the name of a role.
+    pub(crate) async fn enter_owner(&mut self, owner: &str) -> Result<Option<Invoker>> {
+        if owner == self.current_user() {
+            return Ok(None);
+        }
+        let catalog = self.catalog().await;
+        let (was_definer, was_restricted) = (self.functions.is_definer, self.functions.is_restricted);
+        let invoker = Invoker { variables: self.variables.clone(), was_definer, was_restricted };
+        self.variables.set("role", owner)?;
+        self.note_superuser(&catalog);
+        self.functions.is_definer = true;
+        self.functions.is_restricted = true;
+        Ok(Some(invoker))
+    }
+
+    /// Also undoes every setting that the owner's code changed: its `search_path` must not outlive it.
+    pub(crate) fn leave_owner(&mut self, invoker: Option<Invoker>) {
+        if let Some(Invoker { variables, was_definer, was_restricted }) = invoker {
+            self.variables = variables;
+            self.functions.is_definer = was_definer;
+            self.functions.is_restricted = was_restricted;
+        }
+    }
+
+    /// `action` completes "cannot …".
+    ///
+    /// # Errors
+    /// `42501` between [`Session::enter_owner`] and [`Session::leave_owner`].
+    pub(crate) fn check_unrestricted(&self, action: &str) -> Result<()> {
+        if !self.functions.is_restricted {
+            return Ok(());
+        }
+        let text = format!("cannot {action} within security-restricted operation");
+        Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text))
+    }
+
+    /// # Errors
+    /// `54001` for one function too many within each other; of a setting.
+    pub(crate) fn enter_function(&mut self, def: &FunctionDef) -> Result<Caller> {
+        if self.functions.depth >= RUNNING_MAX {
+            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
+        }
+        if !def.settings.is_empty() {
+            let runs_as = if def.is_definer { def.owner.as_str() } else { self.current_user() };
+            let is_superuser = self.server.cluster.catalog().is_superuser(runs_as);
+            def.settings.iter().try_for_each(|(name, _)| check_settable(name, is_superuser))?;
+        }
+        let role = def.is_definer.then(|| ("role".to_owned(), def.owner.clone()));
+        let mut settings = Vec::new();
+        for (name, value) in def.settings.iter().chain(&role) {
+            settings.push((name.clone(), self.variables.own(name).cloned()));
+            self.variables.set(name, value)?;
+        }
+        let was_definer = self.functions.is_definer;
+        self.functions.is_definer |= def.is_definer;
+        self.functions.depth += 1;
+        Ok(Caller { settings, written: self.functions.written.take(), was_definer })
+    }
+
+    /// # Errors
+    /// None for values that the settings had.
+    pub(crate) fn leave_function(&mut self, caller: Caller) -> Result<()> {
+        self.functions.depth = self.functions.depth.saturating_sub(1);
+        self.functions.is_definer = caller.was_definer;
+        self.functions.written = caller.written;
+        caller.settings.into_iter().rev().try_for_each(|(name, value)| match value {
+            Some(value) => self.variables.set(&name, &value),
+            None => self.variables.reset(&name),
+        })
+    }
+
+    /// # Errors
+    /// `42501` while a function runs as its owner.
+    pub(crate) fn check_no_definer(&self, setting: &str) -> Result<()> {
+        if !self.functions.is_definer {
+            return Ok(());
+        }
+        let text = format!("cannot set parameter \"{setting}\" within security-definer function");
+        Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text))
+    }
+}

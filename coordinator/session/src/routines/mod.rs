@@ -1,0 +1,74 @@
+//! Users' functions and procedures, on the session's side. The binder resolves their calls and inlines what it can, from what
+//! `ddl::routines` tells it. `run` runs all others, `call` is CALL and the entry of jobs, and `environment` gives a running routine
+//! its role and settings. Bodies in PL/pgSQL are the `procedure` module's.
+
+mod call;
+mod environment;
+mod run;
+
+use super::procedure::{self, Statement};
+use binder::{Environment, RoutineBody};
+use catalog::{CatalogState, FunctionDef};
+use ddl::routines;
+use planner::Dependencies;
+use proto::{Error, Result, TableId};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+pub(super) use call::{call, call_by_name, parameters_of};
+pub(super) use ddl::routines::{declared, executable, named};
+pub(super) use run::run;
+
+/// Functions and triggers that run statements, within each other.
+const RUNNING_MAX: usize = 30;
+
+/// What a session keeps about the routines that it runs.
+#[derive(Default)]
+pub(super) struct Running {
+    /// The statements of bodies in SQL, with their plans, by the routines' oids.
+    bodies: HashMap<u32, (Arc<FunctionDef>, Arc<[Statement]>)>,
+    /// How many are under way.
+    depth: usize,
+    /// One of them runs as its owner.
+    is_definer: bool,
+    /// A job or a refresh of another role is running.
+    is_restricted: bool,
+    /// The table of which the innermost statement is writing several rows.
+    pub written: Option<TableId>,
+    /// The same of the statements whose volatile functions are running.
+    incomplete: Vec<TableId>,
+}
+
+impl Running {
+    /// The last statement may have been cancelled between two of its parts.
+    pub fn begin(&mut self) {
+        (self.depth, self.is_definer, self.is_restricted) = (0, false, false);
+        self.written = None;
+        self.incomplete.clear();
+    }
+
+    /// In PostgreSQL a volatile function sees the rows that its caller has written so far. Here they are written afterwards.
+    ///
+    /// # Errors
+    /// `0A000` for a query that would miss them.
+    pub fn check_complete(&self, query: &Dependencies) -> Result<()> {
+        if !self.incomplete.iter().any(|table| query.has_table(*table)) {
+            return Ok(());
+        }
+        Err(Error::unsupported(
+            "a call of a VOLATILE function that reads the table of which its caller writes several rows",
+        )
+        .hint("Declare it STABLE: it then sees the rows as they were before the statement."))
+    }
+}
+
+/// As [`binder::Catalog::routine_body`].
+pub(super) fn body(catalog: &CatalogState, oid: u32, environment: &Environment) -> Result<RoutineBody> {
+    let def = routines::existing(catalog, oid)?;
+    let body = match def.language.as_str() {
+        _ if def.has_environment() => None,
+        "sql" => routines::query_of(&def)?.map(RoutineBody::Query),
+        _ => procedure::program(&def, environment).map(RoutineBody::Program),
+    };
+    Ok(body.unwrap_or(RoutineBody::Statements))
+}

@@ -1,0 +1,153 @@
+//! Runs one call of a routine that was not inlined.
+
+use super::Running;
+use super::{declared, executable};
+use crate::Session;
+use crate::procedure::{self, Answer, Statement};
+use arrow::array::{Array, ArrayRef, AsArray, StringArray, StructArray, new_empty_array, new_null_array};
+use arrow::datatypes::DataType;
+use catalog::FunctionDef;
+use datafusion::common::ScalarValue;
+use functions::error::to_error;
+use lowering::Surroundings;
+use lowering::routine::held_as;
+use proto::{Error, Result, SqlState};
+use std::sync::Arc;
+use syntax::parse::parse;
+use types::PgType;
+
+/// Bodies whose statements a session keeps. With more it begins anew.
+const KEPT_MAX: usize = 1000;
+
+/// The arguments have the types of the routine's parameters. Returns an array for each of `wanted`, which is the type of the
+/// routine's value, or those of its first columns.
+///
+/// # Errors
+/// Those of its statements; `42501` without the right to execute it; `54001` for too many routines within each other.
+pub async fn run(
+    session: &mut Session,
+    oid: u32,
+    arguments: Vec<ScalarValue>,
+    wanted: &[PgType],
+) -> Result<Vec<ArrayRef>> {
+    let catalog = session.catalog().await;
+    let def = executable(&catalog, session.current_user(), oid)?;
+    if def.strict && arguments.iter().any(ScalarValue::is_null) {
+        return Ok(wanted.iter().map(|ty| new_null_array(&ty.arrow(), usize::from(!def.returns_set))).collect());
+    }
+    let dimensions = |ty: &DataType| std::iter::successors(Some(ty), element_type).count();
+    if arguments
+        .iter()
+        .zip(&def.arguments)
+        .any(|(value, own)| dimensions(&value.data_type()) != dimensions(&own.ty.arrow()))
+    {
+        return Err(Error::unsupported(format!("an array with other dimensions than function {} declares", def.name)));
+    }
+    let (written, outer_count) = (session.functions.written, session.functions.incomplete.len());
+    let caller = session.enter_function(&def)?;
+    session.functions.incomplete.extend(written.filter(|_| def.volatility == 'v'));
+    // A volatile routine sees its own writes, which the parts of a WITH do not.
+    let parts = (def.volatility == 'v').then(|| std::mem::take(&mut session.parts));
+    let returned = match def.language.as_str() {
+        "sql" => Box::pin(statements(session, &def, arguments)).await,
+        _ => Box::pin(procedure::call(session, &def, arguments)).await.map(Some),
+    };
+    if let Some(parts) = parts {
+        session.parts = parts;
+    }
+    session.functions.incomplete.truncate(outer_count);
+    session.leave_function(caller)?;
+    match returned? {
+        Some(columns) => shaped(&def, columns, wanted),
+        None => Ok(wanted.iter().map(|ty| new_null_array(&ty.arrow(), usize::from(!def.returns_set))).collect()),
+    }
+}
+
+fn element_type<'a>(ty: &&'a DataType) -> Option<&'a DataType> {
+    if let DataType::List(element) = *ty { Some(element.data_type()) } else { None }
+}
+
+/// The columns that a body in SQL returns; `None` where it has no row, or returns nothing.
+async fn statements(
+    session: &mut Session,
+    def: &Arc<FunctionDef>,
+    arguments: Vec<ScalarValue>,
+) -> Result<Option<Vec<ArrayRef>>> {
+    let (body, variables) = (kept_body(&mut session.functions, def)?, Arc::new(declared(def).variables()));
+    let mut last = None;
+    for (statement, number) in body.iter().zip(1..) {
+        let context = |error: Error| {
+            error.without_location().context(format!("SQL function \"{}\" statement {number}", def.name))
+        };
+        last = Some(statement.run(session, &variables, arguments.clone()).await.map_err(context)?);
+    }
+    if def.columns.is_empty() {
+        return Ok(None);
+    }
+    let Some(answer) = last.filter(|answer| !answer.columns.is_empty()) else {
+        return Err(mismatch(def, "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING."));
+    };
+    let columns = converted(def, &answer, &Surroundings::alone(&session.settings()))?;
+    let first = |values: ArrayRef| if def.returns_set { values } else { values.slice(0, 1) };
+    Ok((answer.rows_count > 0).then(|| columns.into_iter().map(first).collect()))
+}
+
+fn kept_body(running: &mut Running, def: &Arc<FunctionDef>) -> Result<Arc<[Statement]>> {
+    let bodies = &mut running.bodies;
+    if let Some((_, body)) = bodies.get(&def.oid).filter(|(known, _)| known == def) {
+        return Ok(Arc::clone(body));
+    }
+    if bodies.len() >= KEPT_MAX {
+        bodies.clear();
+    }
+    let body = parse(&def.body).map_err(Error::without_location)?.into_iter().map(Statement::new).collect::<Arc<[_]>>();
+    bodies.insert(def.oid, (Arc::clone(def), Arc::clone(&body)));
+    Ok(body)
+}
+
+/// One column that is a row may stand for all the columns of the result.
+fn converted(def: &FunctionDef, answer: &Answer, surroundings: &Surroundings) -> Result<Vec<ArrayRef>> {
+    if let [only] = &answer.columns[..]
+        && matches!(&only.ty, PgType::Composite(fields) if def.returns_row() && fields.len() == def.columns.len())
+    {
+        return Ok(answer.column(0, &def.result(), surroundings)?.as_struct().flatten().1);
+    }
+    if answer.columns.len() != def.columns.len() {
+        let amount = if answer.columns.len() < def.columns.len() { "few" } else { "many" };
+        return Err(mismatch(def, &format!("Final statement returns too {amount} columns.")));
+    }
+    def.columns.iter().enumerate().map(|(position, (_, ty))| answer.column(position, ty, surroundings)).collect()
+}
+
+fn mismatch(def: &FunctionDef, detail: &str) -> Error {
+    let message = format!("return type mismatch in function declared to return {}", def.result());
+    Error::new(SqlState::new("42P13"), message).detail(detail.to_owned())
+}
+
+/// A stored call may want fewer columns than a table's row has now.
+fn shaped(def: &FunctionDef, columns: Vec<ArrayRef>, wanted: &[PgType]) -> Result<Vec<ArrayRef>> {
+    let has_types = |types: &[&PgType]| {
+        types.len() <= def.columns.len() && types.iter().zip(&def.columns).all(|(ty, (_, own))| ty.same_as(own))
+    };
+    match wanted {
+        // As in PostgreSQL, `void` is an empty text from PL/pgSQL.
+        [void] if def.columns.is_empty() && def.returns_set => Ok(vec![new_empty_array(&void.arrow())]),
+        [void] if def.columns.is_empty() => {
+            Ok(vec![held_as(&(Arc::new(StringArray::from(vec![""])) as ArrayRef), void)?])
+        }
+        _ if has_types(&wanted.iter().collect::<Vec<_>>()) => {
+            columns.iter().zip(wanted).map(|(values, ty)| held_as(values, ty)).collect()
+        }
+        [row @ PgType::Composite(fields)] if has_types(&fields.iter().map(|(_, ty)| ty).collect::<Vec<_>>()) => {
+            let DataType::Struct(own) = row.arrow() else { return Err(Error::internal("a row is not a struct")) };
+            let values =
+                columns.iter().zip(fields).map(|(values, (_, ty))| held_as(values, ty)).collect::<Result<_>>()?;
+            let rows = StructArray::try_new_with_length(own, values, None, columns[0].len());
+            Ok(vec![Arc::new(rows.map_err(|error| to_error(error.into()))?)])
+        }
+        _ => Err(Error::new(
+            SqlState::DATATYPE_MISMATCH,
+            "function return row and query-specified return row do not match",
+        )),
+    }
+}

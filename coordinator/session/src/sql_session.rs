@@ -1,0 +1,462 @@
+//! The session as the wire talks to it: parse, prepare, execute, sync.
+
+use super::block::{Ending, State};
+use super::dispatch::{self, Plan, Typed};
+use super::measure::Measure;
+use super::parse_memory::{parse_counted, reserve};
+use super::setting_statements::check_carried;
+use super::statement_cache::{self, CacheKey, SharedPlan};
+use super::{Session, copy, temporary, write};
+use datafusion::scalar::ScalarValue;
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt};
+use planner::Memory;
+use proto::{Error, Result, SqlState};
+use resources::interrupt;
+use service::{
+    BatchSink, Gathered, Inbox, Notice, OfferRequest, OfferedRows, Outcome, OutputColumn, OwnSettings, Prepared,
+    SqlSession, Statement, Statements, TcpSettings, TransactionStatus,
+};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use syntax::parse;
+use syntax::parse::Parsed;
+use tokio_util::sync::CancellationToken;
+use types::{PgType, TimeContext};
+
+impl SqlSession for Session {
+    fn ended(&self) -> CancellationToken {
+        self.cluster().ended_token()
+    }
+
+    fn parse(&mut self, sql: &str) -> Result<Vec<Statement>> {
+        let mut cache_key = statement_cache::look_up(self, sql);
+        if let Some(cache_key) = cache_key.take_if(|cache_key| cache_key.any_shape().is_some()) {
+            let text = sql.trim().trim_end_matches(';').into();
+            return Ok(vec![Statement { text, interruptible: true, body: Some(Arc::new(cache_key)) }]);
+        }
+        let parsed = parse_counted(&self.server.engine, sql)?;
+        if !matches!(&parsed[..], [only] if only.only.is_empty() && matches!(only.command, parse::Command::Sql(_))) {
+            cache_key = None;
+        }
+        let statements = parsed.into_iter().map(|parsed| Statement {
+            text: parse::without_passwords(&parsed.text).into(),
+            interruptible: dispatch::is_interruptible(&parsed.command),
+            body: Some(match cache_key.take() {
+                Some(cache_key) => Arc::new(Cacheable { parsed: Arc::new(parsed), cache_key }),
+                None => Arc::new(parsed),
+            }),
+        });
+        Ok(statements.collect())
+    }
+
+    fn prepare<'a>(&'a mut self, statement: &'a Statement, param_types: &'a [u32]) -> BoxFuture<'a, Result<Prepared>> {
+        boxed_for(self.reserve_for(statement), async move {
+            let Some(parsed) = parsed_of(statement) else { return Ok(Prepared::empty()) };
+            if !dispatch::leaves_failed_block(&parsed.command) {
+                self.block.check_usable()?;
+                self.refresh().await?;
+            }
+            let started_here = self.block.state == State::Idle;
+            self.enter();
+            let declared = param_types.iter().map(|oid| PgType::from_oid(*oid)).collect::<Vec<_>>();
+            // What may write has not written yet.
+            let wrote = self.wrote.load(Ordering::Relaxed);
+            let prepared = match self.shared(statement, &parsed, &declared).await {
+                Some(shared) => Ok(shared),
+                None => {
+                    let parsed = parsed_anew(statement, &parsed)?;
+                    let prepared = Box::pin(dispatch::prepare(self, &parsed, &Arc::default(), &declared)).await;
+                    prepared.map_err(|error| parsed.locate_bound(error))
+                }
+            };
+            self.wrote.store(wrote, Ordering::Relaxed);
+            if started_here && prepared.is_ok() {
+                // Preparing reads the catalog and changes nothing: the transaction it needed ends with it.
+                self.end(Ending::Commit).await?;
+            }
+            let prepared = prepared?;
+            Ok(Prepared {
+                statement: statement.clone(),
+                params: prepared.params.into(),
+                columns: prepared.columns.map(Into::into),
+                made_us: self.server.clock.now_us(),
+                body: Some(Arc::new(prepared.plan)),
+            })
+        })
+    }
+
+    fn execute<'a>(&'a mut self, prepared: &'a Prepared, params: Vec<ScalarValue>) -> BoxFuture<'a, Result<Outcome>> {
+        boxed_for(self.reserve_for(&prepared.statement), async move {
+            let Some(parsed) = parsed_of(&prepared.statement) else {
+                return Err(Error::internal("an empty statement cannot be executed"));
+            };
+            if !dispatch::leaves_failed_block(&parsed.command) {
+                self.block.check_usable()?;
+                self.cluster().wait_for_lease().await?;
+                self.refresh().await?;
+            }
+            self.enter();
+            if !dispatch::leaves_failed_block(&parsed.command) && !self.fired.lock().is_empty() {
+                // Of a COPY, which the session had no part in.
+                Box::pin(write::run_deferred_checks(self, false)).await?;
+            }
+            self.source = None;
+            self.block.queried |= dispatch::reads(&parsed.command);
+            self.note_activity(&prepared.statement.text);
+            self.audit(&parsed.command, &prepared.statement.text);
+            assert!(self.group.is_none(), "what was gathered is written before anything else");
+            let mut plan = prepared.body.as_ref().and_then(|body| body.downcast_ref::<Plan>());
+            let (mut own, mut own_plan) = (parsed, None);
+            if let Some(Plan::Shared(shape, _)) = plan
+                && !shape.is_valid(self).await
+            {
+                // Its constants may have other types now.
+                own = parsed_anew(&prepared.statement, &own)?;
+                let typed = Box::pin(dispatch::prepare(self, &own, &Arc::default(), &[]))
+                    .await
+                    .map_err(|error| own.locate_bound(error))?;
+                if typed.columns.as_deref() != prepared.columns.as_deref() {
+                    return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
+                }
+                plan = Some(own_plan.insert(typed.plan));
+            } else if let Some(Plan::Write(_)) = plan
+                && cache_key_of(&prepared.statement).is_some_and(|cache_key| !cache_key.is_parameterised())
+            {
+                // It was planned by itself, for its shape was not valid any more: then its values are its own, too.
+                own = parsed_anew(&prepared.statement, &own)?;
+            }
+            let measure = Measure::start(&self.server, self.presence.pid(), &prepared.statement.text);
+            let outcome = dispatch::execute(self, &own, binder::Variables::NONE, plan, prepared, params).await;
+            let outcome = outcome.map_err(|error| located(&prepared.statement, &own, self.placed(error)));
+            let outcome = match outcome {
+                Ok(Outcome::Rows { columns, stream, tag }) => {
+                    let statement = prepared.statement.clone();
+                    let stream = stream.map_err(move |error| located(&statement, &own, error)).boxed();
+                    Ok(Outcome::Rows { columns, stream, tag })
+                }
+                other => other,
+            };
+            measure.of(outcome)
+        })
+    }
+
+    fn publish_endpoints(&mut self, wanted: OfferRequest) -> BoxFuture<'_, Option<Vec<OfferedRows>>> {
+        Box::pin(self.publish_endpoints(wanted))
+    }
+
+    fn ingest<'a>(
+        &'a mut self,
+        schema: Option<&'a str>,
+        table: &'a str,
+        columns: Vec<String>,
+    ) -> BoxFuture<'a, Result<Box<dyn BatchSink>>> {
+        Box::pin(async move {
+            self.block.check_usable()?;
+            self.cluster().wait_for_lease().await?;
+            self.refresh().await?;
+            self.enter();
+            self.note_activity(&format!("COPY {table} FROM STDIN (columns)"));
+            copy::columns_in(self, &(schema.map(str::to_owned), table.to_owned()), columns).await
+        })
+    }
+
+    fn gather<'a>(
+        &'a mut self,
+        prepared: &'a Prepared,
+        params: &'a [ScalarValue],
+    ) -> BoxFuture<'a, Result<Option<Gathered>>> {
+        Box::pin(async move { write::insert_batching::gather(self, prepared, params).await })
+    }
+
+    fn write_gathered(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move { write::insert_batching::write(self).await.map_err(|error| self.placed(error)) })
+    }
+
+    fn announce_sync(&mut self) {
+        self.announce_alone();
+    }
+
+    fn sync_alone(&mut self) -> BoxFuture<'_, Result<bool>> {
+        Box::pin(async move {
+            let committed = match self.block.state {
+                State::Implicit => self.end(Ending::Commit).await,
+                State::Idle | State::Open | State::Failed => Ok(()),
+            };
+            self.end_alone(committed)
+        })
+    }
+
+    fn sync(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            self.forget_alone();
+            self.source = None;
+            self.rest();
+            match self.block.state {
+                State::Implicit => self.end(Ending::Commit).await,
+                State::Idle | State::Open | State::Failed => Ok(()),
+            }
+        })
+    }
+
+    fn fail(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.forget_alone();
+            self.source = None;
+            self.group = None;
+            match self.block.state {
+                State::Implicit => {
+                    // Rolling back asks nothing of anyone: what is left behind on nodes is aborted in the background.
+                    let _ = self.end(Ending::Rollback).await;
+                }
+                State::Open => {
+                    self.block.fail();
+                    // With savepoints a part of the transaction may be wanted still.
+                    match &self.transaction {
+                        Some(transaction) if self.block.has_savepoints() => transaction.lock().await.give_up_waiting(),
+                        _ => self.abandon().await,
+                    }
+                }
+                State::Idle | State::Failed => {}
+            }
+            self.rest();
+        })
+    }
+
+    fn transaction_status(&self) -> TransactionStatus {
+        match self.block.state {
+            State::Idle | State::Implicit => TransactionStatus::Idle,
+            State::Open => TransactionStatus::Block,
+            State::Failed => TransactionStatus::Failed,
+        }
+    }
+
+    fn savepoint_generation(&self) -> u64 {
+        self.block.savepoint_generation()
+    }
+
+    fn is_alive(&self, generation: u64) -> bool {
+        self.block.is_alive(generation)
+    }
+
+    fn statements(&mut self) -> &mut Statements {
+        &mut self.statements
+    }
+
+    fn execute_cursor<'a>(
+        &'a mut self,
+        name: &'a str,
+        rows_max: Option<u64>,
+    ) -> BoxFuture<'a, Result<Option<Outcome>>> {
+        Box::pin(async move {
+            if self.cursors.columns(name).is_none() {
+                return Ok(None);
+            }
+            self.block.check_usable()?;
+            let direction = parse::Direction::Forward(rows_max.unwrap_or(u64::MAX));
+            self.cursors.fetch(name, direction).await.map(Some)
+        })
+    }
+
+    fn own_settings(&self) -> OwnSettings {
+        self.variables.all_own().clone()
+    }
+
+    fn replace_own_settings(&mut self, settings: &OwnSettings) -> Result<()> {
+        if self.variables.all_own() != settings {
+            let catalog = self.cluster().catalog();
+            check_carried(&catalog, &self.login_user, settings)?;
+            self.variables.set_all_own(settings.clone());
+            self.note_superuser(&catalog);
+        }
+        Ok(())
+    }
+
+    fn close_cursor(&mut self, name: &str) {
+        // Closing what does not exist is no error on the wire.
+        let _ = self.cursors.close(name);
+    }
+
+    fn cursor_columns(&self, name: &str) -> Option<Vec<OutputColumn>> {
+        self.cursors.columns(name)
+    }
+
+    fn deliver_to(&mut self, inbox: Arc<Inbox>) {
+        self.subscription.deliver_to(inbox);
+    }
+
+    fn take_notices(&mut self) -> Vec<Notice> {
+        std::mem::take(&mut self.notices)
+    }
+
+    fn take_parameter_changes(&mut self) -> Vec<(String, String)> {
+        let changes = match &self.told {
+            Some(told) => self.variables.reported_changes(told),
+            None => self.variables.reported(),
+        };
+        if self.told.is_none() || !changes.is_empty() {
+            self.told = Some(self.variables.clone());
+        }
+        changes
+    }
+
+    fn time_context(&self) -> TimeContext {
+        // SET let no zone in that cannot be read.
+        self.times().unwrap_or(TimeContext::UTC)
+    }
+
+    fn tcp_settings(&self) -> TcpSettings {
+        self.variables.tcp_settings()
+    }
+
+    fn idle_timeout(&self) -> Option<Duration> {
+        self.variables.idle_timeout(self.transaction_status() != TransactionStatus::Idle)
+    }
+
+    fn statement_timeout(&self) -> Option<Duration> {
+        self.variables.statement_timeout()
+    }
+
+    fn close(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.abandon().await;
+            temporary::end(self).await;
+        })
+    }
+}
+
+/// The body of a statement that the statement cache does not have yet, but may keep.
+struct Cacheable {
+    parsed: Arc<Parsed>,
+    cache_key: CacheKey,
+}
+
+/// A statement as it was parsed; of one whose plan is shared, the one it was made of.
+pub(super) fn parsed_of(statement: &Statement) -> Option<Arc<Parsed>> {
+    match statement.body.clone()?.downcast::<Parsed>() {
+        Ok(parsed) => Some(parsed),
+        Err(body) => match body.downcast_ref::<Cacheable>() {
+            Some(cacheable) => Some(Arc::clone(&cacheable.parsed)),
+            None => body.downcast_ref::<CacheKey>()?.any_shape().map(|shape| shape.parsed.clone()),
+        },
+    }
+}
+
+/// A long statement needs its memory reserved, and takes long between two waits, so that other tasks must leave its thread.
+fn boxed_for<'a, T: Send + 'a>(
+    memory: Result<Option<Memory>>,
+    work: impl Future<Output = Result<T>> + Send + 'a,
+) -> BoxFuture<'a, Result<T>> {
+    let work = Box::pin(work);
+    match memory.transpose() {
+        None => work,
+        Some(memory) => Box::pin(async move {
+            let _memory = memory?;
+            interrupt::blocking_future(work).await
+        }),
+    }
+}
+
+fn cache_key_of(statement: &Statement) -> Option<&CacheKey> {
+    statement.body.as_ref()?.downcast_ref()
+}
+
+fn located(statement: &Statement, parsed: &Parsed, error: Error) -> Error {
+    match cache_key_of(statement) {
+        Some(cache_key) => cache_key.locate(&statement.text, error),
+        None => parsed.locate(error),
+    }
+}
+
+/// The statement itself, not the one its plan was made of.
+fn parsed_anew(statement: &Statement, parsed: &Arc<Parsed>) -> Result<Arc<Parsed>> {
+    match cache_key_of(statement) {
+        None => Ok(parsed.clone()),
+        Some(_) => {
+            let parsed = parse::parse(&statement.text)?.pop();
+            parsed.map(Arc::new).ok_or_else(|| Error::internal("a statement that was read once is none any more"))
+        }
+    }
+}
+
+impl Session {
+    fn reserve_for(&self, statement: &Statement) -> Result<Option<Memory>> {
+        parsed_of(statement).map_or(Ok(None), |parsed| reserve(&parsed, &self.server.engine))
+    }
+
+    /// The plan that statements of this shape share, with the values of this one.
+    async fn shared(
+        &mut self,
+        statement: &Statement,
+        parsed: &Arc<Parsed>,
+        declared: &[Option<PgType>],
+    ) -> Option<Typed> {
+        let body = statement.body.as_ref()?;
+        // The key does not fit a statement that was rewritten after parsing.
+        let cacheable = body.downcast_ref::<Cacheable>().filter(|cacheable| Arc::ptr_eq(&cacheable.parsed, parsed));
+        let cache_key = body.downcast_ref::<CacheKey>().or(cacheable.map(|cacheable| &cacheable.cache_key))?;
+        // Types for parameters that it does not have.
+        if !cache_key.is_parameterised() && !declared.is_empty() {
+            return None;
+        }
+        let shape = match cache_key.shape(declared) {
+            Some(shape) => shape.clone(),
+            None => Box::pin(cache_key.learn(self, &*parsed_anew(statement, parsed).ok()?, declared)).await?,
+        };
+        if !cache_key.is_valid(self, &shape).await {
+            return None;
+        }
+        let columns = shape.columns.as_deref().map(<[OutputColumn]>::to_vec);
+        if cache_key.is_parameterised() {
+            let plan = match &shape.plan {
+                SharedPlan::Query(plan) => Plan::Query(plan.clone()),
+                SharedPlan::Write(plan) => Plan::Write(plan.clone()),
+            };
+            return Some(Typed { params: shape.plan.params(), columns, plan });
+        }
+        let values = cache_key.values(&shape, &self.time_context())?;
+        Some(Typed { params: Vec::new(), columns, plan: Plan::Shared(shape, values) })
+    }
+
+    /// Nodes name a unique key and its values. They know neither its table nor who may see the values.
+    fn placed(&self, error: Error) -> Error {
+        let error = self.block.hidden_keys.conceal(error);
+        let Some(name) = error.violates().filter(|_| error.place.is_none()).map(str::to_owned) else { return error };
+        let catalog = self.server.cluster.catalog();
+        let mut having = catalog.tables().filter(|table| table.database == self.database && table.key(&name).is_some());
+        match (having.next(), having.next()) {
+            (Some(table), None) => error.of_table(&table.schema, &table.name, None),
+            _ => error,
+        }
+    }
+
+    /// A transaction begins, unless there is one.
+    pub(super) fn enter(&mut self) {
+        // The last statement may have been cancelled between two of its parts.
+        self.parts = write::WithParts::default();
+        self.functions.begin();
+        self.unstored.clear();
+        self.block.enter(&self.variables, self.server.clock.now_us());
+    }
+
+    pub(super) fn note_activity(&self, text: &str) {
+        if let Some(activity) = self.server.activity.lock().get_mut(&self.presence.pid()) {
+            text.clone_into(&mut activity.query);
+            activity.query_started_us = self.server.clock.now_us();
+            activity.transaction_started_us = Some(self.block.now_us);
+            activity.state = "active";
+        }
+    }
+
+    fn rest(&self) {
+        if let Some(activity) = self.server.activity.lock().get_mut(&self.presence.pid()) {
+            activity.transaction_started_us = (self.block.state == State::Open).then_some(self.block.now_us);
+            activity.state = match self.block.state {
+                State::Idle | State::Implicit => "idle",
+                State::Open => "idle in transaction",
+                State::Failed => "idle in transaction (aborted)",
+            };
+        }
+    }
+}

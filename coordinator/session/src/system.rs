@@ -1,0 +1,443 @@
+//! The session and its cluster as catalog queries see them: one statement's version of the catalog, and sizes asked from
+//! the nodes when a query wants them.
+
+use super::cursor::Declared;
+use super::server::Shared;
+use super::{Session, privileges};
+use catalog::temporary::with_own;
+use catalog::{
+    CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition,
+    everybody, predefined,
+};
+use cluster::txn::locks::Object;
+use cluster::txn::{ListedReplica, ListedTransaction};
+use ddl::timescale::{Statistics, bytes_of};
+use definitions::{ChunkDef, Replica, TableDef};
+use jobs::History;
+use parking_lot::Mutex;
+use pgcatalog::{
+    Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor,
+    PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View, definitions,
+};
+use proto::{ChunkStats, TableId};
+use service::Statements;
+use service::access::Line;
+use settings::{SERVER_VERSION, Variables};
+use std::sync::Arc;
+use tree::Stored;
+
+pub(crate) struct System {
+    catalog: Arc<CatalogState>,
+    server: Arc<Shared>,
+    /// At the start of the statement. Its privileges decide what the catalogs show.
+    current_user: String,
+    database: String,
+    /// `set_config` changes them while the statement runs.
+    variables: Mutex<Variables>,
+    pid: i32,
+    temporary_schema: Option<String>,
+    now_us: i64,
+    statements: Statements,
+    cursors: Vec<Arc<Declared>>,
+    pub statistics: Statistics,
+}
+
+impl System {
+    pub(crate) fn new(session: &Session, catalog: Arc<CatalogState>) -> System {
+        System {
+            statistics: Statistics::new(session.cluster().clone(), catalog.clone(), session.database.clone()),
+            catalog,
+            server: session.server.clone(),
+            current_user: session.current_user().to_owned(),
+            database: session.database.clone(),
+            variables: Mutex::new(session.variables_now()),
+            pid: session.presence.pid(),
+            temporary_schema: session.temporary.schema().map(str::to_owned),
+            now_us: session.block.now_us,
+            statements: session.statements.clone(),
+            cursors: session.cursors.iter().cloned().collect(),
+        }
+    }
+
+    /// The rest of the statement sees the session's settings as they are now.
+    pub(crate) fn reread_settings(&self, session: &Session) {
+        *self.variables.lock() = session.variables_now();
+    }
+}
+
+/// Whether `user` may see what a role runs.
+fn sees_statements(catalog: &CatalogState, user: &str) -> impl Fn(&String) -> bool {
+    let memberships = catalog.inherited(user);
+    let sees_all = catalog.role(user).is_ok_and(|role| role.superuser)
+        || memberships.iter().any(|role| role == "pg_read_all_stats");
+    move |role| sees_all || memberships.contains(role)
+}
+
+impl SystemCatalog for System {
+    fn tables(&self) -> Vec<Arc<TableDef>> {
+        let own = self
+            .catalog
+            .tables()
+            .filter(|table| table.database == self.database && self.catalog.aggregate_in(table.id).is_none());
+        own.cloned().collect()
+    }
+
+    fn expression_text(&self, expr: &Stored, table: Option<&TableDef>, pretty: bool) -> String {
+        definitions::expression_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
+    }
+
+    fn trigger_condition_text(&self, expr: &Stored, table: &TableDef, pretty: bool) -> String {
+        definitions::trigger_condition_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
+    }
+
+    fn query_text(&self, relation: TableId, pretty: bool) -> Option<String> {
+        definitions::query_text(&self.catalog, &self.database, &self.search_path(), relation, pretty)
+    }
+
+    fn updatable_columns(&self, view: TableId) -> Vec<String> {
+        super::write::updatable_columns(&self.catalog, view)
+    }
+
+    fn views(&self) -> Vec<View> {
+        let own = self.catalog.views().filter(|view| view.database == self.database);
+        own.map(|view| View {
+            oid: view.id.0,
+            continuous: self
+                .catalog
+                .aggregates()
+                .get(&view.id)
+                .map(|aggregate| (Arc::clone(aggregate), Arc::clone(self.catalog.partials_of(aggregate)))),
+            reads: view.query.reads().into_iter().collect(),
+            is_barrier: view.is_barrier,
+            check_option: view
+                .check_option
+                .map(|option| if option == tree::CheckOption::Local { "local" } else { "cascaded" }),
+            schema: view.schema.clone(),
+            name: view.name.clone(),
+            owner: view.owner.clone(),
+            columns: view.columns.iter().map(|column| (column.name.clone(), column.ty.clone())).collect(),
+        })
+        .collect()
+    }
+
+    fn sequences(&self) -> Vec<(Arc<SequenceDef>, SequencePosition)> {
+        let own = self.catalog.sequences().filter(|sequence| sequence.database == self.database);
+        own.map(|sequence| (Arc::clone(sequence), self.server.cluster.number_position(sequence))).collect()
+    }
+
+    fn functions(&self) -> Vec<ListedFunction> {
+        ddl::timescale::listed()
+    }
+
+    fn schemas(&self) -> Vec<Schema> {
+        let Ok(database) = self.catalog.database(&self.database) else { return Vec::new() };
+        let schemas = database.schemas.iter();
+        schemas
+            .map(|(name, schema)| Schema {
+                oid: schema.oid,
+                name: name.clone(),
+                owner: schema.owner.clone(),
+                acl: match &schema.rights {
+                    None => (name == "public").then(|| {
+                        privileges::listed(
+                            &schema.owner,
+                            "UC",
+                            [(&Grantee::Public, 'U'), (&Grantee::Public, 'C')].into_iter(),
+                        )
+                    }),
+                    Some(rights) if rights.is_empty() => None,
+                    Some(rights) => Some(privileges::rights_acl(
+                        &schema.owner,
+                        rights,
+                        &[(Right::Usage, 'U'), (Right::Create, 'C')],
+                    )),
+                },
+            })
+            .collect()
+    }
+
+    fn roles(&self) -> Vec<Role> {
+        let roles = self.catalog.roles().chain(predefined());
+        roles
+            .map(|role| Role {
+                oid: role.oid,
+                name: role.name.clone(),
+                superuser: role.superuser,
+                inherit: role.inherit,
+                create_role: role.create_role,
+                create_db: role.create_db,
+                login: role.login,
+                connection_limit: role.connection_limit,
+                valid_until_us: role.valid_until_us,
+                settings: {
+                    let of_databases =
+                        self.catalog.databases().filter_map(|of| Some((of.oid, role.database_settings.get(&of.name)?)));
+                    let all = [(0, &role.settings)]
+                        .into_iter()
+                        .chain(of_databases)
+                        .filter(|(_, settings)| !settings.is_empty());
+                    all.map(|(oid, settings)| {
+                        (oid, settings.iter().map(|(name, value)| format!("{name}={value}")).collect())
+                    })
+                    .collect()
+                },
+                member_of: role.member_of.iter().cloned().collect(),
+                admin_of: role.admin_of.iter().cloned().collect(),
+                // The first role owns what a fresh cluster has, and may do everything.
+                bypass_rls: role.bypass_rls || role.oid == 10,
+                replication: role.replication || role.oid == 10,
+            })
+            .collect()
+    }
+
+    fn databases(&self) -> Vec<Database> {
+        let databases = self.catalog.databases();
+        databases
+            .map(|database| {
+                let usual = everybody([Right::Connect, Right::Temporary]);
+                let letters = [(Right::Create, 'C'), (Right::Temporary, 'T'), (Right::Connect, 'c')];
+                let rights = database.rights.as_ref().filter(|rights| **rights != usual);
+                let acl = rights.map(|rights| privileges::rights_acl(&database.owner, rights, &letters));
+                Database { oid: database.oid, name: database.name.clone(), owner: database.owner.clone(), acl }
+            })
+            .collect()
+    }
+
+    fn data_nodes(&self) -> Vec<DataNodeServer> {
+        let nodes = self.catalog.nodes();
+        nodes
+            .map(|node| DataNodeServer {
+                oid: node.oid,
+                name: node.name.0.clone(),
+                owner: node.owner.clone(),
+                host: node.host.clone(),
+                port: node.port,
+                dbname: node.database.clone(),
+                available: node.available,
+                up: self.server.cluster.node_up(&node.name),
+                acl: (!node.usage.is_empty()).then(|| {
+                    let granted =
+                        node.usage.iter().map(|grantee| format!("{}=U/{}", privileges::name_of(grantee), node.owner));
+                    [format!("{0}=U/{0}", node.owner)].into_iter().chain(granted).collect()
+                }),
+            })
+            .collect()
+    }
+
+    fn chunks(&self, table: TableId) -> Vec<Arc<ChunkDef>> {
+        self.catalog.chunks(table).iter().cloned().collect()
+    }
+
+    fn jobs(&self) -> Vec<(Arc<Job>, Option<History>)> {
+        let own = |job: &&Arc<Job>| self.catalog.job_owner(job).is_some_and(|(database, _)| *database == self.database);
+        let jobs = self.catalog.jobs().filter(own);
+        let user = self.current_user();
+        let (held, is_superuser) =
+            (self.catalog.memberships(&user), self.catalog.role(&user).is_ok_and(|role| role.superuser));
+        // Errors may tell of rows: only who may act as its owner sees a job's runs.
+        let shown = |job: &Job, history: History| match is_superuser
+            || self.catalog.job_owner(job).is_some_and(|(_, owner)| held.contains(owner))
+        {
+            true => history,
+            false => History { log: Arc::default(), ..history },
+        };
+        jobs.map(|job| (job.clone(), History::of(&self.catalog, job.id).map(|history| shown(job, history)))).collect()
+    }
+
+    fn timescaledb(&self) -> bool {
+        self.catalog.has_extension(&self.database, "timescaledb")
+    }
+
+    fn routines(&self) -> Vec<Arc<FunctionDef>> {
+        self.catalog.functions(&self.database).cloned().collect()
+    }
+
+    fn comments(&self) -> Vec<(String, u32, u32, String)> {
+        let owned = |(class, oid, part, text): (&str, u32, u32, &str)| (class.to_owned(), oid, part, text.to_owned());
+        self.catalog.comments().map(owned).collect()
+    }
+
+    fn domains(&self) -> Vec<Arc<DomainDef>> {
+        self.catalog.domains(&self.database).cloned().collect()
+    }
+
+    fn enums(&self) -> Vec<Arc<EnumDef>> {
+        self.catalog.enums(&self.database).cloned().collect()
+    }
+
+    fn other_extensions(&self) -> Vec<(String, u32, String, String)> {
+        let created = self.catalog.extensions(&self.database).filter(|(name, _)| *name != "timescaledb");
+        let shown = |(name, extension): (&String, &Extension)| {
+            (name.clone(), extension.oid, extension.schema.clone(), extension.version.clone())
+        };
+        created.map(shown).collect()
+    }
+
+    fn session_user(&self) -> String {
+        self.variables.lock().raw("session_authorization").to_owned()
+    }
+
+    fn current_user(&self) -> String {
+        self.variables.lock().current_user().to_owned()
+    }
+
+    fn current_database(&self) -> String {
+        self.database.clone()
+    }
+
+    fn search_path(&self) -> Vec<String> {
+        let variables = self.variables.lock();
+        with_own(variables.search_path(variables.current_user()), self.temporary_schema.as_deref())
+    }
+
+    fn temporary_schema(&self) -> Option<String> {
+        self.temporary_schema.clone()
+    }
+
+    fn settings(&self) -> Vec<Setting> {
+        let all = self.variables.lock().all();
+        let all = all.into_iter().map(|shown| Setting {
+            name: shown.name,
+            value: shown.value,
+            unit: shown.unit,
+            category: shown.category,
+            description: shown.description,
+            context: shown.context,
+            vartype: shown.vartype,
+            source: shown.source,
+            min: shown.min,
+            max: shown.max,
+            choices: shown.choices,
+            default: shown.default,
+            reset: shown.reset,
+        });
+        all.collect()
+    }
+
+    fn setting(&self, name: &str) -> Option<String> {
+        self.variables.lock().show(name).ok()
+    }
+
+    fn backend_pid(&self) -> i32 {
+        self.pid
+    }
+
+    fn server_version(&self) -> String {
+        format!("{SERVER_VERSION} (Seriatim {})", env!("CARGO_PKG_VERSION"))
+    }
+
+    fn now_us(&self) -> i64 {
+        self.now_us
+    }
+
+    fn started_us(&self) -> i64 {
+        self.server.started_us
+    }
+
+    fn table_bytes(&self, table: TableId) -> Bytes {
+        let chunks = self.catalog.chunks(table).iter();
+        let table = chunks.filter_map(|chunk| self.statistics.chunk_stats(chunk)).map(bytes_of).sum();
+        Bytes { table, index: 0 }
+    }
+
+    fn chunk_bytes(&self, chunk: &ChunkDef) -> Bytes {
+        Bytes { table: self.statistics.chunk_stats(chunk).map_or(0, bytes_of), index: 0 }
+    }
+
+    fn database_bytes(&self, name: &str) -> u64 {
+        if name == self.database { self.statistics.stats().values().map(bytes_of).sum() } else { 0 }
+    }
+
+    fn locks(&self) -> Vec<ListedLock> {
+        let listed = self.server.cluster.locks().everything().into_iter().map(|(wanted, granted)| {
+            let database = match &wanted.object {
+                Object::Transaction(_) | Object::Row(_) => None,
+                Object::Table(table) => self.catalog.table_by_id(*table).map(|table| table.database.clone()),
+                Object::Job(job) => self.catalog.job(*job).and_then(|job| Some(self.catalog.job_owner(job)?.0.clone())),
+                Object::Advisory { database, .. } => Some(database.clone()),
+            };
+            ListedLock { wanted, granted, database }
+        });
+        listed.collect()
+    }
+
+    fn replica(&self, chunk: &ChunkDef, replica: &Replica) -> (ListedReplica, Option<ChunkStats>) {
+        (self.server.cluster.replica_status(chunk, replica), self.statistics.stats().get(&replica.id).copied())
+    }
+
+    fn transactions(&self) -> Vec<ListedTransaction> {
+        self.server.cluster.transactions()
+    }
+
+    fn acl(&self, oid: u32, column: Option<usize>) -> Option<Vec<String>> {
+        privileges::granted_acl(&self.catalog, oid, column)
+    }
+
+    fn default_acls(&self) -> Vec<(String, Option<String>, char, Vec<String>)> {
+        self.catalog.database(&self.database).map_or_else(|_| Vec::new(), |database| privileges::default_acls(database))
+    }
+
+    fn access_lines(&self) -> Vec<Line> {
+        self.server.options.configuration.access_lines()
+    }
+
+    fn may_read(&self, relation: &str) -> bool {
+        !privileges::SUPERUSERS_ONLY.contains(&relation)
+            || self.catalog.role(&self.current_user).is_ok_and(|role| role.superuser)
+    }
+
+    fn slow_queries(&self) -> Vec<SlowQuery> {
+        let sees = sees_statements(&self.catalog, &self.current_user);
+        self.server.slow_queries.lock().iter().filter(|query| sees(&query.user)).cloned().collect()
+    }
+
+    fn activity(&self) -> Vec<Activity> {
+        let (sees, activity) = (sees_statements(&self.catalog, &self.current_user), self.server.activity.lock());
+        let rows = activity.iter().map(|(pid, session)| Activity {
+            pid: *pid,
+            user: session.user.clone(),
+            database: session.database.clone(),
+            application: session.application_name.clone(),
+            details: sees(&session.user).then(|| ActivityDetails {
+                tls: session.origin.tls.clone(),
+                client_addr: session.origin.peer.map(|peer| peer.ip().to_string()),
+                client_port: session.origin.peer.map(|peer| i32::from(peer.port())),
+                backend_start_us: session.started_us,
+                xact_start_us: session.transaction_started_us,
+                query_start_us: Some(session.query_started_us),
+                state: session.state.to_owned(),
+                query: session.query.clone(),
+            }),
+        });
+        rows.collect()
+    }
+
+    fn prepared_statements(&self) -> Vec<PreparedStatement> {
+        let is_prepare = |text: &str| text.get(..7).is_some_and(|word| word.eq_ignore_ascii_case("prepare"));
+        let all = self.statements.iter().map(|(name, prepared)| PreparedStatement {
+            name: name.to_owned(),
+            text: prepared.statement.text.clone(),
+            made_us: prepared.made_us,
+            params: prepared.params.to_vec(),
+            from_sql: is_prepare(&prepared.statement.text),
+        });
+        let mut all = all.collect::<Vec<_>>();
+        all.sort_by(|a, b| a.name.cmp(&b.name));
+        all
+    }
+
+    fn cursors(&self) -> Vec<OpenCursor> {
+        let cursors = self.cursors.iter().map(|cursor| OpenCursor {
+            name: cursor.name.clone(),
+            text: cursor.text.clone(),
+            made_us: cursor.made_us,
+            holdable: cursor.holdable,
+            scrollable: cursor.scrollable == Some(true),
+        });
+        cursors.collect()
+    }
+
+    fn has_privilege(&self, role: &str, object: &str, name: &str, privilege: &str, to_grant: bool) -> bool {
+        privileges::has(&self.catalog, &self.database, role, (object, name), (privilege, to_grant))
+    }
+}

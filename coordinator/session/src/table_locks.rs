@@ -1,0 +1,129 @@
+//! Locks on tables, and what a statement must know once it has one: whoever had the table before may have changed its
+//! definition or its rows.
+//!
+//! A transaction that keeps its snapshot cannot look again. It fails with `40001` where it would write by old rules, or check
+//! old rows.
+
+use super::Session;
+use super::block::{Isolation, State};
+use catalog::{Privilege, Relation};
+use cluster::txn::locks::{Mode, Object, Wanted};
+use ddl::no_relation;
+use definitions::{ColumnDef, ColumnSource, TableDef};
+use proto::{Error, Result, SqlState};
+use service::Outcome;
+use syntax::ast::{Lock, LockTableMode};
+use syntax::parse::object_name;
+
+impl Session {
+    /// Takes a lock on a table till the transaction ends.
+    ///
+    /// # Errors
+    /// `55P03`, at once when it must not wait; `40P01` for a deadlock.
+    pub(crate) async fn lock_table(&mut self, table: &TableDef, mode: Mode, waits: bool) -> Result<()> {
+        let term = self.transaction_term().await;
+        let (locks, limit) = (self.server.cluster.locks().clone(), self.lock_timeout());
+        let object = Object::Table(table.id);
+        let wanted = Wanted { owner: self.lock_owner(), object, mode, term };
+        if waits {
+            return locks.acquire(wanted, limit).await;
+        }
+        match locks.try_acquire(&wanted)? {
+            true => Ok(()),
+            false => {
+                let text = format!("could not obtain lock on relation \"{}\"", table.name);
+                Err(Error::new(SqlState::LOCK_NOT_AVAILABLE, text))
+            }
+        }
+    }
+
+    /// Whether the current statement may take a new snapshot and catalog.
+    pub(super) fn may_look_anew(&self) -> bool {
+        self.block.characteristics.isolation == Isolation::ReadCommitted || self.block.state == State::Implicit
+    }
+
+    /// Before rows of the table are written or locked. The session's catalog then has the definition that counts, which may be
+    /// another than `table`.
+    ///
+    /// # Errors
+    /// As `lock_table`; `40001`.
+    pub(super) async fn lock_for_rows(&mut self, table: &TableDef, mode: Mode) -> Result<()> {
+        self.lock_table(table, mode, true).await?;
+        let transaction = self.transaction();
+        let mut transaction = transaction.lock().await;
+        match transaction.redefined(table.id) {
+            None => Ok(()),
+            Some(_) if self.may_look_anew() => transaction.refresh(),
+            Some((known, newest)) if takes_rows_of(&newest, &known) => Ok(()),
+            Some(_) => Err(cluster::txn::redefined(&table.name)),
+        }
+    }
+
+    /// Before all rows of the table are checked or written again: waits for its writers, and sees what they wrote.
+    ///
+    /// # Errors
+    /// As `lock_table`.
+    pub(super) async fn exclude_writers(&mut self, table: &TableDef, mode: Mode) -> Result<()> {
+        self.lock_table(table, mode, true).await?;
+        let transaction = self.transaction();
+        let mut transaction = transaction.lock().await;
+        if self.may_look_anew() {
+            return transaction.refresh();
+        }
+        let reads = transaction.reads();
+        reads.note_table(table.id);
+        reads.note_chunks(transaction.catalog().chunks(table.id).iter().map(|chunk| chunk.id));
+        Ok(())
+    }
+}
+
+/// Whether rows that were made for `known` are right for `newest`.
+fn takes_rows_of(newest: &TableDef, known: &TableDef) -> bool {
+    let fits = |column: &ColumnDef| match known.columns.iter().find(|old| old.id == column.id) {
+        Some(old) => old.ty == column.ty && (column.nullable || !old.nullable),
+        None if column.missing.is_some() => true,
+        None => column.nullable && column.default.is_none() && column.source == ColumnSource::default(),
+    };
+    newest.columns.iter().all(fits) && newest.has_rules_of(known)
+}
+
+/// LOCK TABLE, against those who write or lock: who reads is never kept waiting.
+///
+/// # Errors
+/// `25P01` outside of a block, `42P01` for a relation that does not exist, `42501`, `55P03`, `40P01`.
+pub(super) async fn run(session: &mut Session, lock: &Lock) -> Result<Outcome> {
+    session.block.check_open("LOCK TABLE")?;
+    let mode = match lock.lock_mode {
+        Some(LockTableMode::AccessShare) => Mode::AccessShare,
+        Some(LockTableMode::RowShare) => Mode::RowShare,
+        Some(LockTableMode::RowExclusive) => Mode::RowExclusive,
+        Some(LockTableMode::ShareUpdateExclusive) => Mode::ShareUpdateExclusive,
+        Some(LockTableMode::Share) => Mode::Share,
+        Some(LockTableMode::ShareRowExclusive) => Mode::ShareRowExclusive,
+        Some(LockTableMode::Exclusive) => Mode::Exclusive,
+        Some(LockTableMode::AccessExclusive) | None => Mode::AccessExclusive,
+    };
+    for target in &lock.tables {
+        let name = object_name(&target.name);
+        let catalog = session.catalog().await;
+        let table = match session.find(&catalog, &name) {
+            Some(Relation::Table(table)) => table.clone(),
+            Some(found) => {
+                return Err(Error::unsupported(format!("LOCK TABLE of {} \"{}\"", found.kind(), name.1)));
+            }
+            None => return Err(no_relation(&name)),
+        };
+        let enough = match mode {
+            Mode::AccessShare => &[Privilege::Select, Privilege::Update, Privilege::Delete][..],
+            Mode::RowShare | Mode::RowExclusive => &[Privilege::Insert, Privilege::Update, Privilege::Delete],
+            _ => &[Privilege::Update, Privilege::Delete],
+        };
+        if !enough.iter().any(|privilege| catalog.may(session.current_user(), table.id, *privilege)) {
+            let text = format!("permission denied for table {}", table.name);
+            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+        }
+        session.lock_table(&table, mode, !lock.nowait).await?;
+    }
+    // What was committed while it waited is to be seen by the next statement, whose snapshot is its own.
+    Ok(Outcome::Done { tag: "LOCK TABLE".to_owned() })
+}

@@ -1,0 +1,297 @@
+//! UPDATE and DELETE: a query over the table and the relations of FROM or USING yields `chunk, part, row` of each row that
+//! is meant, for UPDATE then the row as it is to be, and what RETURNING needs beside.
+
+use super::assign::RowCoercion;
+use super::computed::{RowRules, begin};
+use super::foreign_keys::{referred_columns, take_away};
+use super::new_row::{NewRow, updated};
+use super::row_checks::RowChecks;
+use super::row_key::RowKey;
+use super::target::{Target, Writing};
+use super::triggers::Event;
+use super::{Done, Kept};
+use crate::Session;
+use crate::policies::Clause;
+use crate::query::{self, QueryPlan};
+use arrow::array::{RecordBatch, UInt32Array};
+use arrow::compute::take_record_batch;
+use binder::BoundWrite;
+use cluster::ingest::{Addresses, Met};
+use cluster::txn::Transaction;
+use datafusion::scalar::ScalarValue;
+use definitions::policy::PolicyCommand;
+use definitions::{ColumnDef, ColumnSource, TableDef};
+use futures::StreamExt;
+use planner::{PlanNode, Title};
+use proto::{ColumnId, Error, Result};
+use std::sync::Arc;
+use tree::{Builder, Change, Column, Expr};
+
+/// Columns of an address, in front of all others.
+const ADDRESS: usize = 3;
+/// So many rows are gathered before they are changed, so that all statements take them in one order: node by node. What
+/// is larger takes them as they come, and may have to begin again when it meets another.
+const ORDERED_ROWS_MAX: u64 = 50_000;
+
+pub struct ChangePlan {
+    pub writing: Writing,
+    pub target: Target,
+    query: QueryPlan,
+    /// The only row that it may change.
+    pub(super) row_key: Option<RowKey>,
+    /// A row may be met several times.
+    joined: bool,
+    /// Equal keys may only be looked for when all rows that give theirs up are gone.
+    sets_key: bool,
+    /// Columns that others refer to, and that may go: read behind the addresses.
+    referred: Vec<ColumnId>,
+    /// The whole row as it was is read behind them, for triggers.
+    has_old: bool,
+    event: Event,
+    /// Of DELETE: the row as it was, for RETURNING.
+    new: NewRow,
+    has_returning: bool,
+}
+
+impl ChangePlan {
+    pub fn query(&self) -> &QueryPlan {
+        &self.query
+    }
+
+    /// How many columns `located` has.
+    fn located(&self) -> usize {
+        ADDRESS + usize::from(self.target.table.hypertable.is_some())
+    }
+
+    /// The rows as they were, if triggers want to know.
+    fn old(&self, batch: &RecordBatch, coercion: &RowCoercion<'_>) -> Result<Option<RecordBatch>> {
+        if !self.has_old {
+            return Ok(None);
+        }
+        let first = self.located() + self.referred.len();
+        let columns = (first..first + self.target.table.columns.len()).collect::<Vec<_>>();
+        let old = batch.project(&columns).map_err(|error| Error::internal(error.to_string()))?;
+        coercion.fit(&old).map(Some)
+    }
+
+    /// For other sessions too.
+    pub fn shared(self) -> Option<ChangePlan> {
+        Some(ChangePlan { query: self.query.shared()?, ..self })
+    }
+
+    /// For EXPLAIN.
+    pub fn node(&self) -> PlanNode {
+        let table = &self.target.table;
+        let verb = if self.writing == Writing::Update { "Update" } else { "Delete" };
+        let alias = if self.target.alias == table.name { String::new() } else { format!(" {}", self.target.alias) };
+        let mut node = PlanNode::new(Title::new(verb).on(format!("{}{alias}", table.name)));
+        node.tell_text("Removals staged", "on the data node of each row's chunk");
+        if self.writing == Writing::Update {
+            let name = |id| table.column_by_id(id).map(|column| column.name.clone());
+            let dimensions = table.hypertable.iter().flat_map(|hypertable| hypertable.dimensions());
+            let dimensions = dimensions.filter_map(name).collect::<Vec<_>>().join(", ");
+            let place = match dimensions.as_str() {
+                "" => "in the table's only chunk".to_owned(),
+                of => format!("routed by {of}"),
+            };
+            node.tell_text("New rows staged", place);
+        }
+        node
+    }
+}
+
+/// # Errors
+/// Of planning its query, and of the policies.
+pub(super) async fn prepare(
+    session: &mut Session,
+    bound: &BoundWrite,
+    change: &Change,
+    target: Target,
+) -> Result<ChangePlan> {
+    let (table, row) = (&target.table, &bound.write.target.columns);
+    let set = change.set.as_deref().unwrap_or_default();
+    let event = match change.set {
+        Some(_) => Event { writing: Writing::Update, set: set.iter().map(|(column, _)| *column).collect() },
+        None => Event::DELETE,
+    };
+    let is_update = event.writing == Writing::Update;
+    let changes_any = is_update && table.triggers.iter().any(|trigger| !trigger.after && event.fires(trigger));
+    let sets_key = changes_any || table.keys.iter().any(|key| event.set.iter().any(|column| key.reads(*column)));
+    let has_old = table.triggers.iter().any(|trigger| event.fires(trigger));
+    let mut referred = referred_columns(&*session.catalog().await, table);
+    let may_change =
+        |column: &ColumnDef| event.set.contains(&column.id) || matches!(column.source, ColumnSource::Computed(_));
+    if is_update
+        && !changes_any
+        && !table.columns.iter().any(|column| referred.contains(&column.id) && may_change(column))
+    {
+        referred.clear();
+    }
+
+    let mut values = bound.write.target.address.iter().map(Column::read).collect::<Vec<_>>();
+    values.extend(columns(table, row, table.hypertable.as_ref().map(|hypertable| hypertable.time_column).as_slice()));
+    values.extend(columns(table, row, &referred));
+    values.extend(row.iter().filter(|_| has_old).map(Column::read));
+    let (returning, (new, read)) = (bound.write.returning.as_ref(), NewRow::of(updated(table, row, set)));
+    values.extend(read.into_iter().filter(|_| is_update || returning.is_some()));
+    values.extend(returning.iter().flat_map(|returning| &returning.carried).map(Column::read));
+    let select =
+        Builder::after(&bound.write.target.address).select(values, Some(change.from.clone()), change.filter.clone());
+    let own = target.own(session).await?;
+    Ok(ChangePlan {
+        writing: event.writing,
+        query: query::prepare_bindable(session, Arc::new(bound.query(select)), &own).await?,
+        row_key: change.filter.as_ref().filter(|_| !change.is_joined).and_then(|filter| RowKey::of(table, row, filter)),
+        joined: change.is_joined,
+        sets_key,
+        referred,
+        has_old,
+        event,
+        new,
+        has_returning: returning.is_some(),
+        target,
+    })
+}
+
+/// These columns of the table, whose `row` is given.
+pub(super) fn columns(table: &TableDef, row: &[Column], ids: &[ColumnId]) -> Vec<Expr> {
+    let position = |id: &ColumnId| table.columns.iter().position(|column| column.id == *id);
+    ids.iter().filter_map(position).map(|at| row[at].read()).collect()
+}
+
+/// Rows to be removed and, for UPDATE, their successors.
+struct Changed {
+    addresses: Addresses,
+    rows: Option<RecordBatch>,
+}
+
+/// # Errors
+/// Of the query and of the nodes; the transaction is then to be rolled back.
+pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[ScalarValue]) -> Result<Done> {
+    let table = &plan.target.table;
+    let rules = RowRules::of(session, table, Some(&plan.event)).await?;
+    begin(session, rules.as_ref()).await?;
+    let transaction = session.transaction();
+    let collect = plan.sets_key || transaction.lock().await.has_rows();
+    let own = plan.target.own(session).await?;
+    let context = session.times()?;
+    let constants = plan.new.constants(table, params, &context)?;
+    let checks = match plan.writing {
+        Writing::Update => RowChecks::of(session, &plan.target, PolicyCommand::Update, Clause::Check).await?,
+        Writing::Insert | Writing::Delete | Writing::Merge => RowChecks::default(),
+    };
+    let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
+    let coercion = RowCoercion::new(table, context);
+    let mut kept = Kept::new(&session.server.engine, plan.has_returning);
+    if rules.as_ref().is_some_and(|rules| rules.triggers().runs_before_rows()) {
+        // What they write is not to be met here.
+        let mut batches = Vec::new();
+        while let Some(batch) = stream.next().await {
+            let batch = batch?;
+            kept.count(&batch)?;
+            batches.push(Ok(batch));
+        }
+        stream = futures::stream::iter(batches).boxed();
+    }
+    let (mut met, mut waiting, mut rows) = (Met::default(), Vec::new(), 0);
+    while let Some(batch) = stream.next().await {
+        let mut batch = batch?;
+        let mut addresses = Addresses::of(&batch)?;
+        if table.hypertable.is_some() {
+            addresses = addresses.at_times(batch.column(ADDRESS))?;
+        }
+        if plan.joined {
+            let first = met.first(&addresses);
+            addresses = addresses.chosen(&first)?;
+            batch = taken(&batch, &first)?;
+        }
+        if addresses.len() == 0 {
+            continue;
+        }
+        let mut old = plan.old(&batch, &coercion)?;
+        let mut new = match plan.writing {
+            Writing::Update => Some(plan.new.rows(&coercion, &read(plan, &batch)?, &constants)?),
+            Writing::Insert | Writing::Delete | Writing::Merge => None,
+        };
+        // Rows that go matter to triggers only.
+        if let Some(rules) = rules.as_ref().filter(|_| new.is_some() || old.is_some()) {
+            let is_update = new.is_some();
+            let left = rules.left(session, old.as_ref(), new).await?;
+            new = is_update.then_some(left.rows);
+            if let Some(places) = left.places {
+                addresses = addresses.chosen(&places)?;
+                batch = taken(&batch, &places)?;
+                old = old.as_ref().map(|old| taken(old, &places)).transpose()?;
+            }
+            rules.written(old.as_ref(), new.as_ref(), false)?;
+        }
+        if let Some(new) = &new {
+            checks.check(session, new).await?;
+        }
+        rows += addresses.len() as u64;
+        if !plan.referred.is_empty() {
+            let old = plan
+                .referred
+                .iter()
+                .copied()
+                .zip(batch.columns()[plan.located()..].iter().cloned())
+                .collect::<Vec<_>>();
+            take_away(session, table, &old, new.as_ref()).await?;
+        }
+        if plan.has_returning {
+            let read = read(plan, &batch)?;
+            kept.keep(&match &new {
+                None => read,
+                Some(new) => beside(new, &read, plan.new.read())?,
+            })?;
+        }
+        let changed = Changed { addresses, rows: new };
+        if collect || rows <= ORDERED_ROWS_MAX {
+            kept.count(&batch)?;
+        }
+        waiting.push(changed);
+        if !collect && rows > ORDERED_ROWS_MAX {
+            stage(&mut *transaction.lock().await, plan, &std::mem::take(&mut waiting)).await?;
+        }
+    }
+    drop(stream);
+    let mut transaction = transaction.lock().await;
+    stage(&mut transaction, plan, &waiting).await?;
+    transaction.flush().await?;
+    Ok(Done { rows, kept })
+}
+
+/// What a batch has behind its addresses and old keys.
+fn read(plan: &ChangePlan, batch: &RecordBatch) -> Result<RecordBatch> {
+    let old = if plan.has_old { plan.target.table.columns.len() } else { 0 };
+    let columns = (plan.located() + plan.referred.len() + old..batch.num_columns()).collect::<Vec<_>>();
+    batch.project(&columns).map_err(|error| Error::internal(error.to_string()))
+}
+
+/// The new rows, and behind them what was read beyond the table's columns.
+fn beside(new: &RecordBatch, read: &RecordBatch, from: usize) -> Result<RecordBatch> {
+    let mut columns = new.columns().to_vec();
+    columns.extend(read.columns()[from..].iter().cloned());
+    let mut fields = new.schema().fields().to_vec();
+    fields.extend(read.schema().fields()[from..].iter().cloned());
+    let schema = arrow::datatypes::Schema::new(fields);
+    RecordBatch::try_new(schema.into(), columns).map_err(|error| Error::internal(error.to_string()))
+}
+
+fn taken(batch: &RecordBatch, indices: &UInt32Array) -> Result<RecordBatch> {
+    take_record_batch(batch, indices).map_err(|error| Error::internal(error.to_string()))
+}
+
+/// All removals, then all new rows.
+async fn stage(transaction: &mut Transaction, plan: &ChangePlan, changed: &[Changed]) -> Result<()> {
+    let table = &plan.target.table;
+    if changed.is_empty() {
+        return Ok(());
+    }
+    let addresses = Addresses::all(changed.iter().map(|changed| &changed.addresses));
+    let rows = changed.iter().filter_map(|changed| changed.rows.clone()).collect::<Vec<_>>();
+    match rows.is_empty() {
+        true => transaction.remove(table, &addresses).await,
+        false => transaction.replace(table, &addresses, rows).await,
+    }
+}

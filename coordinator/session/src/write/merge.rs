@@ -1,0 +1,192 @@
+//! MERGE: one query over the source and, beside it, the target yields what is to be done for each row: the row's address, the
+//! number of the WHEN clause that applies, the row as it is to be and, for triggers, as it is.
+
+use super::assign::RowCoercion;
+use super::change::columns;
+use super::computed::RowRules;
+use super::expressions::internal;
+use super::foreign_keys::{referred_columns, take_away};
+use super::new_row::updated;
+use super::target::{Target, Writing};
+use super::triggers::Event;
+use super::{Done, Kept};
+use crate::Session;
+use crate::query::{self, QueryPlan};
+use arrow::array::{Array, AsArray, RecordBatch, UInt32Array};
+use arrow::compute::take_record_batch;
+use arrow::datatypes::Int32Type;
+use binder::BoundWrite;
+use cluster::ingest::{Addresses, Met};
+use datafusion::scalar::ScalarValue;
+use futures::StreamExt;
+use planner::{PlanNode, Title};
+use proto::{ColumnId, Error, Result, SqlState};
+use std::sync::Arc;
+use tree::{Builder, Case, Column, Expr, ExprKind, Merge, MergeAction, Test};
+use types::PgType;
+
+/// Columns of an address and the clause's number, in front of all others.
+const HEAD: usize = 4;
+
+pub struct MergePlan {
+    pub target: Target,
+    query: QueryPlan,
+    /// What each WHEN clause does; `None` is DO NOTHING.
+    actions: Vec<Option<Writing>>,
+    /// What those are to triggers: at most one of each kind.
+    events: Vec<Event>,
+    /// Columns that others refer to: read behind the head.
+    referred: Vec<ColumnId>,
+}
+
+impl MergePlan {
+    pub fn query(&self) -> &QueryPlan {
+        &self.query
+    }
+
+    /// For other sessions too.
+    pub fn shared(self) -> Option<MergePlan> {
+        Some(MergePlan { query: self.query.shared()?, ..self })
+    }
+
+    /// For EXPLAIN.
+    pub fn node(&self) -> PlanNode {
+        let mut node = PlanNode::new(Title::new("Merge").on(&self.target.table.name));
+        let name = |action: &Option<Writing>| action.map_or("DO NOTHING", Writing::command);
+        node.tell_text("Actions", self.actions.iter().map(name).collect::<Vec<_>>().join(", "));
+        node
+    }
+}
+
+/// # Errors
+/// Of planning its query; `0A000` where policies apply.
+pub(super) async fn prepare(
+    session: &mut Session,
+    bound: &BoundWrite,
+    merge: &Merge,
+    target: Target,
+) -> Result<MergePlan> {
+    target.refuse_policies(session, "MERGE").await?;
+    let (table, old) = (&target.table, &bound.write.target.columns);
+    let (mut actions, mut rows, mut set) = (Vec::new(), Vec::new(), Vec::new());
+    for clause in &merge.clauses {
+        let none = || old.iter().map(|column| Expr::null(column.ty.clone())).collect();
+        let (action, row) = match &clause.action {
+            MergeAction::Nothing => (None, none()),
+            MergeAction::Delete => (Some(Writing::Delete), none()),
+            MergeAction::Insert(row) => (Some(Writing::Insert), row.clone()),
+            MergeAction::Update(given) => {
+                set.extend(given.iter().map(|(column, _)| *column));
+                (Some(Writing::Update), updated(table, old, given))
+            }
+        };
+        actions.push(action);
+        rows.push(row);
+    }
+    let event = |writing| Event { writing, set: if writing == Writing::Update { set.clone() } else { Vec::new() } };
+    let kinds = [Writing::Insert, Writing::Update, Writing::Delete].into_iter();
+    let events = kinds.filter(|writing| actions.contains(&Some(*writing))).map(event).collect();
+    let referred = referred_columns(&*session.catalog().await, table);
+
+    let number = by_clause(merge, &PgType::Int4, |at| Expr::integer(PgType::Int4, at as i64));
+    let mut values = bound.write.target.address.iter().map(Column::read).chain([number.clone()]).collect::<Vec<_>>();
+    values.extend(columns(table, old, &referred));
+    values.extend(
+        old.iter().enumerate().map(|(place, column)| by_clause(merge, &column.ty, |at| rows[at][place].clone())),
+    );
+    values.extend(old.iter().filter(|_| !table.triggers.is_empty()).map(Column::read));
+    let select = Builder::default().select(values, Some(merge.from.clone()), Some(number.is(Test::Null, true)));
+    let own = target.own(session).await?;
+    let query = query::prepare_bindable(session, Arc::new(bound.query(select)), &own).await?;
+    Ok(MergePlan { target, query, actions, events, referred })
+}
+
+/// The `value` for the position of the clause that applies to a row; NULL where none does.
+fn by_clause(merge: &Merge, ty: &PgType, value: impl Fn(usize) -> Expr) -> Expr {
+    let branches = merge.clauses.iter().enumerate().map(|(at, clause)| (clause.condition.clone(), value(at))).collect();
+    Expr::new(ty.clone(), ExprKind::Case(Box::new(Case { operand: None, branches, otherwise: None })))
+}
+
+/// # Errors
+/// 21000 for a row of the target that is to be changed twice; of the query and of the nodes. The transaction is then to be
+/// rolled back.
+pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[ScalarValue]) -> Result<Done> {
+    let table = &plan.target.table;
+    plan.target.refuse_policies(session, "MERGE").await?;
+    let mut rules = Vec::new();
+    for event in &plan.events {
+        rules.extend(RowRules::of(session, table, Some(event)).await?.map(|of_event| (event.writing, of_event)));
+    }
+    RowRules::begin_all(session, &rules.iter().map(|(_, rules)| rules).collect::<Vec<_>>()).await?;
+    let own = plan.target.own(session).await?;
+    let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
+    let (coercion, width) = (RowCoercion::new(table, session.times()?), table.columns.len());
+    let kept = Kept::new(&session.server.engine, false);
+    // What triggers write is not to be met.
+    let mut batches = Vec::new();
+    while let Some(batch) = stream.next().await {
+        let batch = batch?;
+        kept.count(&batch)?;
+        batches.push(batch);
+    }
+    let (mut met, mut count) = (Met::default(), 0);
+    let (mut removed, mut rows) = (Vec::new(), Vec::new());
+    for batch in batches {
+        for (number, action) in plan.actions.iter().enumerate() {
+            let Some(writing) = *action else { continue };
+            let mut chosen = chosen(&batch, number)?;
+            if chosen.num_rows() == 0 {
+                continue;
+            }
+            if writing != Writing::Insert && met.first(&Addresses::of(&chosen)?).len() < chosen.num_rows() {
+                let hint = "Ensure that not more than one source row matches any one target row.";
+                let text = "MERGE command cannot affect row a second time";
+                return Err(Error::new(SqlState::CARDINALITY_VIOLATION, text).hint(hint));
+            }
+            let part = |nth: usize| {
+                let first = HEAD + plan.referred.len() + nth * width;
+                coercion.fit(&chosen.project(&(first..first + width).collect::<Vec<_>>()).map_err(internal)?)
+            };
+            let mut new = (writing != Writing::Delete).then(|| part(0)).transpose()?;
+            let mut old = (writing != Writing::Insert && !table.triggers.is_empty()).then(|| part(1)).transpose()?;
+            let rules = rules.iter().find(|(of, _)| *of == writing).filter(|_| new.is_some() || old.is_some());
+            if let Some((_, rules)) = rules {
+                let left = rules.left(session, old.as_ref(), new).await?;
+                new = (writing != Writing::Delete).then_some(left.rows);
+                if let Some(places) = left.places {
+                    chosen = take_record_batch(&chosen, &places).map_err(internal)?;
+                    old = old.map(|old| take_record_batch(&old, &places)).transpose().map_err(internal)?;
+                }
+                rules.written(old.as_ref(), new.as_ref(), false)?;
+            }
+            count += chosen.num_rows() as u64;
+            if writing != Writing::Insert && chosen.num_rows() > 0 {
+                removed.push(Addresses::of(&chosen)?);
+                let old = plan.referred.iter().copied().zip(chosen.columns()[HEAD..].iter().cloned());
+                take_away(session, table, &old.collect::<Vec<_>>(), new.as_ref()).await?;
+            }
+            rows.extend(new);
+        }
+    }
+    let transaction = session.transaction();
+    let mut transaction = transaction.lock().await;
+    match removed.is_empty() {
+        true => {
+            for rows in rows {
+                transaction.write(table, rows).await?;
+            }
+        }
+        false => transaction.replace(table, &Addresses::all(removed.iter()), rows).await?,
+    }
+    transaction.flush().await?;
+    Ok(Done { rows: count, kept })
+}
+
+/// The rows for one clause.
+fn chosen(batch: &RecordBatch, number: usize) -> Result<RecordBatch> {
+    let numbers = batch.column(HEAD - 1).as_primitive_opt::<Int32Type>();
+    let numbers = numbers.ok_or_else(|| Error::internal("a clause's number is an integer"))?;
+    let is_of = |row: &u32| numbers.is_valid(*row as usize) && numbers.value(*row as usize) as usize == number;
+    let rows = (0..batch.num_rows() as u32).filter(is_of).collect::<UInt32Array>();
+    take_record_batch(batch, &rows).map_err(internal)
+}

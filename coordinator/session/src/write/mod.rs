@@ -1,0 +1,265 @@
+//! INSERT, UPDATE, DELETE, MERGE. The binder turns each into typed parts, of which the session makes queries whose rows say what
+//! is to be written. The session stages that. Batches stay columns all the way.
+//!
+//! | modules | what they do |
+//! |---|---|
+//! | `plan`, `renewal`, `target` | prepare a statement, tell whether its plan is still good, and check its rights |
+//! | `insert`, `constants`, `insert_batching` | INSERT; VALUES without the binder; many executions in one write |
+//! | `conflict`, `conflict_join` | ON CONFLICT |
+//! | `change`, `merge`, `with` | UPDATE and DELETE; MERGE; parts of a WITH that write |
+//! | `view`, `fill` | the columns of a view that can be written; the values of a column that was added |
+//! | `returning` | RETURNING |
+//! | `assign`, `expressions` | bring values to their stored form; compute expressions over rows |
+//! | `computed`, `triggers`, `row_checks` | generated columns and checks; triggers; policies |
+//! | `foreign_keys`, `key_lookups`, `referring_rows`, `timing` | foreign keys, their queries and actions, SET CONSTRAINTS |
+//! | `rerun`, `row_key`, `autocommit` | repeat what lost a race; avoid most races; the only statement of a transaction |
+//!
+//! Invariants
+//! - A statement does not see what it writes itself. Its queries read with the view of the transaction at its start: a
+//!   transaction without rows of its own reads only what is committed, so its first writing statement stages while it
+//!   reads; a later one, which must see the rows of those before it, reads to the end before it stages.
+//! - Rows are removed before their successors are added.
+//! - A statement returns when the nodes have taken all of its removals, and all of its rows where keys are checked; one that
+//!   is alone in its transaction may leave that to the commit.
+//! - Who meets a row that an open transaction changes waits for its end (`txn::locks`). A statement that lost against it
+//!   runs again on a new snapshot (`rerun`), and tells the client nothing before it has won.
+//! - Each run has a plan for the table as it is once the statement has its lock: a row keeps columns that were added meanwhile.
+
+mod assign;
+mod autocommit;
+mod change;
+mod computed;
+mod conflict;
+mod conflict_join;
+mod constants;
+mod expressions;
+mod fill;
+mod foreign_keys;
+mod insert;
+pub(super) mod insert_batching;
+mod key_lookups;
+mod merge;
+mod new_row;
+mod plan;
+mod referring_rows;
+mod renewal;
+mod rerun;
+mod returning;
+mod row_checks;
+mod row_key;
+mod target;
+#[cfg(test)]
+mod tests;
+mod timing;
+mod triggers;
+mod view;
+mod with;
+
+pub(super) use assign::{RowCoercion, fitted, target_columns};
+pub(super) use autocommit::Autocommit;
+pub(super) use computed::RowRules;
+pub(super) use expressions::RowExpressions;
+pub(super) use foreign_keys::PendingKeys;
+pub(super) use plan::{WritePlan, plan_of, prepare, prepare_in};
+pub(super) use renewal::{Basis, bound, is_current, is_unchanged};
+pub(super) use rerun::Start;
+pub(super) use target::{Target, for_binder, writable};
+pub(super) use timing::set_constraints;
+pub(super) use triggers::{Event, Fired};
+pub(super) use view::updatable_columns;
+pub(super) use with::{WithParts, WithPlan, prepare as prepare_with, run as run_with};
+
+use super::dispatch::done;
+use super::{Session, query};
+use arrow::array::RecordBatch;
+use arrow::compute::concat_batches;
+use arrow::datatypes::SchemaRef;
+use binder::writing_part;
+use change::ChangePlan;
+use datafusion::scalar::ScalarValue;
+use futures::StreamExt;
+use insert::Way;
+use plan::{Action, prepare_by};
+use planner::{Engine, ExplainOptions, Explained, Memory};
+use proto::{Error, Result};
+use renewal::renew;
+use service::{Outcome, Tag};
+use std::borrow::Cow;
+use std::sync::Arc;
+use syntax::ast::{Insert, Statement};
+
+/// Whether it is an INSERT, UPDATE, DELETE or MERGE, with or without a WITH in front of it.
+pub(super) fn writes(statement: &Statement) -> bool {
+    writing_part(statement).is_some()
+}
+
+/// Looks for the keys that were written, and runs the triggers behind them, until nothing is left of either.
+///
+/// # Errors
+/// `23503`; of the triggers.
+pub(super) async fn run_deferred_checks(session: &mut Session, at_commit: bool) -> Result<()> {
+    loop {
+        foreign_keys::check_pending(session, at_commit).await?;
+        if !triggers::run_fired(session).await? {
+            return Ok(());
+        }
+    }
+}
+
+/// # Errors
+/// The transaction is then to be rolled back.
+pub(super) async fn run(
+    session: &mut Session,
+    statement: &Statement,
+    plan: &WritePlan,
+    params: &[ScalarValue],
+) -> Result<Outcome> {
+    run_as(session, Some(statement), plan, params).await
+}
+
+/// As [`run`], for a plan that the caller has found to be current after it locked the table.
+pub(super) async fn run_plan(session: &mut Session, plan: &WritePlan, params: &[ScalarValue]) -> Result<Outcome> {
+    run_as(session, None, plan, params).await
+}
+
+async fn run_as(
+    session: &mut Session,
+    statement: Option<&Statement>,
+    plan: &WritePlan,
+    params: &[ScalarValue],
+) -> Result<Outcome> {
+    session.check_writable(plan.writing().command())?;
+    plan.target().check_rights(session).await?;
+    let turn = match &plan.action {
+        Action::Change(ChangePlan { row_key: Some(key), .. }) => key.turn(session, params).await?,
+        _ => None,
+    };
+    let mut renewed = None;
+    if let Some(statement) = statement {
+        renew(session, statement, plan, &mut renewed).await?;
+    }
+    let mut start = Start::from_here(session, renewed.as_ref().unwrap_or(plan).never_races()).await?;
+    session.begin_alone(renewed.as_ref().unwrap_or(plan)).await;
+    let prepared = plan;
+    loop {
+        let plan = renewed.as_ref().unwrap_or(prepared);
+        let written = plan.has_several_rows.then(|| plan.target().table.id);
+        let outer = std::mem::replace(&mut session.functions.written, written);
+        let done = match &plan.action {
+            Action::Insert(plan) => insert::run(session, statement.and_then(inserted), plan, params).await,
+            Action::Change(plan) => Box::pin(change::run(session, plan, params)).await,
+            Action::Merge(plan) => Box::pin(merge::run(session, plan, params)).await,
+        };
+        session.functions.written = outer;
+        let done = match done {
+            Ok(done) if session.parts.is_running() => Ok(done),
+            Ok(done) => Box::pin(foreign_keys::check_pending(session, false)).await.map(|()| done),
+            Err(error) => Err(error),
+        };
+        match done {
+            Ok(done) => {
+                if turn.is_some() && done.rows > 0 {
+                    session.transaction().lock().await.keep_turns(turn);
+                }
+                // They look after their own races.
+                if !session.parts.is_running() {
+                    Box::pin(run_deferred_checks(session, false)).await?;
+                }
+                return outcome(session, plan, params, done).await;
+            }
+            Err(error) => {
+                session.pending_keys.lock().forget_statement();
+                session.fired.lock().clear();
+                start.again(session, error, plan.upserts()).await.map_err(|error| plan.blamed(error))?;
+                if let Some(statement) = statement {
+                    renew(session, statement, prepared, &mut renewed).await?;
+                }
+            }
+        }
+    }
+}
+
+fn inserted(statement: &Statement) -> Option<&Insert> {
+    if let Statement::Insert(insert) = statement { Some(insert) } else { None }
+}
+
+async fn outcome(session: &mut Session, plan: &WritePlan, params: &[ScalarValue], written: Done) -> Result<Outcome> {
+    let tag = plan.tag(written.rows);
+    let Some(returning) = &plan.returning else { return done(tag) };
+    let Kept { memory, batches } = written.kept;
+    let stream = Box::pin(returning.rows(session, params, batches.unwrap_or_default())).await?;
+    // The memory is taken until the last row has gone out.
+    let stream = stream.map(move |batch| {
+        let _ = &memory;
+        batch
+    });
+    let columns = returning.columns().into();
+    Ok(Outcome::Rows { columns, stream: stream.boxed(), tag: Tag::Bare(Cow::Owned(tag)) })
+}
+
+/// What a run has written.
+struct Done {
+    rows: u64,
+    kept: Kept,
+}
+
+/// Rows a statement keeps beyond their batch, counted against the memory of queries.
+struct Kept {
+    memory: Memory,
+    /// For RETURNING; `None` when nobody asks.
+    batches: Option<Vec<RecordBatch>>,
+}
+
+impl Kept {
+    fn new(engine: &Engine, returning: bool) -> Kept {
+        Kept { memory: engine.memory("changed rows"), batches: returning.then(Vec::new) }
+    }
+
+    /// # Errors
+    /// 53200 when there is no memory left for them.
+    fn count(&self, batch: &RecordBatch) -> Result<()> {
+        self.memory.grow(batch.get_array_memory_size())
+    }
+
+    /// Rows as RETURNING shows them.
+    fn keep(&mut self, batch: &RecordBatch) -> Result<()> {
+        let Some(batches) = &mut self.batches else { return Ok(()) };
+        self.memory.grow(batch.get_array_memory_size())?;
+        batches.push(batch.clone());
+        Ok(())
+    }
+}
+
+fn concat(schema: &SchemaRef, batches: &[RecordBatch]) -> Result<RecordBatch> {
+    concat_batches(schema, batches).map_err(|error| Error::internal(error.to_string()))
+}
+
+/// For EXPLAIN: what is read, and what is then staged where.
+///
+/// # Errors
+/// As of preparing it; `0A000` with ANALYZE.
+pub(super) async fn explain(
+    session: &mut Session,
+    statement: &Statement,
+    options: &ExplainOptions,
+) -> Result<Explained> {
+    if options.analyze {
+        return Err(Error::unsupported("EXPLAIN ANALYZE of a statement that writes"));
+    }
+    let plan = prepare_by(session, statement, &[], &Arc::default(), Way::Query).await?;
+    let (node, read) = match &plan.action {
+        Action::Insert(plan) => {
+            let source = plan.query().ok_or_else(|| Error::internal("an INSERT was planned without a query"))?;
+            (plan.node(), query::explain(session, source, &[], &Vec::new(), options).await?)
+        }
+        Action::Change(plan) => {
+            let own = plan.target.own(session).await?;
+            (plan.node(), query::explain(session, plan.query(), &[], &own, options).await?)
+        }
+        Action::Merge(plan) => {
+            let own = plan.target.own(session).await?;
+            (plan.node(), query::explain(session, plan.query(), &[], &own, options).await?)
+        }
+    };
+    Ok(Explained { root: node.over(read.root), ..read })
+}

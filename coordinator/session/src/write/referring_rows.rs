@@ -1,0 +1,103 @@
+//! What CASCADE, SET NULL and SET DEFAULT do to the rows that refer to keys which are gone. `foreign_keys` decides when.
+
+use super::assign::RowCoercion;
+use super::computed::{RowRules, begin};
+use super::expressions::{RowExpressions, internal};
+use super::foreign_keys::{columns_of, referred_columns, take_away};
+use super::key_lookups::KeyRows;
+use super::target::Writing;
+use super::triggers::Event;
+use crate::Session;
+use arrow::array::{RecordBatch, new_null_array};
+use arrow::compute::take_record_batch;
+use cluster::ingest::Addresses;
+use definitions::{ForeignKeyDef, TableDef};
+use planner::target::ADDRESS;
+use proto::{ColumnId, Result};
+use std::sync::Arc;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Change {
+    Remove,
+    SetNull,
+    SetDefault,
+}
+
+/// Removes the rows that refer to these keys, or gives them other values there. The table's defaults, checks and BEFORE
+/// triggers run as its owner. Its AFTER triggers fire later, as the caller.
+pub(super) async fn change_referring(
+    session: &mut Session,
+    table: &Arc<TableDef>,
+    key: &ForeignKeyDef,
+    gone: &KeyRows,
+    change: Change,
+) -> Result<()> {
+    let invoker = session.enter_owner(&table.owner).await?;
+    let changed = Box::pin(change_rows(session, table, key, gone, change)).await;
+    session.leave_owner(invoker);
+    changed
+}
+
+async fn change_rows(
+    session: &mut Session,
+    table: &Arc<TableDef>,
+    key: &ForeignKeyDef,
+    gone: &KeyRows,
+    change: Change,
+) -> Result<()> {
+    let event = match change {
+        Change::Remove => Event::DELETE,
+        Change::SetNull | Change::SetDefault => Event { writing: Writing::Update, set: key.columns.clone() },
+    };
+    let referred = referred_columns(&*session.catalog().await, table);
+    let rules = RowRules::of(session, table, Some(&event)).await?;
+    begin(session, rules.as_ref()).await?;
+    let coercion = RowCoercion::new(table, session.times()?);
+    let places = (ADDRESS.len()..ADDRESS.len() + table.columns.len()).collect::<Vec<_>>();
+    for batch in gone.rows_in(session, table, &key.columns).await? {
+        let mut addresses = Addresses::of(&batch)?;
+        let mut old = coercion.fit(&batch.project(&places).map_err(internal)?)?;
+        let mut new = match change {
+            Change::Remove => None,
+            _ => Some(without_key(session, table, &key.columns, &old, change).await?),
+        };
+        if let Some(rules) = &rules {
+            let left = rules.left(session, Some(&old), new).await?;
+            new = (change != Change::Remove).then_some(left.rows);
+            if let Some(places) = left.places {
+                addresses = addresses.chosen(&places)?;
+                old = take_record_batch(&old, &places).map_err(internal)?;
+            }
+            rules.written(Some(&old), new.as_ref(), false)?;
+        }
+        let transaction = session.transaction();
+        match &new {
+            None => transaction.lock().await.remove(table, &addresses).await?,
+            Some(new) => transaction.lock().await.replace(table, &addresses, vec![new.clone()]).await?,
+        };
+        let taken = referred.iter().copied().zip(columns_of(table, &old, &referred)?).collect::<Vec<_>>();
+        take_away(session, table, &taken, new.as_ref()).await?;
+    }
+    Ok(())
+}
+
+/// The rows with NULL or the default in these columns.
+async fn without_key(
+    session: &mut Session,
+    table: &TableDef,
+    key: &[ColumnId],
+    rows: &RecordBatch,
+    change: Change,
+) -> Result<RecordBatch> {
+    let (mut places, mut values) = (Vec::new(), Vec::new());
+    for (place, column) in table.columns.iter().enumerate().filter(|(_, column)| key.contains(&column.id)) {
+        places.push(place);
+        match column.default.as_ref().filter(|_| change == Change::SetDefault) {
+            Some(default) => {
+                values.extend(RowExpressions::of_table(session, table, &[default]).await?.values(session, rows).await?);
+            }
+            None => values.push(new_null_array(&column.ty.arrow(), rows.num_rows())),
+        }
+    }
+    RowCoercion::new(table, session.times()?).replaced(rows, &places, &values)
+}

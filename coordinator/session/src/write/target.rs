@@ -1,0 +1,240 @@
+//! The table that a statement writes to: what the binder is told about it, and whether the session's role may write.
+
+use crate::Session;
+use binder::{Generation, TableColumn, TableKey, Writable};
+use catalog::search_path::find;
+use catalog::{CatalogState, Privilege, Relation as Found, Securable};
+use ddl::not_changeable;
+use definitions::{ColumnDef, ColumnSource, KeyDef, KeyKind, TableDef};
+use planner::Relation;
+use planner::target::Narrowing;
+use proto::{ColumnId, Error, Result, SqlState, TableId};
+use std::sync::Arc;
+use tree::{Reader, RelationName, Right};
+
+/// What is done to a table's rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Writing {
+    Insert,
+    Update,
+    Delete,
+    /// Each of its clauses is one of the others.
+    Merge,
+}
+
+impl Writing {
+    pub fn command(self) -> &'static str {
+        match self {
+            Writing::Insert => "INSERT",
+            Writing::Update => "UPDATE",
+            Writing::Delete => "DELETE",
+            Writing::Merge => "MERGE",
+        }
+    }
+}
+
+/// The binder's answer to [`binder::Catalog::writable`].
+///
+/// # Errors
+/// `42809` for a relation whose rows cannot be written, `42501` for one of the system.
+pub fn writable(
+    catalog: &CatalogState,
+    database: &str,
+    path: &[String],
+    name: &RelationName,
+) -> Result<Option<Writable>> {
+    let found = match name {
+        RelationName::Written { schema, name } => {
+            let found = find(catalog, database, path, schema.as_deref(), name);
+            let refusal = || Some(not_changeable(&(schema.clone(), name.clone())));
+            let refusal =
+                found.is_none().then(refusal).flatten().filter(|error| error.code != SqlState::UNDEFINED_TABLE);
+            refusal.map_or(Ok(found), Err)?
+        }
+        RelationName::Id { id, .. } => catalog.relation_by_id(*id),
+        _ => None,
+    };
+    match found {
+        Some(Found::View(view)) => Ok(Some(Writable::View { id: view.id, name: view.name.clone() })),
+        found => found.map(|found| Ok(Writable::Table(for_binder(table_of(found)?)))).transpose(),
+    }
+}
+
+fn table_of<'a>(found: Found<'a>) -> Result<&'a Arc<TableDef>> {
+    let (code, message) = match found {
+        Found::Table(table) if table.query.is_none() => return Ok(table),
+        Found::Table(_) => (SqlState::WRONG_OBJECT_TYPE, "cannot change materialized view"),
+        Found::Sequence(_) => (SqlState::WRONG_OBJECT_TYPE, "cannot change sequence"),
+        Found::View(_) => (SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "cannot insert into view"),
+    };
+    Err(Error::new(code, format!("{message} \"{}\"", found.name())))
+}
+
+pub fn for_binder(table: &TableDef) -> binder::Table {
+    let column = |column: &ColumnDef| TableColumn {
+        id: column.id,
+        name: column.name.clone(),
+        ty: column.ty.clone(),
+        default: column.default.clone(),
+        generation: match column.source {
+            ColumnSource::Given => Generation::No,
+            ColumnSource::Identity { always } => Generation::Identity { always },
+            ColumnSource::Computed(_) => Generation::Computed,
+        },
+    };
+    let ids = || table.columns.iter().map(|column| column.id);
+    let key = |key: &KeyDef| TableKey {
+        oid: key.oid,
+        name: key.name.clone(),
+        is_constraint: key.kind != KeyKind::Index,
+        columns: ids().filter(|id| key.columns.contains(id)).collect(),
+        expressions: key.computed.iter().flat_map(|computed| computed.expressions().cloned()).collect(),
+        condition: key.computed.as_ref().and_then(|computed| computed.condition.clone()),
+        reads: ids().filter(|id| key.reads(*id)).collect(),
+    };
+    let (columns, keys) = (table.columns.iter().map(column).collect(), table.keys.iter().map(key).collect());
+    binder::Table { id: table.id, schema: table.schema.clone(), name: table.name.clone(), columns, keys }
+}
+
+/// The table a statement changes, under the name it has there.
+#[derive(Debug, Clone)]
+pub struct Target {
+    pub table: Arc<TableDef>,
+    pub alias: String,
+    /// As [`tree::Target::columns`] and [`tree::Target::checks`], where a statement was bound.
+    pub columns: Vec<tree::Column>,
+    pub checks: Vec<(String, tree::Expr)>,
+    /// Whose rights on the table count.
+    reader: Reader,
+    /// As [`tree::Target::views`].
+    views: Vec<TableId>,
+    /// The privileges that the statement takes, each on its columns.
+    needs: Vec<(Privilege, Vec<ColumnId>)>,
+}
+
+impl Target {
+    /// `catalog` is the one that the statement was bound with.
+    pub fn of(catalog: &CatalogState, bound: &tree::Target) -> Result<Target> {
+        let table = catalog.table_by_id(bound.table).cloned().ok_or_else(|| cluster::txn::redefined(&bound.alias))?;
+        let privilege = |right: &Right| match right {
+            Right::Select => Privilege::Select,
+            Right::Insert => Privilege::Insert,
+            Right::Update => Privilege::Update,
+            Right::Delete => Privilege::Delete,
+        };
+        Ok(Target {
+            table,
+            alias: bound.alias.clone(),
+            columns: bound.columns.clone(),
+            checks: bound.checks.clone(),
+            reader: bound.views.last().map_or(Reader::Session, |view| Reader::OwnerOf(*view)),
+            views: bound.views.clone(),
+            needs: bound.needs.iter().map(|(right, columns)| (privilege(right), columns.clone())).collect(),
+        })
+    }
+
+    /// The session gives values to these columns of new rows.
+    pub fn inserting<'a>(table: Arc<TableDef>, columns: impl IntoIterator<Item = &'a ColumnDef>) -> Target {
+        let needs = vec![(Privilege::Insert, columns.into_iter().map(|column| column.id).collect())];
+        Target { reader: Reader::Session, needs, ..Target::of_system(Arc::clone(&table), &table.name) }
+    }
+
+    /// The table that a COPY names.
+    ///
+    /// # Errors
+    /// `42P01`, `55000` for a view, `42501`, `25006`.
+    pub async fn of_copy(session: &mut Session, name: &(Option<String>, String)) -> Result<Target> {
+        session.check_writable("INSERT")?;
+        let catalog = session.catalog().await;
+        let table = table_of(session.find(&catalog, name).ok_or_else(|| not_changeable(name))?)?;
+        let target = Target::inserting(Arc::clone(table), []);
+        target.check_rights(session).await.map(|()| target)
+    }
+
+    /// Of the action of a foreign key, which may do everything.
+    pub fn of_system(table: Arc<TableDef>, alias: &str) -> Target {
+        let (columns, checks, views, needs) = Default::default();
+        Target { table, alias: alias.to_owned(), columns, checks, reader: Reader::System, views, needs }
+    }
+
+    pub fn reader(&self) -> Reader {
+        self.reader
+    }
+
+    pub fn needs(&self, wanted: Privilege) -> bool {
+        self.needs.iter().any(|(privilege, _)| *privilege == wanted)
+    }
+
+    pub fn is_read(&self) -> bool {
+        self.needs(Privilege::Select)
+    }
+
+    /// Whose rights and policies count; `None`: nobody's.
+    pub fn role(&self, session: &Session, catalog: &CatalogState) -> Option<String> {
+        self.role_name(session.current_user(), catalog).map(str::to_owned)
+    }
+
+    fn role_name<'a>(&self, user: &'a str, catalog: &'a CatalogState) -> Option<&'a str> {
+        match self.reader {
+            Reader::System => None,
+            Reader::OwnerOf(view) if let Some(view) = catalog.relation_by_id(view) => Some(view.owner()),
+            _ => Some(user),
+        }
+    }
+
+    /// Each time the statement runs: rights may have changed, and its plan may have been another role's.
+    /// Also notes the keys whose values the current role may not see in an error.
+    ///
+    /// # Errors
+    /// `42501`.
+    pub async fn check_rights(&self, session: &mut Session) -> Result<()> {
+        let catalog = session.catalog().await;
+        if !self.table.keys.is_empty() {
+            let role = session.current_user().to_owned();
+            session.block.hidden_keys.note(&catalog, &role, &self.table);
+        }
+        if self.reader == Reader::System {
+            return Ok(());
+        }
+        let (mut role, named) = (session.current_user(), self.views.first().copied().unwrap_or(self.table.id));
+        if let Some(found) = catalog.relation_by_id(named).filter(|_| !catalog.may_reach(role, named)) {
+            let text = format!("permission denied for schema {}", found.place().1);
+            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+        }
+        for view in self.views.iter().filter_map(|id| catalog.relation_by_id(*id)) {
+            if !self.needs.iter().all(|(privilege, _)| catalog.may(role, view.id(), *privilege)) {
+                return Err(catalog.denied(Securable::Relation(view.id())));
+            }
+            role = view.owner();
+        }
+        let id = self.table.id;
+        match self.needs.iter().all(|(privilege, columns)| catalog.may_with_columns(role, id, *privilege, columns)) {
+            true => Ok(()),
+            false => Err(catalog.denied(Securable::Relation(id))),
+        }
+    }
+
+    /// # Errors
+    /// `0A000` where policies apply.
+    pub async fn refuse_policies(&self, session: &mut Session, what: &str) -> Result<()> {
+        let catalog = session.catalog().await;
+        match self
+            .role_name(session.current_user(), &catalog)
+            .is_some_and(|role| catalog.is_under_policies(role, &self.table))
+        {
+            true => Err(Error::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                format!("{what} not supported with row-level security"),
+            )
+            .hint("Use INSERT statements instead.")),
+            false => Ok(()),
+        }
+    }
+
+    /// Its rows with their addresses, in the chunks of the transaction's view of the catalog.
+    pub fn relation(&self, catalog: &CatalogState, only: Vec<Narrowing>) -> (RelationName, Relation) {
+        let chunks = catalog.chunks(self.table.id).iter().cloned().collect();
+        let relation = Relation::Target { def: self.table.clone(), chunks: Arc::new(chunks), only: Arc::new(only) };
+        (RelationName::Target(self.table.id), relation)
+    }
+}

@@ -1,0 +1,92 @@
+//! AFTER triggers, from the moment their rows are written until the statement is done.
+
+use super::function::{Changed, is_selected};
+use crate::Session;
+use crate::write::computed::RowRules;
+use arrow::array::RecordBatch;
+use planner::Memory;
+use proto::Result;
+use std::sync::Arc;
+
+/// What is still to be told.
+#[derive(Default)]
+pub struct Fired {
+    rows: Vec<Rows>,
+    statements: Vec<Arc<RowRules>>,
+    /// The statement has rows behind their BEFORE triggers that no query sees yet.
+    pub has_unstored_rows: bool,
+}
+
+struct Rows {
+    rules: Arc<RowRules>,
+    old: Option<RecordBatch>,
+    new: Option<RecordBatch>,
+    /// Taken as long as they are kept.
+    _memory: Memory,
+}
+
+impl Fired {
+    pub fn is_empty(&self) -> bool {
+        self.rows.is_empty() && self.statements.is_empty()
+    }
+
+    /// Of a statement that is taken back, or runs again.
+    pub fn clear(&mut self) {
+        *self = Fired::default();
+    }
+
+    pub fn put_back(&mut self, earlier: Fired) {
+        self.has_unstored_rows = earlier.has_unstored_rows;
+        self.rows.splice(0..0, earlier.rows);
+        self.statements.splice(0..0, earlier.statements);
+    }
+
+    /// # Errors
+    /// `53200` when there is no memory left for the rows.
+    pub fn note_rows(
+        &mut self,
+        rules: &Arc<RowRules>,
+        old: Option<&RecordBatch>,
+        new: Option<&RecordBatch>,
+        memory: Memory,
+    ) -> Result<()> {
+        let bytes = old.into_iter().chain(new).map(RecordBatch::get_array_memory_size).sum();
+        memory.grow(bytes)?;
+        self.rows.push(Rows { rules: Arc::clone(rules), old: old.cloned(), new: new.cloned(), _memory: memory });
+        Ok(())
+    }
+
+    pub fn note_statement(&mut self, rules: &Arc<RowRules>) {
+        self.statements.push(Arc::clone(rules));
+    }
+}
+
+/// Runs what was fired. `false`: there was nothing.
+///
+/// # Errors
+/// Of the functions.
+pub async fn run_fired(session: &mut Session) -> Result<bool> {
+    let Fired { rows, statements, .. } = std::mem::take(&mut *session.fired.lock());
+    let any = !rows.is_empty() || !statements.is_empty();
+    for Rows { rules, old, new, .. } in &rows {
+        let (rows, functions) = (Changed { old: old.as_ref(), new: new.as_ref() }, &rules.triggers().after);
+        let Some(first) = functions.first().filter(|_| rows.count() > 0) else { continue };
+        let (records, mut selected) = (first.records(rows)?, Vec::with_capacity(functions.len()));
+        for function in functions {
+            selected.push(function.body.selected(session, &records, rows.count()).await?);
+        }
+        for row in 0..rows.count() {
+            for (function, selected) in functions.iter().zip(&selected) {
+                if is_selected(selected.as_ref(), row) {
+                    function.run(session, &records, row).await?;
+                }
+            }
+        }
+    }
+    for rules in statements {
+        for function in &rules.triggers().end {
+            function.run_once(session).await?;
+        }
+    }
+    Ok(any)
+}

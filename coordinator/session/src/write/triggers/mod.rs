@@ -1,0 +1,200 @@
+//! Triggers. BEFORE triggers run while the rows are on their way: over whole batches if their function needs no session, and else
+//! row by row (`function`). AFTER triggers run when the statement is done (`fired`).
+//!
+//! Invariants
+//! - Triggers of one kind fire in the order of their names, each for a whole batch before the next one.
+//! - What a function does is not part of the statement that fires it: the statement's keys and parts are put aside meanwhile
+//!   (`RowFunction::run`).
+
+mod fired;
+mod function;
+
+pub use fired::{Fired, run_fired};
+
+use super::target::Writing;
+use crate::Session;
+use crate::procedure::Scope;
+use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
+use arrow::compute::{take, take_record_batch};
+use catalog::FunctionDef;
+use definitions::{TableDef, TriggerDef};
+use function::{Changed, RowFunction, as_rows, internal};
+use proto::{ColumnId, Error, Result};
+use std::sync::Arc;
+
+/// What is done to a table's rows, as its triggers see it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Event {
+    pub writing: Writing,
+    /// Columns that an UPDATE sets.
+    pub set: Vec<ColumnId>,
+}
+
+impl Event {
+    pub const INSERT: Event = Event { writing: Writing::Insert, set: Vec::new() };
+    pub const DELETE: Event = Event { writing: Writing::Delete, set: Vec::new() };
+
+    pub fn fires(&self, trigger: &TriggerDef) -> bool {
+        match self.writing {
+            Writing::Insert => trigger.on_insert,
+            Writing::Update => {
+                let is_set = trigger.columns.iter().any(|column| self.set.contains(column));
+                trigger.on_update && (is_set || trigger.columns.is_empty())
+            }
+            Writing::Delete => trigger.on_delete,
+            Writing::Merge => false,
+        }
+    }
+}
+
+/// The triggers that an event fires.
+#[derive(Default)]
+pub(super) struct Triggers {
+    begin: Vec<RowFunction>,
+    before: Vec<RowFunction>,
+    after: Vec<RowFunction>,
+    end: Vec<RowFunction>,
+    /// The statement's, if a function runs over batches.
+    scope: Option<Scope>,
+}
+
+/// What BEFORE triggers leave of rows.
+pub(super) struct Left {
+    pub rows: RecordBatch,
+    /// Which of them are left; `None`: all.
+    pub places: Option<UInt32Array>,
+}
+
+impl Left {
+    /// Takes over the records that a trigger has returned, and drops the rows for which it returned NULL, from `old` too.
+    fn replace(&mut self, mut records: ArrayRef, old: &mut Option<RecordBatch>, is_delete: bool) -> Result<()> {
+        if let Some(nulls) = records.nulls().filter(|nulls| nulls.null_count() > 0) {
+            let kept = nulls.valid_indices().map(|row| row as u32).collect::<UInt32Array>();
+            records = take(&records, &kept, None).map_err(internal)?;
+            *old = old.as_ref().map(|old| take_record_batch(old, &kept)).transpose().map_err(internal)?;
+            self.places = Some(match &self.places {
+                None => kept,
+                Some(before) => kept.values().iter().map(|row| before.value(*row as usize)).collect(),
+            });
+        }
+        self.rows = match old {
+            Some(old) if is_delete => old.clone(),
+            _ => as_rows(&records, &self.rows)?,
+        };
+        Ok(())
+    }
+}
+
+impl Triggers {
+    /// # Errors
+    /// Of the syntax of functions, and of conditions.
+    pub async fn prepare(
+        session: &mut Session,
+        table: &Arc<TableDef>,
+        event: &Event,
+        fired: &[(TriggerDef, Arc<FunctionDef>)],
+    ) -> Result<Triggers> {
+        let mut triggers = Triggers::default();
+        for (trigger, function) in fired {
+            let function = RowFunction::prepare(session, table, trigger, function, event.writing).await?;
+            match (trigger.each_statement, trigger.after) {
+                (false, false) => triggers.before.push(function),
+                (false, true) => triggers.after.push(function),
+                (true, false) => triggers.begin.push(function),
+                (true, true) => triggers.end.push(function),
+            }
+        }
+        triggers.with_scope(session).await
+    }
+
+    /// The same for a later statement of the session.
+    pub async fn again(&self, session: &mut Session) -> Result<Triggers> {
+        let mut triggers = Triggers::default();
+        let Triggers { begin, before, after, end, .. } = &mut triggers;
+        for (from, to) in [(&self.begin, begin), (&self.before, before), (&self.after, after), (&self.end, end)] {
+            for function in from {
+                to.push(function.again(session).await?);
+            }
+        }
+        triggers.with_scope(session).await
+    }
+
+    async fn with_scope(mut self, session: &mut Session) -> Result<Triggers> {
+        if self.before.iter().any(|function| !function.body.needs_session()) {
+            self.scope = Some(Scope::of(session).await?);
+        }
+        Ok(self)
+    }
+
+    pub fn has_after(&self) -> bool {
+        !self.after.is_empty()
+    }
+
+    pub fn has_end(&self) -> bool {
+        !self.end.is_empty()
+    }
+
+    /// # Errors
+    /// Of triggers BEFORE the statement.
+    pub async fn begin(&self, session: &mut Session) -> Result<()> {
+        for function in &self.begin {
+            function.run_once(session).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether statements run while rows are on their way.
+    pub fn runs_before_rows(&self) -> bool {
+        self.before.iter().any(|function| function.body.needs_session())
+    }
+
+    /// Whether each row must be stored before the triggers of the next one run.
+    pub fn see_earlier_rows(&self) -> bool {
+        self.before.iter().any(RowFunction::sees_earlier_rows)
+    }
+
+    /// What they make of new rows, without a session at hand. They may leave rows out.
+    ///
+    /// # Errors
+    /// Of the functions; `0A000` for one that needs the session.
+    pub fn applied(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        let mut left = Left { rows, places: None };
+        for function in &self.before {
+            if left.rows.num_rows() == 0 {
+                break;
+            }
+            let scope = self.scope.as_ref().ok_or_else(|| Error::unsupported("this trigger here"))?;
+            let records = function.on_batch(scope, Changed { old: None, new: Some(&left.rows) })?;
+            left.replace(records, &mut None, false)?;
+        }
+        Ok(left.rows)
+    }
+
+    /// Runs the BEFORE triggers of rows. `new`: what they become; `None` for DELETE.
+    ///
+    /// # Errors
+    /// Of the functions.
+    pub async fn before(
+        &self,
+        session: &mut Session,
+        old: Option<&RecordBatch>,
+        new: Option<RecordBatch>,
+    ) -> Result<Left> {
+        let (is_delete, mut old) = (new.is_none(), old.cloned());
+        let rows = new.or_else(|| old.clone()).ok_or_else(|| Error::internal("a trigger without a row"))?;
+        let mut left = Left { rows, places: None };
+        for function in &self.before {
+            if left.rows.num_rows() == 0 {
+                break;
+            }
+            let rows = Changed { old: old.as_ref(), new: (!is_delete).then_some(&left.rows) };
+            let records = match &self.scope {
+                Some(scope) if !function.body.needs_session() => function.on_batch(scope, rows)?,
+                _ => function.on_each(session, rows).await?,
+            };
+            left.replace(records, &mut old, is_delete)?;
+        }
+        session.fired.lock().has_unstored_rows = true;
+        Ok(left)
+    }
+}

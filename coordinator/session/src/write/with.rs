@@ -1,0 +1,277 @@
+//! `WITH gone AS (DELETE … RETURNING *) INSERT …`. The binder splits such a statement into parts. They run one after another, each
+//! with the rows of those before it. All read the data as it was when the statement began.
+
+use super::assign::fitted_array;
+use super::expressions::{internal, schema_of};
+use super::plan::Action;
+use super::{Basis, WritePlan};
+use crate::query::{self, QueryPlan};
+use crate::relations::LocalRelations;
+use crate::{Session, write};
+use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::compute::concat_batches;
+use binder::{Environment, Part, Variables, bind_parts};
+use cluster::txn::locks::Mode;
+use datafusion::scalar::ScalarValue;
+use futures::StreamExt;
+use planner::{Bindable, ForClient, Memory, Relation};
+use proto::{Error, Result, SqlState, TableId};
+use service::{Outcome, OutputColumn};
+use std::sync::Arc;
+use syntax::ast::Statement;
+use tree::{Column, RelationName};
+use types::PgType;
+
+/// Each time somebody else has changed one of the tables.
+const RENEWALS_MAX: usize = 100;
+
+/// What the parts of a running statement know of each other.
+#[derive(Default)]
+pub(crate) struct WithParts {
+    rows: LocalRelations,
+    /// Until all are done nobody looks for foreign keys.
+    is_running: bool,
+    /// None sees what another wrote.
+    hides_own: bool,
+}
+
+impl WithParts {
+    pub fn is_running(&self) -> bool {
+        self.is_running
+    }
+
+    pub fn hides_own(&self) -> bool {
+        self.hides_own
+    }
+
+    /// Relations of a query, with the rows of the parts before it.
+    pub fn beside(&self, own: &LocalRelations) -> LocalRelations {
+        own.iter().chain(&self.rows).cloned().collect()
+    }
+
+    /// Those of the next part.
+    fn add(&mut self, rows: RecordBatch) {
+        self.rows.push((RelationName::Rows(self.rows.len() as u32), Relation::Rows(rows)));
+    }
+}
+
+pub(crate) struct WithPlan {
+    /// With the columns that each gives. The last one is the statement itself.
+    parts: Vec<(PartPlan, Vec<Column>)>,
+    basis: Basis,
+    variables: Arc<Variables>,
+    /// A part reads a table that another one writes to.
+    looks_back: bool,
+}
+
+enum PartPlan {
+    Write(Box<WritePlan>),
+    Query(Box<QueryPlan>),
+}
+
+impl PartPlan {
+    fn writing(&self) -> Option<&WritePlan> {
+        if let PartPlan::Write(plan) = self { Some(plan) } else { None }
+    }
+
+    fn reads(&self, table: TableId) -> bool {
+        let is_reader = |query: &QueryPlan| query.prepared.dependencies().has_table(table);
+        let plan = match self {
+            PartPlan::Query(query) => return is_reader(query),
+            PartPlan::Write(plan) => plan,
+        };
+        plan.returning.as_ref().is_some_and(|returning| is_reader(returning.query()))
+            || match &plan.action {
+                Action::Insert(insert) => insert.queries().into_iter().any(is_reader),
+                Action::Change(change) => plan.table().id == table || is_reader(change.query()),
+                Action::Merge(merge) => plan.table().id == table || is_reader(merge.query()),
+            }
+    }
+}
+
+impl WithPlan {
+    fn last(&self) -> &PartPlan {
+        &self.parts.last().expect("the statement itself is a part").0
+    }
+
+    pub fn params(&self) -> Vec<PgType> {
+        match self.last() {
+            PartPlan::Write(plan) => plan.params(),
+            PartPlan::Query(plan) => plan.params(),
+        }
+    }
+
+    pub fn columns(&self) -> Option<Vec<OutputColumn>> {
+        match self.last() {
+            PartPlan::Write(plan) => plan.columns(),
+            PartPlan::Query(plan) => Some(plan.columns()),
+        }
+    }
+
+    /// Locks the tables that it writes to, and tells whether the plan is good for them as they are then.
+    async fn lock(&self, session: &mut Session) -> Result<bool> {
+        let mut is_current = true;
+        for plan in self.parts.iter().filter_map(|(part, _)| part.writing()) {
+            session.lock_for_rows(plan.table(), Mode::RowExclusive).await?;
+            is_current &= write::is_unchanged(&*session.catalog().await, plan.table());
+        }
+        Ok(is_current && self.basis.holds(session).await?)
+    }
+}
+
+/// # Errors
+/// What PostgreSQL reports when it analyses one of the parts.
+pub(crate) async fn prepare(
+    session: &mut Session,
+    statement: &Statement,
+    declared: &[Option<PgType>],
+    variables: &Arc<Variables>,
+) -> Result<WithPlan> {
+    let bind = |environment: &Environment| bind_parts(statement, declared, &Environment { variables, ..*environment });
+    let (bound, basis) = write::bound(session, bind).await?;
+    let (reads_zone, reads_clock) = match &bound[0] {
+        Part::Write(write) => (write.reads_zone, write.reads_clock),
+        Part::Query(query) => (query.reads_zone, query.reads_clock),
+    };
+    let basis = basis.with_time(session, reads_zone, reads_clock);
+    let outer = std::mem::replace(&mut session.parts, WithParts { is_running: true, ..WithParts::default() });
+    let parts = planned(session, &bound, variables.all.is_empty()).await;
+    session.parts = outer;
+    let parts = parts?;
+    Ok(WithPlan { looks_back: looks_back(&bound, &parts)?, parts, basis, variables: Arc::clone(variables) })
+}
+
+async fn planned(session: &mut Session, bound: &[Part], is_for_client: bool) -> Result<Vec<(PartPlan, Vec<Column>)>> {
+    let mut parts = Vec::with_capacity(bound.len());
+    for part in bound {
+        let is_shown = is_for_client && parts.len() + 1 == bound.len();
+        let (plan, columns) = match part {
+            Part::Write(write) => {
+                let columns = write.write.returning.as_ref().map_or_else(Vec::new, |it| it.query.columns.clone());
+                (PartPlan::Write(Box::new(Box::pin(write::plan_of(session, write, is_shown)).await?)), columns)
+            }
+            Part::Query(bound) => {
+                let own = (**bound).clone();
+                let own: Arc<dyn Bindable> = if is_shown { Arc::new(ForClient(own)) } else { Arc::new(own) };
+                let plan = query::prepare_bindable(session, own, &Vec::new()).await?;
+                (PartPlan::Query(Box::new(plan)), bound.query.columns.clone())
+            }
+        };
+        session.parts.add(RecordBatch::new_empty(schema_of(&columns)));
+        parts.push((plan, columns));
+    }
+    Ok(parts)
+}
+
+/// Whether a part reads a table that another writes to.
+///
+/// # Errors
+/// `0A000` when two change rows of the same table: which of them wins would be open.
+fn looks_back(bound: &[Part], parts: &[(PartPlan, Vec<Column>)]) -> Result<bool> {
+    let (mut changed, mut looks_back) = (Vec::new(), false);
+    for (place, part) in bound.iter().enumerate() {
+        let Part::Write(bound) = part else { continue };
+        let table = bound.write.target.table;
+        let changes = match &bound.write.action {
+            tree::Action::Insert(insert) => insert.conflict.as_ref().is_some_and(|conflict| conflict.update.is_some()),
+            tree::Action::Change(_) | tree::Action::Merge(_) => true,
+        };
+        if changes && changed.contains(&table) {
+            return Err(Error::unsupported("two parts of a WITH statement that change rows of the same table"));
+        }
+        changed.extend(changes.then_some(table));
+        looks_back |= parts.iter().enumerate().any(|(other, (plan, _))| other != place && plan.reads(table));
+    }
+    Ok(looks_back)
+}
+
+/// # Errors
+/// Of each part. The transaction is then to be rolled back.
+pub(crate) async fn run(
+    session: &mut Session,
+    statement: &Statement,
+    prepared: &WithPlan,
+    params: &[ScalarValue],
+) -> Result<Outcome> {
+    session.forget_alone();
+    let renewed = renewed(session, statement, prepared).await?;
+    let plan = renewed.as_ref().unwrap_or(prepared);
+    let has_own = session.snapshot().await?.1.is_some();
+    if has_own && plan.looks_back {
+        let what = "a WITH that writes to a table and reads it, behind other changes of its transaction";
+        return Err(Error::unsupported(what));
+    }
+    let own = WithParts { is_running: true, hides_own: !has_own, ..WithParts::default() };
+    let outer = std::mem::replace(&mut session.parts, own);
+    let memory = session.server.engine.memory("rows of WITH");
+    let outcome = run_parts(session, plan, params, &memory).await;
+    session.parts = outer;
+    // Nobody else has the rows of the parts.
+    session.source = None;
+    let outcome = outcome?;
+    Box::pin(write::run_deferred_checks(session, false)).await?;
+    Ok(match outcome {
+        Outcome::Rows { columns, stream, tag } => {
+            // The rows of the parts are in memory until the last one has gone out.
+            let stream = stream.inspect(move |_| {
+                let _ = &memory;
+            });
+            Outcome::Rows { columns, stream: stream.boxed(), tag }
+        }
+        other => other,
+    })
+}
+
+/// Locks the tables. `None`: `prepared` is still good.
+async fn renewed(session: &mut Session, statement: &Statement, prepared: &WithPlan) -> Result<Option<WithPlan>> {
+    let mut renewed = None;
+    for _ in 0..RENEWALS_MAX {
+        if renewed.as_ref().unwrap_or(prepared).lock(session).await? {
+            return Ok(renewed);
+        }
+        let declared = prepared.params().into_iter().map(Some).collect::<Vec<_>>();
+        let plan = Box::pin(prepare(session, statement, &declared, &prepared.variables)).await?;
+        if plan.columns() != prepared.columns() {
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
+        }
+        renewed = Some(plan);
+    }
+    Err(Error::new(SqlState::SERIALIZATION_FAILURE, "the tables of the statement kept changing"))
+}
+
+async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue], memory: &Memory) -> Result<Outcome> {
+    // A part that runs again forgets its keys and triggers, and only those.
+    let mut noted = Vec::new();
+    for (part, columns) in &plan.parts[..plan.parts.len() - 1] {
+        let outcome = run_one(session, part, params).await?;
+        let fired = std::mem::take(&mut *session.fired.lock());
+        noted.push((session.pending_keys.lock().take_noted(), fired));
+        let (schema, context, mut batches) = (schema_of(columns), session.times()?, Vec::new());
+        if let Outcome::Rows { mut stream, .. } = outcome {
+            while let Some(batch) = stream.next().await.transpose()? {
+                let arrays = columns.iter().zip(batch.columns());
+                let arrays = arrays.map(|(column, array)| fitted_array(&column.name, &column.ty, array, context));
+                let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+                let batch =
+                    RecordBatch::try_new_with_options(Arc::clone(&schema), arrays.collect::<Result<_>>()?, &options);
+                let batch = batch.map_err(internal)?;
+                memory.grow(batch.get_array_memory_size())?;
+                batches.push(batch);
+            }
+        }
+        session.parts.add(concat_batches(&schema, &batches).map_err(internal)?);
+    }
+    let outcome = run_one(session, plan.last(), params).await?;
+    for (keys, fired) in noted.into_iter().rev() {
+        session.pending_keys.lock().put_back(keys);
+        session.fired.lock().put_back(fired);
+    }
+    Ok(outcome)
+}
+
+async fn run_one(session: &mut Session, part: &PartPlan, params: &[ScalarValue]) -> Result<Outcome> {
+    match part {
+        PartPlan::Write(plan) => Box::pin(write::run_plan(session, plan, params)).await,
+        PartPlan::Query(plan) => query::run(session, plan, params, None).await,
+    }
+}

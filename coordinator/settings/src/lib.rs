@@ -1,0 +1,468 @@
+//! The session's settings and who has set them to what.
+//!
+//! `definitions` which exist, with their defaults · `recorded` what PostgreSQL says of them · `check` what values they take,
+//! and how they are shown · `unit` numbers · `zone` time zones · `facts` what every statement asks for ·
+//! `unserved` values that are refused because they would have no effect.
+//!
+//! It runs no statements: `SET` and `SHOW` are the session's.
+//!
+//! Invariants
+//! - [`Variables`] is a plain value. `SET` is transactional because the transaction block keeps the copy to go back to.
+
+mod check;
+mod definitions;
+mod facts;
+mod recorded;
+mod unit;
+mod unserved;
+mod zone;
+
+pub use check::is_on;
+pub use definitions::{
+    FLIGHT_ENDPOINTS, IDEMPOTENCY_KEY, SERVER_VERSION, SHUFFLE, UNNEST, USE_AGGREGATES, all_definitions,
+};
+
+use check::{checked, fixed, is_custom, of_any_kind, unknown, with_unit};
+use definitions::{Definition, Kind, definition};
+use facts::Facts;
+use proto::{Error, Result, SqlState};
+use service::Severity;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+/// One setting as `pg_settings` has it: values without their unit.
+pub struct Shown {
+    pub name: String,
+    pub value: String,
+    pub unit: &'static str,
+    /// With its unit, as SHOW has it.
+    pub text: String,
+    pub category: &'static str,
+    pub description: &'static str,
+    pub context: &'static str,
+    pub vartype: &'static str,
+    /// `session`, `client`, `default`.
+    pub source: &'static str,
+    /// Empty where there is none.
+    pub min: String,
+    pub max: String,
+    pub choices: &'static [&'static str],
+    pub default: String,
+    /// What RESET goes back to.
+    pub reset: String,
+}
+
+/// The values a session sees: what it set itself, over what the client sent at the start, over what its role and database
+/// set, over the defaults. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub struct Variables(Arc<Sets>);
+
+#[derive(Debug, Clone, Default)]
+struct Sets {
+    values: BTreeMap<String, String>,
+    /// What `RESET` goes back to, where that is not the definition's default.
+    base: BTreeMap<String, String>,
+    /// What follows from them, when somebody has asked.
+    facts: OnceLock<Facts>,
+}
+
+impl PartialEq for Variables {
+    fn eq(&self, other: &Variables) -> bool {
+        self.is_same(other) || (&self.0.values, &self.0.base) == (&other.0.values, &other.0.base)
+    }
+}
+
+/// The name under which a value is kept.
+fn key(name: &str) -> String {
+    definition(name).map_or_else(|| name.to_ascii_lowercase(), |definition| definition.name.to_owned())
+}
+
+impl Variables {
+    fn change(&mut self) -> &mut Sets {
+        let sets = Arc::make_mut(&mut self.0);
+        sets.facts = OnceLock::new();
+        sets
+    }
+
+    /// Whether one is the other's clone, and neither has changed since.
+    fn is_same(&self, other: &Variables) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
+    /// # Errors
+    /// `UNDEFINED_OBJECT` for a name nobody defined or set.
+    pub fn show(&self, name: &str) -> Result<String> {
+        let definition = definition(name);
+        let key = key(name);
+        let raw = self.0.values.get(&key).or_else(|| self.0.base.get(&key)).map(String::as_str);
+        match (raw.or(definition.map(|definition| definition.default)), definition) {
+            (Some(raw), Some(definition)) => Ok(with_unit(raw, definition.kind)),
+            (Some(raw), None) => Ok(raw.to_owned()),
+            (None, _) => Err(unknown(name)),
+        }
+    }
+
+    /// The stored form: milliseconds and kilobytes as plain numbers.
+    pub fn raw(&self, name: &str) -> &str {
+        let definition = definition(name).expect("asked for by a name in the table");
+        let set = self.0.values.get(definition.name).or_else(|| self.0.base.get(definition.name));
+        set.map_or(definition.default, String::as_str)
+    }
+
+    pub fn is_on(&self, name: &str) -> bool {
+        self.raw(name) == "on"
+    }
+
+    /// What a text means as the value of a Boolean setting; `None` when it is none.
+    pub fn boolean(value: &str) -> Option<bool> {
+        is_on(value)
+    }
+
+    /// # Errors
+    /// Unknown name, a value outside the setting's domain, or a setting that only the server's start can set.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
+        let (key, value) = checked(name, value, self)?;
+        self.change().values.insert(key, value);
+        Ok(())
+    }
+
+    /// From before the session's first statement: of its role, its database, or the client's start-up packet. RESET goes
+    /// back to it.
+    ///
+    /// # Errors
+    /// As [`Variables::set`].
+    pub fn set_start(&mut self, name: &str, value: &str) -> Result<()> {
+        let (key, value) = checked(name, value, self)?;
+        self.change().base.insert(key, value);
+        Ok(())
+    }
+
+    /// From the server's configuration file, which may set what no session may. Facts are not changed by it.
+    ///
+    /// # Errors
+    /// Unknown name, or a value outside the setting's domain.
+    pub fn set_configured(&mut self, name: &str, value: &str) -> Result<()> {
+        if let Some(fact) = definition(name).filter(|definition| definition.kind == Kind::Fixed) {
+            return unserved::check(fact.name, value);
+        }
+        let (key, value) = of_any_kind(name, value, self)?;
+        self.change().base.insert(key, value);
+        Ok(())
+    }
+
+    /// What the server itself knows better than any default.
+    pub fn set_base(&mut self, name: &str, value: &str) {
+        self.change().base.insert(key(name), value.to_owned());
+    }
+
+    /// What the session itself has set; `None` when it has not.
+    pub fn own(&self, name: &str) -> Option<&String> {
+        self.0.values.get(&key(name))
+    }
+
+    /// Everything that the session itself has set.
+    pub fn all_own(&self) -> &BTreeMap<String, String> {
+        &self.0.values
+    }
+
+    /// Replaces that by what [`Variables::all_own`] returned, here or in another session.
+    pub fn set_all_own(&mut self, values: BTreeMap<String, String>) {
+        self.change().values = values;
+    }
+
+    /// Brings back what [`Variables::own`] said.
+    pub fn set_own(&mut self, name: &str, value: Option<String>) {
+        match value {
+            Some(value) => self.change().values.insert(key(name), value),
+            None => self.change().values.remove(&key(name)),
+        };
+    }
+
+    pub fn reset(&mut self, name: &str) -> Result<()> {
+        match definition(name) {
+            Some(definition) if !definition.is_of_sessions() => Err(fixed(definition.name)),
+            None if !is_custom(name) => Err(unknown(name)),
+            _ => {
+                self.change().values.remove(&key(name));
+                Ok(())
+            }
+        }
+    }
+
+    pub fn reset_all(&mut self) {
+        let keep = ["role", "session_authorization"];
+        self.change().values.retain(|name, _| keep.contains(&name.as_str()));
+    }
+
+    /// The ParameterStatus values that differ between two states of a session.
+    pub fn reported_changes(&self, before: &Variables) -> Vec<(String, String)> {
+        if self.is_same(before) {
+            return Vec::new();
+        }
+        let changed = |(name, value): &(String, String)| value != before.raw(name);
+        self.reported().into_iter().filter(changed).collect()
+    }
+
+    pub fn reported(&self) -> Vec<(String, String)> {
+        let reported = all_definitions().iter().filter(|definition| definition.reported);
+        reported.map(|definition| (definition.name.to_owned(), self.raw(definition.name).to_owned())).collect()
+    }
+
+    /// Everything there is, for `SHOW ALL` and `pg_settings`.
+    pub fn all(&self) -> Vec<Shown> {
+        let custom = self.0.values.iter().chain(&self.0.base).filter(|(name, _)| definition(name).is_none());
+        let custom = custom.collect::<BTreeMap<_, _>>();
+        let custom = custom.into_keys().map(|name| Shown {
+            value: self.show(name).unwrap_or_default(),
+            text: self.show(name).unwrap_or_default(),
+            category: "Customized Options",
+            context: "user",
+            vartype: "string",
+            source: self.source(name),
+            reset: self.0.base.get(name).cloned().unwrap_or_default(),
+            name: name.clone(),
+            unit: "",
+            description: "",
+            min: String::new(),
+            max: String::new(),
+            choices: &[],
+            default: String::new(),
+        });
+        all_definitions().iter().map(|definition| self.shown(definition)).chain(custom).collect()
+    }
+
+    fn shown(&self, definition: &Definition) -> Shown {
+        let recorded = recorded::find(definition.name);
+        let (unit, min, max) = match definition.kind {
+            Kind::Int { min, max, unit } => (unit.name(), min.to_string(), max.to_string()),
+            Kind::Real { min, max, unit } => (unit.name(), unit::general(min), unit::general(max)),
+            _ => ("", String::new(), String::new()),
+        };
+        let context = if definition.kind == Kind::Fixed { "internal" } else { "user" };
+        Shown {
+            name: definition.name.to_owned(),
+            value: self.raw(definition.name).to_owned(),
+            unit,
+            text: with_unit(self.raw(definition.name), definition.kind),
+            category: recorded.map_or("Customized Options", |recorded| recorded.category),
+            description: definition.description,
+            context: recorded.map_or(context, |recorded| recorded.context),
+            vartype: definition.kind.vartype(),
+            source: self.source(definition.name),
+            min,
+            max,
+            choices: match definition.kind {
+                Kind::Choice(choices) => choices,
+                _ => &[],
+            },
+            default: definition.default.to_owned(),
+            reset: self.0.base.get(definition.name).map_or(definition.default, String::as_str).to_owned(),
+        }
+    }
+
+    fn source(&self, name: &str) -> &'static str {
+        match (self.0.values.contains_key(name), self.0.base.contains_key(name)) {
+            // The session knows these itself.
+            (_, true) if name.starts_with("transaction_") => "override",
+            (true, _) => "session",
+            (false, true) => "client",
+            (false, false) => "default",
+        }
+    }
+
+    /// The role whose rights count: that of SET ROLE, else the session's user.
+    pub fn current_user(&self) -> &str {
+        match self.raw("role") {
+            "none" => self.raw("session_authorization"),
+            role => role,
+        }
+    }
+
+    /// Whether `client_min_messages` lets a notice through. `INFO` is always sent.
+    pub fn sends(&self, severity: Severity) -> bool {
+        let least = self.raw("client_min_messages");
+        let is_debug = least.starts_with("debug");
+        match severity {
+            Severity::Debug => is_debug,
+            Severity::Log => is_debug || least == "log",
+            Severity::Info => true,
+            Severity::Notice => is_debug || matches!(least, "log" | "info" | "notice"),
+            Severity::Warning => !matches!(least, "error" | "fatal" | "panic"),
+        }
+    }
+
+    /// `search_path` as names, `$user` replaced.
+    pub fn search_path(&self, user: &str) -> Vec<String> {
+        let names = names(self.raw("search_path")).into_iter().filter(|name| !name.is_empty());
+        names.map(|name| if name == "$user" { user.to_owned() } else { name }).collect()
+    }
+}
+
+/// Names between commas, lower case unless quoted.
+fn names(list: &str) -> Vec<String> {
+    let (mut names, mut name, mut quoted) = (Vec::new(), String::new(), false);
+    let mut chars = list.chars().peekable();
+    while let Some(c) = chars.next() {
+        match c {
+            '"' if quoted && chars.peek() == Some(&'"') => name.extend(chars.next()),
+            '"' => quoted = !quoted,
+            ',' if !quoted => names.push(std::mem::take(&mut name)),
+            c if quoted => name.push(c),
+            c if c.is_whitespace() => {}
+            c => name.extend(c.to_lowercase()),
+        }
+    }
+    names.push(name);
+    names
+}
+
+/// Whether a configuration file may say this.
+///
+/// # Errors
+/// As [`Variables::set_configured`].
+pub fn check_setting(name: &str, value: &str) -> Result<()> {
+    Variables::default().set_configured(name, value)
+}
+
+/// The name as `SHOW ALL` has it: `TimeZone`.
+pub fn spelled(name: &str) -> &str {
+    definition(name).map_or(name, |definition| definition.name)
+}
+
+/// Whether only superusers may set it.
+pub fn needs_superuser(name: &str) -> bool {
+    definition(name).and_then(|definition| recorded::find(definition.name)).is_some_and(|it| it.context == "superuser")
+}
+
+/// # Errors
+/// `42501` when only superusers may set it and the role is none.
+pub fn check_settable(name: &str, is_superuser: bool) -> Result<()> {
+    if is_superuser || !needs_superuser(name) {
+        return Ok(());
+    }
+    Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied to set parameter \"{name}\"")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_checked_and_shown_as_postgres_shows_them() {
+        let mut variables = Variables::default();
+        variables.set("statement_timeout", "90s").unwrap();
+        assert_eq!(variables.show("statement_timeout").unwrap(), "90s");
+        variables.set("STATEMENT_TIMEOUT", "120000").unwrap();
+        assert_eq!(variables.show("statement_timeout").unwrap(), "2min");
+        assert_eq!(variables.raw("statement_timeout"), "120000");
+        assert_eq!(variables.show("work_mem").unwrap(), "4MB");
+        assert_eq!(variables.set("jit", "maybe").unwrap_err().code.as_str(), "22023");
+        assert_eq!(variables.set("nonsense", "1").unwrap_err().code.as_str(), "42704");
+        assert_eq!(variables.set("max_prepared_transactions", "1").unwrap_err().code.as_str(), "55P02");
+        assert_eq!(variables.show("max_prepared_transactions").unwrap(), "150");
+    }
+
+    /// As PostgreSQL 15 takes, shows and refuses them.
+    #[test]
+    fn levels_of_synchronous_commit_are_postgres() {
+        let mut variables = Variables::default();
+        assert_eq!(variables.show("synchronous_commit").unwrap(), "on");
+        for (given, shown) in [
+            ("off", "off"),
+            ("LOCAL", "local"),
+            ("remote_write", "remote_write"),
+            ("remote_apply", "remote_apply"),
+            ("true", "on"),
+            ("no", "off"),
+            ("1", "on"),
+            ("0", "off"),
+        ] {
+            variables.set("synchronous_commit", given).unwrap();
+            assert_eq!(variables.show("synchronous_commit").unwrap(), shown);
+        }
+        let error = variables.set("synchronous_commit", "maybe").unwrap_err();
+        assert_eq!(error.code.as_str(), "22023");
+        assert_eq!(error.message, "invalid value for parameter \"synchronous_commit\": \"maybe\"");
+        let hint = "Available values: local, remote_write, remote_apply, on, off.";
+        assert_eq!(error.hint.as_deref(), Some(hint));
+    }
+
+    #[test]
+    fn what_came_at_the_start_survives_a_reset() {
+        let mut variables = Variables::default();
+        variables.set_start("statement_timeout", "5s").unwrap();
+        variables.set("statement_timeout", "1s").unwrap();
+        variables.reset_all();
+        assert_eq!((variables.raw("statement_timeout"), variables.source("statement_timeout")), ("5000", "client"));
+    }
+
+    #[test]
+    fn settings_of_the_planner_are_taken_and_change_nothing() {
+        let mut variables = Variables::default();
+        for (name, value, shown) in [
+            ("enable_sort", "off", "off"),
+            ("enable_bitmapscan", "tru", "on"),
+            ("jit_above_cost", "-1", "-1"),
+            ("parallel_setup_cost", "1e3", "1000"),
+            ("constraint_exclusion", "yes", "on"),
+            ("effective_cache_size", "1GB", "1GB"),
+        ] {
+            variables.set(name, value).unwrap();
+            assert_eq!(variables.show(name).unwrap(), shown, "{name}");
+        }
+        assert!(variables.set("enable_sort", "o").is_err());
+    }
+
+    #[test]
+    fn a_search_path_has_names_in_quotes() {
+        let mut variables = Variables::default();
+        for (path, schemas) in [
+            ("\"$user\", public", &["me", "public"][..]),
+            ("A, \"B c\",\"d,\"\"e\"", &["a", "B c", "d,\"e"]),
+            ("\"\"", &[]),
+            ("", &[]),
+        ] {
+            variables.set("search_path", path).unwrap();
+            assert_eq!(variables.search_path("me"), schemas);
+        }
+    }
+
+    /// Left to right in one session of PostgreSQL 15.
+    #[test]
+    fn a_part_of_the_date_style_changes_that_part() {
+        let mut variables = Variables::default();
+        for (given, shown) in
+            [("DMY", "ISO, DMY"), ("SQL", "SQL, DMY"), ("postgres, mdy", "Postgres, MDY"), ("German", "German, DMY")]
+        {
+            variables.set("datestyle", given).unwrap();
+            assert_eq!(variables.show("DateStyle").unwrap(), shown);
+        }
+        let before = variables.clone();
+        assert_eq!(variables.set("DateStyle", "foo").unwrap_err().code.as_str(), "22023");
+        variables.set("intervalstyle", "ISO_8601").unwrap();
+        assert_eq!(variables.reported_changes(&before), [("IntervalStyle".to_owned(), "iso_8601".to_owned())]);
+        assert_eq!(variables.styles().to_string(), "German, DMY; iso_8601");
+    }
+
+    #[test]
+    fn names_with_a_dot_are_free() {
+        let mut variables = Variables::default();
+        assert!(variables.show("myapp.user").is_err());
+        variables.set("myapp.user", "7").unwrap();
+        assert_eq!(variables.show("MyApp.User").unwrap(), "7");
+    }
+
+    #[test]
+    fn changes_of_reported_settings_are_told() {
+        let before = Variables::default();
+        let mut after = before.clone();
+        after.set("timezone", "Asia/Tokyo").unwrap();
+        after.set("jit", "on").unwrap();
+        assert_eq!(after.reported_changes(&before), [("TimeZone".to_owned(), "Asia/Tokyo".to_owned())]);
+    }
+
+    #[test]
+    fn thirteen_settings_are_reported() {
+        assert_eq!(Variables::default().reported().len(), 13);
+    }
+}

@@ -1,0 +1,241 @@
+//! SQL text to statements. The PostgreSQL grammar is sqlparser's; the few statements it refuses (a `GRANT` on a foreign
+//! server, one role to another, …) are read from the same tokens by `utility`, and the few spellings by `spelling`. `into` makes
+//! `CREATE TABLE AS` of `SELECT … INTO`. `sequence`, `database` and `like` read definitions whose options come in any order,
+//! `backup` what reads the past, `relation` what changes names and owners. `frames`, `merge`, `trigger`, `domain`, `comment` and `element` (`SET a[1] = x`) turn
+//! what sqlparser does not read into what it does, as do `clauses` and `grouping`. `table_action` reads the rest of ALTER TABLE.
+//! `plpgsql` and `plpgsql_errors` read the blocks of `procedure`. `position` points errors at their place, `unsupported` names what is not served.
+//! `copy` reads COPY's options, and `lists` the lists within options. The result is a `parsed` statement with its `command`;
+//! `kinds` classifies it, `names` folds its names, and `placeholders` replaces its constants.
+//! `secret` takes passwords out of texts that others may see. `values` reads long lists of
+//! constants.
+
+mod backup;
+mod check_option;
+mod clauses;
+mod command;
+mod comment;
+mod copy;
+mod database;
+mod domain;
+mod element;
+mod frames;
+mod grant;
+mod grouping;
+mod into;
+mod kinds;
+mod like;
+pub mod lists;
+mod materialized;
+mod merge;
+mod names;
+mod options;
+mod overriding;
+mod parsed;
+mod placeholders;
+mod plpgsql;
+mod plpgsql_errors;
+mod position;
+pub mod procedure;
+mod relation;
+mod rights;
+mod secret;
+mod sequence;
+mod spelling;
+mod table_action;
+mod trigger;
+mod unsupported;
+mod utility;
+mod values;
+mod words;
+
+pub use backup::BackupCommand;
+pub use clauses::deferrable;
+pub use command::{ChannelCommand, Command, Direction, IdentityChange, TableOption};
+pub use comment::Commented;
+pub use copy::{CopySetting, SettingValue};
+pub use database::DatabaseOption;
+pub use grant::{Granted, Granting, Objects};
+pub use kinds::{StatementKind, statement_kinds};
+pub use like::{Copied, LikeTable};
+pub use names::{fold, list_value, object_name, qualified_name, setting_text};
+pub use parsed::Parsed;
+pub use placeholders::{Constant, normalize, with_placeholders};
+pub use relation::{RelationChange, RelationKind, ViewChange, is_on};
+pub use rights::DefaultPrivileges;
+pub use secret::without_passwords;
+pub use sequence::{SequenceChange, SequenceCommand, SequenceSetting};
+pub use table_action::TableAction;
+pub use values::is_plain as is_plain_insert;
+
+use crate::adapted;
+use copy::Clauses;
+use position::{byte_offset, near, parser_error, position, slice, syntax};
+use proto::Result;
+use spelling::{RelationName, Spelled};
+use sqlparser::ast::Statement;
+use sqlparser::keywords::Keyword;
+use sqlparser::parser::{Parser, ParserError};
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+
+/// Splits at top-level semicolons and parses each part. Empty statements vanish.
+///
+/// # Errors
+/// `SYNTAX_ERROR` with PostgreSQL's wording and a position in `sql`; `STATEMENT_TOO_COMPLEX` for absurd nesting.
+pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
+    match values::parse(sql) {
+        Some(parsed) => Ok(parsed),
+        None => parse_whole(sql),
+    }
+}
+
+fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
+    crate::check_depth(sql)?;
+    let tokens = crate::tokens(sql).map_err(|e| syntax(e.message, position(sql, e.location)))?;
+    check_numbers(sql, &tokens)?;
+    check_unicode_escapes(sql, &tokens)?;
+    let parts = tokens.split(|token| token.token == Token::SemiColon);
+    let located = |part: &[TokenWithSpan]| {
+        let first = part.iter().find(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF))?;
+        Some(parse_one(sql, part).map(|parsed| Parsed { start: Some(first.span.start), ..parsed }))
+    };
+    parts.filter_map(located).collect()
+}
+
+/// `0b101` is no 0 with the name `b101`. A keyword may follow a number at once, as before PostgreSQL 15.
+fn check_numbers(sql: &str, tokens: &[TokenWithSpan]) -> Result<()> {
+    for pair in tokens.windows(2) {
+        if let (Token::Number(digits, _), Token::Word(word)) = (&pair[0].token, &pair[1].token)
+            && (word.quote_style, word.keyword) == (None, Keyword::NoKeyword)
+        {
+            let text = format!("trailing junk after numeric literal at or near \"{digits}{word}\"");
+            return Err(syntax(text, position(sql, pair[0].span.start)));
+        }
+    }
+    Ok(())
+}
+
+/// No text may contain NUL, which marks internal names. The tokenizer refuses it in `E'…'`, but not in `U&'…'`.
+fn check_unicode_escapes(sql: &str, tokens: &[TokenWithSpan]) -> Result<()> {
+    for token in tokens {
+        if matches!(&token.token, Token::UnicodeStringLiteral(text) if text.contains('\0')) {
+            return Err(syntax("invalid Unicode escape value", position(sql, token.span.start)));
+        }
+    }
+    Ok(())
+}
+
+fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
+    let significant = tokens.iter().filter(|t| !matches!(t.token, Token::Whitespace(_) | Token::EOF));
+    let significant = significant.collect::<Vec<_>>();
+    let text = slice(sql, &significant);
+    let offset = significant.first().map_or(0, |first| position(sql, first.span.start) - 1);
+    if let Some(command) = utility::command(&significant).or_else(|| backup::command(&significant).map(Command::Backup))
+    {
+        return Ok(Parsed::new(command, text, offset, Vec::new()));
+    }
+    let rewritten = clauses::rewritten(&significant);
+    let (tokens, significant) = match &rewritten {
+        Some(rewritten) => (&rewritten[..], rewritten.iter().collect()),
+        None => (tokens, significant),
+    };
+    if let Some(clause) = comment::clause(&significant) {
+        let object = match (clause.part(), clause.as_drop()) {
+            (None, Some(drop)) => match read(sql, &drop, |parser| parser.parse_statement())?.0 {
+                Statement::DropFunction(mut drop) => drop.func_desc.pop().map(Commented::Function),
+                _ => None,
+            },
+            (part, _) => part,
+        };
+        if let Some(object) = object {
+            let command = Command::Comment { object, text: clause.text };
+            return Ok(Parsed::new(command, text, offset, Vec::new()));
+        }
+    }
+    if let Some(table) = domain::as_table(&significant) {
+        let (statement, only) = read(sql, &table, |parser| parser.parse_statement())?;
+        let Statement::CreateTable(create) = statement else { return Err(syntax("this is no domain", offset)) };
+        return Ok(Parsed::new(Command::Domain(Box::new(create)), text, offset, only));
+    }
+    if let Some(function) = utility::procedure_as_function(tokens) {
+        let (statement, only) = read(sql, &function, |parser| parser.parse_statement())?;
+        let command = match statement {
+            Statement::CreateFunction(create) => Command::Procedure(Box::new(create)),
+            other => Command::Sql(other),
+        };
+        return Ok(Parsed::new(command, text, offset, only));
+    }
+    if let Some(Clauses { rest, settings, condition }) = Clauses::of(tokens) {
+        let (statement, only) = read(sql, &rest, |parser| parser.parse_statement())?;
+        let condition = condition.map(|condition| read(sql, condition, |parser| parser.parse_expr())).transpose()?;
+        let condition = condition.map(|(condition, _)| condition);
+        let command = Command::Copy { statement, settings, condition };
+        return Ok(Parsed::new(command, text, offset, only));
+    }
+    if let Some((rest, options, with_data)) = materialized::create(tokens) {
+        let (create, only) = read(sql, &rest, |parser| parser.parse_statement())?;
+        let command = Command::MaterializedView { create, options, with_data };
+        return Ok(Parsed::new(command, text, offset, only));
+    }
+    let trigger = trigger::with_named_arguments(tokens);
+    let rewritten = trigger.or_else(|| element::rewritten(tokens)).or_else(|| comment::with_plain_quotes(&significant));
+    let (mut statement, only) = read(sql, rewritten.as_deref().unwrap_or(tokens), |parser| parser.parse_statement())
+        .map_err(|error| unsupported::refusal(&significant).unwrap_or(error))?;
+    into::rewrite(&mut statement);
+    overriding::keep(&mut statement, tokens)?;
+    Ok(Parsed::new(Command::Sql(statement), text, offset, only))
+}
+
+/// What sqlparser makes of all of the tokens, and the relations that were named with ONLY.
+fn read<T>(
+    sql: &str,
+    tokens: &[TokenWithSpan],
+    parse: impl FnOnce(&mut Parser<'_>) -> std::result::Result<T, ParserError>,
+) -> Result<(T, Vec<RelationName>)> {
+    let Spelled { tokens: spelled, only } = spelling::spelled(tokens);
+    let mut parser = crate::parser_of(merge::read_merges(frames::read_frames(adapted(spelled))));
+    let read = parse(&mut parser).map_err(|error| parser_error(sql, tokens, error))?;
+    match parser.peek_token() {
+        TokenWithSpan { token: Token::EOF, .. } => Ok((read, only)),
+        extra => Err(near(sql, &extra)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::{Error, SqlState};
+
+    #[test]
+    fn statements_are_split_outside_quotes_only() {
+        let parsed = parse("select ';'; select $$ a;b $$ ;; ; -- ;\n select 3").unwrap();
+        let texts = parsed.iter().map(|p| p.text.as_str()).collect::<Vec<_>>();
+        assert_eq!(texts, ["select ';'", "select $$ a;b $$", "select 3"]);
+        assert!(parse(" ; -- nothing").unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_location_of_the_binder_becomes_a_position_in_the_query_string() {
+        let second = parse("SELECT 'é'; SELECT a  + b,\n  c").unwrap().remove(1);
+        let position = |line, column| second.locate_bound(Error::internal("").location(line, column)).position;
+        assert_eq!([position(1, 20), position(1, 21), position(2, 3)], [Some(20), Some(23), Some(30)]);
+        // In the first statement, within a word, and nowhere.
+        assert_eq!([position(1, 8), position(1, 14), position(0, 0)], [None; 3]);
+    }
+
+    #[test]
+    fn syntax_errors_speak_as_postgres_does() {
+        for (sql, message, position) in [
+            ("selec 1", "syntax error at or near \"selec\"", 1),
+            ("select 1; select * form t", "syntax error at or near \"t\"", 25),
+            ("select (1", "syntax error at end of input", 10),
+            ("select 1 1", "syntax error at or near \"1\"", 10),
+        ] {
+            let error = parse(sql).unwrap_err();
+            assert_eq!(
+                (error.code, error.message.as_str(), error.position),
+                (SqlState::SYNTAX_ERROR, message, Some(position)),
+                "{sql}"
+            );
+        }
+    }
+}
