@@ -63,6 +63,11 @@ impl Given<'_> {
         self.positions.iter().map(|at| &self.columns[*at])
     }
 
+    /// Under OVERRIDING USER VALUE, an identity column makes its own values whatever it is given.
+    fn is_ignored(&self, column: &TableColumn) -> bool {
+        self.overriding == Some(Overriding::User) && matches!(column.generation, Generation::Identity { .. })
+    }
+
     /// The column gets something other than DEFAULT.
     fn check(&self, column: &TableColumn) -> Result<()> {
         match column.generation {
@@ -81,6 +86,9 @@ impl Binder<'_> {
             return Err(Error::unsupported("INSERT into a function"));
         };
         let mut target = self.target(name, written.table_alias.as_ref().map(|alias| &alias.alias), "INSERT")?;
+        if target.table.columns.is_empty() {
+            return Err(Error::unsupported("INSERT into a table without columns"));
+        }
         let (rows, positions) = self.inserted_rows(written, &target)?;
         target.note_written(Right::Insert, positions);
         let conflict = match &written.on {
@@ -144,7 +152,9 @@ impl Binder<'_> {
                 continue;
             }
             let column = &given.columns[given.positions[cells.len()]];
-            cells.push(self.inserted(cell, column)?);
+            let value = self.inserted(cell, column)?;
+            // A DEFAULT that is ignored must not take a number.
+            cells.push(if given.is_ignored(column) { Expr::null(column.ty.clone()) } else { value });
             if !is_default(cell) {
                 given.check(column)?;
             }
@@ -215,9 +225,7 @@ impl Binder<'_> {
         let mut values = vec![None; given.columns.len()];
         given.positions.iter().zip(cells).for_each(|(at, cell)| values[*at] = Some(cell));
         for (column, value) in given.columns.iter().zip(values) {
-            let makes_its_own =
-                given.overriding == Some(Overriding::User) && matches!(column.generation, Generation::Identity { .. });
-            let value = value.filter(|_| !makes_its_own).map_or_else(|| self.default_of(column), Ok)?;
+            let value = value.filter(|_| !given.is_ignored(column)).map_or_else(|| self.default_of(column), Ok)?;
             select.outputs.push(self.computed(&column.name, value));
         }
         Ok(selection(select))

@@ -5,6 +5,7 @@ use super::definition::{bind, of_table, parsed};
 use super::{computed_key, foreign_keys, keys, validation};
 use crate::sql::session::Session;
 use crate::sql::session::definitions::{expression_text, trigger_condition_text};
+use crate::sql::session::parse::{IdentityChange, SequenceSetting};
 use binder::{Definition, Violation};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Object, Part, expressions};
 use cluster::txn::locks::Mode;
@@ -80,6 +81,10 @@ pub async fn change_types(session: &mut Session, table: &TableDef, mut changes: 
         session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await?;
     }
     change_rows(session, table, &changes).await?;
+    for change in changes.iter().filter(|change| matches!(change.column.source, ColumnSource::Identity { .. })) {
+        let settings = IdentityChange::Sequence(vec![SequenceSetting::As(change.ty.clone())]);
+        super::identity::apply(session, table, change.column, &settings).await?;
+    }
     let catalog = session.catalog().await;
     let changed = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
     convert_expressions(session, changed, &changes).await?;

@@ -26,7 +26,12 @@ pub async fn alter(
     Ok("ALTER TABLE")
 }
 
-async fn apply(session: &mut Session, table: &TableDef, column: &ColumnDef, change: &IdentityChange) -> Result<()> {
+pub(super) async fn apply(
+    session: &mut Session,
+    table: &TableDef,
+    column: &ColumnDef,
+    change: &IdentityChange,
+) -> Result<()> {
     if !matches!(column.source, ColumnSource::Identity { .. }) {
         let text = format!("column \"{}\" of relation \"{}\" is not an identity column", column.name, table.name);
         let error = Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text);
