@@ -19,6 +19,8 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new("numeric_div", two, |call| binary(call, Numeric::divided_by)).operator("/").udf(),
         Function::new("numeric_mod", two, |call| binary(call, Numeric::modulo)).operator("%").udf(),
         Function::new("div", two, |call| binary(call, Numeric::whole_quotient)).udf(),
+        Function::new("numeric_gcd", two, |call| binary(call, gcd)).udf(),
+        Function::new("numeric_lcm", two, |call| binary(call, lcm)).udf(),
         Function::new("numeric_neg", one, |call| unary(call, |value| Ok(value.negated()))).udf(),
         Function::new("trim_scale", one, trim_scale).udf(),
         Function::new("scale", one_to_count, |call| digits(call, Numeric::scale)).udf(),
@@ -95,6 +97,25 @@ pub fn binary(call: &Call, operation: impl Fn(&Numeric, &Numeric) -> Result<Nume
         }
     }
     Ok(results.finish())
+}
+
+fn gcd(left: &Numeric, right: &Numeric) -> Result<Numeric, Error> {
+    let Some((left_scale, right_scale)) = left.scale().zip(right.scale()) else { return Ok(Numeric::NaN) };
+    let (mut a, mut b) = (left.abs(), right.abs());
+    while b.signum() != 0 {
+        crate::resources::interrupt::check()?;
+        let rest = a.modulo(&b)?;
+        a = std::mem::replace(&mut b, rest);
+    }
+    a.round(left_scale.max(right_scale) as i32)
+}
+
+fn lcm(left: &Numeric, right: &Numeric) -> Result<Numeric, Error> {
+    let divisor = gcd(left, right)?;
+    match divisor.scale() {
+        Some(scale) if divisor.signum() != 0 => left.whole_quotient(&divisor)?.times(right)?.abs().round(scale as i32),
+        _ => Ok(divisor),
+    }
 }
 
 /// What numerics are compared and grouped by, so that it works on their bytes.

@@ -354,6 +354,9 @@ impl Draft {
                 match special {
                     Special::Today(_) => self.mark(DATE)?,
                     Special::Now => self.mark(DATE | TIME | ZONE)?,
+                    Special::Infinity | Special::MinusInfinity | Special::Epoch if self.special.is_some() => {
+                        return Err(Fault::Syntax);
+                    }
                     // Beside these everything else is left out.
                     Special::Infinity | Special::MinusInfinity | Special::Epoch => {}
                 }
