@@ -2,6 +2,7 @@
 //!
 //! Each element or field counts by the key of its own type. Two NULLs within a value are equal, and sort after all else.
 
+use super::arrays::{extents, flattened, innermost};
 use super::canonical::canonical;
 use super::element_keys::NUMERIC_KEYS;
 use super::row_text::described_type;
@@ -10,7 +11,7 @@ use super::{FUNCTIONS, enumeration};
 use crate::semantics::equality::key_function;
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, BooleanArray, ListArray, StructArray};
 use arrow::compute::SortOptions;
-use arrow::datatypes::{DataType, Field, Fields};
+use arrow::datatypes::{DataType, Field, Fields, Int32Type};
 use arrow::row::{RowConverter, SortField};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
@@ -41,8 +42,17 @@ fn element_keys(call: &Call) -> Result<ArrayRef> {
 fn keys(values: &ArrayRef, ty: &PgType, call: &Call) -> Result<ArrayRef> {
     let keyed = with_leaf_keys(values, ty, call)?;
     let options = SortOptions { descending: false, nulls_first: false };
-    let converter = RowConverter::new(vec![SortField::new_with_options(keyed.data_type().clone(), options)])?;
-    let (rows, nulls) = (converter.convert_columns(&[keyed])?, values.logical_nulls());
+    let parts = match keyed.as_list_opt::<i32>() {
+        // All elements count before the dimensions do.
+        Some(lists) if innermost(keyed.data_type()).1 > 1 => {
+            let lengths = |row| Some(extents(&keyed, row)?.into_iter().map(|length| Some(length as i32)));
+            let lengths = ListArray::from_iter_primitive::<Int32Type, _, _>((0..lists.len()).map(lengths));
+            vec![Arc::new(flattened(lists)?) as ArrayRef, Arc::new(lengths), Arc::clone(&keyed)]
+        }
+        _ => vec![keyed],
+    };
+    let fields = parts.iter().map(|part| SortField::new_with_options(part.data_type().clone(), options));
+    let (rows, nulls) = (RowConverter::new(fields.collect())?.convert_columns(&parts)?, values.logical_nulls());
     let key = |row: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)).then(|| rows.row(row).data());
     Ok(Arc::new((0..values.len()).map(key).collect::<BinaryArray>()))
 }

@@ -9,6 +9,8 @@ use super::value::Value;
 use crate::functions::arrays::{ARRAY_SUBSCRIPT, innermost};
 use crate::functions::canonical::CANONICAL;
 use crate::functions::element_keys::{JSONB_KEYS, NUMERIC_KEYS};
+use crate::functions::nested_keys::{ELEMENT_KEYS, NESTED_KEY};
+use crate::functions::row_text::described;
 use crate::functions::scalar::{no_function, raise};
 use datafusion::common::Result;
 use proto::Error;
@@ -87,6 +89,13 @@ fn with_one_element_type(args: Vec<Value>, array: &PgType, context: &Context) ->
 fn keys(operands: Vec<Value>, context: &Context) -> Result<Vec<Value>> {
     let array = operands.first().and_then(|array| PgType::from_field(&array.field));
     let key = match array.as_ref().map(|array| array.innermost().0.unlimited()) {
+        Some(row @ PgType::Composite(_)) => {
+            let key = |operand: Value| {
+                let key = if innermost(operand.data_type()).1 > 0 { ELEMENT_KEYS } else { NESTED_KEY };
+                Value::call(key, vec![operand, Value::literal(described(row))])
+            };
+            return operands.into_iter().map(key).collect();
+        }
         Some(PgType::Jsonb) => JSONB_KEYS,
         Some(PgType::Numeric(_)) => NUMERIC_KEYS,
         Some(PgType::Interval | PgType::Float4 | PgType::Float8) => CANONICAL,
