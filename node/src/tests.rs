@@ -262,7 +262,7 @@ async fn a_snapshot_before_the_commit_sees_nothing_and_the_writer_sees_its_own()
     world.nodes[&chunk.preferred().node].stage(txn(2), SubTxn::FIRST, false, vec![write]).await.unwrap();
     let engine = Engine::new(&EngineOptions::default(), Arc::new(SystemClock::new()));
     let statement = syntax::statements(count).unwrap().remove(0);
-    for (reader, expected) in [(None, 1000), (Some(txn(2)), 1000 + rows.num_rows())] {
+    for (reader, expected) in [(None, 1000), (Some(txn(2).into()), 1000 + rows.num_rows())] {
         let context = QueryContext { txn: reader, ..context(&world, true, CommitSeq(1)) };
         let prepared = engine.prepare(&statement, &[], &context).unwrap();
         let batches: Vec<_> = engine.run(&prepared, &[], &context).await.unwrap().stream.try_collect().await.unwrap();

@@ -2,8 +2,8 @@
 //! the gRPC client; both must pass the same contract suite.
 
 use crate::{
-    ClusterId, ColumnId, ColumnPredicate, CommitSeq, Error, NodeName, QueryId, ReplicaId, Result, Shuffle, SubTxn,
-    TableId, TxnId,
+    ClusterId, ColumnId, ColumnPredicate, CommitSeq, Error, NodeName, OwnChanges, QueryId, ReplicaId, Result, Shuffle,
+    SubTxn, TableId, TxnId,
 };
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
@@ -148,8 +148,7 @@ pub struct FragmentRequest {
     pub values: Bytes,
     pub scans: Vec<ScanChunks>,
     pub snapshot: CommitSeq,
-    /// The reader's own open transaction: its staged rows are visible to it.
-    pub txn: Option<TxnId>,
+    pub txn: Option<OwnChanges>,
     /// The session's time zone, as its setting has it.
     pub time_zone: String,
     /// How the session writes and reads times, in the engine's encoding; 0 is ISO.

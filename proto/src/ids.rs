@@ -44,8 +44,8 @@ id!(
 );
 
 id!(
-    /// A part of a transaction that can be taken back by itself: what it does behind a savepoint. Numbered as they are
-    /// opened, from 0 for the transaction's beginning; never reused, also when taken back.
+    /// A part of a transaction that can be taken back by itself: what it does after a savepoint or a read. Numbered as
+    /// they are opened, from 0 for the transaction's beginning; never reused, also when taken back.
     SubTxn(u32)
 );
 
@@ -121,6 +121,20 @@ pub struct TxnId {
     pub cluster: ClusterId,
     pub epoch: u64,
     pub number: u64,
+}
+
+/// The staged changes that a reader sees of its own transaction: those of the sub-transactions before `until`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OwnChanges {
+    pub txn: TxnId,
+    pub until: SubTxn,
+}
+
+impl From<TxnId> for OwnChanges {
+    /// All of them.
+    fn from(txn: TxnId) -> OwnChanges {
+        OwnChanges { txn, until: SubTxn(u32::MAX) }
+    }
 }
 
 impl fmt::Display for TxnId {

@@ -42,7 +42,9 @@ pub use data_node::{
 };
 pub use env::{Clock, Rng, SystemClock, SystemRng};
 pub use error::{Error, Reaction, Result, SqlState};
-pub use ids::{ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, QueryId, ReplicaId, SubTxn, TableId, TxnId};
+pub use ids::{
+    ChunkId, ClusterId, ColumnId, CommitSeq, NodeName, OwnChanges, QueryId, ReplicaId, SubTxn, TableId, TxnId,
+};
 pub use peer::{Peer, PeerIdentity};
 pub use predicate::{ColumnPredicate, LastPoint, MovingBound, PredicateKind, Scalar};
 pub use shuffle::{FetchRequest, NodeAddress, Publisher, Publishers, Shuffle, ShuffledInput, Source};

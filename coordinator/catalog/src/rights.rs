@@ -117,6 +117,24 @@ impl CatalogState {
         self.holds(role, &found.owner, database, found.rights.as_ref(), wanted) || reads_all()
     }
 
+    /// # Errors
+    /// `42501` unless the role may look up names in the schema.
+    pub fn check_usage(&self, role: &str, database: &str, schema: &str) -> proto::Result<()> {
+        if self.may_in_schema(role, database, schema, Right::Usage) {
+            return Ok(());
+        }
+        Err(proto::Error::new(
+            proto::SqlState::INSUFFICIENT_PRIVILEGE,
+            format!("permission denied for schema {schema}"),
+        ))
+    }
+
+    /// A search path without the schemas that the role may not use.
+    pub fn usable_path(&self, role: &str, database: &str, mut path: Vec<String>) -> Vec<String> {
+        path.retain(|schema| self.may_in_schema(role, database, schema, Right::Usage));
+        path
+    }
+
     /// Whether a role may use the schema that a relation is in.
     pub fn may_reach(&self, role: &str, relation: TableId) -> bool {
         let Some(found) = self.relation_by_id(relation) else { return true };

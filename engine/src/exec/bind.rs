@@ -26,8 +26,8 @@ use datafusion::physical_plan::{
 };
 use futures::stream;
 use proto::{
-    Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, ReplicaId, ScanChunks, ScanTally,
-    ScanTotals, SqlState, TxnId,
+    Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, OwnChanges, ReplicaId, ScanChunks,
+    ScanTally, ScanTotals, SqlState,
 };
 use std::collections::VecDeque;
 use std::fmt;
@@ -83,7 +83,7 @@ pub(crate) struct BoundScan {
     bound: Option<Arc<SortBound>>,
     limit: Option<usize>,
     snapshot: CommitSeq,
-    txn: Option<TxnId>,
+    txn: Option<OwnChanges>,
     chunks: Vec<ReplicaId>,
     /// Set when rows are read from one end of time; then chunks come into the queue window by window.
     windows: Option<Arc<Windows>>,
@@ -133,7 +133,9 @@ impl BoundScan {
 
 impl BoundScan {
     fn windows(&self, time_limit: &TimeLimit, chunks: &ScanChunks) -> Option<Windows> {
-        let bounds = |chunk: &ReplicaId| self.store.time_bounds(*chunk, time_limit.time, self.snapshot, self.txn);
+        let bounds = |chunk: &ReplicaId| {
+            self.store.time_bounds(*chunk, time_limit.time, self.snapshot, self.txn.map(|own| own.txn))
+        };
         let bounds = chunks.chunks.iter().map(|chunk| (*chunk, bounds(chunk)));
         let windows = Windows::new(time_limit, &self.predicates, bounds)?;
         self.queue.clear();
@@ -160,7 +162,7 @@ impl BoundScan {
         if !all || addresses(&self.columns) || self.txn.is_some() {
             return None;
         }
-        let bounds = |chunk: &ReplicaId| self.store.time_bounds(*chunk, time, self.snapshot, self.txn);
+        let bounds = |chunk: &ReplicaId| self.store.time_bounds(*chunk, time, self.snapshot, None);
         let bounds = self.chunks.iter().map(|chunk| Some((*chunk, bounds(chunk)?))).collect::<Option<Vec<_>>>()?;
         let stretches = stretches(bounds, descending);
         let scan = |chunks: Vec<ReplicaId>| {

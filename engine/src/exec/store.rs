@@ -2,7 +2,9 @@
 
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::Field;
-use proto::{ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, ReplicaId, Result, ScanTally, TxnId};
+use proto::{
+    ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, ReplicaId, Result, ScanTally, TxnId,
+};
 use std::sync::Arc;
 
 /// One column to read.
@@ -21,7 +23,7 @@ pub struct ScanColumn {
 pub struct ChunkRequest {
     pub chunk: ReplicaId,
     pub snapshot: CommitSeq,
-    pub txn: Option<TxnId>,
+    pub txn: Option<OwnChanges>,
     pub columns: Vec<ScanColumn>,
     /// Hints, see `proto::predicate`.
     pub predicates: Vec<ColumnPredicate>,

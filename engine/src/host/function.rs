@@ -93,10 +93,6 @@ impl HostFunction {
         self.target.volatility == Volatility::Volatile
     }
 
-    pub(super) fn may_write(&self) -> bool {
-        self.has_effects() && matches!(self.target.callee, Callee::Routine(_))
-    }
-
     /// The same function, which is computed when its turn comes and never in advance.
     pub(super) fn unfolded(&self) -> HostFunction {
         HostFunction { signature: Signature::user_defined(logical_expr::Volatility::Volatile), ..self.clone() }

@@ -21,6 +21,7 @@
 //! Invariants
 //! - Nothing calls the session while a statement is bound, planned or described.
 //! - A plan that calls the session is run at most once: it has no failover to other replicas, and no fallback to another join.
+//!   The exception is one whose calls are all stable and come before its first row. It streams, and has failover.
 //! - A waiting call holds no thread that any other plan needs.
 
 mod function;
@@ -30,7 +31,7 @@ mod waiting;
 
 pub(crate) use function::{HostFunction, is_called};
 pub use function::{Target, attach, calls_session};
-pub(crate) use operators::{row_by_row, waits_for_session};
+pub(crate) use operators::{only_calls_first, row_by_row, waits_for_session};
 pub(crate) use rules::{KeepEffects, PlaceCalls};
 pub(crate) use waiting::workers;
 pub use waiting::{WAITING_MAX, blocking, wait};

@@ -10,15 +10,14 @@ use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunct
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::execution_plan::replace_children_if_necessary;
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
+use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use std::sync::Arc;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-/// A scan that `sees_own_rows`, those of its transaction, would also see what the calls write. So it ends before they begin.
-///
 /// # Errors
 /// None that a plan which can be executed would cause.
-pub(crate) fn row_by_row(plan: Plan, sees_own_rows: bool) -> Result<Plan> {
+pub(crate) fn row_by_row(plan: Plan) -> Result<Plan> {
     let rewritten = plan.transform_up(|mut node| {
         if !makes_call(&node, HostFunction::needs_session) {
             return Ok(Transformed::no(node));
@@ -26,10 +25,10 @@ pub(crate) fn row_by_row(plan: Plan, sees_own_rows: bool) -> Result<Plan> {
         if let Some(filter) = node.downcast_ref::<FilterExec>() {
             node = Arc::new(FilterExecBuilder::from(filter).with_predicate(lazy(filter.predicate())?).build()?);
         }
-        let reads_first = sees_own_rows && makes_call(&node, HostFunction::may_write);
+
         // The last input of a join is the one that is streamed.
         let mut children = node.children().into_iter().cloned().collect::<Vec<_>>();
-        let last = children.pop().map(|input| one_row_at_a_time(input, reads_first));
+        let last = children.pop().map(one_row_at_a_time);
         children.extend(last);
         replace_children_if_necessary(node, children).map(Transformed::yes)
     });
@@ -41,6 +40,21 @@ pub(crate) fn waits_for_session(plan: &Plan) -> bool {
     is_row_by_row(plan)
         || plan.downcast_ref::<ApplyExec>().is_some_and(|apply| waits_for_session(&apply.inner()))
         || plan.children().into_iter().any(waits_for_session)
+}
+
+/// Whether such a plan makes all its calls before its first row, and none of them has effects. The rest of it needs no session.
+pub(crate) fn only_calls_first(plan: &Plan) -> bool {
+    match (plan.downcast_ref::<ScalarSubqueryExec>(), &plan.children()[..]) {
+        (Some(first), _) => !waits_for_session(first.input()) && !has_effects(plan),
+        (None, [only]) => !is_row_by_row(plan) && !plan.is::<ApplyExec>() && only_calls_first(only),
+        (None, _) => false,
+    }
+}
+
+fn has_effects(plan: &Plan) -> bool {
+    plan.is::<ApplyExec>()
+        || makes_call(plan, HostFunction::has_effects)
+        || plan.children().into_iter().any(has_effects)
 }
 
 fn makes_call(node: &Plan, is_one: fn(&HostFunction) -> bool) -> bool {

@@ -8,7 +8,7 @@ use crate::{ChunkDef, Settings, TableDef};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use parking_lot::Mutex;
-use proto::{CommitSeq, DataNode, NodeAddress, NodeName, QueryId, Result, TxnId};
+use proto::{CommitSeq, DataNode, NodeAddress, NodeName, OwnChanges, QueryId, Result};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -100,8 +100,8 @@ pub struct QueryContext {
     pub relations: Arc<dyn Relations>,
     pub nodes: Arc<dyn Nodes>,
     pub snapshot: CommitSeq,
-    /// The session's open transaction, whose own rows the statement sees.
-    pub txn: Option<TxnId>,
+    /// What the session's transaction had written when the statement began.
+    pub txn: Option<OwnChanges>,
     pub query: QueryId,
 }
 

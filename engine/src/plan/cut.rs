@@ -74,7 +74,7 @@ fn cut(plan: Plan, bare: Option<String>, scope: &Scope, options: &ConfigOptions)
     scans_declare_no_hash(plan.as_ref())?;
     check_plan_tree_sanity(&plan, &options.optimizer)?;
     // Sorts that are seen were gathered as one stream.
-    row_by_row(settled(plan)?, scope.context.txn.is_some())
+    row_by_row(settled(plan)?)
 }
 
 /// Cuts a fragment's plan anew after it was learnt which of its inputs stay on the coordinator; in one stream.

@@ -14,14 +14,12 @@
 
 use crate::error::hide;
 use crate::resources::admission::Admission;
-use crate::resources::unread::bytes_of;
 use arrow::array::{RecordBatch, UInt64Array};
 use arrow::compute::take_record_batch;
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
 use datafusion::error::DataFusionError;
 use datafusion::execution::TaskContext;
-use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::coop::make_cooperative;
 use datafusion::physical_plan::execution_plan::{
@@ -32,7 +30,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
-use futures::{Stream, StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use proto::Clock;
 use std::fmt;
 use std::sync::Arc;
@@ -70,14 +68,14 @@ pub(crate) fn interruptible(plan: Plan) -> Result<Plan> {
     Ok(joined?.data)
 }
 
-/// The rows of `plan`, each in a batch of its own. With `reads_first`, all are read into memory before the first goes on.
-pub(crate) fn one_row_at_a_time(plan: Plan, reads_first: bool) -> Plan {
-    Arc::new(InterruptibleExec::new(plan, Place::Calling { reads_first }))
+/// The rows of `plan`, each in a batch of its own.
+pub(crate) fn one_row_at_a_time(plan: Plan) -> Plan {
+    Arc::new(InterruptibleExec::new(plan, Place::Calling))
 }
 
 /// Whether [`one_row_at_a_time`] has made this operator.
 pub(crate) fn is_row_by_row(plan: &Plan) -> bool {
-    plan.downcast_ref::<InterruptibleExec>().is_some_and(|own| matches!(own.place, Place::Calling { .. }))
+    plan.downcast_ref::<InterruptibleExec>().is_some_and(|own| own.place == Place::Calling)
 }
 
 /// What a plan is scheduled by; an extension of the task's config.
@@ -96,7 +94,7 @@ enum Place {
     /// Below a nested-loop join: the side that is kept in memory.
     Kept,
     /// Below an operator that calls the session.
-    Calling { reads_first: bool },
+    Calling,
 }
 
 #[derive(Debug)]
@@ -169,10 +167,9 @@ impl ExecutionPlan for InterruptibleExec {
                 "No side of a nested-loop join fits into the memory that is left.".to_owned(),
             )),
             Place::Kept => self.input.execute(partition, context),
-            Place::Calling { reads_first } => {
-                let memory = MemoryConsumer::new("rows for a function").register(context.memory_pool());
+            Place::Calling => {
                 let input = self.input.execute(partition, context)?;
-                let input = if reads_first { read_first(input, memory).boxed() } else { input.boxed() };
+
                 let rows =
                     input.map_ok(|batch| stream::iter((0..batch.num_rows()).map(move |row| one_row(&batch, row))));
                 Ok(make_cooperative(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows.try_flatten()))))
@@ -192,23 +189,6 @@ impl ExecutionPlan for InterruptibleExec {
             }
         }
     }
-}
-
-fn read_first(
-    mut input: SendableRecordBatchStream,
-    memory: MemoryReservation,
-) -> impl Stream<Item = Result<RecordBatch>> + Send {
-    let read = async move {
-        let mut batches = Vec::new();
-        while let Some(batch) = input.try_next().await? {
-            memory.try_grow(bytes_of(&batch))?;
-            batches.push(Ok(batch));
-        }
-        Ok::<_, DataFusionError>(stream::iter(batches).inspect(move |_| {
-            let _kept = &memory;
-        }))
-    };
-    stream::once(read).try_flatten()
 }
 
 /// A copy, because operators count a slice as all of its batch.

@@ -4,9 +4,9 @@ use super::v1;
 use crate::peer::{EntryId, LogState};
 use crate::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, Error, FetchRequest,
-    FragmentRequest, NodeAddress, NodeIdentity, NodeName, NodeStatus, Offer, PeerIdentity, QueryId, ReplicaId, Result,
-    Round, ScanChunks, Shuffle, ShuffledInput, Source, SqlState, SubTxn, TableId, TxnId, TxnOutcome, TxnStep,
-    UniqueKey, WriteKind,
+    FragmentRequest, NodeAddress, NodeIdentity, NodeName, NodeStatus, Offer, OwnChanges, PeerIdentity, QueryId,
+    ReplicaId, Result, Round, ScanChunks, Shuffle, ShuffledInput, Source, SqlState, SubTxn, TableId, TxnId, TxnOutcome,
+    TxnStep, UniqueKey, WriteKind,
 };
 use std::time::Duration;
 
@@ -225,7 +225,8 @@ pub(super) fn fragment_to(fragment: FragmentRequest) -> v1::FragmentRequest {
         values: fragment.values,
         scans: fragment.scans.into_iter().map(scan_to).collect(),
         snapshot: fragment.snapshot.0,
-        txn: fragment.txn.map(txn_to),
+        txn: fragment.txn.map(|own| txn_to(own.txn)),
+        txn_until: fragment.txn.map(|own| own.until.0),
         time_zone: fragment.time_zone,
         styles: fragment.styles,
         time_zones: fragment.time_zones,
@@ -269,13 +270,14 @@ pub(super) fn offer_from(offer: v1::OfferRequest) -> Result<Offer> {
 }
 
 pub(super) fn fragment_from(fragment: v1::FragmentRequest) -> Result<FragmentRequest> {
+    let txn = fragment.txn.map(|txn| txn_from(Some(txn))).transpose()?;
     Ok(FragmentRequest {
         query: QueryId(fragment.query),
         plan: fragment.plan,
         values: fragment.values,
         scans: fragment.scans.into_iter().map(scan_from).collect::<Result<_>>()?,
         snapshot: CommitSeq(fragment.snapshot),
-        txn: fragment.txn.map(|txn| txn_from(Some(txn))).transpose()?,
+        txn: txn.map(|txn| OwnChanges { txn, until: SubTxn(fragment.txn_until.unwrap_or(u32::MAX)) }),
         time_zone: fragment.time_zone,
         styles: fragment.styles,
         time_zones: fragment.time_zones,

@@ -11,7 +11,7 @@ use arrow::array::RecordBatch;
 use arrow::compute::BatchCoalescer;
 use arrow::datatypes::SchemaRef;
 use parking_lot::MutexGuard;
-use proto::{ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, ReplicaId, ScanTally, TxnId};
+use proto::{ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, ReplicaId, ScanTally, TxnId};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,8 +25,7 @@ pub struct ScanRequest {
     pub chunk: ReplicaId,
     /// Rows of commits up to and with this one are visible.
     pub snapshot: CommitSeq,
-    /// The reader's own transaction: its staged rows are visible to it.
-    pub txn: Option<TxnId>,
+    pub txn: Option<OwnChanges>,
     /// May be empty: the batches then have rows and no columns. `ColumnId::CHUNK`, `PART` and `ROW` give the rows'
     /// addresses, for a removal in the near future (`StoreOptions::address_pin`).
     pub columns: Vec<ScanColumn>,
@@ -247,11 +246,12 @@ impl Store {
         if projection.addresses() {
             core.pin(&mut state, request.chunk)?;
         }
-        state.check_readable(request.chunk, request.txn)?;
-        let own = request.txn.and_then(|txn| state.txns.get(&txn));
-        let staged = own.into_iter().flat_map(|txn| &txn.writes).filter(|write| write.chunk == request.chunk);
+        state.check_readable(request.chunk, request.txn.map(|own| own.txn))?;
+        let own = request.txn.and_then(|own| state.txns.get(&own.txn));
+        let is_seen = |chunk, sub| chunk == request.chunk && request.txn.is_some_and(|own| sub < own.until);
+        let staged = own.into_iter().flat_map(|txn| &txn.writes).filter(|write| is_seen(write.chunk, write.sub));
         let staged = staged.filter_map(|write| DeltaView::at(&write.block()?, request.snapshot));
-        let removed = own.into_iter().flat_map(|txn| &txn.removals).filter(|staged| staged.chunk == request.chunk);
+        let removed = own.into_iter().flat_map(|txn| &txn.removals).filter(|staged| is_seen(staged.chunk, staged.sub));
         let removed = removed.map(|staged| Arc::clone(&staged.removal)).collect::<Vec<_>>();
         let chunk = state.chunks.get(&request.chunk);
         if chunk.is_some_and(|chunk| request.snapshot < chunk.horizon) {

@@ -281,6 +281,15 @@ impl Staging {
         Ok(self.sub)
     }
 
+    /// A number above those of all blocks so far, and at most that of any later block.
+    ///
+    /// # Errors
+    /// As [`Staging::open_sub`].
+    pub(crate) fn close_sub(&mut self) -> Result<SubTxn> {
+        let is_used = self.lanes.values().any(|lane| lane.subs.is_some_and(|(_, last)| last == self.sub));
+        if is_used { self.open_sub() } else { Ok(self.sub) }
+    }
+
     /// Takes back what was sent since `from` was opened, also what failed; what is sent from now on belongs to a new
     /// sub-transaction. Waits for all blocks under way.
     ///

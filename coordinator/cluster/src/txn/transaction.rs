@@ -15,7 +15,7 @@ use catalog::{CatalogChange, CatalogState};
 use chrono::DateTime;
 use engine::{KeyDef, TableDef};
 use futures::FutureExt;
-use proto::{ChunkId, CommitSeq, Error, Result, SqlState, TableId, TxnId};
+use proto::{ChunkId, CommitSeq, Error, OwnChanges, Result, SqlState, TableId, TxnId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -257,10 +257,11 @@ impl Transaction {
         self.staging.set_last_statement();
     }
 
-    /// Under which id nodes show this transaction its own rows; `None` when it has none. Waits for rows on their way.
-    pub async fn read_txn(&mut self) -> Result<Option<TxnId>> {
+    /// What it has written so far, and nothing that it writes later; `None` when that is nothing. Waits for rows on their way.
+    pub async fn own_changes(&mut self) -> Result<Option<OwnChanges>> {
         self.staging.flush().await?;
-        Ok(self.has_rows().then_some(self.id))
+        let until = self.staging.close_sub()?;
+        Ok(self.has_rows().then_some(OwnChanges { txn: self.id, until }))
     }
 
     /// A crash of its node just after the commit may undo it, as a whole. Only where a single node decides: what several

@@ -4,6 +4,7 @@
 //! which waits for such calls in [`served`].
 
 use super::relations::StatementRelations;
+use super::routines::Reading;
 use super::{Session, System, functions, routines};
 use crate::sql::pgcatalog::{self, Catalogs, Row, SystemCatalog, Value};
 use crate::sql::timescale::{self, Afterwards, Argument, Arguments};
@@ -15,27 +16,42 @@ use engine::host::{Answer, Callee, Host, HostCall, WAITING_MAX, wait};
 use engine::resources::roomy_future;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use proto::{Error, Result, SqlState};
+use proto::{Error, OwnChanges, Result, SqlState};
+use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
+
 use tokio::sync::{mpsc, oneshot};
 use tree::signatures::{Kind, Place};
 use tree::{Builtin, Volatility};
 
 type Request = (HostCall, oneshot::Sender<Result<Answer>>);
 
+/// The memory for the results of stable routines that one statement keeps.
+const KNOWN_BYTES_MAX: usize = 4 << 20;
+
+/// What routines that are not volatile have returned, by oid, arguments and result types. Within a statement they would return
+/// the same again, unless a volatile call has changed a setting.
+#[derive(Default)]
+struct Known {
+    results: HashMap<(u32, Vec<ScalarValue>, Vec<u32>), Vec<ArrayRef>>,
+    bytes: usize,
+}
+
 pub(crate) struct StatementHost {
     pub system: Arc<System>,
     pub catalogs: Arc<Catalogs>,
+    /// What the statement sees of its transaction.
+    own: Option<OwnChanges>,
     /// To the session's task. It is closed unless that listens.
     requests: Mutex<Option<mpsc::Sender<Request>>>,
 }
 
 impl StatementHost {
-    pub fn new(system: System) -> Arc<StatementHost> {
+    pub fn new(system: System, own: Option<OwnChanges>) -> Arc<StatementHost> {
         let system = Arc::new(system);
         let catalogs = Arc::new(Catalogs::new(system.clone()));
-        Arc::new(StatementHost { system, catalogs, requests: Mutex::default() })
+        Arc::new(StatementHost { system, catalogs, own, requests: Mutex::default() })
     }
 
     fn answer(&self, function: Builtin, call: &HostCall) -> Result<Answer> {
@@ -107,6 +123,7 @@ pub(super) async fn answering<T>(
     let (sender, mut requests) = mpsc::channel(WAITING_MAX);
     *relations.host.requests.lock() = Some(sender);
     let (mut work, mut afterwards, mut is_checked) = (pin!(work), Afterwards::default(), false);
+    let mut known = Known::default();
     loop {
         let (call, reply) = tokio::select! {
             biased;
@@ -118,7 +135,7 @@ pub(super) async fn answering<T>(
             relations.check_readable(session.current_user())?;
         }
         // The statement ends at the first error, so no later call has an effect.
-        let answer = answer(session, &relations.host, call, &mut afterwards).await?;
+        let answer = answer(session, &relations.host, call, &mut afterwards, &mut known).await?;
         drop(reply.send(Ok(answer)));
     }
 }
@@ -129,12 +146,15 @@ fn answer<'a>(
     host: &'a StatementHost,
     call: HostCall,
     afterwards: &'a mut Afterwards,
+    known: &'a mut Known,
 ) -> BoxFuture<'a, Result<Answer>> {
     Box::pin(async move {
         let function = match call.callee {
             Callee::Builtin(function) => function,
             Callee::Routine(oid) => {
-                let answer = roomy_future(Box::pin(routine(session, oid, &call))).await;
+                let outer = std::mem::replace(&mut session.functions.reading, Reading::AsOf(host.own));
+                let answer = roomy_future(Box::pin(routine(session, oid, &call, known))).await;
+                session.functions.reading = outer;
                 host.system.reread_settings(session);
                 return answer;
             }
@@ -150,20 +170,36 @@ fn answer<'a>(
             });
         }
         if function.volatility == Volatility::Volatile {
+            *known = Known::default();
             host.system.reread_settings(session);
         }
         answer_of(&results, &call.columns)
     })
 }
 
-async fn routine(session: &mut Session, oid: u32, call: &HostCall) -> Result<Answer> {
+async fn routine(session: &mut Session, oid: u32, call: &HostCall, known: &mut Known) -> Result<Answer> {
     // The statement is no longer the only one of its transaction.
     session.forget_alone();
+    let is_stable = session.catalog().await.function(oid).is_some_and(|def| def.volatility != 'v');
     let mut results: Vec<Vec<ArrayRef>> = Vec::with_capacity(call.rows_count);
     for row in 0..call.rows_count {
         let arguments = call.arguments.iter().map(|(values, _)| ScalarValue::try_from_array(values, row));
         let arguments = arguments.collect::<datafusion::common::Result<_>>().map_err(engine::semantics::to_error)?;
-        results.push(routines::run(session, oid, arguments, &call.columns).await?);
+        let key = (oid, arguments, call.columns.iter().map(PgType::oid).collect());
+        if let Some(result) = known.results.get(&key) {
+            results.push(result.clone());
+            continue;
+        }
+        let (notices_count, writes_count) = (session.notices.len(), session.functions.writes_count);
+        let result = routines::run(session, oid, key.1.clone(), &call.columns).await?;
+        if !is_stable || session.functions.writes_count != writes_count {
+            *known = Known::default();
+        } else if session.notices.len() == notices_count && known.bytes < KNOWN_BYTES_MAX {
+            known.bytes += ScalarValue::size_of_vec(&key.1)
+                + result.iter().map(|values| values.get_array_memory_size()).sum::<usize>();
+            known.results.insert(key, result.clone());
+        }
+        results.push(result);
     }
     let column = |position: usize| {
         let parts = results.iter().map(|columns| columns[position].as_ref()).collect::<Vec<&dyn Array>>();

@@ -84,7 +84,8 @@ use cluster::txn::{Cluster, Reads, Snapshot, Transaction};
 use cursor::Cursors;
 use engine::AggregateUse;
 use engine::{Settings, Shuffling};
-use proto::{Error, Result, SqlState, TxnId};
+use proto::{Error, OwnChanges, Result, SqlState};
+use routines::Reading;
 use service::{Cancels, Configuration, Notice, Statements};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -202,14 +203,15 @@ impl Session {
     ///
     /// # Errors
     /// Of rows still on their way to the nodes.
-    pub(crate) async fn snapshot(&mut self) -> Result<(Arc<Snapshot>, Option<TxnId>)> {
+    pub(crate) async fn snapshot(&mut self) -> Result<(Arc<Snapshot>, Option<OwnChanges>)> {
         let transaction = self.transaction();
         let mut transaction = transaction.lock().await;
         transaction.align_snapshot().await?;
-        if self.parts.hides_own() {
-            return Ok((Arc::clone(transaction.snapshot()), None));
-        }
-        Ok((Arc::clone(transaction.snapshot()), transaction.read_txn().await?))
+        let own = match self.functions.reading {
+            Reading::Latest => transaction.own_changes().await?,
+            Reading::AsOf(own) => own,
+        };
+        Ok((Arc::clone(transaction.snapshot()), own))
     }
 
     /// Where to note what a SERIALIZABLE transaction reads.
@@ -288,7 +290,7 @@ impl Session {
 
     /// The table or view that a name means in this session.
     fn find<'a>(&self, catalog: &'a CatalogState, name: &(Option<String>, String)) -> Option<Relation<'a>> {
-        let path = self.search_path();
+        let path = self.usable_path(catalog);
         relations::find(catalog, &self.database, &path, name.0.as_deref(), &name.1)
     }
 
@@ -337,11 +339,10 @@ impl Session {
     }
 
     fn check_not_read_only(&self, what: &str) -> Result<()> {
-        match self.block.characteristics.read_only {
-            true => {
-                Err(Error::new(SqlState::new("25006"), format!("cannot execute {what} in a read-only transaction")))
-            }
-            false => Ok(()),
-        }
+        if self.block.characteristics.read_only { Err(read_only(what)) } else { Ok(()) }
     }
+}
+
+fn read_only(what: &str) -> Error {
+    Error::new(SqlState::new("25006"), format!("cannot execute {what} in a read-only transaction"))
 }

@@ -140,10 +140,11 @@ pub(super) async fn context(
 ) -> Result<(QueryContext, Arc<StatementRelations>)> {
     let settings = session.settings();
     let (snapshot, txn) = session.snapshot().await?;
-    let host = StatementHost::new(System::new(session, catalog.clone()));
+    let host = StatementHost::new(System::new(session, catalog.clone()), txn);
     let replicas = session.transaction().lock().await.replica_choice().await?;
     let chunks = (replicas, session.transaction().lock().await.change_view());
-    let relations = StatementRelations::new(catalog.clone(), &session.database, session.search_path(), host, chunks);
+    let relations =
+        StatementRelations::new(catalog.clone(), &session.database, session.usable_path(catalog), host, chunks);
     let reads = session.reads().await;
     let relations = relations.with_sequences(session.sequences(catalog)).with_own(session.parts.beside(own));
     let relations = Arc::new(relations.noting(reads.clone()).with_unstored(session.unstored.clone()));
@@ -202,8 +203,8 @@ pub(super) async fn rows_with(
     Ok((plan.columns.clone().into(), stream))
 }
 
-/// A stream cannot borrow the session, so a plan that calls it is run to its end here. `is_alone`: the query is all that its
-/// statement does.
+/// A stream cannot borrow the session, so a plan that calls it is run here for as long as it may do that. `is_alone`: the query
+/// is all that its statement does.
 async fn start(
     session: &mut Session,
     plan: &QueryPlan,
@@ -218,7 +219,7 @@ async fn start(
     relations.check_readable(session.current_user())?;
     // A cursor is read long after its statement. The context knows no more than a number, for plans keep it.
     let (snapshot, _) = session.snapshot().await?;
-    if result.calls_session {
+    if result.calls_session && !result.only_calls_first {
         let memory = session.server.engine.memory("rows of a query that calls functions");
         let (rows, afterwards) = Box::pin(answering(session, &relations, in_memory(result.stream, memory))).await?;
         drop((snapshot, relations, context));
@@ -226,10 +227,18 @@ async fn start(
         return Ok((rows, None));
     }
     let source = result.direct.map(|direct| Source { direct, snapshot: Arc::clone(&snapshot) });
-    let stream = match relations.replicas.has_alternatives() {
+    let mut stream = match relations.replicas.has_alternatives() {
         true => with_failover(result.stream, session, &plan.prepared, params, context),
         false => result.stream,
     };
+    if result.calls_session {
+        let (first, afterwards) = Box::pin(answering(session, &relations, stream.try_next())).await?;
+        Box::pin(afterwards.finish(session, is_alone)).await?;
+        stream = match first {
+            Some(first) => stream::iter([Ok(first)]).chain(stream).boxed(),
+            None => stream::empty().boxed(),
+        };
+    }
     // A plan does not keep its host alive.
     let host = Arc::clone(&relations.host);
     let stream = stream.inspect(move |_| {

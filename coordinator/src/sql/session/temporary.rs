@@ -65,6 +65,11 @@ impl Session {
         with_own(self.variables.search_path(self.current_user()), self.temporary_schema())
     }
 
+    /// The same without the schemas that the current role may not use.
+    pub(super) fn usable_path(&self, catalog: &CatalogState) -> Vec<String> {
+        catalog.usable_path(self.current_user(), &self.database, self.search_path())
+    }
+
     pub(super) fn temporary_schema(&self) -> Option<&str> {
         self.temporary.schema.as_deref()
     }

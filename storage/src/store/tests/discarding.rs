@@ -21,14 +21,15 @@ fn code<T>(result: Result<T>) -> SqlState {
 
 /// Numbers of the rows of chunk 1, as the transaction sees them.
 fn seen_by(store: &Store, number: u64) -> Vec<i64> {
-    let rows = rows_of(store.scan(ScanRequest { txn: Some(txn(number)), ..request(1, u64::MAX) }).unwrap()).unwrap();
+    let rows =
+        rows_of(store.scan(ScanRequest { txn: Some(txn(number).into()), ..request(1, u64::MAX) }).unwrap()).unwrap();
     let mut numbers = rows.into_iter().map(|row| row.number.unwrap()).collect::<Vec<_>>();
     numbers.sort();
     numbers
 }
 
 fn address(store: &Store, own: u64, number: i64) -> Address {
-    let found = addressed(store, ScanRequest { txn: Some(txn(own)), ..request(1, u64::MAX) }).unwrap();
+    let found = addressed(store, ScanRequest { txn: Some(txn(own).into()), ..request(1, u64::MAX) }).unwrap();
     found.into_iter().find(|(row, _)| row.number == Some(number)).expect("the row is there").1
 }
 
@@ -52,6 +53,14 @@ fn three_parts(vfs: &SimVfs) -> Store {
     }
     assert_eq!(seen_by(&store, 2), [1, 2, 3, 10, 11, 12]);
     store
+}
+
+#[test]
+fn a_reader_sees_only_the_parts_that_came_before_it() {
+    let store = three_parts(&SimVfs::new(1));
+    let own = proto::OwnChanges { txn: txn(2), until: LATEST };
+    let rows = rows_of(store.scan(ScanRequest { txn: Some(own), ..request(1, u64::MAX) }).unwrap()).unwrap();
+    assert_eq!(rows.into_iter().filter_map(|row| row.number).max(), Some(11));
 }
 
 #[test]
@@ -216,7 +225,7 @@ fn what_is_not_known_cannot_be_taken_back() {
     assert!(store.discard(txn(8), LATER..LATEST).is_err(), "its beginning was lost");
     assert!(store.stage(txn(8), LATEST, vec![write(1, &[])]).is_err());
     assert!(
-        store.scan(ScanRequest { txn: Some(txn(8)), ..request(1, u64::MAX) }).is_err(),
+        store.scan(ScanRequest { txn: Some(txn(8).into()), ..request(1, u64::MAX) }).is_err(),
         "it would miss its own rows"
     );
     assert_eq!((seen_by(&store, 9), store.status().in_doubt), (vec![1, 2, 3], vec![]));

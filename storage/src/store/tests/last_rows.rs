@@ -89,7 +89,7 @@ fn last_rows_are_those_of_all_rows_whatever_happened_to_them() {
                 _ => drop(store.merge_due().unwrap()),
             }
             if let Some(txn) = own {
-                let before = ScanRequest { txn: own, ..request(1, seq) };
+                let before = ScanRequest { txn: own.map(Into::into), ..request(1, seq) };
                 count(compare(&store, before, &format!("{context}, before the commit")));
                 store.commit(txn, CommitSeq(seq), CommitMode::OnePhase).unwrap();
             }

@@ -11,7 +11,7 @@ fn rows(count: i64) -> Vec<Row> {
 
 /// Removes the rows for which `pick` holds, as the latest snapshot shows them, without committing.
 fn stage_removal(store: &Store, number: u64, chunk: u32, pick: impl Fn(&Row) -> bool) -> Result<usize> {
-    let found = addressed(store, ScanRequest { txn: Some(txn(number)), ..request(chunk, u64::MAX) })?;
+    let found = addressed(store, ScanRequest { txn: Some(txn(number).into()), ..request(chunk, u64::MAX) })?;
     let addresses = found.into_iter().filter(|(row, _)| pick(row)).map(|(_, at)| at).collect::<Vec<_>>();
     store.stage(txn(number), SubTxn::FIRST, vec![removal(chunk, &addresses)])?;
     Ok(addresses.len())
@@ -85,7 +85,7 @@ fn a_transaction_sees_its_own_removals_and_can_remove_its_own_rows() {
     store.stage(txn(2), SubTxn::FIRST, vec![write(1, &[row(1, "own", 1.0, 50), row(2, "own", 1.0, 51)])]).unwrap();
     let picked = |row: &Row| [Some(4), Some(51)].contains(&row.number);
     assert_eq!(stage_removal(&store, 2, 1, picked).unwrap(), 2);
-    let own = ScanRequest { txn: Some(txn(2)), ..request(1, 1) };
+    let own = ScanRequest { txn: Some(txn(2).into()), ..request(1, 1) };
     let expected = vec![0, 1, 2, 3, 5, 6, 7, 8, 9, 50];
     assert_eq!(numbers(rows_of(store.scan(own.clone()).unwrap()).unwrap()), expected);
     assert_eq!(read(&store, 1, 1).unwrap().len(), 10, "nobody else does");
@@ -316,7 +316,10 @@ fn locked_rows_stay_where_they_are_until_their_transaction_ends() {
     stage(&store, 3, lock(WriteKind::Share)).unwrap();
     assert!(is_held(stage(&store, 4, lock(WriteKind::Lock))) && is_held(stage(&store, 4, removal(1, &[at]))));
     // Its own rows it sees, and may remove once it is alone.
-    assert_eq!(rows_of(store.scan(ScanRequest { txn: Some(txn(2)), ..request(1, 1) }).unwrap()).unwrap().len(), 10);
+    assert_eq!(
+        rows_of(store.scan(ScanRequest { txn: Some(txn(2).into()), ..request(1, 1) }).unwrap()).unwrap().len(),
+        10
+    );
     assert!(is_held(stage(&store, 2, removal(1, &[at]))));
     assert!(!store.seal(ReplicaId(1)).unwrap(), "the batch has a locked row");
     store.discard(txn(3), SubTxn::FIRST..SubTxn(SubTxn::FIRST.0 + 1)).unwrap();

@@ -60,7 +60,8 @@ fn transaction(dice: &mut Dice, seq: u64, one: &Replica, other: Option<&Replica>
             rows.extend(new);
             continue;
         }
-        let mut seen = addressed(one.store(), ScanRequest { txn: Some(txn(seq)), ..request(one.id, seq) }).unwrap();
+        let mut seen =
+            addressed(one.store(), ScanRequest { txn: Some(txn(seq).into()), ..request(one.id, seq) }).unwrap();
         let share = 1 + dice.below(6);
         seen.retain(|_| dice.below(share) == 0);
         let claim = removal(one.id, &seen.iter().map(|(_, address)| *address).collect::<Vec<_>>());
@@ -168,7 +169,7 @@ fn an_import_ends_open_writers_waits_for_votes_and_takes_no_broken_export() {
     other.store().abort(txn(2)).unwrap();
     other.import(&frames).unwrap();
     assert!(matches!(other.store().prepare(txn(3)), Err(StorageError::TxnLost(_))));
-    let own = other.store().scan(ScanRequest { txn: Some(txn(3)), ..request(2, seq) });
+    let own = other.store().scan(ScanRequest { txn: Some(txn(3).into()), ..request(2, seq) });
     assert!(matches!(own, Err(StorageError::TxnLost(_))), "it would not see its own rows");
     assert_eq!(read(other.store(), 2, seq).unwrap(), rows);
 }

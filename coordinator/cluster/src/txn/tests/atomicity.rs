@@ -134,7 +134,7 @@ async fn prepared_and_never_decided_is_aborted_after_a_restart() {
     use proto::DataNode;
     let (world, cluster, table) = World::with_table(3).await;
     let mut txn = begin_insert(&cluster, &table).await;
-    let id = txn.read_txn().await.unwrap().unwrap();
+    let id = txn.own_changes().await.unwrap().unwrap().txn;
     world.dn1.prepare(id).await.unwrap();
     world.dn2.prepare(id).await.unwrap();
     cluster.tick().await;

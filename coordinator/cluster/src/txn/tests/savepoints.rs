@@ -83,7 +83,7 @@ async fn a_transaction_that_was_taken_back_to_its_start_leaves_nothing() {
     txn.change(CatalogChange::Truncate(table.id)).unwrap();
     txn.rollback_to(Savepoint::START).await.unwrap();
     assert!(!txn.has_changes() && !txn.has_rows());
-    assert_eq!(txn.read_txn().await.unwrap(), None);
+    assert_eq!(txn.own_changes().await.unwrap(), None);
     let before = cluster.snapshot();
     assert_eq!(txn.commit().await.unwrap(), before, "nothing was committed");
     assert!(world.dn1.is_idle() && world.dn2.is_idle(), "the nodes were told to forget it");

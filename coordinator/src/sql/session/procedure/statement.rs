@@ -4,6 +4,7 @@ use super::values::Epoch;
 use crate::sql::session::Session;
 use crate::sql::session::dispatch::{self, Typed};
 use crate::sql::session::parse::{Command, Parsed};
+use crate::sql::session::routines::{self, Reading};
 use arrow::array::{ArrayRef, RecordBatch, new_empty_array};
 use arrow::compute::concat;
 use binder::{BoundQuery, Environment, Variables, bind_query};
@@ -141,7 +142,12 @@ async fn begin(session: &mut Session, parsed: &Parsed) -> Result<()> {
         return Err(refused());
     }
     session.audit_nested(parsed);
-    session.refresh().await
+    // PostgreSQL lets only volatile functions write. Here any other that does is volatile from then on.
+    if !matches!(&parsed.command, Command::Sql(statement) if routines::only_reads(statement)) {
+        session.functions.reading = Reading::Latest;
+        session.functions.writes_count += 1;
+    }
+    session.refresh_within_routine().await
 }
 
 async fn answer(

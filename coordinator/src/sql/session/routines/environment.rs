@@ -2,7 +2,7 @@
 //! Jobs and the queries of materialized views run as their owners in the same way.
 //! All are changes of the session's settings, so that a statement that is cancelled takes them back with its transaction.
 
-use super::RUNNING_MAX;
+use super::{RUNNING_MAX, Reading};
 use crate::sql::session::Session;
 use crate::sql::session::settings::{Variables, check_settable};
 use catalog::FunctionDef;
@@ -13,6 +13,7 @@ pub struct Caller {
     /// `None`: it had not set it.
     settings: Vec<(String, Option<String>)>,
     written: Option<TableId>,
+    reading: Reading,
     was_definer: bool,
 }
 
@@ -85,7 +86,11 @@ impl Session {
         let was_definer = self.functions.is_definer;
         self.functions.is_definer |= def.is_definer;
         self.functions.depth += 1;
-        Ok(Caller { settings, written: self.functions.written.take(), was_definer })
+        let reading = self.functions.reading;
+        if def.volatility == 'v' {
+            self.functions.reading = Reading::Latest;
+        }
+        Ok(Caller { settings, reading, written: self.functions.written.take(), was_definer })
     }
 
     /// # Errors
@@ -93,11 +98,19 @@ impl Session {
     pub(in crate::sql::session) fn leave_function(&mut self, caller: Caller) -> Result<()> {
         self.functions.depth = self.functions.depth.saturating_sub(1);
         self.functions.is_definer = caller.was_definer;
-        self.functions.written = caller.written;
+        (self.functions.written, self.functions.reading) = (caller.written, caller.reading);
         caller.settings.into_iter().rev().try_for_each(|(name, value)| match value {
             Some(value) => self.variables.set(&name, &value),
             None => self.variables.reset(&name),
         })
+    }
+
+    /// Before each statement of a routine. Only a volatile one sees what others have committed since its caller began.
+    ///
+    /// # Errors
+    /// As [`Session::refresh`].
+    pub(in crate::sql::session) async fn refresh_within_routine(&mut self) -> Result<()> {
+        if self.functions.reading == Reading::Latest { self.refresh().await } else { Ok(()) }
     }
 
     /// # Errors

@@ -5,13 +5,13 @@ use crate::sql::session::parse::{Command, Parsed, parse};
 use crate::sql::session::relations::StatementRelations;
 use crate::sql::session::{Session, procedure, temporary, write};
 use binder::{Environment, Routine, RoutineBody, RoutineKind, RoutineParameter};
-use catalog::{CatalogState, FunctionDef, Privilege, Right, Securable};
+use catalog::{CatalogState, FunctionDef, Privilege, Securable};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{Query, Statement};
 use std::sync::Arc;
 use tree::Volatility;
 
-/// As [`binder::Catalog::routines`]. A schema of the search path that the role may not use is passed over.
+/// As [`binder::Catalog::routines`].
 pub fn named(
     relations: &StatementRelations,
     role: &str,
@@ -30,11 +30,8 @@ pub fn named(
     let mut found = Vec::new();
     for (rank, own) in path.into_iter().enumerate() {
         for def in catalog.functions_named(database, own, name) {
-            match check_usage(catalog, role, def) {
-                Ok(()) => found.push((rank, Arc::new(declared(&catalog.current_function(def))))),
-                Err(error) if schema.is_some() => return Err(error),
-                Err(_) => {}
-            }
+            catalog.check_usage(role, database, own)?;
+            found.push((rank, Arc::new(declared(&catalog.current_function(def)))));
         }
     }
     Ok(found)
@@ -52,15 +49,6 @@ pub fn executable(catalog: &CatalogState, role: &str, oid: u32) -> Result<Arc<Fu
 fn existing(catalog: &CatalogState, oid: u32) -> Result<Arc<FunctionDef>> {
     let missing = || Error::new(SqlState::UNDEFINED_FUNCTION, format!("function with OID {oid} does not exist"));
     catalog.function(oid).map(|def| catalog.current_function(def)).ok_or_else(missing)
-}
-
-fn check_usage(catalog: &CatalogState, role: &str, def: &FunctionDef) -> Result<()> {
-    match catalog.may_in_schema(role, &def.database, &def.schema, Right::Usage) {
-        true => Ok(()),
-        false => {
-            Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied for schema {}", def.schema)))
-        }
-    }
 }
 
 pub fn declared(def: &FunctionDef) -> Routine {
@@ -109,21 +97,35 @@ pub fn body(catalog: &CatalogState, oid: u32, environment: &Environment) -> Resu
 /// # Errors
 /// Of its syntax.
 pub fn query_of(def: &FunctionDef) -> Result<Option<Box<Query>>> {
-    let parsed = <[Parsed; 1]>::try_from(parse(&def.body).map_err(Error::without_location)?);
+    Ok(plain_query(&def.body)?.filter(|_| !def.columns.is_empty()))
+}
+
+/// The query, if the text is one that only reads.
+///
+/// # Errors
+/// Of its syntax.
+pub fn plain_query(text: &str) -> Result<Option<Box<Query>>> {
+    let parsed = <[Parsed; 1]>::try_from(parse(text).map_err(Error::without_location)?);
     let Ok([Parsed { command: Command::Sql(statement), only, .. }]) = parsed else { return Ok(None) };
-    let only_reads =
-        !def.columns.is_empty() && only.is_empty() && !write::writes(&statement) && !binder::writes_in_with(&statement);
+    let is_plain = only.is_empty() && only_reads(&statement);
     Ok(match statement {
-        Statement::Query(query) if only_reads && query.locks.is_empty() => Some(query),
+        Statement::Query(query) if is_plain => Some(query),
         _ => None,
     })
+}
+
+/// Whether it is a query that neither writes nor locks rows.
+pub fn only_reads(statement: &Statement) -> bool {
+    matches!(statement, Statement::Query(query) if query.locks.is_empty())
+        && !write::writes(statement)
+        && !binder::writes_in_with(statement)
 }
 
 impl Session {
     /// # Errors
     /// `42501` without the right to use its schema and to execute it.
     pub(in crate::sql::session) fn check_callable(&self, catalog: &CatalogState, def: &FunctionDef) -> Result<()> {
-        check_usage(catalog, self.current_user(), def)?;
+        catalog.check_usage(self.current_user(), &def.database, &def.schema)?;
         executable(catalog, self.current_user(), def.oid).map(drop)
     }
 }

@@ -10,22 +10,35 @@ mod run;
 use super::procedure::Statement;
 use catalog::FunctionDef;
 use engine::plan::Dependencies;
-use proto::{Error, Result, TableId};
+use proto::{Error, OwnChanges, Result, TableId};
 use std::collections::HashMap;
 use std::sync::Arc;
 
 pub(super) use call::{call, call_by_name, parameters_of};
-pub(super) use lookup::{body, declared, executable, named, query_of};
+pub(super) use lookup::{body, declared, executable, named, only_reads, plain_query, query_of};
 pub(super) use run::run;
 
 /// Functions and triggers that run statements, within each other.
 const RUNNING_MAX: usize = 30;
+
+/// Which writes of its own transaction a query sees.
+#[derive(Default, Clone, Copy, PartialEq)]
+pub(super) enum Reading {
+    /// All that came before it.
+    #[default]
+    Latest,
+    /// Those that came before the statement around it. The parts of a WITH read so, and functions that are not volatile.
+    AsOf(Option<OwnChanges>),
+}
 
 /// What a session keeps about the routines that it runs.
 #[derive(Default)]
 pub(super) struct Running {
     /// The statements of bodies in SQL, with their plans, by the routines' oids.
     bodies: HashMap<u32, (Arc<FunctionDef>, Arc<[Statement]>)>,
+    pub reading: Reading,
+    /// How many of their statements were more than a query.
+    pub writes_count: u64,
     /// How many are under way.
     depth: usize,
     /// One of them runs as its owner.
@@ -42,7 +55,7 @@ impl Running {
     /// The last statement may have been cancelled between two of its parts.
     pub fn begin(&mut self) {
         (self.depth, self.is_definer, self.is_restricted) = (0, false, false);
-        self.written = None;
+        (self.written, self.reading) = (None, Reading::Latest);
         self.incomplete.clear();
     }
 

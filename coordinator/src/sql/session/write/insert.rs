@@ -241,28 +241,22 @@ async fn run_bound(session: &mut Session, plan: &InsertPlan, params: &[ScalarVal
     let transaction = session.transaction();
     let rules = RowRules::of(session, table, Some(&Event::INSERT)).await?;
     begin(session, rules.as_ref()).await?;
-    let runs_statements = rules.as_ref().is_some_and(|rules| rules.triggers().runs_before_rows());
-    let reads_target = plan.query().is_some_and(|query| query.prepared.dependencies().has_table(table.id));
-    let reads_own = (reads_target || runs_statements) && transaction.lock().await.has_rows();
-    let collect = plan.conflict.is_some() || reads_own;
+
     let checks = RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?;
     let mut stream = source_rows(session, plan, params).await?;
     let coercion = RowCoercion::new(table, session.times()?);
     let mut kept = Kept::new(session, plan.has_returning);
-    if collect {
+    if let Some(conflict) = &plan.conflict {
         let mut batches = Vec::new();
         while let Some(batch) = stream.next().await {
             let batch = coercion.fit(&batch?)?;
             kept.count(&batch)?;
             batches.push(batch);
         }
-        if let Some(conflict) = &plan.conflict {
-            let rows = super::concat(&coercion.schema(), &batches)?;
-            let rows = inserted(session, rules.as_ref(), rows).await?;
-            checks.check(session, &rows).await?;
-            return conflict.run(session, &plan.target, rows, params, kept).await;
-        }
-        stream = stream::iter(batches.into_iter().map(Ok)).boxed();
+        let rows = super::concat(&coercion.schema(), &batches)?;
+        let rows = inserted(session, rules.as_ref(), rows).await?;
+        checks.check(session, &rows).await?;
+        return conflict.run(session, &plan.target, rows, params, kept).await;
     }
     let mut rows = 0;
     while let Some(batch) = stream.next().await {

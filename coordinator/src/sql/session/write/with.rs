@@ -3,10 +3,11 @@
 
 use super::assign::fitted_array;
 use super::expressions::{internal, schema_of};
-use super::plan::Action;
+
 use super::{Basis, WritePlan};
 use crate::sql::session::query::{self, QueryPlan};
 use crate::sql::session::relations::LocalRelations;
+use crate::sql::session::routines::Reading;
 use crate::sql::session::{Session, write};
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::compute::concat_batches;
@@ -16,7 +17,7 @@ use datafusion::scalar::ScalarValue;
 use engine::PgType;
 use engine::plan::{Bindable, ForClient, Memory, Relation};
 use futures::StreamExt;
-use proto::{Error, Result, SqlState, TableId};
+use proto::{Error, Result, SqlState};
 use service::{Outcome, OutputColumn};
 use sqlparser::ast::Statement;
 use std::sync::Arc;
@@ -31,17 +32,11 @@ pub(in crate::sql::session) struct WithParts {
     rows: LocalRelations,
     /// Until all are done nobody looks for foreign keys.
     is_running: bool,
-    /// None sees what another wrote.
-    hides_own: bool,
 }
 
 impl WithParts {
     pub fn is_running(&self) -> bool {
         self.is_running
-    }
-
-    pub fn hides_own(&self) -> bool {
-        self.hides_own
     }
 
     /// Relations of a query, with the rows of the parts before it.
@@ -60,8 +55,6 @@ pub(in crate::sql::session) struct WithPlan {
     parts: Vec<(PartPlan, Vec<Column>)>,
     basis: Basis,
     variables: Arc<Variables>,
-    /// A part reads a table that another one writes to.
-    looks_back: bool,
 }
 
 enum PartPlan {
@@ -72,20 +65,6 @@ enum PartPlan {
 impl PartPlan {
     fn writing(&self) -> Option<&WritePlan> {
         if let PartPlan::Write(plan) = self { Some(plan) } else { None }
-    }
-
-    fn reads(&self, table: TableId) -> bool {
-        let is_reader = |query: &QueryPlan| query.prepared.dependencies().has_table(table);
-        let plan = match self {
-            PartPlan::Query(query) => return is_reader(query),
-            PartPlan::Write(plan) => plan,
-        };
-        plan.returning.as_ref().is_some_and(|returning| is_reader(returning.query()))
-            || match &plan.action {
-                Action::Insert(insert) => insert.queries().into_iter().any(is_reader),
-                Action::Change(change) => plan.table().id == table || is_reader(change.query()),
-                Action::Merge(merge) => plan.table().id == table || is_reader(merge.query()),
-            }
     }
 }
 
@@ -137,8 +116,8 @@ pub(in crate::sql::session) async fn prepare(
     let outer = std::mem::replace(&mut session.parts, WithParts { is_running: true, ..WithParts::default() });
     let parts = planned(session, &bound, variables.all.is_empty()).await;
     session.parts = outer;
-    let parts = parts?;
-    Ok(WithPlan { looks_back: looks_back(&bound, &parts)?, parts, basis, variables: Arc::clone(variables) })
+    check_apart(&bound)?;
+    Ok(WithPlan { parts: parts?, basis, variables: Arc::clone(variables) })
 }
 
 async fn planned(session: &mut Session, bound: &[Part], is_for_client: bool) -> Result<Vec<(PartPlan, Vec<Column>)>> {
@@ -163,13 +142,11 @@ async fn planned(session: &mut Session, bound: &[Part], is_for_client: bool) -> 
     Ok(parts)
 }
 
-/// Whether a part reads a table that another writes to.
-///
 /// # Errors
-/// `0A000` when two change rows of the same table: which of them wins would be open.
-fn looks_back(bound: &[Part], parts: &[(PartPlan, Vec<Column>)]) -> Result<bool> {
-    let (mut changed, mut looks_back) = (Vec::new(), false);
-    for (place, part) in bound.iter().enumerate() {
+/// `0A000` when two parts change rows of the same table: which of them wins would be open.
+fn check_apart(bound: &[Part]) -> Result<()> {
+    let mut changed = Vec::new();
+    for part in bound {
         let Part::Write(bound) = part else { continue };
         let table = bound.write.target.table;
         let changes = match &bound.write.action {
@@ -180,9 +157,8 @@ fn looks_back(bound: &[Part], parts: &[(PartPlan, Vec<Column>)]) -> Result<bool>
             return Err(Error::unsupported("two parts of a WITH statement that change rows of the same table"));
         }
         changed.extend(changes.then_some(table));
-        looks_back |= parts.iter().enumerate().any(|(other, (plan, _))| other != place && plan.reads(table));
     }
-    Ok(looks_back)
+    Ok(())
 }
 
 /// # Errors
@@ -196,16 +172,13 @@ pub(in crate::sql::session) async fn run(
     session.forget_alone();
     let renewed = renewed(session, statement, prepared).await?;
     let plan = renewed.as_ref().unwrap_or(prepared);
-    let has_own = session.snapshot().await?.1.is_some();
-    if has_own && plan.looks_back {
-        let what = "a WITH that writes to a table and reads it, behind other changes of its transaction";
-        return Err(Error::unsupported(what));
-    }
-    let own = WithParts { is_running: true, hides_own: !has_own, ..WithParts::default() };
+    let before = Reading::AsOf(session.snapshot().await?.1);
+    let reading = std::mem::replace(&mut session.functions.reading, before);
+    let own = WithParts { is_running: true, ..WithParts::default() };
     let outer = std::mem::replace(&mut session.parts, own);
     let memory = session.server.engine.memory("rows of WITH");
     let outcome = run_parts(session, plan, params, &memory).await;
-    session.parts = outer;
+    (session.parts, session.functions.reading) = (outer, reading);
     // Nobody else has the rows of the parts.
     session.source = None;
     let outcome = outcome?;

@@ -224,7 +224,7 @@ impl Life {
         let mut what = "insert";
         let readable = !self.twin.dropped.contains(&chunk) && !self.twin.closed(chunk);
         if chunk == KEYED && readable && self.dice.below(2) == 0 {
-            let scan = ScanRequest { txn: Some(txn(id)), ..request(chunk, self.seq) };
+            let scan = ScanRequest { txn: Some(txn(id).into()), ..request(chunk, self.seq) };
             let found = addressed(self.store(), scan).unwrap();
             rows.truncate(1);
             let update = self.dice.below(2) == 0 && !found.is_empty();
@@ -296,7 +296,7 @@ impl Life {
         } else if self.twin.dropped.contains(&chunk) || self.twin.closed(chunk) {
             return;
         } else {
-            let scan = ScanRequest { txn: Some(txn(id)), ..request(chunk, self.seq) };
+            let scan = ScanRequest { txn: Some(txn(id).into()), ..request(chunk, self.seq) };
             let found = addressed(self.store(), scan).unwrap();
             found.into_iter().map(|(row, at)| (row.number.unwrap(), at)).collect()
         };
@@ -417,7 +417,7 @@ impl Life {
             expected.retain(inside);
             assert_eq!(found, expected);
             if let Some(id) = pick(&mut self.dice, &self.twin.staged) {
-                let own = ScanRequest { txn: Some(txn(id)), ..request(chunk, snapshot) };
+                let own = ScanRequest { txn: Some(txn(id).into()), ..request(chunk, snapshot) };
                 let mut found = rows_of(self.store().scan(own).unwrap()).unwrap();
                 found.sort();
                 assert_eq!(found, self.twin.rows_for(chunk, snapshot, Some(&self.twin.staged[&id])));
