@@ -101,10 +101,17 @@ impl ViewQuery {
     pub fn bound(&self) -> Result<&StoredQuery> {
         let message = match &self.0.form {
             Ok(Form::Bound(query)) => return Ok(query),
-            Ok(Form::Unbound(text)) => format!("the view AS {} could not be upgraded", Enumeration::shown(&text.sql)),
-            Err(why) => format!("the definition of a view cannot be read: {why}"),
+            Ok(Form::Unbound(text)) => format!("the query {} could not be upgraded", Enumeration::shown(&text.sql)),
+            Err(why) => format!("the stored query cannot be read: {why}"),
         };
         Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint("Define the view again."))
+    }
+
+    /// # Errors
+    /// As [`ViewQuery::bound`], naming the view.
+    pub fn bound_as(&self, name: &str) -> Result<&StoredQuery> {
+        self.bound()
+            .map_err(|error| Error { message: format!("view \"{name}\" cannot be used: {}", error.message), ..error })
     }
 
     /// Its SQL text, while it is not bound.

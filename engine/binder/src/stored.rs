@@ -103,7 +103,9 @@ impl Binder<'_> {
         let Rows::Stored { relation: stored, .. } = &source.rows else { return Ok(()) };
         let name = match stored {
             StoredRelation::Id { id, .. } => RelationName::Id { id: *id, reader },
-            StoredRelation::System { schema, name, .. } => RelationName::written(Some(schema), name),
+            StoredRelation::System { schema, name, .. } => {
+                RelationName::System { schema: schema.clone(), name: name.clone(), reader }
+            }
         };
         let (relation, now) = look_up(&name, self.environment.catalog)?;
         let positions = match (stored, &now) {
@@ -179,13 +181,17 @@ fn close(source: &mut Source, read: &HashSet<ColumnRef>, catalog: &dyn Catalog) 
 fn look_up(name: &RelationName, catalog: &dyn Catalog) -> Result<(Relation, StoredRelation)> {
     let gone = || errors::undefined_table("a relation that a definition reads no longer exists".to_owned());
     let relation = catalog.relation(name)?.ok_or_else(gone)?;
+    let names = || relation.columns.iter().map(|column| column.name.clone()).collect();
     let stored = match (catalog.stored_relation(name), name) {
         (Some(stored), _) => stored,
         (None, RelationName::Written { schema, name }) => StoredRelation::System {
             schema: schema.as_deref().or(relation.schema.as_deref()).unwrap_or("pg_catalog").to_owned(),
             name: name.clone(),
-            columns: relation.columns.iter().map(|column| column.name.clone()).collect(),
+            columns: names(),
         },
+        (None, RelationName::System { schema, name, .. }) => {
+            StoredRelation::System { schema: schema.clone(), name: name.clone(), columns: names() }
+        }
         (None, _) => return Err(gone()),
     };
     Ok((relation, stored))

@@ -16,6 +16,7 @@ use crate::semantics::Reading;
 use crate::view::ViewQuery;
 use binder::{BoundQuery, Environment, Variables, bind_stored};
 use datafusion::catalog::TableProvider;
+use datafusion::common::ScalarValue;
 use datafusion::datasource::provider_as_source;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, LogicalPlanBuilder, SubqueryAlias};
@@ -42,6 +43,9 @@ pub(crate) struct Planner<'a> {
     hidden: RefCell<HashMap<RelationName, HiddenColumns>>,
     /// As [`Planned::reads_clock`], of the queries so far.
     reads_clock: Cell<bool>,
+    /// The values of the parameters, if the plan is made for one run.
+    parameters: Vec<ScalarValue>,
+    reads_parameters: Cell<bool>,
 }
 
 /// A relation that the statement reads.
@@ -59,6 +63,8 @@ pub(crate) struct Planned {
     pub warnings: Vec<Error>,
     /// The plan holds values that depend on the current time, such as `'today'`.
     pub reads_clock: bool,
+    /// The plan holds values of parameters, or stand-ins for them. It may only be run if it was made [`Planner::with_parameters`].
+    pub reads_parameters: bool,
 }
 
 impl<'a> Planner<'a> {
@@ -74,8 +80,13 @@ impl<'a> Planner<'a> {
     /// As `new`.
     pub fn reading_as(state: &'a SessionState, scope: &'a Scope, reading: &Reading) -> Result<Planner<'a>> {
         let time = reading.context(scope.context.settings.now_us)?;
-        let (depth, sources, hidden, reads_clock) = Default::default();
-        Ok(Planner { state, scope, time, depth, sources, hidden, reads_clock })
+        let (depth, sources, hidden, reads_clock, parameters, reads_parameters) = Default::default();
+        Ok(Planner { state, scope, time, depth, sources, hidden, reads_clock, parameters, reads_parameters })
+    }
+
+    /// For a plan that runs once, with these values.
+    pub fn with_parameters(self, values: &[ScalarValue]) -> Planner<'a> {
+        Planner { parameters: values.to_vec(), ..self }
     }
 
     pub fn environment(&self) -> Environment<'_> {
@@ -101,7 +112,14 @@ impl<'a> Planner<'a> {
                 column.ty = own.ty.clone();
             }
         }
-        Ok(Planned { plan, params, columns, warnings: bound.warnings, reads_clock: self.reads_clock.get() })
+        Ok(Planned {
+            plan,
+            params,
+            columns,
+            warnings: bound.warnings,
+            reads_clock: self.reads_clock.get(),
+            reads_parameters: self.reads_parameters.get(),
+        })
     }
 
     /// The plan of a view's query.
@@ -113,7 +131,8 @@ impl<'a> Planner<'a> {
     }
 
     fn view_source(&self, id: TableId, query: &ViewQuery) -> Result<Source> {
-        self.nested(|environment| bind_stored(query.bound()?, Reader::OwnerOf(id), environment))
+        let name = self.scope.context.relations.aggregates().map(|all| all.name(id)).unwrap_or_default();
+        self.nested(|environment| bind_stored(query.bound_as(&name)?, Reader::OwnerOf(id), environment))
     }
 
     fn lowered(&self, bound: &BoundQuery) -> Result<LogicalPlan> {
@@ -196,6 +215,11 @@ impl<'a> Planner<'a> {
 impl lower::Relations for Planner<'_> {
     fn plan(&self, name: &RelationName) -> datafusion::common::Result<LogicalPlan> {
         self.source(name).map(|source| source.plan.clone()).map_err(hide)
+    }
+
+    fn parameter(&self, id: &str) -> Option<ScalarValue> {
+        self.reads_parameters.set(true);
+        self.parameters.get(position(id)?).cloned()
     }
 }
 

@@ -7,7 +7,7 @@ use tree::{Reader, RelationName};
 
 pub(crate) fn reference(name: &RelationName) -> TableReference {
     let (kind, view, number) = match name {
-        RelationName::Written { schema: Some(schema), name } => {
+        RelationName::Written { schema: Some(schema), name } | RelationName::System { schema, name, .. } => {
             return TableReference::partial(schema.as_str(), name.as_str());
         }
         RelationName::Written { schema: None, name } => return TableReference::bare(name.as_str()),

@@ -10,6 +10,8 @@ pub enum RelationName {
     Written { schema: Option<String>, name: String },
     /// A table, a view or a sequence, whatever its name is.
     Id { id: TableId, reader: Reader },
+    /// One of the system's own relations, as a stored definition names it.
+    System { schema: String, name: String, reader: Reader },
     /// A table whose rows are to be changed, with their addresses as further columns.
     Target(TableId),
     /// All rows of a `Target` that row-level policies restrict.
@@ -57,7 +59,7 @@ impl RelationName {
 
     pub fn reader(&self) -> Reader {
         match self {
-            RelationName::Id { reader, .. } => *reader,
+            RelationName::Id { reader, .. } | RelationName::System { reader, .. } => *reader,
             RelationName::Chunks(_) => Reader::System,
             RelationName::Written { .. }
             | RelationName::Target(_)

@@ -175,7 +175,7 @@ impl Catalogs {
     }
 
     pub(super) fn find_class(&self, text: &str) -> Result<Option<i64>> {
-        let (schema, name) = schema_and_name(text)?;
+        let (schema, name) = self.schema_and_name(text)?;
         let listed = self.find_in_path("pg_class", ["relname", "relnamespace"], schema.as_deref(), &name, |_| true);
         Ok(listed.or_else(|| {
             let schema = schema?;
@@ -194,7 +194,7 @@ impl Catalogs {
             let array = |oid| self.lookup_value("pg_type", "oid", &Value::Int(oid), "typarray")?.as_int();
             return Ok(self.find_type(element)?.and_then(array).filter(|oid| *oid != 0));
         }
-        let (schema, name) = schema_and_name(text)?;
+        let (schema, name) = self.schema_and_name(text)?;
         let found = self.find_in_path("pg_type", ["typname", "typnamespace"], schema.as_deref(), &name, |_| true);
         found.map_or_else(|| self.find_class(text), |oid| Ok(Some(oid)))
     }
@@ -208,7 +208,7 @@ impl Catalogs {
             }
             None => (text, None),
         };
-        let ((schema, name), arguments) = (schema_and_name(name)?, column_of("pg_proc", "proargtypes"));
+        let ((schema, name), arguments) = (self.schema_and_name(name)?, column_of("pg_proc", "proargtypes"));
         let takes = |row: &Row| {
             types
                 .as_ref()
@@ -222,6 +222,17 @@ impl Catalogs {
             return Err(Error::new(SqlState::new("42725"), format!("more than one function named \"{text}\"")));
         }
         Ok(found)
+    }
+
+    fn schema_and_name(&self, text: &str) -> Result<(Option<String>, String)> {
+        let (mut parts, system) = (split_ident(text, true)?, self.system());
+        let name = parts.pop().unwrap_or_default();
+        match parts.pop() {
+            Some(schema) if !system.has_privilege(&system.current_user(), "schema", &schema, "USAGE", false) => {
+                Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied for schema {schema}")))
+            }
+            schema => Ok((schema, name)),
+        }
     }
 
     /// The oid of the first object of this name that `fits`, in `schema` or else along the search path.
@@ -249,12 +260,6 @@ impl Catalogs {
             self.find(relation, name_column, &name, read).flatten().next()
         })
     }
-}
-
-fn schema_and_name(text: &str) -> Result<(Option<String>, String)> {
-    let mut parts = split_ident(text, true)?;
-    let name = parts.pop().unwrap_or_default();
-    Ok((parts.pop(), name))
 }
 
 fn with_typmod(ty: PgType, typmod: i64) -> PgType {

@@ -197,7 +197,7 @@ pub trait SystemCatalog: Send + Sync {
     fn session_user(&self) -> String;
     fn current_user(&self) -> String;
     fn current_database(&self) -> String;
-    /// As set, without the implicit `pg_catalog`; `"$user"` already replaced.
+    /// Without the implicit `pg_catalog`, and without the schemas that the user may not use; `"$user"` is already replaced.
     fn search_path(&self) -> Vec<String>;
     /// Where this session's temporary relations are, which is in its search path.
     fn temporary_schema(&self) -> Option<String>;
@@ -231,9 +231,9 @@ pub trait SystemCatalog: Send + Sync {
     fn access_lines(&self) -> Vec<Line> {
         Vec::new()
     }
-    /// Whether the current user may read a relation of `pg_catalog`.
-    fn may_read(&self, relation: &str) -> bool {
-        let _ = relation;
+    /// Whether the owner of a view, or else the current user, may read a relation of `pg_catalog`.
+    fn may_read(&self, owner: Option<&str>, relation: &str) -> bool {
+        let _ = (owner, relation);
         true
     }
     fn prepared_statements(&self) -> Vec<PreparedStatement> {

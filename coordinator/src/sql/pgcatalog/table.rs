@@ -11,14 +11,22 @@ use engine::plan::{CatalogTable, Key, Relation};
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 
-/// `None` when the system has no such relation. A bare name is looked for in `pg_catalog`.
-pub(crate) fn relation(schema: Option<&str>, name: &str, catalogs: &Arc<Catalogs>) -> Option<Relation> {
+/// `None` when the system has no such relation. A bare name is looked for in `pg_catalog`. `owner` is that of the view which
+/// reads it.
+pub(crate) fn relation(
+    schema: Option<&str>,
+    name: &str,
+    owner: Option<&str>,
+    catalogs: &Arc<Catalogs>,
+) -> Option<Relation> {
     let def = schema::find(schema, name)?;
-    Some(Relation::Catalog(Arc::new(Table { def, catalogs: Arc::clone(catalogs) })))
+    let is_readable = def.schema != PG_CATALOG || catalogs.system().may_read(owner, &def.name);
+    Some(Relation::Catalog(Arc::new(Table { def, is_readable, catalogs: Arc::clone(catalogs) })))
 }
 
 struct Table {
     def: &'static RelationDef,
+    is_readable: bool,
     catalogs: Arc<Catalogs>,
 }
 
@@ -33,11 +41,11 @@ impl CatalogTable for Table {
 
     /// The scan of one that the reader may not read must stay, because it is the scan that fails.
     fn is_always_empty(&self) -> bool {
-        relations::maker(self.def).is_none() && relations::constant_maker(self.def).is_none() && self.is_readable()
+        relations::maker(self.def).is_none() && relations::constant_maker(self.def).is_none() && self.is_readable
     }
 
     fn rows(&self, columns: &[usize], keys: &[Key]) -> Result<Vec<RecordBatch>> {
-        if !self.is_readable() {
+        if !self.is_readable {
             let kind = if self.def.kind == 'v' { "view" } else { "table" };
             let message = format!("permission denied for {kind} {}", self.def.name);
             return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
@@ -58,10 +66,6 @@ impl CatalogTable for Table {
 }
 
 impl Table {
-    fn is_readable(&self) -> bool {
-        self.def.schema != PG_CATALOG || self.catalogs.system().may_read(&self.def.name)
-    }
-
     fn array(&self, part: &Part, column: usize) -> Result<ArrayRef> {
         let Some(position) = column.checked_sub(self.def.columns.len()) else {
             return part.array(self.def, column);

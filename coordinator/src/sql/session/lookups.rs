@@ -19,7 +19,8 @@ impl binder::Catalog for StatementRelations {
     }
 
     fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {
-        super::user_types::find(&self.catalog, &self.database, &self.search_path, schema, name)
+        let role = self.host.system.current_user();
+        super::user_types::find(&self.catalog, (&role, &self.database), &self.search_path, schema, name)
     }
 
     fn enumeration(&self, oid: u32) -> Option<Enumeration> {
@@ -57,7 +58,7 @@ impl binder::Catalog for StatementRelations {
             return Err(proto::Error::new(proto::SqlState::UNDEFINED_TABLE, "the view no longer exists"));
         };
         Ok(binder::View {
-            query: view.query.bound()?.clone(),
+            query: view.query.bound_as(&view.name)?.clone(),
             is_barrier: view.is_barrier,
             check_option: view.check_option,
         })

@@ -250,7 +250,11 @@ impl Relations for StatementRelations {
         match (self.find(name), name) {
             (Some(found), _) => self.found(found, name),
             (None, RelationName::Written { schema, name }) => {
-                pgcatalog::relation(schema.as_deref(), name, &self.host.catalogs)
+                pgcatalog::relation(schema.as_deref(), name, None, &self.host.catalogs)
+            }
+            (None, RelationName::System { schema, name, reader }) => {
+                let view = if let Reader::OwnerOf(view) = reader { self.catalog.relation_by_id(*view) } else { None };
+                pgcatalog::relation(Some(schema), name, view.map(|view| view.owner()), &self.host.catalogs)
             }
             (None, _) => None,
         }

@@ -1,8 +1,8 @@
 //! Sequences as one session uses them: found by name, with its rights, and with what it got from each (`currval`, `lastval`).
 
-use super::Session;
 use super::parse::qualified_name;
 use super::relations::find;
+use super::{Session, read_only, temporary};
 use catalog::{CatalogState, Privilege, Relation, SequenceDef, SequencePosition};
 use cluster::txn::Cluster;
 use engine::functions::sequences::Sequences;
@@ -28,6 +28,7 @@ struct SessionSequences {
     database: String,
     search_path: Vec<String>,
     role: String,
+    is_read_only: bool,
     given: Arc<Mutex<Given>>,
 }
 
@@ -49,7 +50,8 @@ impl Session {
             cluster: self.server.cluster.clone(),
             catalog: Arc::clone(catalog),
             database: self.database.clone(),
-            search_path: self.search_path(),
+            search_path: self.usable_path(catalog),
+            is_read_only: self.block.characteristics.read_only,
             role: self.current_user().to_owned(),
             given: Arc::clone(&self.given),
         })
@@ -62,6 +64,10 @@ impl Session {
 }
 
 impl SessionSequences {
+    fn check_writable(&self, sequence: &SequenceDef, what: &str) -> Result<()> {
+        if self.is_read_only && !temporary::is_temporary(&sequence.schema) { Err(read_only(what)) } else { Ok(()) }
+    }
+
     /// # Errors
     /// `42P01`, `42809` for another relation, `42501`, `55000` during a restore.
     fn found(&self, text: &str, rights: &[Privilege]) -> Result<Arc<SequenceDef>> {
@@ -71,6 +77,7 @@ impl SessionSequences {
             Ok(oid) => self.catalog.relation_by_id(TableId(oid)),
             Err(_) => {
                 let (schema, name) = qualified_name(text)?;
+                schema.iter().try_for_each(|schema| self.catalog.check_usage(&self.role, &self.database, schema))?;
                 find(&self.catalog, &self.database, &self.search_path, schema.as_deref(), &name)
             }
         };
@@ -96,6 +103,7 @@ impl SessionSequences {
 impl Sequences for SessionSequences {
     fn next(&self, sequence: &str, count: usize) -> Result<Vec<i64>> {
         let sequence = self.found(sequence, &[Privilege::Usage, Privilege::Update])?;
+        self.check_writable(&sequence, "nextval()")?;
         let before = self.given.lock().numbers.get(&sequence.id).copied();
         let numbers = match self.cluster.reserved_numbers(&sequence, count) {
             Some(numbers) => numbers,
@@ -133,6 +141,7 @@ impl Sequences for SessionSequences {
 
     fn set(&self, sequence: &str, value: i64, is_called: bool) -> Result<()> {
         let sequence = self.found(sequence, &[Privilege::Update])?;
+        self.check_writable(&sequence, "setval()")?;
         if !(sequence.min..=sequence.max).contains(&value) {
             let (name, min, max) = (&sequence.name, sequence.min, sequence.max);
             let text = format!("setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})");

@@ -308,7 +308,12 @@ impl SystemCatalog for System {
 
     fn search_path(&self) -> Vec<String> {
         let variables = self.variables.lock();
-        with_own(variables.search_path(variables.current_user()), self.temporary_schema.as_deref())
+        let role = variables.current_user();
+        self.catalog.usable_path(
+            role,
+            &self.database,
+            with_own(variables.search_path(role), self.temporary_schema.as_deref()),
+        )
     }
 
     fn temporary_schema(&self) -> Option<String> {
@@ -402,9 +407,9 @@ impl SystemCatalog for System {
         self.server.options.configuration.access_lines()
     }
 
-    fn may_read(&self, relation: &str) -> bool {
+    fn may_read(&self, owner: Option<&str>, relation: &str) -> bool {
         !privileges::SUPERUSERS_ONLY.contains(&relation)
-            || self.catalog.role(&self.current_user).is_ok_and(|role| role.superuser)
+            || self.catalog.is_superuser(owner.unwrap_or(&self.current_user))
     }
 
     fn slow_queries(&self) -> Vec<SlowQuery> {

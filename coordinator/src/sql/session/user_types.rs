@@ -9,10 +9,10 @@ use types::{Enumeration, PgType};
 /// The type that a name means anywhere but in the declaration of a column. A domain is its base type.
 ///
 /// # Errors
-/// `0A000` for a domain with constraints, which nothing would check.
+/// `0A000` for a domain with constraints, which nothing would check; `42501` for a schema that the role may not use.
 pub(super) fn find(
     catalog: &CatalogState,
-    database: &str,
+    (role, database): (&str, &str),
     path: &[String],
     schema: Option<&str>,
     name: &str,
@@ -22,6 +22,7 @@ pub(super) fn find(
     if let Some(spelled) = Enumeration::parse(name) {
         return Ok(catalog.enumeration(spelled.oid).map(of_enum));
     }
+    schema.iter().try_for_each(|schema| catalog.check_usage(role, database, schema))?;
     let found = in_schemas(path, schema, |schema| match catalog.find_domain(database, schema, name) {
         Some(domain) if domain.is_constrained() => {
             Some(Err(Error::unsupported(format!("the domain \"{name}\", which has constraints, but for a column"))))
@@ -45,7 +46,9 @@ impl Session {
         catalog: &'a CatalogState,
         (schema, name): &(Option<String>, String),
     ) -> Option<&'a Arc<EnumDef>> {
-        in_schemas(&self.search_path(), schema.as_deref(), |schema| catalog.find_enum(&self.database, schema, name))
+        in_schemas(&self.usable_path(catalog), schema.as_deref(), |schema| {
+            catalog.find_enum(&self.database, schema, name)
+        })
     }
 
     pub(super) fn find_domain<'a>(
@@ -53,6 +56,8 @@ impl Session {
         catalog: &'a CatalogState,
         (schema, name): &(Option<String>, String),
     ) -> Option<&'a Arc<DomainDef>> {
-        in_schemas(&self.search_path(), schema.as_deref(), |schema| catalog.find_domain(&self.database, schema, name))
+        in_schemas(&self.usable_path(catalog), schema.as_deref(), |schema| {
+            catalog.find_domain(&self.database, schema, name)
+        })
     }
 }

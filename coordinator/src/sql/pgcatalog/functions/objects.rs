@@ -1,7 +1,7 @@
 //! What an oid means: names, visibility, comments, properties and sizes.
 
 use super::Eval;
-use crate::sql::pgcatalog::relations::{oids, serial_sequence, tables_with_partials};
+use crate::sql::pgcatalog::relations::{Viewer, oids, serial_sequence, tables_with_partials};
 use crate::sql::pgcatalog::{Bytes, Catalogs, Value, acl, schema};
 use engine::PgType;
 use proto::{Error, Result, SqlState, TableId};
@@ -41,6 +41,10 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("pg_sequence_last_value", |catalogs, args| {
         let sequences = catalogs.system().sequences();
         let found = sequences.iter().find(|(sequence, _)| Some(i64::from(sequence.id.0)) == args[0].as_int());
+        if let Some((denied, _)) = found.filter(|(own, _)| !Viewer::of(catalogs.system()).may_read_sequence(own.id.0)) {
+            let message = format!("permission denied for sequence {}", denied.name);
+            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
+        }
         let last = found.filter(|(_, position)| position.is_called).map(|(_, position)| position.last);
         Ok(last.map_or(Value::Null, Value::Int))
     }),

@@ -1,8 +1,8 @@
 //! Constraints in `information_schema`.
 
-use super::Maker;
 use super::model::Names;
 use super::standard::yes_or_no;
+use super::{Maker, Viewer};
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
@@ -12,25 +12,40 @@ use std::sync::Arc;
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
-        "table_constraints" => |fill, catalog| of_each_table(fill, catalog, table_constraints),
-        "check_constraints" => |fill, catalog| of_each_table(fill, catalog, check_constraints),
-        "key_column_usage" => |fill, catalog| of_each_table(fill, catalog, key_column_usage),
-        "referential_constraints" => |fill, catalog| of_each_table(fill, catalog, referential_constraints),
-        "constraint_column_usage" => |fill, catalog| of_each_table(fill, catalog, constraint_column_usage),
+        "table_constraints" => |fill, catalog| of_each_table(fill, catalog, may_change, table_constraints),
+        "check_constraints" => |fill, catalog| of_each_table(fill, catalog, owns, check_constraints),
+        "key_column_usage" => |fill, catalog| of_each_table(fill, catalog, |_, _| true, key_column_usage),
+        "referential_constraints" => |fill, catalog| of_each_table(fill, catalog, may_change, referential_constraints),
+        "constraint_column_usage" => |fill, catalog| of_each_table(fill, catalog, |_, _| true, constraint_column_usage),
         _ => return None,
     })
 }
 
-fn of_each_table(fill: &Filler, catalog: &dyn SystemCatalog, rows: fn(&TableDef, &Source<'_>) -> Vec<Row>) -> Vec<Row> {
+fn may_change(viewer: &Viewer, table: &TableDef) -> bool {
+    viewer.may_change(table.id.0)
+}
+
+fn owns(viewer: &Viewer, table: &TableDef) -> bool {
+    viewer.acts_as(&table.owner)
+}
+
+fn of_each_table(
+    fill: &Filler,
+    catalog: &dyn SystemCatalog,
+    is_shown: fn(&Viewer, &TableDef) -> bool,
+    rows: fn(&TableDef, &Source<'_>) -> Vec<Row>,
+) -> Vec<Row> {
     let tables = catalog.tables();
-    let source = Source { tables: &tables, schemas: Names::schemas(catalog), fill, catalog };
-    tables.iter().flat_map(|table| rows(table, &source)).collect()
+    let source =
+        Source { tables: &tables, schemas: Names::schemas(catalog), viewer: Viewer::of(catalog), fill, catalog };
+    tables.iter().filter(|table| is_shown(&source.viewer, table)).flat_map(|table| rows(table, &source)).collect()
 }
 
 /// What the rows are made of.
 struct Source<'a> {
     tables: &'a [Arc<TableDef>],
     schemas: Names,
+    viewer: Viewer<'a>,
     fill: &'a Filler,
     catalog: &'a dyn SystemCatalog,
 }
@@ -116,7 +131,8 @@ fn unique_key<'a>(key: &ForeignKeyDef, table: &'a TableDef) -> Option<(&'a str, 
 fn key_column_usage(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
     let Source { tables, fill, catalog, .. } = *from;
     let row = |name: &str, place: usize, column: &ColumnId, referred: Option<usize>| {
-        let column = table.column_by_id(*column)?;
+        let position = table.columns.iter().position(|own| own.id == *column)?;
+        let column = from.viewer.sees_column(table.id.0, position).then(|| &table.columns[position])?;
         let place_in = |place: usize| Value::Int(place as i64 + 1);
         let rest = [
             ("column_name", Value::text(&column.name)),
@@ -169,7 +185,7 @@ fn referential_constraints(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
 fn constraint_column_usage(table: &TableDef, from: &Source<'_>) -> Vec<Row> {
     let Source { tables, fill, catalog, .. } = *from;
     let row = |name: &str, of: &TableDef, column: &ColumnId| {
-        let column = ("column_name", Value::text(&of.column_by_id(*column)?.name));
+        let column = ("column_name", Value::text(&of.column_by_id(*column).filter(|_| owns(&from.viewer, of))?.name));
         Some(fill.row(table_named(of, catalog).into_iter().chain([column]).chain(named(table, name, catalog))))
     };
     let mut rows = Vec::new();

@@ -2,7 +2,7 @@
 
 use super::model::Names;
 use super::objects::{char, int};
-use super::standard::data_type;
+use super::standard::{data_type, type_schema};
 use crate::sql::pgcatalog::schema::{Filler, column_of};
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
@@ -69,7 +69,7 @@ pub(super) fn standard(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("data_type", Value::text(data_type(&own.ty))),
             ("domain_default", default(catalog, &own)),
             ("udt_catalog", Value::text(catalog.current_database())),
-            ("udt_schema", Value::text("pg_catalog")),
+            ("udt_schema", type_schema(catalog, &own.ty)),
             ("udt_name", Value::text(own.ty.internal_name())),
         ])
     });

@@ -23,6 +23,7 @@ mod standard;
 mod timescale;
 mod timescaledb_catalog;
 mod views;
+mod visible;
 
 pub(super) use continuous::tables_with_partials;
 pub(super) use functions::{Parameter, parameters};
@@ -30,6 +31,7 @@ pub(super) use model::{Index, indexes};
 pub(crate) use sequences::{sequence_rows, serial_sequence};
 pub(crate) use timescale::{TIMESCALEDB_COMMENT, TIMESCALEDB_VERSION};
 pub(super) use views::view_definition;
+pub(super) use visible::Viewer;
 
 use super::schema::{self, Filler, PG_CATALOG, RelationDef, is_integer};
 use super::system::SystemCatalog;

@@ -1,5 +1,6 @@
 //! Functions and triggers in `information_schema`.
 
+use super::Viewer;
 use super::standard::{data_type, yes_or_no};
 use crate::sql::pgcatalog::quote_ident;
 use crate::sql::pgcatalog::schema::Filler;
@@ -21,30 +22,32 @@ fn result(own: &FunctionDef) -> Option<String> {
 }
 
 pub(super) fn routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.routines().into_iter().map(|own| {
-        let database = || Value::text(catalog.current_database());
-        let is_own = own.owner == catalog.current_user();
-        fill.row([
-            ("specific_catalog", database()),
-            ("specific_schema", Value::text(&own.schema)),
-            ("specific_name", Value::text(format!("{}_{}", own.name, own.oid))),
-            ("routine_catalog", database()),
-            ("routine_schema", Value::text(&own.schema)),
-            ("routine_name", Value::text(&own.name)),
-            ("routine_type", Value::text(if own.is_procedure { "PROCEDURE" } else { "FUNCTION" })),
-            ("data_type", Value::opt_text(result(&own))),
-            ("routine_body", Value::text(if own.language == "sql" { "SQL" } else { "EXTERNAL" })),
-            ("routine_definition", if is_own { Value::text(&own.body) } else { Value::Null }),
-            ("external_language", Value::text(own.language.to_uppercase())),
-            ("parameter_style", Value::text("GENERAL")),
-            ("is_deterministic", yes_or_no(own.volatility == 'i')),
-            ("sql_data_access", Value::text("MODIFIES")),
-            ("is_null_call", if own.is_procedure { Value::Null } else { yes_or_no(own.strict) }),
-            ("schema_level_routine", yes_or_no(true)),
-            ("max_dynamic_result_sets", Value::Int(0)),
-            ("security_type", Value::text(if own.is_definer { "DEFINER" } else { "INVOKER" })),
-        ])
-    });
+    let viewer = Viewer::of(catalog);
+    let rows =
+        catalog.routines().into_iter().filter(|own| viewer.has_any("function", own.oid, &["EXECUTE"])).map(|own| {
+            let database = || Value::text(catalog.current_database());
+            let is_own = viewer.acts_as(&own.owner);
+            fill.row([
+                ("specific_catalog", database()),
+                ("specific_schema", Value::text(&own.schema)),
+                ("specific_name", Value::text(format!("{}_{}", own.name, own.oid))),
+                ("routine_catalog", database()),
+                ("routine_schema", Value::text(&own.schema)),
+                ("routine_name", Value::text(&own.name)),
+                ("routine_type", Value::text(if own.is_procedure { "PROCEDURE" } else { "FUNCTION" })),
+                ("data_type", Value::opt_text(result(&own))),
+                ("routine_body", Value::text(if own.language == "sql" { "SQL" } else { "EXTERNAL" })),
+                ("routine_definition", if is_own { Value::text(&own.body) } else { Value::Null }),
+                ("external_language", Value::text(own.language.to_uppercase())),
+                ("parameter_style", Value::text("GENERAL")),
+                ("is_deterministic", yes_or_no(own.volatility == 'i')),
+                ("sql_data_access", Value::text("MODIFIES")),
+                ("is_null_call", if own.is_procedure { Value::Null } else { yes_or_no(own.strict) }),
+                ("schema_level_routine", yes_or_no(true)),
+                ("max_dynamic_result_sets", Value::Int(0)),
+                ("security_type", Value::text(if own.is_definer { "DEFINER" } else { "INVOKER" })),
+            ])
+        });
     rows.collect()
 }
 
@@ -65,7 +68,8 @@ fn order(table: &TableDef, trigger: &TriggerDef, event: &str) -> i64 {
 pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let (functions, mut rows) = (catalog.routines(), Vec::new());
     let database = || Value::text(catalog.current_database());
-    for table in catalog.tables() {
+    let viewer = Viewer::of(catalog);
+    for table in catalog.tables().into_iter().filter(|table| viewer.may_change(table.id.0)) {
         for trigger in &table.triggers {
             let Some(function) = functions.iter().find(|own| own.oid == trigger.function) else {
                 continue;

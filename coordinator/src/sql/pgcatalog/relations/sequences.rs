@@ -1,7 +1,7 @@
 //! Sequences, and the columns that take their values from one.
 
-use super::Maker;
 use super::objects::{int, relation_oid};
+use super::{Maker, Viewer};
 use crate::sql::pgcatalog::quote_ident;
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
@@ -17,11 +17,13 @@ use std::sync::Arc;
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
         "pg_sequence" => |fill, catalog| catalog.sequences().iter().map(|(own, _)| definition(fill, own)).collect(),
-        "pg_sequences" => {
-            |fill, catalog| catalog.sequences().iter().map(|(own, position)| listed(fill, own, *position)).collect()
-        }
+        "pg_sequences" => |fill, catalog| {
+            let viewer = Viewer::of(catalog);
+            catalog.sequences().iter().map(|(own, position)| listed(fill, &viewer, own, *position)).collect()
+        },
         "sequences" => |fill, catalog| {
-            let shown = catalog.sequences().into_iter().filter(|(own, _)| !own.is_identity);
+            let is_held = |oid: u32| Viewer::of(catalog).has_any("sequence", oid, &["SELECT", "UPDATE", "USAGE"]);
+            let shown = catalog.sequences().into_iter().filter(|(own, _)| !own.is_identity && is_held(own.id.0));
             shown.map(|(own, _)| standard(fill, catalog, &own)).collect()
         },
         _ => return None,
@@ -41,7 +43,8 @@ fn definition(fill: &Filler, sequence: &SequenceDef) -> Row {
     ])
 }
 
-fn listed(fill: &Filler, sequence: &SequenceDef, position: SequencePosition) -> Row {
+fn listed(fill: &Filler, viewer: &Viewer, sequence: &SequenceDef, position: SequencePosition) -> Row {
+    let is_shown = position.is_called && viewer.may_read_sequence(sequence.id.0);
     fill.row([
         ("schemaname", Value::text(&sequence.schema)),
         ("sequencename", Value::text(&sequence.name)),
@@ -53,7 +56,7 @@ fn listed(fill: &Filler, sequence: &SequenceDef, position: SequencePosition) -> 
         ("increment_by", Value::Int(sequence.increment)),
         ("cycle", Value::Bool(sequence.cycle)),
         ("cache_size", Value::Int(sequence.cache)),
-        ("last_value", if position.is_called { Value::Int(position.last) } else { Value::Null }),
+        ("last_value", if is_shown { Value::Int(position.last) } else { Value::Null }),
     ])
 }
 

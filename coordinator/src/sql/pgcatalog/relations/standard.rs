@@ -3,6 +3,7 @@
 use super::Maker;
 use super::model::{Class, What, classes, schemas};
 use super::objects::shown_expression;
+use super::visible::{Viewer, granted_oid};
 use crate::sql::pgcatalog::schema::Filler;
 use crate::sql::pgcatalog::system::SystemCatalog;
 use crate::sql::pgcatalog::value::{Row, Value};
@@ -24,8 +25,8 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
             |fill, catalog| vec![fill.row([("catalog_name", Value::text(catalog.current_database()))])]
         }
         "enabled_roles" => |fill, catalog| {
-            let is_held = |role: &String| catalog.has_privilege(&catalog.current_user(), "role", role, "USAGE", false);
-            let held = catalog.roles().into_iter().map(|role| role.name).filter(is_held);
+            let viewer = Viewer::of(catalog);
+            let held = catalog.roles().into_iter().map(|role| role.name).filter(|role| viewer.acts_as(role));
             held.map(|role| fill.row([("role_name", Value::text(role))])).collect()
         },
         _ => return super::constraints::maker(name),
@@ -37,7 +38,10 @@ pub(super) fn yes_or_no(yes: bool) -> Value {
 }
 
 fn schemata(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = schemas(catalog).into_iter().map(|schema| {
+    let viewer = Viewer::of(catalog);
+    let shown =
+        schemas(catalog).into_iter().filter(|schema| viewer.has_any("schema", &schema.name, &["USAGE", "CREATE"]));
+    let rows = shown.map(|schema| {
         fill.row([
             ("catalog_name", Value::text(catalog.current_database())),
             ("schema_name", Value::text(schema.name)),
@@ -49,7 +53,10 @@ fn schemata(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 /// Tables, chunks and views; indexes and sequences are no tables, and materialized views are unknown to the standard.
 fn tabular(catalog: &dyn SystemCatalog) -> impl Iterator<Item = Class> {
-    classes(catalog).into_iter().filter(|class| !matches!(class.kind, 'i' | 'S' | 'm'))
+    let viewer = Viewer::of(catalog);
+    classes(catalog)
+        .into_iter()
+        .filter(move |class| !matches!(class.kind, 'i' | 'S' | 'm') && viewer.sees_relation(granted_oid(class)))
 }
 
 fn is_updatable(catalog: &dyn SystemCatalog, view: u32) -> bool {
@@ -77,12 +84,14 @@ fn tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 }
 
 fn views(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.views().into_iter().map(|view| {
+    let viewer = Viewer::of(catalog);
+    let rows = catalog.views().into_iter().filter(|view| viewer.sees_relation(view.oid)).map(|view| {
+        let definition = viewer.acts_as(&view.owner).then(|| super::view_definition(catalog, view.oid, false));
         fill.row([
             ("table_catalog", Value::text(catalog.current_database())),
             ("table_schema", Value::text(view.schema)),
             ("table_name", Value::text(view.name)),
-            ("view_definition", super::view_definition(catalog, view.oid, false)),
+            ("view_definition", definition.unwrap_or(Value::Null)),
             ("check_option", Value::text(view.check_option.unwrap_or("none").to_uppercase())),
             ("is_updatable", yes_or_no(is_updatable(catalog, view.oid))),
             ("is_insertable_into", yes_or_no(is_updatable(catalog, view.oid))),
@@ -108,7 +117,7 @@ struct Column {
 }
 
 fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let (mut rows, sequences) = (Vec::new(), catalog.sequences());
+    let (mut rows, sequences, viewer) = (Vec::new(), catalog.sequences(), Viewer::of(catalog));
     let sequence_of = |table: TableId, column: ColumnId| {
         let found = sequences.iter().find(|(own, _)| own.is_identity && own.owned_by == Some((table, column)));
         found.map(|(sequence, _)| Arc::clone(sequence))
@@ -142,7 +151,8 @@ fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             }
             What::Index(..) | What::Sequence => Vec::new(),
         };
-        rows.extend(columns.iter().enumerate().map(|(at, column)| column_row(fill, catalog, &class, at, column)));
+        let shown = columns.iter().enumerate().filter(|(at, _)| viewer.sees_column(granted_oid(&class), *at));
+        rows.extend(shown.map(|(at, column)| column_row(fill, catalog, &class, at, column)));
     }
     rows
 }
@@ -158,6 +168,12 @@ pub(super) fn data_type(ty: &PgType) -> String {
         PgType::Numeric(_) => PgType::Numeric(None).to_string(),
         ty => ty.unlimited().to_string(),
     }
+}
+
+/// The schema of a type, which for an array is that of its elements.
+pub(super) fn type_schema(catalog: &dyn SystemCatalog, ty: &PgType) -> Value {
+    let PgType::Enum(own) = ty.innermost().0 else { return Value::text("pg_catalog") };
+    Value::opt_text(catalog.enums().iter().find(|def| def.ty.oid == own.oid).map(|def| &def.schema))
 }
 
 fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usize, column: &Column) -> Row {
@@ -207,7 +223,7 @@ fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usi
         ("numeric_scale", optional(scale)),
         ("datetime_precision", optional(fraction)),
         ("udt_catalog", database()),
-        ("udt_schema", Value::text("pg_catalog")),
+        ("udt_schema", type_schema(catalog, &column.ty)),
         ("udt_name", Value::text(column.ty.internal_name())),
         ("dtd_identifier", Value::text((at + 1).to_string())),
         ("is_self_referencing", yes_or_no(false)),

@@ -27,7 +27,7 @@ struct Functions(Arc<Catalogs>);
 impl Relations for Reader {
     fn relation(&self, name: &RelationName) -> Option<Relation> {
         let RelationName::Written { schema, name } = name else { return None };
-        relation(schema.as_deref(), name, &self.0)
+        relation(schema.as_deref(), name, None, &self.0)
     }
 
     fn catalog(&self) -> Option<&dyn binder::Catalog> {

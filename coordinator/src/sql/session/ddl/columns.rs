@@ -118,10 +118,12 @@ fn check_generated(table: &TableDef, column: &ColumnDef) -> Result<()> {
     }
 }
 
-/// The domain that a column is declared with.
+/// The domain that a column is declared with, if the role may use its schema.
 pub fn domain_of<'a>(session: &Session, catalog: &'a CatalogState, ty: &DataType) -> Option<&'a Arc<DomainDef>> {
     match ty {
-        DataType::Custom(name, modifiers) if modifiers.is_empty() => session.find_domain(catalog, &object_name(name)),
+        DataType::Custom(name, modifiers) if modifiers.is_empty() => session
+            .find_domain(catalog, &object_name(name))
+            .filter(|domain| catalog.check_usage(session.current_user(), &domain.database, &domain.schema).is_ok()),
         _ => None,
     }
 }
@@ -170,7 +172,8 @@ pub fn checked_name(name: String) -> Result<String> {
 /// # Errors
 /// `42704 type "x" does not exist`.
 pub fn column_type(session: &Session, catalog: &CatalogState, ast: &DataType) -> Result<PgType> {
-    type_of(ast, &|schema, name| user_types::find(catalog, &session.database, &session.search_path(), schema, name))
+    let (asking, path) = ((session.current_user(), session.database()), session.usable_path(catalog));
+    type_of(ast, &|schema, name| user_types::find(catalog, asking, &path, schema, name))
 }
 
 fn type_of(ast: &DataType, user_type: &impl Fn(Option<&str>, &str) -> Result<Option<PgType>>) -> Result<PgType> {
