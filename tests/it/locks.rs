@@ -114,6 +114,9 @@ async fn locked_rows_stay_as_they_are_and_readers_are_never_kept() {
     assert_eq!(b.number("SELECT count(*) FROM jobs").await, 5);
     assert_eq!(b.code("SELECT * FROM jobs WHERE id = 2 FOR UPDATE NOWAIT").await, "55P03");
     assert_eq!(b.code("SELECT * FROM jobs WHERE id = 3 FOR UPDATE NOWAIT").await, "");
+    b.run("CREATE VIEW open_jobs AS SELECT id AS job FROM jobs WHERE NOT done").await;
+    assert_eq!(b.code("SELECT * FROM open_jobs WHERE job = 2 FOR UPDATE NOWAIT").await, "55P03");
+    assert_eq!(b.code("SELECT * FROM open_jobs WHERE job = 3 FOR UPDATE NOWAIT").await, "");
     let free = "SELECT id FROM jobs WHERE NOT done ORDER BY id LIMIT 2 FOR UPDATE SKIP LOCKED";
     b.run("BEGIN").await;
     assert_eq!(numbers(&b, free).await, [3, 4]);

@@ -1,7 +1,7 @@
 //! SELECT … FOR UPDATE and FOR SHARE: the rows are read with their addresses, locked on their nodes until the transaction
 //! ends, and shown then. Who meets one that another transaction holds waits, as a statement that writes does (`write::rerun`).
 //!
-//! What FROM names is locked, not what views and sub-queries read.
+//! The tables that FROM names are locked, also through updatable views. What other views and sub-queries read is not.
 
 use super::Session;
 use super::query::{self, QueryPlan};
@@ -10,6 +10,7 @@ use super::write::{self, Basis, Start, Target, is_unchanged};
 use arrow::array::{BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{filter_record_batch, is_not_null, take_record_batch};
 use binder::{BoundLocking, Environment, LockStrength, RowsCount, Variables, Waiting, bind_locking};
+use catalog::{Privilege, Securable};
 use cluster::ingest::{Addresses, Met};
 use cluster::txn::locks::{Mode, RowName, RowTurn};
 use datafusion::scalar::ScalarValue;
@@ -17,7 +18,7 @@ use engine::PgType;
 use engine::plan::target::ADDRESS;
 use engine::plan::{Bindable, ForClient, Memory};
 use futures::StreamExt;
-use proto::{Error, Result, SqlState, WriteKind};
+use proto::{Error, Result, SqlState, TableId, WriteKind};
 use service::{Outcome, OutputColumn, Tag};
 use sqlparser::ast::Query;
 use std::collections::HashSet;
@@ -64,12 +65,18 @@ pub(super) async fn prepare(
         return Ok(None);
     }
     let bind = |environment: &Environment| bind_locking(query, declared, &Environment { variables, ..*environment });
-    let (BoundLocking { query: bound, targets, waiting }, basis) = Box::pin(write::bound(session, bind)).await?;
+    let (BoundLocking { query: bound, targets, unlocked, waiting }, basis) =
+        Box::pin(write::bound(session, bind)).await?;
+    let catalog = session.catalog().await;
+    let role = session.current_user();
+    let may = |view: &TableId| catalog.may_with_columns(role, *view, Privilege::Update, &[]);
+    if let Some(view) = unlocked.into_iter().find(|view| !may(view)) {
+        return Err(catalog.denied(Securable::Relation(view)));
+    }
     if targets.is_empty() {
         return Ok(None);
     }
     let basis = basis.with_time(session, bound.reads_zone, bound.reads_clock);
-    let catalog = session.catalog().await;
     let targets = targets.iter().map(|(target, strength)| {
         let kind = if *strength == LockStrength::Share { WriteKind::Share } else { WriteKind::Lock };
         Ok((Target::of(&catalog, target)?, kind))

@@ -1,23 +1,32 @@
-//! SELECT … FOR UPDATE and FOR SHARE. The tables in the query's own FROM become targets, and the query also gives the addresses of
-//! their rows. What views and sub-queries read is not locked.
+//! SELECT … FOR UPDATE and FOR SHARE. The tables in the query's own FROM become targets, as do those below its updatable views, and
+//! the query also gives the addresses of their rows. What other views and sub-queries read is not locked.
 
 use super::target::Writable;
 use crate::names::parts;
+use crate::query::selection;
+use crate::scope::Role;
 use crate::{Binder, BoundQuery, Environment, errors};
-use proto::{Error, Result};
+use proto::{Error, Result, SqlState, TableId};
 use sqlparser::ast::{self, LockClause, LockType, NonBlock, SetExpr};
 use tree::signatures::resolve_operator;
-use tree::{Body, Call, Constant, Distinct, Expr, ExprKind, Query, RelationName, Right, Rows, Target};
+use tree::{
+    Body, Call, Column, Constant, Distinct, Expr, ExprKind, Query, RelationName, Right, Rows, Select, Source, Target,
+};
 use types::PgType;
 
 /// So many locked rows are passed over in the search for free ones.
 const SKIPPED_ROWS_MAX: i64 = 1000;
+
+/// The errors of a view that cannot be written through.
+const NOT_UPDATABLE: [SqlState; 2] = [SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, SqlState::WRONG_OBJECT_TYPE];
 
 #[derive(Debug, Clone)]
 pub struct BoundLocking {
     /// Behind the columns that were asked for come three for each target: the address of its row.
     pub query: BoundQuery,
     pub targets: Vec<(Target, LockStrength)>,
+    /// The views whose rows are not locked. They take the same privilege as those whose rows are.
+    pub unlocked: Vec<TableId>,
     pub waiting: Waiting,
 }
 
@@ -61,17 +70,23 @@ pub fn bind_locking(
     }
     let mut binder = Binder::new(environment, parameters);
     let mut query = binder.query(written)?;
-    let targets = binder.locked_tables(&mut query, &written.locks)?;
+    let mut unlocked = Vec::new();
+    let targets = binder.locked_tables(&mut query, &written.locks, &mut unlocked)?;
     let waiting = match first.nonblock.filter(|_| !targets.is_empty()) {
         None => Waiting::Wait,
         Some(NonBlock::Nowait) => Waiting::NoWait,
         Some(NonBlock::SkipLocked) => skipping(&mut query)?,
     };
-    Ok(BoundLocking { query: binder.finish(query, parameters.len())?, targets, waiting })
+    Ok(BoundLocking { query: binder.finish(query, parameters.len())?, targets, unlocked, waiting })
 }
 
 impl Binder<'_> {
-    fn locked_tables(&mut self, query: &mut Query, locks: &[LockClause]) -> Result<Vec<(Target, LockStrength)>> {
+    fn locked_tables(
+        &mut self,
+        query: &mut Query,
+        locks: &[LockClause],
+        unlocked: &mut Vec<TableId>,
+    ) -> Result<Vec<(Target, LockStrength)>> {
         let locked_name = |lock: &LockClause| lock.of.as_ref().and_then(|name| parts(name).pop());
         for (lock, name) in locks.iter().filter_map(|lock| Some((lock, locked_name(lock)?))) {
             if query.sources().iter().all(|source| source.name != name) {
@@ -79,7 +94,7 @@ impl Binder<'_> {
                 return Err(errors::undefined_table(message));
             }
         }
-        let (catalog, mut targets) = (self.environment.catalog, Vec::new());
+        let (catalog, mut targets, mut addresses) = (self.environment.catalog, Vec::new(), Vec::new());
         for source in query.sources_mut() {
             let applying = locks.iter().filter(|lock| locked_name(lock).is_none_or(|name| name == source.name));
             let strength = match applying.map(|lock| lock.lock_type == LockType::Share).min() {
@@ -91,11 +106,36 @@ impl Binder<'_> {
                 Rows::Relation(name) if catalog.stored_relation(name).is_some() => catalog.writable(name)?,
                 _ => None,
             };
-            let Some(table @ Writable::Table(_)) = found else { continue };
-            let mut target = self.found_target(table, source.name.clone(), "UPDATE")?;
-            target.bound.columns.clone_from(&source.columns);
-            source.columns.extend(target.bound.address.iter().cloned());
-            source.rows = Rows::Relation(RelationName::Target(target.table.id));
+            let Some(found) = found else { continue };
+            let view = if let Writable::View { id, .. } = found { Some(id) } else { None };
+            let target = match (self.found_target(found, source.name.clone(), "UPDATE"), view) {
+                (Ok(mut target), None) => {
+                    target.bound.columns.clone_from(&source.columns);
+                    source.columns.extend(target.bound.address.iter().cloned());
+                    source.rows = Rows::Relation(RelationName::Target(target.table.id));
+                    target
+                }
+                (Ok(target), Some(_)) if !target.is_barrier => {
+                    self.read_through(source, &target);
+                    target
+                }
+                (Err(error), _) if view.is_none() || !NOT_UPDATABLE.contains(&error.code) => return Err(error),
+                _ => {
+                    unlocked.extend(view);
+                    continue;
+                }
+            };
+            // All targets of one table are one relation, under one role's policies.
+            let is_rival = |(other, _): &(super::target::Target, _)| {
+                other.table.id == target.table.id && other.bound.views.last() != target.bound.views.last()
+            };
+            if targets.iter().any(is_rival) {
+                return Err(Error::unsupported(format!(
+                    "locking rows of \"{}\" through several relations",
+                    target.table.name
+                )));
+            }
+            addresses.extend_from_slice(&source.columns[source.columns.len() - target.bound.address.len()..]);
             targets.push((target, strength));
         }
         for (target, _) in &mut targets {
@@ -113,12 +153,25 @@ impl Binder<'_> {
             Some(_) if !targets.is_empty() => return Err(refused(&locks[0], "aggregate functions")),
             _ => {}
         }
-        for part in targets.iter().flat_map(|(target, _)| &target.bound.address) {
+        for part in addresses {
             let output = self.computed(&part.name, part.read());
             query.columns.push(output.column.clone());
             select.outputs.insert(query.columns.len() - 1, output);
         }
         Ok(targets.into_iter().map(|(target, strength)| (target.bound, strength)).collect())
+    }
+
+    /// Puts the query over a view's table in the place of the view, with the addresses as further columns.
+    fn read_through(&mut self, source: &mut Source, target: &super::target::Target) {
+        let shown = target.relation.columns.iter().map(|column| column.value.clone());
+        let values = shown.chain(target.bound.address.iter().map(Column::read));
+        let outputs = values.map(|value| self.computed("locked", value)).collect();
+        let filter = (!target.conditions.is_empty()).then(|| Expr::all(target.conditions.clone()));
+        source.rows =
+            Rows::Query(selection(Select { from: Some(target.bound.source()), filter, outputs, ..Select::default() }));
+        for part in &target.bound.address {
+            source.columns.push(self.new_column(&part.name, part.ty.clone(), Role::Input));
+        }
     }
 }
 
