@@ -5,7 +5,7 @@ use super::domains::DomainDef;
 use super::errors;
 use super::expressions::{Part, expressions};
 use super::state::{CatalogState, Relation};
-use engine::TableDef;
+use engine::{PgType, TableDef};
 use proto::{ColumnId, Result, TableId};
 use tree::{Dependencies, Stored};
 
@@ -69,12 +69,24 @@ impl CatalogState {
         if self.relation_by_id(id).is_none_or(|relation| relation.place().1.starts_with("pg_temp_")) {
             return Vec::new();
         }
-        let dependent = |def: &std::sync::Arc<super::FunctionDef>| Dependent {
-            described: format!("{} {}", def.kind(), def.signature()),
+
+        self.functions.values().filter(|def| def.row_types().any(|own| own == id)).map(|def| of_function(def)).collect()
+    }
+
+    /// The functions and domains that are declared with an enum. They have a copy of it, and the logs of earlier releases drop
+    /// enums that such objects use, so applying a change does not look for them.
+    pub fn declared_with(&self, oid: u32) -> Vec<Dependent> {
+        let is_it = |ty: &PgType| matches!(ty.innermost().0, PgType::Enum(own) if own.oid == oid);
+        let functions = self.functions.values().filter(|def| {
+            let mut arguments = def.arguments.iter().map(|argument| &argument.ty);
+            arguments.any(is_it) || (def.row_of.is_none() && def.columns.iter().any(|(_, ty)| is_it(ty)))
+        });
+        let domains = self.domains.values().filter(|domain| is_it(&domain.ty)).map(|domain| Dependent {
+            described: format!("type {}", domain.name),
             is_automatic: false,
-            removal: CatalogChange::DropFunction(def.oid),
-        };
-        self.functions.values().filter(|def| def.row_types().any(|own| own == id)).map(dependent).collect()
+            removal: CatalogChange::DropDomain(domain.oid),
+        });
+        functions.map(|def| of_function(def)).chain(domains).collect()
     }
 
     /// The other views and materialized views that use the object.
@@ -100,6 +112,11 @@ impl CatalogState {
         Err(errors::still_needed(what, lines.join("\n"))
             .hint("Use DROP ... CASCADE to drop the dependent objects too."))
     }
+}
+
+fn of_function(def: &super::FunctionDef) -> Dependent {
+    let described = format!("{} {}", def.kind(), def.signature());
+    Dependent { described, is_automatic: false, removal: CatalogChange::DropFunction(def.oid) }
 }
 
 fn parts_using(table: &TableDef, object: Object) -> Vec<Part> {

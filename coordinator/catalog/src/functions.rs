@@ -6,7 +6,7 @@ use super::state::{CatalogState, Relation};
 use proto::{Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use tree::{Dependencies, replace_enum};
+use tree::{Dependencies, Stored, replace_enum};
 use types::PgType;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -58,7 +58,7 @@ pub struct ArgumentDef {
     /// Empty when it has none.
     pub name: String,
     pub ty: PgType,
-    pub default: Option<String>,
+    pub default: Option<Stored>,
     /// It is a row of this table or view.
     #[serde(default)]
     pub row_of: Option<TableId>,

@@ -76,20 +76,15 @@ pub fn bind_call_with(
     Ok((routine.oid, binder.finish(query, types.len())?))
 }
 
-/// The default of a parameter, as the query that selects it. It sees nothing of the statement that calls the routine.
+/// A default that an earlier release has stored as text, which each caller reads anew. It sees nothing of the calling statement.
 ///
 /// # Errors
-/// Those of the expression; `0A000` unless it is a plain one.
-pub fn bind_default(parameter: &RoutineParameter, environment: &Environment) -> Result<BoundQuery> {
-    let text = parameter.default.as_deref().unwrap_or("NULL");
+/// Those of the expression.
+pub fn bind_default(text: &str, ty: &PgType, environment: &Environment) -> Result<BoundQuery> {
     let written = syntax::parser(text).and_then(|mut parser| parser.parse_expr());
     let written = written.map_err(|error| errors::syntax(error.to_string()))?;
     let environment = Environment { variables: Variables::NONE, ..*environment };
-    let bound = bind_expression(&written, Some(&parameter.ty), &environment).map_err(Error::without_location)?;
-    match bound.as_expression() {
-        Some(_) if bound.parameters.is_empty() => Ok(bound),
-        _ => Err(errors::not_allowed("cannot use subquery in DEFAULT expression")),
-    }
+    bind_expression(&written, Some(ty), &environment).map_err(Error::without_location)
 }
 
 fn is_variadic(given: &[Given]) -> bool {
@@ -152,6 +147,18 @@ impl Binder<'_> {
         Ok(Query::new(Body::Select(Box::new(Select { outputs, ..Select::default() })), columns))
     }
 
+    fn default_argument(&mut self, parameter: &RoutineParameter) -> Result<Expr> {
+        let stored = parameter.default.as_ref().expect("only a parameter with a default is left out");
+        let Some(text) = stored.unbound() else {
+            return self.instantiate(stored, &|_| unreachable!("a default reads no column"));
+        };
+        let bound = bind_default(text, &parameter.ty, self.environment)?;
+        self.reads_clock |= bound.reads_clock;
+        self.reads_zone |= bound.reads_zone;
+        let value = bound.as_expression().filter(|_| bound.parameters.is_empty());
+        value.cloned().ok_or_else(|| errors::not_allowed("cannot use subquery in DEFAULT expression"))
+    }
+
     /// One value for each parameter: defaults are filled in, and variadic arguments are one array.
     fn passed_values(
         &mut self,
@@ -165,12 +172,7 @@ impl Binder<'_> {
         for (position, (source, ty)) in passed.iter().enumerate() {
             values.push(match source {
                 Passed::Given(at) => self.convert(given[*at].take().expect("an argument is passed once"), ty)?,
-                Passed::Default(_) => {
-                    let bound = bind_default(&routine.parameters[position], self.environment)?;
-                    self.reads_clock |= bound.reads_clock;
-                    self.reads_zone |= bound.reads_zone;
-                    bound.as_expression().expect("a default is an expression").clone()
-                }
+                Passed::Default(_) => self.default_argument(&routine.parameters[position])?,
             });
         }
         if let (true, Some(last), Some((Passed::Given(_), _))) = (is_spread, routine.parameters.last(), passed.last()) {

@@ -10,6 +10,7 @@
 //! Every routine is looked up here, which checks the right to execute it and makes the plan depend on its definition.
 
 use super::calls::named;
+use super::flatten::flattened;
 use super::substitute::{Facts, Ids, first_value, guarded_rows, guarded_value, substitute, uses};
 use super::{Routine, RoutineBody, bind_body};
 use crate::coerce::with_dimensions;
@@ -257,11 +258,15 @@ impl<'a> Inliner<'a> {
                 let bound = bind_body(routine, &written, self.environment);
                 let bound = bound.map_err(|error| error.without_location().context(context))?;
                 self.reads_clock |= bound.reads_clock;
-                let mut query = self.ids.renumbered(&bound.query);
-                self.query(&mut query)?;
-                self.check_unread(routine, &query)?;
-                let parts_count = query.expressions().into_iter().map(|expr| self.parts_count(expr)).sum();
-                Ok((Form::Query(Box::new(query)), parts_count))
+                let query = self.ids.renumbered(&bound.query);
+                self.query_form(routine, query)
+            }
+            RoutineBody::Program(program) if program.expressions.iter().any(|expr| Facts::of(expr).has_query) => {
+                let Some(value) = flattened(&program, routine.parameters.len(), &mut self.ids) else {
+                    return Ok((Form::Session, 0));
+                };
+                let query = self.ids.select(vec![value], None, None);
+                self.query_form(routine, query)
             }
             RoutineBody::Program(program) => {
                 let (mut program, mut parts_count, mut needs_host) = (Arc::unwrap_or_clone(program), 0, false);
@@ -275,6 +280,13 @@ impl<'a> Inliner<'a> {
             }
             RoutineBody::Statements => Ok((Form::Session, 0)),
         }
+    }
+
+    fn query_form(&mut self, routine: &Routine, mut query: Query) -> Result<(Form, usize)> {
+        self.query(&mut query)?;
+        self.check_unread(routine, &query)?;
+        let parts_count = query.expressions().into_iter().map(|expr| self.parts_count(expr)).sum();
+        Ok((Form::Query(Box::new(query)), parts_count))
     }
 
     /// A program counts at each of its calls, because it is compiled for each.

@@ -2,6 +2,7 @@
 //! stores. Before a statement is lowered, `inline` looks at the routines as they are then, and at their bodies.
 
 mod calls;
+mod flatten;
 mod inline;
 mod substitute;
 
@@ -9,7 +10,7 @@ use crate::{Binder, BoundQuery, Environment, Variable, Variables};
 use proto::Result;
 use sqlparser::ast;
 use std::sync::Arc;
-use tree::{Program, Volatility};
+use tree::{Program, Stored, Volatility};
 use types::PgType;
 
 pub use calls::{bind_call_with, bind_default, bind_procedure_call};
@@ -47,8 +48,7 @@ pub struct RoutineParameter {
     /// Empty if it has none.
     pub name: String,
     pub ty: PgType,
-    /// An expression.
-    pub default: Option<String>,
+    pub default: Option<Stored>,
 }
 
 /// What there is to inline of a routine.

@@ -275,7 +275,9 @@ fn function_arguments(catalogs: &Catalogs, oid: &Value, with_defaults: bool) -> 
                 _ if own.is_procedure => "IN ",
                 _ => "",
             };
-            let default = parameter.default.filter(|_| with_defaults).map(|text| format!(" DEFAULT {text}"));
+            let default = parameter.default.filter(|_| with_defaults);
+            let default =
+                default.map(|value| format!(" DEFAULT {}", catalogs.system().expression_text(value, None, false)));
             format!("{mode}{}{}", declaration(catalogs, &parameter), default.unwrap_or_default())
         });
         return Ok(Value::text(arguments.collect::<Vec<_>>().join(", ")));

@@ -27,7 +27,7 @@ pub(crate) struct Parameter<'a> {
     pub type_oid: u32,
     /// As in `proargmodes`.
     pub mode: char,
-    pub default: Option<&'a str>,
+    pub default: Option<&'a tree::Stored>,
 }
 
 /// The arguments, and then the columns.
@@ -42,7 +42,7 @@ pub(crate) fn parameters(own: &FunctionDef) -> Vec<Parameter<'_>> {
             false if is_out(&argument.name) => 'b',
             false => 'i',
         },
-        default: argument.default.as_deref(),
+        default: argument.default.as_ref(),
     });
     let mode = if own.has_out { 'o' } else { 't' };
     let is_given = |name: &str| is_out(name) && own.arguments.iter().any(|argument| argument.name == name);
@@ -142,7 +142,8 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             (None, _) => PgType::Record.oid(),
         };
         let variadic = own.arguments.last().filter(|_| own.is_variadic).map_or(0, |last| last.ty.innermost().0.oid());
-        let defaults = own.arguments.iter().filter_map(|argument| argument.default.clone()).collect::<Vec<_>>();
+        let defaults = own.arguments.iter().filter_map(|argument| argument.default.as_ref());
+        let defaults = defaults.map(|value| catalog.expression_text(value, None, false)).collect::<Vec<_>>();
         let settings = own.settings.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>();
         let set = [
             ("proowner", Value::Int(roles.oid(&own.owner))),

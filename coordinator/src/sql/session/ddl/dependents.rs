@@ -16,12 +16,13 @@ pub async fn drop_dependents(session: &mut Session, object: Object) -> Result<()
     drop_parts(session, object).await
 }
 
-/// The defaults, generated columns, checks, indexes, triggers and policies that use the object.
+/// The defaults, generated columns, checks, indexes, triggers, policies, functions and domains that use the object.
 pub async fn drop_parts(session: &mut Session, object: Object) -> Result<()> {
     loop {
         // A generated column takes further parts with it.
         let catalog = session.catalog().await;
-        let Some(part) = catalog.dependent_parts(object).into_iter().next() else { return Ok(()) };
+        let declared = if let Object::Type(oid) = object { catalog.declared_with(oid) } else { Vec::new() };
+        let Some(part) = catalog.dependent_parts(object).into_iter().chain(declared).next() else { return Ok(()) };
         if !part.is_automatic {
             session.notice(Notice::notice(format!("drop cascades to {}", part.described)));
         }

@@ -149,5 +149,10 @@ pub async fn drop(
     if cascade {
         dependents::drop_dependents(session, Object::Type(def.ty.oid)).await?;
     }
+    let catalog = session.catalog().await;
+    let declared = catalog.declared_with(def.ty.oid).into_iter().map(|part| part.described).collect::<Vec<_>>();
+    if !declared.is_empty() {
+        catalog.check_unused(Object::Type(def.ty.oid), &format!("type {}", def.ty.name), declared)?;
+    }
     session.change(CatalogChange::DropEnum(def.ty.oid)).await
 }

@@ -2,18 +2,17 @@
 
 use super::alter::owner_name;
 use super::columns::{checked_name, column_type};
-use super::{object_name, skip_or};
+use super::{definition, object_name, skip_or};
 
 use crate::sql::session::Session;
 use crate::sql::session::parse::fold;
 use crate::sql::session::parse::procedure::parse_block;
-use crate::sql::session::query;
-use crate::sql::session::relations::LocalRelations;
 use crate::sql::session::routines;
 use crate::sql::session::setting_statements::{list_value, text};
 use crate::sql::session::settings::{needs_superuser, spelled};
 use crate::sql::session::temporary;
 
+use binder::{DefinedTable, Definition};
 use catalog::{ArgumentDef, CatalogChange, CatalogState, FunctionDef, Relation, row_fields};
 use engine::PgType;
 use proto::{Error, Result, SqlState, TableId};
@@ -48,7 +47,15 @@ pub async fn create(session: &mut Session, create: &CreateFunction, is_procedure
     }
     let catalog = session.catalog().await;
     let written = create.args.as_deref().unwrap_or_default();
-    let Parameters { arguments, out, is_variadic } = parameters(session, &catalog, written, is_procedure)?;
+    let Parameters { mut arguments, out, is_variadic } = parameters(session, &catalog, written, is_procedure)?;
+    let inputs = written.iter().filter(|arg| arg.mode != Some(ArgMode::Out)).collect::<Vec<_>>();
+    for (argument, written) in arguments.iter_mut().zip(inputs) {
+        if let Some(value) = &written.default_expr {
+            let place = DefinedTable { schema: &schema, ..DefinedTable::default() };
+            let default = Definition::Default { column: &argument.name, ty: &argument.ty };
+            argument.default = Some(definition::bind(session, place, value, default).await?);
+        }
+    }
     let has_out = !out.is_empty();
     let returns_set = matches!(
         create.return_type,
@@ -128,14 +135,15 @@ fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: &FunctionDe
     if shape(old) != shape(new) || !old.columns.iter().zip(&new.columns).all(is_same) {
         return refuse("cannot change return type of existing function");
     }
-    match old.body == new.body && old.strict == new.strict {
-        true => Ok(()),
-        false => check_not_aggregated(catalog, old),
-    }
+    check_not_aggregated(catalog, old, new)
 }
 
 /// The stored rows of a continuous aggregate answer queries, so they must not be of another function than those call.
-fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef) -> Result<()> {
+fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef, new: &FunctionDef) -> Result<()> {
+    let behavior = |own: &FunctionDef| (own.strict, own.volatility, own.is_definer);
+    if (behavior(def), &def.body, &def.settings) == (behavior(new), &new.body, &new.settings) {
+        return Ok(());
+    }
     for aggregate in catalog.aggregates().values() {
         let Some(Relation::View(view)) = catalog.relation_by_id(aggregate.view) else { continue };
         let mut called = view.query.dependencies().routines.clone();
@@ -157,23 +165,17 @@ fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef) -> Result<()>
     Ok(())
 }
 
-/// Its defaults, and with `check_function_bodies` its body. A query may call the function itself.
+/// Its body, with `check_function_bodies`. A query may call the function itself.
 async fn check(session: &mut Session, def: &FunctionDef) -> Result<()> {
     let query = match def.language.as_str() {
         _ if !session.variables.is_on("check_function_bodies") => None,
         "sql" => routines::query_of(def)?.filter(|_| def.settings.is_empty()),
         _ => parse_block(&def.body).map(|_| None)?,
     };
-    let (routine, catalog) = (routines::declared(def), session.catalog().await);
-    let (context, _) = query::context(session, &catalog, &LocalRelations::default()).await?;
-    session.server.engine.bind(&context, |environment| {
-        for parameter in routine.parameters.iter().filter(|parameter| parameter.default.is_some()) {
-            binder::bind_default(parameter, environment)?;
-        }
-        query.iter().try_for_each(|query| {
-            binder::bind_body(&routine, query, environment).map(|_| ()).map_err(Error::without_location)
-        })
-    })
+    let Some(query) = query else { return Ok(()) };
+    let bound =
+        definition::binding(session, |environment| binder::bind_body(&routines::declared(def), &query, environment));
+    bound.await.map(|_| ()).map_err(Error::without_location)
 }
 
 /// A type, or the row type of a table. As in PostgreSQL, what a function takes and gives has no length, precision or scale.
@@ -275,7 +277,7 @@ fn parameters(
     let mut all = Parameters::default();
     for arg in written {
         let name = arg.name.as_ref().map_or(Ok(String::new()), |name| checked_name(fold(name)))?;
-        let (ty, default) = (type_of(session, catalog, &arg.data_type)?, arg.default_expr.as_ref().map(print));
+        let ty = type_of(session, catalog, &arg.data_type)?;
         if matches!(arg.mode, Some(ArgMode::Out | ArgMode::InOut)) {
             if is_procedure {
                 return Err(Error::unsupported("OUT and INOUT arguments of procedures"));
@@ -297,7 +299,7 @@ fn parameters(
             return Err(invalid(format!("parameter name \"{name}\" used more than once")));
         }
         let row_of = table_of(session, catalog, &arg.data_type).map(|table| table.id());
-        all.arguments.push(ArgumentDef { name, ty, default, row_of });
+        all.arguments.push(ArgumentDef { name, ty, default: None, row_of });
     }
     Ok(all)
 }
@@ -358,7 +360,7 @@ pub async fn alter(session: &mut Session, alter: &AlterFunction) -> Result<&'sta
     let catalog = session.catalog().await;
     let def = found(session, &catalog, &alter.function)?.ok_or_else(|| missing(&alter.function))?;
     session.check_owner_of("function", &def.name, &def.owner).await?;
-    let mut def = FunctionDef::clone(&def);
+    let (old, mut def) = (Arc::clone(&def), FunctionDef::clone(&def));
     match &alter.operation {
         AlterFunctionOperation::RenameTo { new_name } => def.name = checked_name(fold(new_name))?,
         AlterFunctionOperation::OwnerTo(owner) => {
@@ -375,6 +377,7 @@ pub async fn alter(session: &mut Session, alter: &AlterFunction) -> Result<&'sta
         }
         _ => return Err(Error::unsupported("this ALTER FUNCTION")),
     }
+    check_not_aggregated(&catalog, &old, &def)?;
     session.change(CatalogChange::AlterFunction(def)).await?;
     Ok("ALTER FUNCTION")
 }

@@ -351,7 +351,8 @@ impl<'a> Parser<'a> {
         let (start, text) = (self.words.next, self.until(&["LOOP"])?);
         let Some((low, high)) = split_range(&text) else {
             let is_query = ["SELECT", "WITH", "VALUES", "TABLE", "INSERT", "UPDATE", "DELETE"];
-            let first = Words { next: start, ..self.words };
+            let mut first = Words { next: start, ..self.words };
+            while first.take_token(&Token::LParen) {}
             if !is_query.iter().any(|word| (Words { ..first }).take(word)) {
                 return Err(Error::unsupported("this FOR in a DO block"));
             }
@@ -408,13 +409,16 @@ impl<'a> Parser<'a> {
         }
         self.words.next = start;
         let first = self.words.peek().map(ToString::to_string).unwrap_or_default().to_lowercase();
-        // `INSERT INTO` names a table; elsewhere INTO names variables.
-        let takes_rows = matches!(first.as_str(), "select" | "with" | "insert" | "update" | "delete" | "values");
-        let head = if first == "insert" || first == "merge" { 2 } else { 0 };
-        self.words.next += head;
-        let before = if takes_rows { self.until(&["INTO"])? } else { self.until(&[])? };
-        let begin = self.written(start, start + head);
-        let mut sql = format!("{begin} {before}").trim().to_owned();
+        let takes_rows =
+            matches!(first.as_str(), "select" | "with" | "insert" | "update" | "delete" | "values" | "show");
+        self.until(if takes_rows { &["INTO"] } else { &[] })?;
+        // `INSERT INTO` and `MERGE INTO` name a table; elsewhere INTO names variables.
+        let mut last = Words { next: self.words.next - 1, ..self.words };
+        if last.take_all(&["INSERT", "INTO"]) || last.take_all(&["MERGE", "INTO"]) {
+            self.words.next += 1;
+            self.until(&["INTO"])?;
+        }
+        let mut sql = self.written(start, self.words.next);
         let (mut into, mut strict) = (Vec::new(), false);
         if takes_rows && self.words.take("INTO") {
             strict = self.words.take("STRICT");
