@@ -1,11 +1,12 @@
 //! Binds a body that needs no session as a whole, so that the engine can run it over batches.
 
-use super::body::{Body, Output};
+use super::body::{Body, Operation, Output, Sql, Visible};
 use super::compile;
 use super::compiler::failure;
-use super::site::{Meaning, Site, Source, Wanted, named_type};
+use super::site::{Meaning, Site, Source, Wanted, named_type, parameter_type};
 use crate::sql::session::parse::procedure::parse_expression;
-use binder::Environment;
+use crate::sql::session::routines::plain_query;
+use binder::{Environment, bind_query};
 use catalog::FunctionDef;
 use engine::PgType;
 use engine::functions::sequences::is_of_sequences;
@@ -14,10 +15,11 @@ use sqlparser::ast;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use syntax::walk::visit_expressions;
-use tree::program::Step;
-use tree::{Expr, ExprKind, Program};
+use tree::program::{Step, Target};
+use tree::{Column, Expr, ExprKind, Program, Query, Subquery, SubqueryKind};
 
-/// The function as a program for any node, if it is one. It may still call routines and functions of the coordinator.
+/// The function as a program, if it is one. It may still call routines and functions of the coordinator, and it may have
+/// sub-queries, which a node can run only if the binder makes one expression of it.
 pub fn program(def: &FunctionDef, environment: &Environment) -> Option<Arc<Program>> {
     if def.is_procedure || def.is_trigger || def.returns_set || def.has_environment() {
         return None;
@@ -39,13 +41,23 @@ pub(super) fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -
     let Output::Slots(output) = &body.output else { return None };
     let [result] = output[..] else { return None };
     let has_fixed_types = body.slots.iter().all(|slot| !slot.is_record);
-    if !has_fixed_types || !body.operations.is_empty() || body.sites.iter().any(|site| reads_table(site, environment)) {
+    if !has_fixed_types || body.sites.iter().any(|site| names_table(site, environment)) {
         return None;
     }
+    let queries = queries(body).filter(|queries| queries.is_none() || !def.is_trigger)?;
+    let mut lookups = Vec::new();
     let mut slots = body.slots.iter().map(|slot| slot.ty.clone()).collect::<Vec<_>>();
     let (mut steps, mut expressions, mut reads_clock) = (body.steps.clone(), Vec::new(), false);
     // The sites are in the order of their steps, so each variable has its type before it is used.
-    for step in &mut steps {
+    for (at, step) in steps.iter_mut().enumerate() {
+        if let Some((_, (written, visible, row))) = queries.iter().flatten().find(|(own, _)| *own == at) {
+            let variables = body.variables(*visible, |slot| parameter_type(&slots[slot]));
+            let bound = bind_query(written, &[], &Environment { variables: &variables, ..*environment }).ok()?;
+            reads_clock |= bound.reads_clock;
+            let (record, found) = first_row(bound.query)?;
+            slots[*row] = record.ty.clone();
+            lookups.push((at, [(*row, record), (body.found, found)]));
+        }
         let Some(site) = step.expression().map(|number| &body.sites[number]) else { continue };
         expressions.push(match site.bind(body, &slots, environment) {
             Ok(Meaning::Expression(expr, is_of_now)) => {
@@ -55,25 +67,90 @@ pub(super) fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -
                 }
                 expr
             }
-            Ok(Meaning::Query(..)) => return None,
-            Err(error) if error.code == SqlState::QUERY_CANCELED => return None,
+            Ok(Meaning::Query(bound, _)) => {
+                let tree::Body::Select(mut select) = bound.query.body else { return None };
+                if queries.is_none()
+                    || !select.sets.is_empty()
+                    || select.grouping.is_some()
+                    || !select.windows.is_empty()
+                {
+                    return None;
+                }
+                reads_clock |= bound.reads_clock;
+                let value = select.outputs.pop()?.value;
+                if let (Step::Assign { target, .. }, true) = (&*step, site.sets_type()) {
+                    slots[target.slot] = value.ty.clone();
+                }
+                value
+            }
+            Err(error) if error.code == SqlState::QUERY_CANCELED || queries.is_some() => return None,
             Err(error) => {
                 *step = failure(error);
                 Expr::null(PgType::Bool)
             }
         });
     }
+    // The two assignments of each SELECT INTO stand after the other steps, so that no step moves.
+    for (at, assigned) in lookups {
+        steps[at] = Step::Jump(steps.len());
+        for (slot, value) in assigned {
+            steps.push(Step::Assign { target: Target::slot(slot), value: expressions.len() });
+            expressions.push(value);
+        }
+        steps.push(Step::Jump(at + 1));
+    }
     let (name, signature) = (def.name.clone(), Some(def.signature()));
     Some((Program { name, signature, strict: def.strict, slots, result, steps, expressions }, reads_clock))
 }
 
-/// Binding such a site would count as a read of the table by the calling statement.
-fn reads_table(site: &Site, environment: &Environment) -> bool {
+/// A SELECT INTO by its step: the query, the variables that it sees, and the slot of its row.
+type Lookup = (usize, (Box<ast::Query>, Visible, usize));
+
+/// `None` if the body needs a session. Otherwise its SELECT INTOs, if it has these or sub-queries. Binding a query counts as a
+/// read of its tables by the calling statement, so all must come before the first branch.
+fn queries(body: &Body) -> Option<Option<Vec<Lookup>>> {
+    let (mut lookups, mut has_query, mut has_branched) = (Vec::new(), false, false);
+    for (at, step) in body.steps.iter().enumerate() {
+        if let Step::Session(operation) = step {
+            let Operation::Run { sql: Sql::Written { text, visible, .. }, row: Some(row), strict: false } =
+                &body.operations[*operation]
+            else {
+                return None;
+            };
+            lookups.push((at, (plain_query(text).ok()??, *visible, *row)));
+        }
+        if matches!(step, Step::Session(_)) || step.expression().is_some_and(|site| has_subquery(&body.sites[site])) {
+            has_query = (!has_branched).then_some(true)?;
+        }
+        has_branched |= !matches!(step, Step::Assign { .. } | Step::Session(_));
+    }
+    let counts_rows = body.sites.iter().any(|site| matches!(site.source, Source::Slot(slot) if slot == body.row_count));
+    (!has_query || !counts_rows).then(|| has_query.then_some(lookups))
+}
+
+/// The first row of a query that has one column, as a record, and whether there is such a row.
+fn first_row(query: Query) -> Option<(Expr, Expr)> {
+    let one = Some(Expr::integer(PgType::Int8, 1));
+    let [Column { name, ty, .. }] = <[Column; 1]>::try_from(query.columns.clone()).ok()?;
+    if query.with_ties || (query.limit.is_some() && query.limit != one) {
+        return None;
+    }
+    let subquery = |kind, query| ExprKind::Subquery(Box::new(Subquery { kind, query }));
+    let found = Expr::condition(subquery(SubqueryKind::Exists, query.clone()));
+    let fields = vec![Expr::new(ty.clone(), subquery(SubqueryKind::Scalar, Query { limit: one, ..query }))];
+    Some((Expr::new(PgType::Composite(vec![(name, ty)]), ExprKind::Row { fields, presence: None }), found))
+}
+
+fn has_subquery(site: &Site) -> bool {
     let is_query = |part: &ast::Expr| match part {
         ast::Expr::Subquery(_) | ast::Expr::Exists { .. } | ast::Expr::InSubquery { .. } => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     };
     let has_query = |text: &str| parse_expression(text).is_ok_and(|expr| visit_expressions(&expr, is_query).is_break());
     matches!(&site.source, Source::Text(text) if has_query(text))
-        || matches!(&site.wanted, Wanted::Declared(ty) if ty.contains('%') || named_type(ty, environment).is_err())
+}
+
+/// Binding such a declaration would count as a read of the table by the calling statement.
+fn names_table(site: &Site, environment: &Environment) -> bool {
+    matches!(&site.wanted, Wanted::Declared(ty) if ty.contains('%') || named_type(ty, environment).is_err())
 }
