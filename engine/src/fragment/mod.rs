@@ -2,7 +2,7 @@
 //! what both have to know is here, and neither is imported.
 //!
 //! `codec` turns it into bytes, and `functions` the functions that it calls. Its leaves are `scan` (rows of a table) and
-//! `shuffled_rows` (rows of other fragments); `time_limit` says how much of a scan is of use, `parameter` which constants
+//! `shuffled_rows` (rows of other fragments); `time_limit` says how much of a scan is of use, `parameter` which values
 //! travel beside the plan, `shards` where its rows are. Back come batches (`answer`) and, at the end, `metrics`.
 
 pub(crate) mod answer;

@@ -1,177 +1,117 @@
-//! Constants of a plan that may be exchanged. In a logical and a physical plan they are literals with a mark in their
-//! metadata, so that planners treat them as what they are: constants. On the wire a marked literal is a [`Slot`], and
-//! its value travels beside the plan: the plan's bytes are the same for every value.
+//! Parameters of a physical plan that is used again. A [`Slot`] stands for a value that each run brings, in the coordinator's
+//! templates, on the wire and in the plans that a node keeps. The values travel beside the plan, so its bytes are the same for all.
 //!
-//! Only literals in filters and projections are marked in a plan that is used again; `template` sees to that.
+//! Only filters and projections have slots; `plan::plan_cache::template` sees to that.
 
 use crate::error::hide;
-use arrow::array::{RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
+use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, TimeUnit};
 use bytes::Bytes;
 use datafusion::common::metadata::FieldMetadata;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DataFusionError, Result, ScalarValue};
-use datafusion::logical_expr::{ColumnarValue, Expr};
+use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{InListExpr, Literal};
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr};
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use proto::{Error, Scalar, ipc};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-const MARK: &str = "seriatim.parameter";
+type Plan = Arc<dyn ExecutionPlan>;
+type Expr = Arc<dyn PhysicalExpr>;
+/// What replaces a part of an expression; `None`: it stays.
+type Replace<'a> = dyn Fn(&Expr) -> Result<Option<Expr>> + 'a;
+/// What replaces a leaf of a plan; `None`: it stays.
+type Leaf<'a> = dyn FnMut(&Plan) -> Result<Option<Plan>> + 'a;
 
-/// What comes into the place of a parameter, by its number and what is there.
-type Exchange<'a> = dyn Fn(usize, &Arc<dyn PhysicalExpr>) -> Result<Arc<dyn PhysicalExpr>> + 'a;
-/// What comes into the place of a leaf; `None`: it stays.
-type Leaf<'a> = dyn FnMut(&Arc<dyn ExecutionPlan>) -> Result<Option<Arc<dyn ExecutionPlan>>> + 'a;
-
-/// The literal of parameter `number`.
-pub(crate) fn marked(number: usize, value: ScalarValue) -> Expr {
-    let mark = BTreeMap::from([(MARK.to_owned(), number.to_string())]);
-    Expr::Literal(value, Some(FieldMetadata::from(mark)))
+/// Whether it has one value for all rows, which is known before the first is read.
+pub(crate) fn is_constant(expr: &Expr) -> bool {
+    expr.is::<Literal>() || expr.is::<Slot>()
 }
 
-pub(crate) fn is_mark(metadata: &FieldMetadata) -> bool {
-    metadata.inner().contains_key(MARK)
-}
-
-/// Marked literals in a logical expression get their values.
-pub(crate) fn valued(expr: &Expr, values: &[ScalarValue]) -> Result<Expr> {
-    let exchanged = expr.clone().transform_up(|expr| {
-        let Expr::Literal(_, Some(metadata)) = &expr else { return Ok(Transformed::no(expr)) };
-        let number = metadata.inner().get(MARK).and_then(|number| number.parse::<usize>().ok());
-        match number.and_then(|number| Some((number, values.get(number)?.clone()))) {
-            Some((number, value)) => Ok(Transformed::yes(marked(number, value))),
-            None => Ok(Transformed::no(expr)),
-        }
-    });
-    Ok(exchanged?.data)
-}
-
-/// The number of a marked literal or a slot.
-pub(crate) fn number(expr: &Arc<dyn PhysicalExpr>) -> Option<usize> {
-    if let Some(slot) = expr.downcast_ref::<Slot>() {
-        return Some(slot.number);
-    }
-    let literal = expr.downcast_ref::<Literal>()?;
-    let field = literal.return_field(&Schema::empty()).ok()?;
-    field.metadata().get(MARK)?.parse().ok()
-}
-
-/// The numbers of all marked literals in `expr`.
-pub(crate) fn numbers(expr: &Arc<dyn PhysicalExpr>) -> Vec<usize> {
-    let mut found = Vec::new();
-    let look = |part: &Arc<dyn PhysicalExpr>| {
-        found.extend(number(part));
-        Ok(TreeNodeRecursion::Continue)
-    };
-    expr.apply(look).expect("looking does not fail");
-    found
-}
-
-fn literal(number: usize, value: ScalarValue) -> Arc<dyn PhysicalExpr> {
-    let mark = BTreeMap::from([(MARK.to_owned(), number.to_string())]);
-    Arc::new(Literal::new_with_metadata(value, Some(FieldMetadata::from(mark))))
-}
-
-/// Exchanges the parameters of `expr` as `with` says.
-fn exchanged(expr: &Arc<dyn PhysicalExpr>, schema: &Schema, with: &Exchange<'_>) -> Result<Arc<dyn PhysicalExpr>> {
-    let exchange = |part: Arc<dyn PhysicalExpr>| {
-        if let Some(number) = number(&part) {
-            return Ok(Transformed::yes(with(number, &part)?));
-        }
-        // It keeps a set of its values beside them.
-        if let Some(list) = part.downcast_ref::<InListExpr>() {
-            let again = InListExpr::try_new(Arc::clone(list.expr()), list.list().to_vec(), list.negated(), schema)?;
-            return Ok(Transformed::yes(Arc::new(again) as Arc<dyn PhysicalExpr>));
-        }
-        Ok(Transformed::no(part))
-    };
-    Ok(Arc::clone(expr).transform_up(exchange)?.data)
-}
-
-/// The expressions in which an operator may have parameters.
-pub(crate) fn places(plan: &dyn ExecutionPlan) -> Vec<&Arc<dyn PhysicalExpr>> {
-    if let Some(filter) = plan.downcast_ref::<FilterExec>() {
-        return vec![filter.predicate()];
-    }
-    let projection = plan.downcast_ref::<ProjectionExec>();
-    projection.into_iter().flat_map(|projection| projection.expr()).map(|column| &column.expr).collect()
-}
-
-/// Whether an operator has parameters.
+/// Whether the operator is a projection with slots.
 pub(crate) fn has_any(plan: &dyn ExecutionPlan) -> bool {
-    places(plan).into_iter().any(|place| !numbers(place).is_empty())
+    let mut columns = plan.downcast_ref::<ProjectionExec>().into_iter().flat_map(|projection| projection.expr());
+    columns.any(|column| matches!(column.expr.exists(|part| Ok(part.is::<Slot>())), Ok(true)))
 }
 
-/// `plan` with exchanged parameters, where it has any.
-fn exchanged_in(plan: Arc<dyn ExecutionPlan>, with: &Exchange<'_>) -> Result<Arc<dyn ExecutionPlan>> {
-    if !has_any(plan.as_ref()) {
-        return Ok(plan);
-    }
+fn replaced(expr: &Expr, schema: &Schema, with: &Replace<'_>) -> Result<Transformed<Expr>> {
+    let mut is_changed = false;
+    Arc::clone(expr).transform_up(|part| {
+        let other = match part.downcast_ref::<InListExpr>() {
+            // A list keeps a set of its values beside them.
+            Some(list) if is_changed => {
+                let again = InListExpr::try_new(Arc::clone(list.expr()), list.list().to_vec(), list.negated(), schema)?;
+                Some(Arc::new(again) as Expr)
+            }
+            _ => with(&part)?,
+        };
+        is_changed |= other.is_some();
+        Ok(other.map_or(Transformed::no(part), Transformed::yes))
+    })
+}
+
+/// A filter or a projection with parts of its expressions replaced. Other operators stay as they are.
+pub(crate) fn replaced_in(plan: Plan, with: &Replace<'_>) -> Result<Transformed<Plan>> {
     if let Some(filter) = plan.downcast_ref::<FilterExec>() {
-        let predicate = exchanged(filter.predicate(), &filter.input().schema(), with)?;
-        return Ok(Arc::new(FilterExecBuilder::from(filter).with_predicate(predicate).build()?));
+        let predicate = replaced(filter.predicate(), &filter.input().schema(), with)?;
+        if predicate.transformed {
+            let filter = FilterExecBuilder::from(filter).with_predicate(predicate.data).build()?;
+            return Ok(Transformed::yes(Arc::new(filter)));
+        }
     }
-    let projection = plan.downcast_ref::<ProjectionExec>().expect("other operators have no parameters");
-    let schema = projection.input().schema();
-    let columns = projection.expr().iter().map(|column| {
-        let expr = exchanged(&column.expr, &schema, with)?;
-        Ok(ProjectionExpr { expr, alias: column.alias.clone() })
-    });
-    let columns = columns.collect::<Result<Vec<_>>>()?;
-    Ok(Arc::new(ProjectionExec::try_new(columns, Arc::clone(projection.input()))?))
+    if let Some(projection) = plan.downcast_ref::<ProjectionExec>() {
+        let (input, mut is_changed) = (projection.input(), false);
+        let columns = projection.expr().iter().map(|column| {
+            let expr = replaced(&column.expr, &input.schema(), with)?;
+            is_changed |= expr.transformed;
+            Ok(ProjectionExpr { expr: expr.data, alias: column.alias.clone() })
+        });
+        let columns = columns.collect::<Result<Vec<_>>>()?;
+        if is_changed {
+            let projection = ProjectionExec::try_new_with_schema_metadata(columns, Arc::clone(input), &plan.schema())?;
+            return Ok(Transformed::yes(Arc::new(projection)));
+        }
+    }
+    Ok(Transformed::no(plan))
 }
 
-/// A plan of its own to be executed once: `leaf` exchanges leaves, parameters get `values`, and what other runs left in
-/// operators is gone.
-pub(crate) fn instance(
-    plan: &Arc<dyn ExecutionPlan>,
-    values: &dyn Values,
-    leaf: &mut Leaf<'_>,
-) -> Result<Arc<dyn ExecutionPlan>> {
-    instance_by(plan, &|node| exchanged_in(node, &|number, old| valued_literal(number, old, values)), leaf)
+/// A plan of its own to be executed once: `leaf` replaces leaves, slots get `values`, and operators have fresh state.
+pub(crate) fn instance(plan: &Plan, values: &dyn Values, leaf: &mut Leaf<'_>) -> Result<Plan> {
+    instance_by(plan, &|node| Ok(replaced_in(node, &|part| filled(part, values))?.data), leaf)
 }
 
 /// The same, where `own` gives each operator its values.
-pub(crate) fn instance_by(
-    plan: &Arc<dyn ExecutionPlan>,
-    own: &dyn Fn(Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>>,
-    leaf: &mut Leaf<'_>,
-) -> Result<Arc<dyn ExecutionPlan>> {
+pub(crate) fn instance_by(plan: &Plan, own: &dyn Fn(Plan) -> Result<Plan>, leaf: &mut Leaf<'_>) -> Result<Plan> {
     let children = plan.children();
     if children.is_empty()
-        && let Some(exchanged) = leaf(plan)?
+        && let Some(other) = leaf(plan)?
     {
-        return Ok(exchanged);
+        return Ok(other);
     }
     let children = children.into_iter().map(|child| instance_by(child, own, leaf)).collect::<Result<Vec<_>>>()?;
     own(replace_children_if_necessary(Arc::clone(plan), children)?.reset_state()?)
 }
 
-/// `expr` with the values of its parameters.
-pub(crate) fn with_values(
-    expr: &Arc<dyn PhysicalExpr>,
-    schema: &Schema,
-    values: &dyn Values,
-) -> Result<Arc<dyn PhysicalExpr>> {
-    match numbers(expr).is_empty() {
-        true => Ok(Arc::clone(expr)),
-        false => exchanged(expr, schema, &|number, old| valued_literal(number, old, values)),
-    }
+/// `expr` with values in its slots.
+pub(crate) fn with_values(expr: &Expr, schema: &Schema, values: &dyn Values) -> Result<Expr> {
+    Ok(replaced(expr, schema, &|part| filled(part, values))?.data)
 }
 
-fn valued_literal(number: usize, old: &Arc<dyn PhysicalExpr>, values: &dyn Values) -> Result<Arc<dyn PhysicalExpr>> {
-    let value = values.value(number, &old.data_type(&Schema::empty())?)?;
-    // On a node nobody exchanges it again.
-    Ok(if old.is::<Slot>() { Arc::new(Literal::new(value)) } else { literal(number, value) })
+fn filled(part: &Expr, values: &dyn Values) -> Result<Option<Expr>> {
+    let Some(Slot { number, field }) = part.downcast_ref() else { return Ok(None) };
+    Ok(Some(Arc::new(Literal::new_with_metadata(values.value(*number, field.data_type())?, metadata_of(field)))))
 }
 
-/// The values of one run: as planned, or as they came beside a plan.
+/// What a literal carries of its field: that a text is a `jsonb`, for example.
+pub(crate) fn metadata_of(field: &Field) -> Option<FieldMetadata> {
+    (!field.metadata().is_empty()).then(|| FieldMetadata::new_from_field(field))
+}
+
+/// The values of one run: as the coordinator has them, or as they came beside a plan.
 pub(crate) trait Values {
     /// # Errors
     /// When there is none of that number, or it is of another type.
@@ -185,56 +125,24 @@ impl Values for &[ScalarValue] {
     }
 }
 
-impl Values for Vec<Option<Scalar>> {
+impl Values for Vec<Scalar> {
     fn value(&self, number: usize, ty: &DataType) -> Result<ScalarValue> {
-        let found = self.get(number).and_then(Option::as_ref).and_then(|scalar| value(scalar, ty));
+        let found = self.get(number).and_then(|scalar| value(scalar, ty));
         found.ok_or_else(|| broken(format!("parameter {number}")))
     }
 }
 
-/// `plan` as it travels: with slots in the place of marked literals.
-pub(crate) fn with_slots(plan: &Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
-    let slots = Arc::clone(plan).transform_up(|node| {
-        let slotted = exchanged_in(Arc::clone(&node), &|number, old| {
-            Ok(Arc::new(Slot { number, ty: old.data_type(&Schema::empty())? }))
-        })?;
-        Ok(if Arc::ptr_eq(&slotted, &node) { Transformed::no(node) } else { Transformed::yes(slotted) })
-    });
-    Ok(slots?.data)
-}
-
-/// The values that the parameters of `plan` have in it, by number.
-pub(crate) fn values_in(plan: &Arc<dyn ExecutionPlan>) -> Result<Vec<ScalarValue>> {
-    let mut values = Vec::new();
-    plan.apply(|node| {
-        for place in places(node.as_ref()) {
-            place.apply(|part| {
-                if let (Some(number), Some(literal)) = (number(part), part.downcast_ref::<Literal>()) {
-                    if values.len() <= number {
-                        values.resize(number + 1, ScalarValue::Null);
-                    }
-                    values[number] = literal.value().clone();
-                }
-                Ok(TreeNodeRecursion::Continue)
-            })?;
-        }
-        Ok(TreeNodeRecursion::Continue)
-    })?;
-    Ok(values)
-}
-
-/// Values beside a plan, as JSON; of which type each is, its literal in the plan knows. Without any, nothing.
+/// Values beside a plan, as JSON; their slots know their types. A value that is no [`Scalar`] goes as the bytes of a row.
 ///
 /// # Errors
-/// For a value of a type that is not [`travels`].
+/// For a value that Arrow cannot encode.
 pub(crate) fn encode(values: &[ScalarValue]) -> Result<Bytes> {
     if values.is_empty() {
         return Ok(Bytes::new());
     }
-    let scalars = values.iter().map(|value| match value {
-        // No literal of the fragment has this number.
-        ScalarValue::Null => Ok(None),
-        value => scalar(value).map(Some).ok_or_else(|| broken(format!("a value of type {}", value.data_type()))),
+    let scalars = values.iter().map(|value| match scalar(value) {
+        Some(scalar) => Ok(scalar),
+        None => Ok(Scalar::Bytes(row(Field::new("", value.data_type(), true), value.to_array()?)?.into())),
     });
     let json = serde_json::to_vec(&scalars.collect::<Result<Vec<_>>>()?);
     Ok(json.expect("numbers and strings always encode").into())
@@ -242,20 +150,21 @@ pub(crate) fn encode(values: &[ScalarValue]) -> Result<Bytes> {
 
 /// # Errors
 /// For bytes that another build wrote.
-pub(crate) fn decode(bytes: &Bytes) -> Result<Vec<Option<Scalar>>> {
+pub(crate) fn decode(bytes: &Bytes) -> Result<Vec<Scalar>> {
     match bytes.is_empty() {
         true => Ok(Vec::new()),
         false => serde_json::from_slice(bytes).map_err(broken),
     }
 }
 
-fn broken(what: impl fmt::Display) -> DataFusionError {
-    hide(Error::internal(format!("damaged values of a fragment: {what}")))
+fn row(field: Field, value: ArrayRef) -> Result<Bytes> {
+    let options = RecordBatchOptions::new().with_row_count(Some(1));
+    let row = RecordBatch::try_new_with_options(Arc::new(Schema::new(vec![field])), vec![value], &options)?;
+    ipc::encode_body(&row).map_err(hide)
 }
 
-/// Whether the value can be sent.
-pub(crate) fn travels(value: &ScalarValue) -> bool {
-    scalar(value).is_some()
+fn broken(what: impl fmt::Display) -> DataFusionError {
+    hide(Error::internal(format!("damaged values of a fragment: {what}")))
 }
 
 /// A value as scans and the wire know it; NULL is none.
@@ -298,25 +207,26 @@ fn value(scalar: &Scalar, ty: &DataType) -> Option<ScalarValue> {
         (Scalar::Text(v), DataType::Utf8View) => ScalarValue::Utf8View(Some(v.clone())),
         (Scalar::Bytes(v), DataType::Binary) => ScalarValue::Binary(Some(v.clone())),
         (Scalar::Bytes(v), DataType::BinaryView) => ScalarValue::BinaryView(Some(v.clone())),
+        (Scalar::Bytes(row), _) => {
+            let row = ipc::decode_body(Bytes::copy_from_slice(row)).ok()?;
+            ScalarValue::try_from_array(row.columns().first().filter(|column| column.data_type() == ty)?, 0).ok()?
+        }
         _ => return None,
     })
 }
 
-/// The place of a parameter in a plan on the wire, and in the plans that a node keeps.
+/// The place of a parameter. Its value is never NULL.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Slot {
-    number: usize,
-    ty: DataType,
+    pub number: usize,
+    pub field: FieldRef,
 }
 
 impl Slot {
     /// A row with a column of its type, named by its number.
     pub fn encode(&self) -> Result<Bytes> {
-        let field = Field::new(self.number.to_string(), self.ty.clone(), true);
-        let options = RecordBatchOptions::new().with_row_count(Some(1));
-        let null = arrow::array::new_null_array(&self.ty, 1);
-        let row = RecordBatch::try_new_with_options(Arc::new(Schema::new(vec![field])), vec![null], &options)?;
-        ipc::encode_body(&row).map_err(hide)
+        let field = Field::clone(&self.field).with_name(self.number.to_string()).with_nullable(true);
+        row(field, new_null_array(self.field.data_type(), 1))
     }
 
     /// # Errors
@@ -324,9 +234,9 @@ impl Slot {
     pub fn decode(bytes: &[u8]) -> Result<Arc<dyn PhysicalExpr>> {
         let row = ipc::decode_body(Bytes::copy_from_slice(bytes)).map_err(hide)?;
         let schema = row.schema();
-        let field = schema.fields().first().and_then(|field| Some((field.name().parse().ok()?, field.data_type())));
-        let (number, ty) = field.ok_or_else(|| hide(Error::internal("damaged parameter in a fragment")))?;
-        Ok(Arc::new(Slot { number, ty: ty.clone() }))
+        let field = schema.fields().first().and_then(|field| Some((field.name().parse().ok()?, field)));
+        let (number, field) = field.ok_or_else(|| hide(Error::internal("damaged parameter in a fragment")))?;
+        Ok(Arc::new(Slot { number, field: Arc::new(Field::clone(field).with_nullable(false)) }))
     }
 }
 
@@ -338,11 +248,15 @@ impl fmt::Display for Slot {
 
 impl PhysicalExpr for Slot {
     fn data_type(&self, _: &Schema) -> Result<DataType> {
-        Ok(self.ty.clone())
+        Ok(self.field.data_type().clone())
+    }
+
+    fn return_field(&self, _: &Schema) -> Result<FieldRef> {
+        Ok(Arc::clone(&self.field))
     }
 
     fn nullable(&self, _: &Schema) -> Result<bool> {
-        Ok(true)
+        Ok(false)
     }
 
     fn evaluate(&self, _: &RecordBatch) -> Result<ColumnarValue> {

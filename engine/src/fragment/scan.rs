@@ -49,8 +49,14 @@ pub(crate) struct ScanSource {
     pub chunks_total: usize,
     /// As the statement names the table.
     pub relation: RelationName,
-    /// What excluded them, and what the scan's predicates were made of.
+    /// What excluded them, and what the scan's predicates were made of. In a template they have parameters.
     pub filters: Vec<Expr>,
+}
+
+impl ScanSource {
+    pub fn estimated_rows(&self) -> usize {
+        self.chunks.len() * self.table.hypertable.as_ref().map_or(ROWS_PER_TABLE, |_| ROWS_PER_CHUNK)
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -168,8 +174,7 @@ impl ExecutionPlan for ChunkScan {
     fn statistics_from_inputs(&self, _: &[Arc<Statistics>], _: &StatisticsArgs) -> Result<Arc<Statistics>> {
         let mut statistics = Statistics::new_unknown(&self.schema());
         if let Some(source) = &self.source {
-            let each = source.table.hypertable.as_ref().map_or(ROWS_PER_TABLE, |_| ROWS_PER_CHUNK);
-            statistics.num_rows = Precision::Inexact(source.chunks.len() * each);
+            statistics.num_rows = Precision::Inexact(source.estimated_rows());
         }
         Ok(Arc::new(statistics))
     }

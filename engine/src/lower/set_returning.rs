@@ -83,7 +83,7 @@ pub(super) fn stream(set: &SetCall, context: &Context) -> Result<Option<LogicalP
     }
     let types = series_types(&args.iter().map(|arg| arg.data_type().clone()).collect::<Vec<_>>());
     let types = types.ok_or_else(|| raise(Error::internal("the arguments of generate_series make no series")))?;
-    // This also folds `now()`, which is safe because the plan cache keeps no plan with a stream.
+    // This also folds `now()`, so the planner lowers a statement with a stream and a stable call again for each run.
     let simplifier =
         ExprSimplifier::new(SimplifyContext::builder().with_config_options(Arc::clone(context.config)).build());
     let mut values = Vec::with_capacity(args.len());

@@ -1,16 +1,13 @@
 //! Tables whose rows the coordinator makes from its catalog: those of `pg_catalog`, `information_schema` and TimescaleDB.
 //!
-//! Binding a statement needs only their columns. Rows are made when a scan is planned, and the scan tells which values its
+//! Binding a statement needs only their columns. Rows are made for each run of a scan, and the scan tells which values its
 //! conditions allow in a column, so that the others need not be made.
 
-use super::context::Relation;
-use super::provider::{changed, scope};
-use crate::error::hide;
+use super::rows_scan::RowsScan;
 use arrow::array::RecordBatch;
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::{DFSchema, Result, ScalarValue, TableReference};
-use datafusion::datasource::memory::MemorySourceConfig;
 use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::logical_expr::{
     BinaryExpr, EmptyRelation, Expr, LogicalPlan, LogicalPlanBuilder, Operator, TableProviderFilterPushDown, TableType,
@@ -94,7 +91,7 @@ impl TableProvider for CatalogProvider {
     }
 
     fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
-        let support = |filter: &&Expr| match self.key(filter) {
+        let support = |filter: &&Expr| match key(filter, &self.schema) {
             Some(_) => TableProviderFilterPushDown::Inexact,
             None => TableProviderFilterPushDown::Unsupported,
         };
@@ -114,41 +111,25 @@ impl TableProvider for CatalogProvider {
         'c: 'future,
         'd: 'future,
     {
-        Box::pin(ready(self.planned(state, projection, filters)))
+        Box::pin(ready(RowsScan::planned(&self.name, &self.schema, projection, filters, state)))
     }
 }
 
-impl CatalogProvider {
-    fn planned(
-        &self,
-        state: &dyn Session,
-        projection: Option<&[usize]>,
-        filters: &[Expr],
-    ) -> Result<Arc<dyn ExecutionPlan>> {
-        let Some(Relation::Catalog(table)) = scope(state).relation(&self.name) else { return Err(changed()) };
-        let columns = projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
-        let keys = filters.iter().filter_map(|filter| self.key(filter)).collect::<Vec<_>>();
-        let rows = table.rows(&columns, &keys).map_err(hide)?;
-        Ok(MemorySourceConfig::try_new_exec(&[rows], Arc::new(self.schema.project(&columns)?), None)?)
-    }
-
-    /// What `column = constant` allows, or IN, or an OR of these.
-    fn key(&self, filter: &Expr) -> Option<Key> {
-        let key = |column: &Expr, values: &[Expr]| {
-            let column = self.schema.index_of(&column.try_as_col()?.name).ok()?;
-            Some(Key { column, values: values.iter().map(|value| value.as_literal().cloned()).collect::<Option<_>>()? })
-        };
-        match filter {
-            Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
-                key(left, std::slice::from_ref(right)).or_else(|| key(right, std::slice::from_ref(left)))
-            }
-            Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
-                let (mut left, right) = (self.key(left)?, self.key(right)?);
-                left.values.extend(right.values);
-                (left.column == right.column).then_some(left)
-            }
-            Expr::InList(list) if !list.negated => key(&list.expr, &list.list),
-            _ => None,
+/// The column that `column = constant` is about, or IN, or an OR of these, and the constants. They may be parameters.
+pub(super) fn key<'a>(filter: &'a Expr, schema: &Schema) -> Option<(usize, Vec<&'a Expr>)> {
+    let among = |column: &Expr, values: Vec<&'a Expr>| {
+        let column = schema.index_of(&column.try_as_col()?.name).ok()?;
+        values.iter().all(|value| matches!(value, Expr::Literal(..) | Expr::Placeholder(_))).then_some((column, values))
+    };
+    match filter {
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Eq, right }) => {
+            among(left, vec![right]).or_else(|| among(right, vec![left]))
         }
+        Expr::BinaryExpr(BinaryExpr { left, op: Operator::Or, right }) => {
+            let ((column, values), (other, more)) = (key(left, schema)?, key(right, schema)?);
+            (column == other).then(|| (column, [values, more].concat()))
+        }
+        Expr::InList(list) if !list.negated => among(&list.expr, list.list.iter().collect()),
+        _ => None,
     }
 }

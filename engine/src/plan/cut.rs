@@ -9,7 +9,6 @@
 use crate::ChunkDef;
 use crate::error::reveal;
 use crate::fragment::codec;
-use crate::fragment::parameter;
 use crate::fragment::scan::ChunkScan;
 use crate::fragment::shards::{Shards, home};
 use crate::fragment::shuffled_rows::ShuffledRows;
@@ -318,7 +317,7 @@ impl<'a> Cutter<'a> {
             runtime.inputs.extend(node.downcast_ref().and_then(ExchangeInput::of));
             Ok(TreeNodeRecursion::Continue)
         })?;
-        let (bytes, values) = Cutter::encoded(&plan, &runtime)?;
+        let (bytes, values) = (Cutter::encoded(&plan, &runtime)?, Bytes::new());
         let (number, why) = (self.next_fragment(), why.to_owned());
         Ok(RemoteExec::new(Fragment { number, plan, bytes, values, parts, why, runtime, narrow: false }))
     }
@@ -328,16 +327,13 @@ impl<'a> Cutter<'a> {
         self.fragments
     }
 
-    /// The plan and the values of its parameters.
-    pub fn encoded(plan: &Plan, runtime: &RuntimeInputs) -> Result<(Bytes, Bytes)> {
+    pub fn encoded(plan: &Plan, runtime: &RuntimeInputs) -> Result<Bytes> {
         // With sides that are empty as yet: whether it can travel must be known now.
         let travelling = match runtime.sides.is_empty() {
             true => plan.clone(),
             false => SentRows::replaced(plan.clone(), |sent| sent.filled(Vec::new()))?,
         };
-        let bytes = codec::encode(&parameter::with_slots(&travelling)?).map_err(crate::error::hide)?;
-        let values = parameter::encode(&parameter::values_in(plan)?)?;
-        Ok((bytes, values))
+        codec::encode(&travelling).map_err(crate::error::hide)
     }
 }
 

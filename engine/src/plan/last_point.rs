@@ -4,6 +4,7 @@
 //! any other hands out all. The same goes for rows that are joined to such an aggregation by its groups and the time it
 //! found: `(k, time) IN (SELECT k, max(time) … GROUP BY k)`.
 
+use crate::fragment::parameter::is_constant;
 use crate::fragment::scan::ChunkScan;
 use crate::fragment::shards::{column as index, outputs};
 use crate::plan::join::{Join, Side};
@@ -13,7 +14,7 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, Column};
 use datafusion::physical_expr::utils::{collect_columns, split_conjunction};
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
@@ -233,5 +234,5 @@ fn is_lower_bound(
     let Some(comparison) = expr.downcast_ref::<BinaryExpr>() else { return false };
     matches!(comparison.op(), Operator::Gt | Operator::GtEq)
         && column(comparison.left()) == Some(time)
-        && comparison.right().is::<Literal>()
+        && is_constant(comparison.right())
 }

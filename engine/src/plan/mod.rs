@@ -8,8 +8,8 @@
 //!    `provider::HypertableProvider::scan` excludes chunks (`bounds`) and leaves a `fragment::scan::ChunkScan`.
 //!    `last_point` tells scans of which only the last rows are wanted, `time_limit` those of which only the first in time,
 //!    and `ranked_rows` nodes which rows of a group come first.
-//!    A statement that runs again takes its plan from the `plan_cache`, unless its `dependencies` have changed; one that reads little runs in one partition
-//!    (`small_query`).
+//!    A statement that runs again takes its plan from the `plan_cache`, unless its `dependencies` have changed. One that reads
+//!    little runs in one partition (`small_query`).
 //! 3. `cut` divides the plan: what can run where the rows are is encoded and replaced by an `exchange::RemoteExec`. Joins
 //!    are cut by `join_cut`, as `join` allows, or by `shuffle`, when nodes are to send each other rows; `check` refuses what
 //!    would join wrongly.
@@ -53,6 +53,7 @@ mod prepare;
 mod provider;
 mod ranked_rows;
 mod references;
+mod rows_scan;
 mod runtime_filter;
 mod runtime_inputs;
 mod shuffle;

@@ -255,7 +255,12 @@ fn named(name: &RelationName, source: Source) -> Result<Source> {
 fn calls_stable(query: &tree::Query) -> bool {
     let mut found = false;
     query.visit(&mut |expr| {
-        found |= matches!(&expr.kind, ExprKind::Call(call) if call.function.volatility == Volatility::Stable);
+        found |= match &expr.kind {
+            ExprKind::Call(call) => call.function.volatility == Volatility::Stable,
+            // The text may be 'today'.
+            ExprKind::Cast(text, _) => text.ty.arrow().is_string() && expr.ty.arrow().is_temporal(),
+            _ => false,
+        };
     });
     found
 }

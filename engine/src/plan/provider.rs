@@ -12,18 +12,24 @@ use crate::fragment::scan::RelationName;
 use crate::fragment::scan::{ChunkScan, ScanSource, ScannedColumn};
 use crate::plan::bounds;
 use crate::plan::context::{Relation, Scope};
+use crate::plan::plan_cache::{TemplateValues, with_values};
+use crate::plan::rows_scan::RowsScan;
 use crate::plan::target::{ADDRESS, address_fields};
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
-use datafusion::catalog::memory::MemorySourceConfig;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::tree_node::TreeNodeRecursion;
-use datafusion::common::{Result, ScalarValue};
+use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::datasource::source_as_provider;
+use datafusion::logical_expr::execution_props::ExecutionProps;
+use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
+use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlan, TableProviderFilterPushDown, TableScan, TableType};
+use datafusion::physical_expr::create_physical_expr;
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::filter::FilterExec;
 use futures::future::{BoxFuture, ready};
-use proto::{ColumnId, Error, SqlState};
+use proto::{ColumnId, ColumnPredicate, Error, SqlState};
 use std::sync::Arc;
 
 /// The error PostgreSQL gives when a prepared statement's relation changed shape under it.
@@ -121,25 +127,62 @@ impl HypertableProvider {
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let scope = scope(state);
-        let (def, chunks) = match scope.relation(&self.name) {
-            Some(Relation::Table { def, chunks } | Relation::Target { def, chunks, .. }) => (def, chunks),
-            _ => return Err(changed()),
-        };
-        if def.id != self.table.id || def.columns != self.table.columns {
+        let relation = scope.relation(&self.name).ok_or_else(changed)?;
+        if relation.table().is_none_or(|def| def.id != self.table.id || def.columns != self.table.columns) {
             return Err(changed());
         }
         let indices = projection.map_or_else(|| (0..self.schema.fields().len()).collect(), <[usize]>::to_vec);
         let columns = indices.iter().map(|index| self.column(*index)).collect::<Result<Vec<_>>>()?;
         let schema = Arc::new(self.schema.project(&indices)?);
-        let predicates = bounds::predicates(&def, filters);
-        let surviving = bounds::surviving(&def, &chunks, &predicates);
-        let (relation, filters) = (self.name.clone(), filters.to_vec());
-        let source = ScanSource { table: def, chunks: surviving, chunks_total: chunks.len(), relation, filters };
+        let template = TemplateValues::of(state);
+        let values = template.as_ref().map_or(&[][..], |template| &template.0);
+        let Located { source, predicates, narrowing } = Located::of(&self.name, &schema, filters, values, &scope)?;
         // At least two, so that DataFusion plans every exchange the fragmenter may have to cut at.
         let partitions = state.config().target_partitions().max(2);
         let scan = ChunkScan::new(scope.next_scan(), schema, columns, predicates, limit, partitions, Some(source));
-        Ok(Arc::new(scan))
+        narrowed(scan, narrowing.filter(|_| template.is_none()).as_ref())
     }
+}
+
+/// What a scan of a table reads in one run.
+pub(super) struct Located {
+    pub source: ScanSource,
+    pub predicates: Vec<ColumnPredicate>,
+    /// The only rows that are wanted of a target.
+    pub narrowing: Option<Expr>,
+}
+
+impl Located {
+    /// `values` are those of the parameters in `filters`.
+    pub fn of(
+        name: &RelationName,
+        schema: &Schema,
+        filters: &[Expr],
+        values: &[ScalarValue],
+        scope: &Scope,
+    ) -> Result<Located> {
+        let (table, chunks, narrowing) = match scope.relation(name) {
+            Some(Relation::Table { def, chunks }) => (def, chunks, None),
+            Some(Relation::Target { def, chunks, only }) => {
+                (def, chunks, conjunction(only.iter().filter_map(|only| only.condition(schema))))
+            }
+            _ => return Err(changed()),
+        };
+        let mut conditions = with_values(filters, values)?;
+        conditions.extend(narrowing.clone());
+        let predicates = bounds::predicates(&table, &conditions);
+        let (chunks_total, chunks) = (chunks.len(), bounds::surviving(&table, &chunks, &predicates));
+        let source = ScanSource { table, chunks, chunks_total, relation: name.clone(), filters: filters.to_vec() };
+        Ok(Located { source, predicates, narrowing })
+    }
+}
+
+/// The rows of `scan` that [`Located::narrowing`] allows.
+pub(super) fn narrowed(scan: ChunkScan, narrowing: Option<&Expr>) -> Result<Arc<dyn ExecutionPlan>> {
+    let Some(narrowing) = narrowing else { return Ok(Arc::new(scan)) };
+    let (schema, props) = (DFSchema::try_from(scan.schema())?, ExecutionProps::new());
+    let condition = create_physical_expr(narrowing, &schema, &props, &PhysicalPlanningContext::default())?;
+    Ok(Arc::new(FilterExec::try_new(condition, Arc::new(scan))?))
 }
 
 /// The columns of each unique key that the table of `scan` has.
@@ -183,15 +226,6 @@ impl TableProvider for RowsProvider {
         _: &[Expr],
         _: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
-        let (schema, rows) = match scope(state).relation(&self.name) {
-            Some(Relation::Rows(rows)) => (rows.schema(), vec![rows]),
-            Some(Relation::Changed { schema, batches, .. }) => (schema, batches.to_vec()),
-            _ => return Err(changed()),
-        };
-        if schema != self.schema {
-            return Err(changed());
-        }
-        let plan = MemorySourceConfig::try_new_exec(&[rows], self.schema.clone(), projection.map(<[usize]>::to_vec))?;
-        Ok(plan)
+        RowsScan::planned(&self.name, &self.schema, projection, &[], state)
     }
 }

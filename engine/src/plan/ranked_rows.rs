@@ -1,6 +1,7 @@
 //! The first rows of each group: `… WHERE place <= 3` over `row_number()` or `rank()`. Each node leaves out most rows that come later
 //! in their group before it sends them; the window and its filter stay, and decide.
 
+use crate::fragment::parameter::is_constant;
 use crate::functions::FUNCTIONS;
 use crate::functions::first_of_group::FIRST_OF_GROUP;
 use arrow::datatypes::DataType;
@@ -8,7 +9,7 @@ use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Operator;
-use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, Literal, lit};
+use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, lit};
 use datafusion::physical_expr::utils::split_conjunction;
 use datafusion::physical_expr::window::{StandardWindowExpr, WindowExpr};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
@@ -43,7 +44,7 @@ pub(crate) fn mark(plan: Plan, config: &Arc<ConfigOptions>) -> Result<Plan> {
 struct Limit {
     column: usize,
     relation: &'static str,
-    /// It may be exchanged when the plan is used again, here as in the filter.
+    /// A literal or a slot.
     value: Arc<dyn PhysicalExpr>,
 }
 
@@ -60,7 +61,7 @@ fn limit(condition: &Arc<dyn PhysicalExpr>) -> Option<Limit> {
         Operator::Eq => "=",
         _ => return None,
     };
-    value.is::<Literal>().then(|| Limit { column, relation, value: Arc::clone(value) })
+    is_constant(value).then(|| Limit { column, relation, value: Arc::clone(value) })
 }
 
 /// The position of the column that `expr` reads. DataFusion's ranks are unsigned, so they are read through a cast to `bigint`.

@@ -1,18 +1,14 @@
 //! The scan of a table whose rows are to be changed (`RelationName::Target`). It has the addresses of the rows as further
 //! columns, and may be narrowed to some values of a key. What is done with the addresses is the session's business.
 
-use crate::plan::context::{Relation, Scope};
-use crate::plan::references::name_of;
 use crate::semantics::equality::{key_function, orders_only};
 use arrow::array::{Array, ArrayRef};
-use arrow::datatypes::{DataType, Field};
-use datafusion::common::tree_node::Transformed;
-use datafusion::common::{Column, Result, ScalarValue, TableReference};
+use arrow::datatypes::{DataType, Field, Schema};
+use datafusion::common::ScalarValue;
 use datafusion::functions_aggregate::min_max::{MaxAccumulator, MinAccumulator};
-use datafusion::logical_expr::{Accumulator, Expr, LogicalPlan, LogicalPlanBuilder};
+use datafusion::logical_expr::{Accumulator, Expr, ident, lit};
 use proto::ColumnId;
 use proto::data_node::FIELD_ID;
-use tree::RelationName;
 use types::PgType;
 
 /// The columns of an address, in this order: `bigint`, never NULL. No column of a table can have such a name.
@@ -57,13 +53,15 @@ impl Narrowing {
         Some(Narrowing { column: column.to_owned(), to })
     }
 
-    fn filter(&self, relation: &TableReference) -> Expr {
-        let column = Expr::Column(Column::new(Some(relation.clone()), &self.column));
-        let literal = |value: &ScalarValue| Expr::Literal(value.clone(), None);
-        match &self.to {
-            Values::Among(values) => column.in_list(values.iter().map(literal).collect(), false),
-            Values::Between(least, greatest) => column.between(literal(least), literal(greatest)),
-        }
+    /// The condition on a scan with these columns; `None` when it would not be right for the column's type.
+    pub(super) fn condition(&self, schema: &Schema) -> Option<Expr> {
+        let field = schema.field_with_name(&self.column).ok().filter(|field| has_one_form(field))?;
+        let column = ident(&self.column);
+        let literal = |value: &ScalarValue| (value.data_type() == *field.data_type()).then(|| lit(value.clone()));
+        Some(match &self.to {
+            Values::Among(values) => column.in_list(values.iter().map(literal).collect::<Option<_>>()?, false),
+            Values::Between(least, greatest) => column.between(literal(least)?, literal(greatest)?),
+        })
     }
 }
 
@@ -88,25 +86,4 @@ fn has_one_form(field: &Field) -> bool {
         Some(PgType::Float4 | PgType::Float8 | PgType::Array(_)) | None => false,
         Some(ty) => key_function(ty).is_none_or(orders_only),
     }
-}
-
-/// Limits the scans of targets to what their relations say.
-pub(crate) fn narrowed(plan: LogicalPlan, scope: &Scope) -> Result<LogicalPlan> {
-    let narrowed = plan.transform_up_with_subqueries(|node| {
-        let LogicalPlan::TableScan(scan) = &node else { return Ok(Transformed::no(node)) };
-        let name = name_of(&scan.table_name);
-        if !matches!(name, RelationName::Target(_)) {
-            return Ok(Transformed::no(node));
-        }
-        let Some(Relation::Target { only, .. }) = scope.relation(&name) else { return Ok(Transformed::no(node)) };
-        let relation = scan.table_name.clone();
-        let schema = scan.source.schema();
-        let applies = |narrowing: &&Narrowing| schema.field_with_name(&narrowing.column).is_ok_and(has_one_form);
-        let mut builder = LogicalPlanBuilder::from(node);
-        for narrowing in only.iter().filter(applies) {
-            builder = builder.filter(narrowing.filter(&relation))?;
-        }
-        Ok(Transformed::yes(builder.build()?))
-    })?;
-    Ok(narrowed.data)
 }

@@ -35,7 +35,7 @@ pub(crate) fn with_barrier(input: LogicalPlan) -> LogicalPlan {
     LogicalPlan::Extension(Extension { node: Arc::new(Barrier(input)) })
 }
 
-pub(crate) fn is_barrier(node: &dyn UserDefinedLogicalNode) -> bool {
+fn is_barrier(node: &dyn UserDefinedLogicalNode) -> bool {
     node.as_any().is::<Barrier>()
 }
 
@@ -109,7 +109,7 @@ fn is_leakproof(condition: &Expr) -> bool {
     let leaks = condition.exists(|part| {
         Ok(!match part {
             Expr::BinaryExpr(both) => matches!(both.op, Eq | NotEq | Lt | LtEq | Gt | GtEq | And | Or),
-            Expr::Column(_) | Expr::Literal(..) | Expr::InList(_) | Expr::Between(_) => true,
+            Expr::Column(_) | Expr::Literal(..) | Expr::Placeholder(_) | Expr::InList(_) | Expr::Between(_) => true,
             Expr::Not(_) | Expr::IsNull(_) | Expr::IsNotNull(_) => true,
             _ => false,
         })

@@ -10,7 +10,7 @@ mod barrier;
 mod columns;
 mod policy;
 
-pub(crate) use barrier::{BarrierPlanner, PastBarrier, is_barrier, with_barrier, without_barriers};
+pub(crate) use barrier::{BarrierPlanner, PastBarrier, with_barrier, without_barriers};
 pub(crate) use columns::{HiddenColumns, check_columns};
 pub use policy::{PolicyCommand, PolicyDef, RowSecurity};
 

@@ -6,7 +6,7 @@
 //! - Without columns of the query around it, it becomes a scalar sub-query that DataFusion runs once (`answer` makes one
 //!   value of EXISTS, IN, ANY and ALL).
 //! - `unnest` makes an ordinary join of it where both are provably the same.
-//! - All others become an [`Apply`](node::Apply) below the operator that asks, and a column of it. [`Seal`] (the last
+//! - All others become an [`Apply`] below the operator that asks, and a column of it. [`Seal`] (the last
 //!   analyzer rule) hides its inner plan from the optimizer, [`Planner`] plans that by itself, and [`ApplyExec`] (`exec`)
 //!   runs it once for each distinct set of outer values (`runs`, `memo`).
 //!
@@ -32,6 +32,7 @@ mod unnest;
 
 pub use exec::ApplyExec;
 pub use lift::{Lift, Seal};
+pub use node::Apply;
 pub use outer::OuterRowExec;
 pub use planner::ApplyPlanner;
 

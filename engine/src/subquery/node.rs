@@ -40,6 +40,8 @@ pub struct Apply {
     pub why: &'static str,
     /// The inner plan is no input any more.
     pub is_sealed: bool,
+    /// The inner plan has been through the optimizer, as that of a cached plan has.
+    pub is_optimized: bool,
     schema: DFSchemaRef,
 }
 
@@ -63,7 +65,20 @@ impl Apply {
         let Parts { outer, inner, kind, number, keys, row, guard, repeatable, why } = parts;
         let schema = schema_of(&outer, &inner, kind, number)?;
         let inner = Arc::new(inner);
-        Ok(Apply { outer, inner, kind, number, keys, row, guard, repeatable, why, is_sealed: false, schema })
+        Ok(Apply {
+            outer,
+            inner,
+            kind,
+            number,
+            keys,
+            row,
+            guard,
+            repeatable,
+            why,
+            is_sealed: false,
+            is_optimized: false,
+            schema,
+        })
     }
 
     /// The column that a value is in.

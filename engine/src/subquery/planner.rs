@@ -51,7 +51,10 @@ fn planned<'a>(
         let Some(apply) = node.as_any().downcast_ref::<Apply>() else { return Ok(None) };
         let state = session.as_any().downcast_ref::<SessionState>();
         let state = state.ok_or_else(|| raise(Error::internal("an inner plan is planned without a state")))?;
-        let optimized = state.optimizer().optimize(apply.inner.as_ref().clone(), state, |_, _| {})?;
+        let mut optimized = apply.inner.as_ref().clone();
+        if !apply.is_optimized {
+            optimized = state.optimizer().optimize(optimized, state, |_, _| {})?;
+        }
         let inner = Inner::new(optimized, state.clone());
         let first = inner.planned().await?;
         let runs = Runs::new(inner, first);

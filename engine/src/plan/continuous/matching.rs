@@ -4,6 +4,8 @@ use super::grouping::{Grouping, is_of_source, replaced};
 use super::layout::Layout;
 use crate::continuous::{Bucket, States, compared_times, time_in_bucket};
 use crate::functions::scalar::cast_to;
+use crate::plan::plan_cache::with_values;
+use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, ident};
 use proto::TimeRanges;
 
@@ -16,8 +18,8 @@ pub(super) struct Match {
     pub states: Vec<States>,
     /// Its conditions on keys, over the partials.
     pub filters: Vec<Expr>,
-    /// What its conditions on the time itself leave.
-    pub window: TimeRanges,
+    /// Its conditions on the time itself.
+    pub time_filters: Vec<Expr>,
     /// It has the groups of the partials, but for how buckets are cut.
     pub has_same_groups: bool,
 }
@@ -37,14 +39,11 @@ impl Match {
         if !layout.filters.iter().all(|filter| grouping.filters.contains(filter)) {
             return Err("it has a condition that the query has not");
         }
-        let (mut filters, mut window) = (Vec::new(), TimeRanges::all());
+        let (mut filters, mut time_filters) = (Vec::new(), Vec::new());
         for filter in grouping.filters.iter().filter(|filter| !layout.filters.contains(filter)) {
             match columns.translated(filter) {
                 Some(filter) => filters.push(filter),
-                None => {
-                    window =
-                        window.intersection(&times_of(filter, &layout.time).ok_or("a condition is not about its keys")?)
-                }
+                None => time_filters.push(filter.clone()),
             }
         }
         let keys = grouping.source_keys().into_iter().map(|key| columns.translated(&key).map(|stored| (key, stored)));
@@ -66,7 +65,7 @@ impl Match {
         }
         let has_all_keys = layout.keys.iter().chain([&layout.bucket_key]).all(|key| grouping.keys.contains(key));
         let has_same_groups = has_all_keys && grouping.steps.is_empty() && grouping.keys.iter().all(is_of_source);
-        Ok(Match { keys, stored, states, filters, window, has_same_groups })
+        Ok(Match { keys, stored, states, filters, time_filters, has_same_groups })
     }
 }
 
@@ -106,7 +105,12 @@ impl Columns<'_> {
     }
 }
 
-/// Exactly the times at which a condition holds.
+/// Exactly the times at which all `filters` hold, where `values` are those of their parameters. `None` if one is about something else.
+pub(super) fn window(filters: &[Expr], time: &Expr, values: &[ScalarValue]) -> Option<TimeRanges> {
+    let filters = with_values(filters, values).ok()?;
+    filters.iter().try_fold(TimeRanges::all(), |window, filter| Some(window.intersection(&times_of(filter, time)?)))
+}
+
 fn times_of(condition: &Expr, time: &Expr) -> Option<TimeRanges> {
     match condition {
         Expr::BinaryExpr(BinaryExpr { left, op, right }) if **left == *time => compared_times(*op, right.as_literal()?),

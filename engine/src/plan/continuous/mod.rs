@@ -5,9 +5,10 @@
 //! from the other, and `answer` makes the plan: partials, and the source's rows where those are dirty. The GROUP BY in an
 //! aggregate's view must be answered so; any other over its hypertable may be.
 //!
-//! `immutable` says what may be stored · `maintenance` has the plans of a refresh · `unions` keeps aggregation on the nodes.
+//! `basis` says how long such a plan is right · `immutable` says what may be stored · `maintenance` has the plans of a refresh · `unions` keeps aggregation on the nodes.
 
 mod answer;
+mod basis;
 mod grouping;
 mod immutable;
 mod layout;
@@ -15,6 +16,7 @@ mod maintenance;
 mod matching;
 mod unions;
 
+pub(super) use basis::{Basis, Window};
 pub use layout::{KnownLayout, Layout};
 pub use maintenance::Maintenance;
 pub(super) use unions::aggregated_apart;
@@ -27,15 +29,15 @@ use crate::plan::context::Scope;
 use crate::plan::references::name_of;
 use crate::subquery::Seal;
 use answer::Answer;
-use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNodeRecursion};
+use datafusion::common::{Result, ScalarValue};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{Aggregate, LogicalPlan};
 use datafusion::optimizer::{Analyzer, AnalyzerRule};
 use grouping::Grouping;
 use matching::Match;
 use proto::{Error, TableId, TimeRanges};
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tree::{Reader, RelationName};
@@ -58,17 +60,29 @@ pub trait Aggregates {
     fn dirty(&self, aggregate: &ContinuousDef) -> TimeRanges;
 }
 
-/// The partials that a statement over these relations may read.
-pub(super) fn candidates(scope: &Scope) -> Vec<TableId> {
+/// The aggregates that a statement over the relations of `scope` may read.
+fn candidates(scope: &Scope) -> impl Iterator<Item = &Arc<ContinuousDef>> {
     let all = scope.context.relations.aggregates().into_iter().flat_map(|aggregates| aggregates.all().values());
-    all.filter(|aggregate| scope.reads(aggregate.hypertable)).map(|aggregate| aggregate.partials).collect()
+    all.filter(|aggregate| scope.reads(aggregate.hypertable))
 }
 
-/// The plan analyzed, with answers from aggregates. `None`: none could answer, whatever the plan's constants were.
+/// An analyzed plan with answers from aggregates.
+pub(super) struct Rewritten {
+    pub plan: LogicalPlan,
+    /// One for each aggregate that can answer a GROUP BY over its hypertable, whether it does or not.
+    pub windows: Vec<Window>,
+}
+
+/// `None`: no aggregate can answer. `values` are those of the parameters of a generic plan.
 ///
 /// # Errors
 /// Of analysis.
-pub(super) fn rewritten(plan: LogicalPlan, state: &SessionState, scope: &Scope) -> Result<Option<LogicalPlan>> {
+pub(super) fn rewritten(
+    plan: &LogicalPlan,
+    values: &[ScalarValue],
+    state: &SessionState,
+    scope: &Scope,
+) -> Result<Option<Rewritten>> {
     let groups = |node: &LogicalPlan| {
         Ok(if matches!(node, LogicalPlan::Aggregate(_)) {
             TreeNodeRecursion::Stop
@@ -76,12 +90,14 @@ pub(super) fn rewritten(plan: LogicalPlan, state: &SessionState, scope: &Scope) 
             TreeNodeRecursion::Continue
         })
     };
-    if plan.apply_with_subqueries(groups)? != TreeNodeRecursion::Stop {
+    if candidates(scope).next().is_none() || plan.apply_with_subqueries(groups)? != TreeNodeRecursion::Stop {
         return Ok(None);
     }
-    let rewriter = Rewriter::new(state, scope)?;
-    let plan = rewriter.rewritten(unsealed(plan, state)?, Freshness::AsDeclared)?;
-    rewriter.has_matched.get().then(|| Seal.analyze(plan, state.config_options())).transpose()
+    let rewriter = Rewriter { values, ..Rewriter::new(state, scope)? };
+    let plan = rewriter.rewritten(unsealed(plan.clone(), state)?, Freshness::AsDeclared)?;
+    let windows = rewriter.windows.take();
+    let sealed = (!windows.is_empty() || rewriter.reads_view.get()).then(|| Seal.analyze(plan, state.config_options()));
+    Ok(sealed.transpose()?.map(|plan| Rewritten { plan, windows }))
 }
 
 /// Analyzed, and with the inner plans of sub-queries still in sight.
@@ -101,7 +117,9 @@ struct Rewriter<'a> {
     state: &'a SessionState,
     scope: &'a Scope,
     aggregates: &'a dyn Aggregates,
-    has_matched: Cell<bool>,
+    reads_view: Cell<bool>,
+    values: &'a [ScalarValue],
+    windows: RefCell<Vec<Window>>,
 }
 
 impl<'a> Rewriter<'a> {
@@ -111,7 +129,14 @@ impl<'a> Rewriter<'a> {
             .relations
             .aggregates()
             .ok_or_else(|| hide(Error::unsupported("continuous aggregates here")))?;
-        Ok(Rewriter { state, scope, aggregates, has_matched: Cell::new(false) })
+        Ok(Rewriter {
+            state,
+            scope,
+            aggregates,
+            reads_view: Cell::new(false),
+            values: &[],
+            windows: RefCell::default(),
+        })
     }
 
     fn rewritten(&self, plan: LogicalPlan, freshness: Freshness) -> Result<LogicalPlan> {
@@ -157,10 +182,10 @@ impl<'a> Rewriter<'a> {
         let layout = self.layout(aggregate, &grouping.source)?;
         let found = Match::of(grouping, &layout, &TimeRanges::all(), &self.scope.context.settings.time_zone);
         let found = found.map_err(|why| self.unanswerable(aggregate, why))?;
-        if found.window != TimeRanges::all() {
+        if !found.time_filters.is_empty() {
             return Err(self.unanswerable(aggregate, "it reads its source with different conditions"));
         }
-        self.has_matched.set(true);
+        self.reads_view.set(true);
         let kept = aggregate.coverage.kept();
         let dirty = match aggregate.materialized_only && freshness == Freshness::AsDeclared {
             true => TimeRanges::default(),
@@ -224,22 +249,32 @@ impl<'a> Rewriter<'a> {
     ) -> Result<Answer<'b>, &'static str> {
         let layout = self.layout(aggregate, &grouping.source).map_err(|_| "its definition cannot be planned")?;
         let found = Match::of(grouping, &layout, times, &self.scope.context.settings.time_zone)?;
+        let exact = matching::window(&found.time_filters, &layout.time, self.values)
+            .ok_or("a condition is not about its keys")?;
         if found.states.iter().any(|states| states.accuracy > accuracy) {
             return Err("merged states would give another result, or save nothing");
         }
-        self.has_matched.set(true);
+
+        // The raw rows are filtered by the query's own conditions too, so whole spans do for all values that fall into them.
+        let wanted = if self.values.is_empty() { exact.clone() } else { aggregate.bucket.spans_around(&exact) };
+        self.windows.borrow_mut().push(Window::new(
+            found.time_filters.clone(),
+            &layout.time,
+            &aggregate.bucket,
+            &exact,
+        ));
         let clean = aggregate
             .spans_of(times)
             .intersection(&aggregate.coverage.kept())
             .without(&self.aggregates.dirty(aggregate).union(&self.outdated(aggregate, &layout)));
-        let live = aggregate.bucket.spans_within(&found.window).intersection(&clean);
+        let live = aggregate.bucket.spans_within(&exact).intersection(&clean);
         if live.is_empty() {
             return Err("no whole bucket in the range of time is refreshed");
         }
         if rows_per_partial(aggregate) < ROWS_PER_PARTIAL_MIN {
             return Err("its groups have too few rows");
         }
-        let raw = found.window.intersection(times).without(&live);
+        let raw = wanted.intersection(times).without(&live);
         Ok(Answer { aggregate, layout, grouping, found, live, history: TimeRanges::default(), raw })
     }
 

@@ -88,10 +88,11 @@ impl Engine {
                 columns: planned.columns,
                 dependencies: Dependencies::of(&scope),
                 fresh: Some(Arc::clone(&scope)),
-                templates: Arc::default(),
+                cache: Arc::default(),
                 reading: Some(reading),
                 settings: FoldedSettings::of(&context.settings),
                 now_us: planned.reads_clock.then_some(context.settings.now_us),
+                reads_parameters: planned.reads_parameters,
                 warnings: planned.warnings,
                 expressions_count,
             })

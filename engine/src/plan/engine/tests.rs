@@ -1,6 +1,10 @@
 //! What tests of plans need of the engine's insides.
 
 use super::*;
+use crate::exec::executor::task;
+use crate::plan::cut::fragment;
+use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use futures::TryStreamExt;
 
 /// Runs a statement without parameters whose hash joins all collect their build side, which is the planner's choice for
 /// small ones only. Also gives the cut plan.
@@ -9,7 +13,7 @@ pub(crate) async fn run_collecting_builds(
     prepared: &Prepared,
     context: &QueryContext,
 ) -> Result<(Arc<dyn ExecutionPlan>, Vec<RecordBatch>)> {
-    let scope = Arc::new(scope_for(prepared, context));
+    let scope = prepared.scope(context);
     let mut state = state(&scope, &engine.runtime);
     let optimizer = &mut state.config_mut().options_mut().optimizer;
     optimizer.hash_join_single_partition_threshold = usize::MAX;
@@ -30,7 +34,7 @@ pub(crate) async fn physical_plan(
     engine.plan(prepared, &[], context, Joins::Hashed).await.expect("a test's statement can be planned").plan
 }
 
-/// How many templates a statement has.
-pub(crate) fn templates_count(prepared: &Prepared) -> usize {
-    prepared.templates.count()
+/// Whether the statement's last run has found a cached plan, and for each of its cached plans whether it has a template.
+pub(crate) fn cached(prepared: &Prepared) -> (bool, Vec<bool>) {
+    prepared.cache.observed()
 }

@@ -1,333 +1,283 @@
-//! Which constants of a plan may be exchanged when it is used again, and what they are in a run. Marks them in an analyzed
-//! logical plan.
+//! The constants of a statement that may differ from run to run: the largest expressions that read no row and have a parameter or a
+//! stable call in them. [`lift`] takes them out of a lowered plan, and each run computes them with an [`Evaluator`].
 //!
-//! Only constants that stand beside a column of their own type, in a condition of a filter, are marked, and parameters that
-//! columns are computed with; those that are the
-//! same in each run too, because an optimizer may drop them in favour of one that is not. What is left must
-//! be the same in the next run: it names no parameter without being bound to its value, no clock, and no day.
+//! Invariant: the optimizer can compute nothing of a lifted plan that another run would compute differently.
 
-use crate::fragment::parameter;
+use super::parameters::{map_expressions, parameter};
+use crate::error::hide;
+use crate::functions::LARGE_BYTES;
 use crate::functions::arrays::innermost;
 use crate::functions::cast::TIME_CASTS;
+use crate::functions::gapfill::BUCKET;
 use crate::functions::in_set::LIST_ITEMS_MAX;
+use crate::functions::scalar::{Function, Overload};
 use crate::functions::types::{Class, class};
-use crate::plan::context::{Relation, Scope};
-use crate::semantics::order::is_in_order;
-use arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
-use datafusion::common::{Column, DFSchema, ExprSchema, Result, ScalarValue};
-use datafusion::logical_expr::expr::{Between, InList, Placeholder};
+use crate::plan::prepare::position;
+use arrow::datatypes::{DataType, Field};
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::metadata::ScalarAndMetadata;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::{DFSchema, Result, ScalarValue};
+use datafusion::logical_expr::expr::{InList, Placeholder};
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{
-    BinaryExpr, Expr, ExprSchemable, Filter, LogicalPlan, Operator, Projection, UserDefinedLogicalNode, Volatility,
-};
+use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, LogicalPlan, Operator, Volatility, binary_expr, cast};
 use datafusion::optimizer::simplify_expressions::ExprSimplifier;
-use std::collections::HashSet;
+use proto::Error;
 use std::sync::Arc;
 
-/// Functions of which no value of an argument makes another plan.
-const COMPUTING: [&str; 9] = [
-    "int_add",
-    "int_sub",
-    "int_mul",
-    "float_add",
-    "float_sub",
-    "float_mul",
-    "numeric_add",
-    "numeric_sub",
-    "numeric_mul",
-];
+/// Functions whose constant arguments decide their result's type, or what planners can make of the call.
+const DECIDED_BY_ARGUMENTS: [&str; 7] =
+    ["date_trunc", "extract", "regexp_imatch", "regexp_is_match", "round", "time_bucket", "trunc"];
+/// `HELD(x, placeholder)` is `x`, but the optimizer cannot compute it, nor a call around it.
+const HELD: &str = "held for its run";
 
-/// What was marked in a logical plan that is on its way to a template.
-pub(crate) struct Marks {
-    /// What gives the values of the marked constants, by number.
-    pub exchanged: Vec<Expr>,
-    /// Parameters that were not marked, and their values.
-    pub fixed: Vec<(usize, ScalarValue)>,
+pub(super) struct Constant {
+    /// With the statement's own parameters.
+    expr: Expr,
+    role: Role,
 }
 
-/// Marks what may be exchanged in an analyzed plan whose parameters are typed and not filled in.
-///
-/// # Errors
-/// `None` when it cannot become a template.
-pub(crate) fn mark(plan: LogicalPlan, params: &[ScalarValue], scope: &Scope) -> Result<Option<(LogicalPlan, Marks)>> {
-    let tables = scope.used().into_iter().all(|(_, used)| match used {
-        Relation::Table { .. } | Relation::View { .. } | Relation::Restricted(_) => true,
-        Relation::Target { only, .. } => only.is_empty(),
-        Relation::Rows(_) | Relation::Catalog(_) | Relation::Changed { .. } => false,
-    });
-    // An operator of our own may hold what it found in a condition.
-    let is_plain = |node: &dyn UserDefinedLogicalNode| is_in_order(node) || crate::security::is_barrier(node);
-    if !tables || plan.exists(|node| Ok(matches!(node, LogicalPlan::Extension(own) if !is_plain(own.node.as_ref()))))? {
-        return Ok(None);
-    }
-    let mut marker = Marker { params, scope, shared: HashSet::new(), exchanged: Vec::new() };
-    let filters = marker.look_over(&plan)?;
-    // Under another name a column may be in any of them.
-    if filters > 1 && !marker.shared.is_empty() {
-        return Ok(None);
-    }
-    let plan = plan.transform_up(|node| match node {
-        LogicalPlan::Filter(filter) => {
-            let predicate = marker.condition(filter.predicate, filter.input.schema())?;
-            Ok(Transformed::yes(LogicalPlan::Filter(Filter::try_new(predicate, filter.input)?)))
-        }
-        LogicalPlan::Projection(Projection { expr, input, schema, .. }) => {
-            let exprs = expr.into_iter().map(|expr| marker.computed(expr)).collect::<Result<_>>()?;
-            Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new_with_schema(exprs, input, schema)?)))
-        }
-        other => Ok(Transformed::no(other)),
-    })?;
-    let exchanged = marker.exchanged;
-    let mut fixed = Vec::new();
-    for id in plan.data.get_parameter_names()? {
-        let Some(position) = crate::plan::prepare::position(&id) else { return Ok(None) };
-        let Some(value) = params.get(position) else { return Ok(None) };
-        fixed.push((position, value.clone()));
-    }
-    // Analysis has settled all types; a value of another (a `bigint` beside a count of rows) would need it again.
-    let unsettled = any_expr(&plan.data, |part, _| match part {
-        Expr::Placeholder(Placeholder { id, field }) => {
-            let value = crate::plan::prepare::position(id).and_then(|position| params.get(position));
-            value.map(ScalarValue::data_type) != field.as_ref().map(|field| field.data_type().clone())
-        }
-        _ => false,
-    })?;
-    match unsettled || volatile(&plan.data)? || !marks_are_unlike(&plan.data)? {
-        true => Ok(None),
-        false => Ok(Some((plan.data, Marks { exchanged, fixed }))),
-    }
+enum Role {
+    /// The plan has a parameter of this type for it. They are numbered in the order of the constants.
+    Parameter(DataType),
+    /// The plan has this value as a literal, and is for no other.
+    Key(ScalarValue),
 }
 
-/// A marked constant is not equal to another of the same value, marked or not: an optimizer would take `a = 4 AND a = 4`
-/// for a contradiction.
-fn marks_are_unlike(plan: &LogicalPlan) -> Result<bool> {
-    let (mut marked, mut plain) = (Vec::new(), HashSet::new());
-    plan.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| {
-            expr.apply(|part| {
-                match part {
-                    Expr::Literal(value, Some(metadata)) if parameter::is_mark(metadata) => marked.push(value.clone()),
-                    Expr::Literal(value, _) => {
-                        plain.insert(value.clone());
-                    }
-                    _ => {}
-                }
-                Ok(TreeNodeRecursion::Continue)
-            })
-        })
-    })?;
-    Ok(marked.into_iter().all(|value| plain.insert(value)))
+/// Computes constants for one run.
+pub(in crate::plan) struct Evaluator<'a> {
+    pub params: &'a [ScalarAndMetadata],
+    pub config: &'a Arc<ConfigOptions>,
 }
 
-/// Whether any expression that is left may have another value in the next run.
-fn volatile(plan: &LogicalPlan) -> Result<bool> {
-    any_expr(plan, |part, schema| match part {
-        Expr::ScalarFunction(call) if TIME_CASTS.contains(&call.func.name()) => {
-            call.args.iter().any(|arg| arg.get_type(schema).map_or(true, |ty| class(&ty) == Class::Text))
-        }
-        // Its elements may be read as `'today'`, too.
-        Expr::ScalarFunction(call) if call.func.name() == "cast_array" => {
-            part.get_type(schema).map_or(true, |ty| innermost(&ty).0.is_temporal())
-        }
-        Expr::ScalarFunction(call) => call.func.signature().volatility != Volatility::Immutable,
-        Expr::ScalarVariable(..) => true,
-        _ => false,
-    })
-}
-
-fn any_expr(plan: &LogicalPlan, is: impl Fn(&Expr, &DFSchema) -> bool) -> Result<bool> {
-    let mut any = false;
-    plan.apply_with_subqueries(|node| {
-        let schema = merge_schema(&node.inputs());
-        node.apply_expressions(|expr| {
-            expr.apply(|part| {
-                any |= is(part, &schema);
-                Ok(TreeNodeRecursion::Continue)
-            })
-        })
-    })?;
-    Ok(any)
-}
-
-struct Marker<'a> {
-    params: &'a [ScalarValue],
-    scope: &'a Scope,
-    /// Columns that other conditions speak of, too: an optimizer may drop one of those, or make another of it, because of
-    /// a constant, and nothing would be missed. Their constants are not marked.
-    shared: HashSet<Column>,
-    exchanged: Vec<Expr>,
-}
-
-impl Marker<'_> {
-    /// Finds the columns of conditions that are more than a column beside constants. Returns how many filters there are.
-    fn look_over(&mut self, plan: &LogicalPlan) -> Result<usize> {
-        let mut filters = 0;
-        plan.apply(|node| {
-            if let LogicalPlan::Filter(filter) = node {
-                filters += 1;
-                self.look_into(&filter.predicate, filter.input.schema());
-            }
-            Ok(TreeNodeRecursion::Continue)
-        })?;
-        Ok(filters)
-    }
-
-    fn look_into(&mut self, condition: &Expr, schema: &DFSchema) {
-        let plain = |marker: &Self, column: &Expr, constants: &[&Expr]| {
-            let ty = column_type(column, schema);
-            ty.is_some_and(|ty| constants.iter().all(|constant| marker.value(constant, &ty).is_some()))
-        };
-        let is_plain = match condition {
-            Expr::BinaryExpr(BinaryExpr { left, op: Operator::And | Operator::Or, right }) => {
-                self.look_into(left, schema);
-                self.look_into(right, schema);
-                return;
-            }
-            Expr::Not(inner) => return self.look_into(inner, schema),
-            Expr::BinaryExpr(BinaryExpr { left, op, right }) if is_comparison(*op) => {
-                plain(self, left, &[right]) || plain(self, right, &[left])
-            }
-            Expr::Between(Between { expr, low, high, .. }) => plain(self, expr, &[low, high]),
-            // A long list becomes a set, whose values cannot be exchanged.
-            Expr::InList(InList { expr, list, .. }) if list.len() <= LIST_ITEMS_MAX => {
-                plain(self, expr, &list.iter().collect::<Vec<_>>())
-            }
-            _ => false,
-        };
-        if !is_plain {
-            self.shared.extend(condition.column_refs().into_iter().cloned());
-        }
-    }
-
-    /// What a constant beside a column of the type is now.
-    fn value(&self, expr: &Expr, ty: &DataType) -> Option<ScalarValue> {
-        let value = is_constant(expr).then(|| value_of(expr, self.params, self.scope))?;
-        value.filter(|value| value.data_type() == *ty && parameter::travels(value))
-    }
-
-    /// The type of a column whose constants may be marked.
-    fn own_column(&self, expr: &Expr, schema: &DFSchema) -> Option<DataType> {
-        let is_shared = matches!(expr, Expr::Column(column) if self.shared.contains(column));
-        if is_shared { None } else { column_type(expr, schema) }
-    }
-
-    /// Goes into what is combined by AND, OR and NOT only.
-    fn condition(&mut self, expr: Expr, schema: &DFSchema) -> Result<Expr> {
-        Ok(match expr {
-            Expr::BinaryExpr(BinaryExpr { left, op: op @ (Operator::And | Operator::Or), right }) => {
-                let (left, right) = (self.condition(*left, schema)?, self.condition(*right, schema)?);
-                Expr::BinaryExpr(BinaryExpr { left: Box::new(left), op, right: Box::new(right) })
-            }
-            Expr::Not(inner) => Expr::Not(Box::new(self.condition(*inner, schema)?)),
-            Expr::BinaryExpr(BinaryExpr { left, op, right }) if is_comparison(op) => {
-                let (left, right) = match (self.own_column(&left, schema), self.own_column(&right, schema)) {
-                    (Some(ty), None) => (*left, self.constant(*right, &ty)),
-                    (None, Some(ty)) => (self.constant(*left, &ty), *right),
-                    _ => (*left, *right),
-                };
-                Expr::BinaryExpr(BinaryExpr { left: Box::new(left), op, right: Box::new(right) })
-            }
-            Expr::Between(between) => match self.own_column(&between.expr, schema) {
-                Some(ty) => {
-                    let (low, high) = (self.constant(*between.low, &ty), self.constant(*between.high, &ty));
-                    Expr::Between(Between { low: Box::new(low), high: Box::new(high), ..between })
-                }
-                None => Expr::Between(between),
-            },
-            Expr::InList(list) => match self.own_column(&list.expr, schema) {
-                Some(ty) => {
-                    let values = list.list.into_iter().map(|value| self.constant(value, &ty)).collect();
-                    Expr::InList(InList { list: values, ..list })
-                }
-                None => Expr::InList(list),
-            },
-            other => other,
-        })
-    }
-
-    /// Parameters beside something that reads a row.
-    fn computed(&mut self, expr: Expr) -> Result<Expr> {
-        let marked = expr.transform_up(|part| {
-            let computes = matches!(&part, Expr::ScalarFunction(call) if COMPUTING.contains(&call.func.name()));
-            if !computes || part.column_refs().is_empty() {
-                return Ok(Transformed::no(part));
-            }
-            part.map_children(|argument| match &argument {
-                Expr::Placeholder(Placeholder { field: Some(field), .. }) => {
-                    let ty = field.data_type().clone();
-                    Ok(Transformed::yes(self.constant(argument, &ty)))
-                }
-                _ => Ok(Transformed::no(argument)),
-            })
-        });
-        Ok(marked?.data)
-    }
-
-    /// `expr` as a marked constant, if it may be exchanged and has a value of that type now.
-    fn constant(&mut self, expr: Expr, ty: &DataType) -> Expr {
-        match self.value(&expr, ty) {
-            Some(value) => {
-                let marked = parameter::marked(self.exchanged.len(), value);
-                self.exchanged.push(expr);
-                marked
-            }
-            None => expr,
-        }
-    }
-}
-
-fn is_comparison(op: Operator) -> bool {
-    matches!(op, Operator::Eq | Operator::NotEq | Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq)
-}
-
-fn column_type(expr: &Expr, schema: &DFSchema) -> Option<DataType> {
-    let Expr::Column(column) = expr else { return None };
-    schema.field_from_column(column).ok().map(|field| field.data_type().clone())
-}
-
-/// Constants, parameters, `now()` and `current_user`, with functions around them; nothing that reads a row.
-fn is_constant(expr: &Expr) -> bool {
-    let mut constant = true;
-    let look = expr.apply(|part| {
-        match part {
-            Expr::Placeholder(_) | Expr::Literal(..) | Expr::BinaryExpr(_) | Expr::Negative(_) | Expr::Cast(_) => {}
-            Expr::ScalarFunction(call) => constant = call.func.signature().volatility != Volatility::Volatile,
-            _ => constant = false,
-        }
-        Ok(if constant { TreeNodeRecursion::Continue } else { TreeNodeRecursion::Stop })
-    });
-    look.is_ok() && constant
-}
-
-pub(crate) fn values_of(exprs: &[Expr], params: &[ScalarValue], scope: &Scope) -> Option<Vec<ScalarValue>> {
-    exprs.iter().map(|expr| value_of(expr, params, scope)).collect()
-}
-
-/// What a constant is in this run. NULL is none: planners know what becomes of a comparison with it.
-fn value_of(expr: &Expr, params: &[ScalarValue], scope: &Scope) -> Option<ScalarValue> {
-    let param = |placeholder: &Placeholder| params.get(crate::plan::prepare::position(&placeholder.id)?).cloned();
-    let value = match expr {
-        Expr::Placeholder(placeholder) => param(placeholder)?,
-        other => {
-            let filled = other.clone().transform_up(|part| match &part {
-                Expr::Placeholder(placeholder) => match param(placeholder) {
-                    Some(value) => Ok(Transformed::yes(Expr::Literal(value, None))),
-                    None => Ok(Transformed::no(part)),
-                },
-                _ => Ok(Transformed::no(part)),
-            });
-            let mut config = crate::semantics::config(&scope.context.settings);
-            if let Some(host) = scope.context.relations.host() {
-                crate::host::attach(config.options_mut(), host);
-            }
-            let context = SimplifyContext::builder().with_config_options(Arc::clone(config.options())).build();
-            match ExprSimplifier::new(context).simplify(filled.ok()?.data).ok()? {
-                Expr::Literal(value, _) => value,
+impl Evaluator<'_> {
+    /// The values of the parameters of a plan with these constants; `None` when the plan is not for this run.
+    pub(super) fn values(&self, constants: &[Constant]) -> Option<Vec<ScalarValue>> {
+        let mut values = Vec::with_capacity(constants.len());
+        for Constant { expr, role } in constants {
+            match (role, self.value(expr)?.value) {
+                (Role::Parameter(ty), value) if !value.is_null() && value.data_type() == *ty => values.push(value),
+                (Role::Key(key), value) if value == *key => {}
                 _ => return None,
             }
         }
+        Some(values)
+    }
+
+    /// `None` when computing it fails, which is an error only if a row needs the value. Also for a value that is too large to be
+    /// kept, or to be copied into each row unasked.
+    fn value(&self, expr: &Expr) -> Option<ScalarAndMetadata> {
+        let literal = |part: Expr| {
+            let Expr::Placeholder(Placeholder { id, .. }) = &part else { return Ok(Transformed::no(part)) };
+            let param = position(id).and_then(|position| self.params.get(position)).cloned();
+            Ok(param.map_or(Transformed::no(part), |it| Transformed::yes(Expr::Literal(it.value, it.metadata))))
+        };
+        let mut value = expr.clone().transform_up(literal).data().ok()?;
+        if value.as_literal().is_none() {
+            value = self.simplifier().simplify(value).ok()?;
+        }
+        let Expr::Literal(value, metadata) = value else { return None };
+        (value.size() < LARGE_BYTES).then(|| ScalarAndMetadata::new(value, metadata))
+    }
+
+    fn simplifier(&self) -> ExprSimplifier {
+        ExprSimplifier::new(SimplifyContext::builder().with_config_options(Arc::clone(self.config)).build())
+    }
+}
+
+/// Which constants become keys.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Keys {
+    Deciding,
+    All,
+}
+
+/// `plan` with parameters or literals in the place of its constants.
+///
+/// # Errors
+/// When a constant has no value in this run.
+pub(super) fn lift(plan: LogicalPlan, keys: Keys, evaluator: &Evaluator) -> Result<(LogicalPlan, Vec<Constant>)> {
+    let mut lifter = Lifter { evaluator, constants: Vec::new(), parameters_count: 0, known: Vec::new() };
+    let lifted = plan.transform_up_with_subqueries(|node| {
+        let place = Place {
+            schema: merge_schema(&node.inputs()),
+            is_condition: matches!(node, LogicalPlan::Filter(_) | LogicalPlan::Join(_)),
+            decides: keys == Keys::All || matches!(node, LogicalPlan::Limit(_)),
+        };
+        lifter.known.clear();
+        let node = map_expressions(node, |expr| expr.transform_down(|part| lifter.part(part, &place)))?;
+        // A value may have a narrower type than its expression.
+        if lifter.constants.is_empty() { Ok(node) } else { node.map_data(LogicalPlan::recompute_schema) }
+    });
+    Ok((lifted?.data, lifter.constants))
+}
+
+/// An expression of an optimized plan without what kept its stable calls from being computed.
+pub(super) fn released(expr: Expr) -> Result<Transformed<Expr>> {
+    expr.transform_up(|part| match part {
+        Expr::ScalarFunction(mut call) if call.name() == HELD => Ok(Transformed::yes(call.args.swap_remove(0))),
+        part => Ok(Transformed::no(part)),
+    })
+}
+
+/// Whether `part` is a call that may give another value for the same arguments in another run. A text may be `'today'`.
+pub(super) fn is_stable_call(part: &Expr, schema: &DFSchema) -> bool {
+    let Expr::ScalarFunction(call) = part else { return false };
+    match call.name() {
+        name if TIME_CASTS.contains(&name) => {
+            call.args[0].get_type(schema).map_or(true, |ty| class(&ty) == Class::Text)
+        }
+        "cast_array" => part.get_type(schema).map_or(true, |ty| innermost(&ty).0.is_temporal()),
+        _ => call.func.signature().volatility == Volatility::Stable,
+    }
+}
+
+/// The node that an expression stands in.
+struct Place {
+    schema: DFSchema,
+    is_condition: bool,
+    /// All its constants are keys.
+    decides: bool,
+}
+
+struct Lifter<'a> {
+    evaluator: &'a Evaluator<'a>,
+    constants: Vec<Constant>,
+    parameters_count: usize,
+    /// The constants of the current node and their parameters: equal expressions of one node must stay equal. Not so in conditions,
+    /// where the optimizer would make a column of a parameter that it sees twice.
+    known: Vec<(Expr, Expr)>,
+}
+
+impl Lifter<'_> {
+    fn part(&mut self, part: Expr, place: &Place) -> Result<Transformed<Expr>> {
+        if is_constant(&part) {
+            let lifted = self.constant(part, place.decides, place)?;
+            return Ok(Transformed { tnr: TreeNodeRecursion::Jump, ..lifted });
+        }
+        if is_stable_call(&part, &place.schema) {
+            return Ok(Transformed::yes(held(part)));
+        }
+        let part = with_bare_column(part, &place.schema);
+        let deciding = deciding_children(&part.data, &place.schema);
+        let mut positions = 0..;
+        part.transform_data(|part| {
+            let part =
+                part.map_children(|child| match positions.next().is_some_and(&deciding) && is_constant(&child) {
+                    true => self.constant(child, true, place),
+                    false => Ok(Transformed::no(child)),
+                });
+            part.map(|part| Transformed { tnr: TreeNodeRecursion::Continue, ..part })
+        })
+    }
+
+    fn constant(&mut self, expr: Expr, decides: bool, place: &Place) -> Result<Transformed<Expr>> {
+        if !varies(&expr) {
+            return Ok(Transformed::no(expr));
+        }
+        if let Some((_, parameter)) = self.known.iter().find(|(known, _)| !decides && *known == expr) {
+            return Ok(Transformed::yes(parameter.clone()));
+        }
+        let coerced = self.evaluator.simplifier().coerce(expr.clone(), &DFSchema::empty())?;
+        let value = self.evaluator.value(&coerced).ok_or_else(|| hide(Error::internal("a constant has no value")))?;
+        let (ScalarAndMetadata { value, metadata }, number) = (value, self.parameters_count);
+        let ty = value.data_type();
+        // A NULL or a truth value removes conditions and scans, and an array becomes an IN list.
+        if decides || value.is_null() || ty.is_nested() || (place.is_condition && ty == DataType::Boolean) {
+            self.constants.push(Constant { expr: coerced, role: Role::Key(value.clone()) });
+            return Ok(Transformed::yes(Expr::Literal(value, metadata)));
+        }
+        let field = metadata.iter().fold(Field::new("", ty.clone(), false), |field, it| it.add_to_field(field));
+        let parameter = parameter(number, Arc::new(field));
+        self.constants.push(Constant { expr: coerced, role: Role::Parameter(ty) });
+        self.parameters_count += 1;
+        if !place.is_condition {
+            self.known.push((expr, parameter.clone()));
+        }
+        Ok(Transformed::yes(parameter))
+    }
+}
+
+/// Whether it has one value throughout a run, which an [`Evaluator`] can compute.
+fn is_constant(expr: &Expr) -> bool {
+    let is_other = expr.exists(|part| {
+        Ok(!match part {
+            Expr::Placeholder(placeholder) => position(&placeholder.id).is_some(),
+            Expr::ScalarFunction(call) => call.func.signature().volatility != Volatility::Volatile,
+            Expr::Literal(..) | Expr::BinaryExpr(_) | Expr::Negative(_) | Expr::Not(_) | Expr::Cast(_) => true,
+            Expr::Case(_) | Expr::Between(_) | Expr::InList(_) | Expr::Like(_) | Expr::SimilarTo(_) => true,
+            Expr::IsNull(_) | Expr::IsTrue(_) | Expr::IsFalse(_) | Expr::IsUnknown(_) | Expr::TryCast(_) => true,
+            Expr::IsNotNull(_) | Expr::IsNotTrue(_) | Expr::IsNotFalse(_) | Expr::IsNotUnknown(_) => true,
+            _ => false,
+        })
+    });
+    matches!(is_other, Ok(false))
+}
+
+/// Whether a constant may have another value in another run.
+fn varies(constant: &Expr) -> bool {
+    let schema = DFSchema::empty();
+    !matches!(
+        constant.exists(|part| Ok(matches!(part, Expr::Placeholder(_)) || is_stable_call(part, &schema))),
+        Ok(false)
+    )
+}
+
+/// A stable call that reads a column. The optimizer may find that the column is a literal, and must not compute the call then.
+fn held(call: Expr) -> Expr {
+    let Expr::ScalarFunction(mut call) = call else { return call };
+    if let Some(argument) = call.args.iter_mut().find(|argument| !is_constant(argument)) {
+        let function = Function::new(HELD, |types| Some(Overload::new(types, types[0].clone())), |call| call.array(0));
+        let unknown =
+            Placeholder::new_with_field("?".to_owned(), Some(Arc::new(Field::new("", DataType::Boolean, false))));
+        let function = function.field(|args| Ok(args.arg_fields.first().cloned())).udf();
+        *argument = function.call(vec![std::mem::take(argument), Expr::Placeholder(unknown)]);
+    }
+    Expr::ScalarFunction(call)
+}
+
+/// By its position, whether a child of `expr` decides the plan if it is a constant.
+fn deciding_children(expr: &Expr, schema: &DFSchema) -> impl Fn(usize) -> bool + use<> {
+    let count = match expr {
+        Expr::Like(_) | Expr::SimilarTo(_) | Expr::AggregateFunction(_) | Expr::WindowFunction(_) => usize::MAX,
+        Expr::InList(list) if list.list.len() > LIST_ITEMS_MAX => usize::MAX,
+        Expr::ScalarFunction(call) if DECIDED_BY_ARGUMENTS.contains(&call.name()) => usize::MAX,
+        // The width and the zone, but not the range.
+        Expr::ScalarFunction(call) if call.name() == BUCKET => {
+            let is_zone = |argument: &Expr| argument.get_type(schema).is_ok_and(|ty| ty.is_string());
+            if call.args.get(2).is_some_and(is_zone) { 3 } else { 1 }
+        }
+        _ => 0,
     };
-    (!value.is_null()).then_some(value)
+    move |position| position < count
+}
+
+/// An `integer` column beside `bigint` constants is compared in its own type, so that chunks are excluded and keys are looked up.
+/// The optimizer does that for literals only. A run whose value does not fit the column does not use the plan.
+fn with_bare_column(comparison: Expr, schema: &DFSchema) -> Transformed<Expr> {
+    use DataType::{Int16, Int32, Int64, UInt32};
+    use Operator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+    let narrowed = |widened: &Expr, constants: &[Expr]| {
+        let Expr::Cast(widened) = widened else { return None };
+        let ty = Some(&widened.expr).filter(|column| column.try_as_col().is_some())?.get_type(schema).ok()?;
+        let is_wider = matches!((&ty, widened.field.data_type()), (Int16, Int32) | (Int16 | Int32 | UInt32, Int64));
+        let narrow = |constant: &Expr| cast(constant.clone(), ty.clone());
+        (is_wider && constants.iter().all(is_constant) && constants.iter().any(varies))
+            .then(|| (Expr::clone(&widened.expr), constants.iter().map(narrow).collect::<Vec<_>>()))
+    };
+    let compared = |column: &Expr, op: Option<Operator>, constant: &Expr| {
+        let (column, mut constants) = narrowed(column, std::slice::from_ref(constant))?;
+        Some(binary_expr(column, op?, constants.pop()?))
+    };
+    let bare = match &comparison {
+        Expr::BinaryExpr(BinaryExpr { left, op: op @ (Eq | NotEq | Lt | LtEq | Gt | GtEq), right }) => {
+            compared(left, Some(*op), right).or_else(|| compared(right, op.swap(), left))
+        }
+        Expr::InList(InList { expr, list, negated }) => {
+            narrowed(expr, list).map(|(column, list)| column.in_list(list, *negated))
+        }
+        _ => None,
+    };
+    bare.map_or(Transformed::no(comparison), Transformed::yes)
 }

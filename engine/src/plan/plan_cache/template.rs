@@ -1,84 +1,65 @@
-//! Plans that are used again. Planning a small query costs more than running it, and what differs from one run to the
-//! next are mostly constants that columns are compared with. A [`Template`] is a physical plan made with the values of
-//! one run; these constants are marked (`fragment::parameter`), so that another run puts its own in their places, excludes chunks
-//! anew, and takes the cut plan and its bytes as they are when the same chunks are left.
+//! A template: the physical plan of a generic plan, with slots for its parameters. It is never executed. Each run excludes chunks
+//! with its own values, and gets a copy with these values and with fresh state in each operator.
 //!
-//! What is true of a plan only because of a value must not be in a template. So `constants` chooses few constants; each must be
-//! found again in a filter or projection of the finished plan and nowhere else, for an optimizer that made use of a value has replaced
-//! it; all other parameters and settings that planning depends on are part of what a template is looked up by.
+//! The cut and its encoded fragments are kept while the same chunks are left, unless the fragments wait for rows or results of their
+//! run. Then each run is cut anew, and so decides again between sending a join's side along and shuffling.
 
+use super::parameters::slot_for;
+use crate::ChunkDef;
 use crate::fragment::narrow::narrow;
 use crate::fragment::parameter;
-use crate::fragment::scan::RelationName;
-use crate::fragment::scan::{ChunkScan, ScanSource};
+use crate::fragment::scan::ChunkScan;
 use crate::fragment::shards::home;
-use crate::plan::bounds;
-use crate::plan::context::{Relation, Scope};
-use crate::plan::continuous;
+use crate::plan::build_side::CollectedExec;
+use crate::plan::context::Scope;
 use crate::plan::cut::{can_travel, fragment, ids_on};
-use crate::plan::dependencies::FoldedSettings;
 use crate::plan::exchange::{RemoteExec, Run};
-use crate::plan::plan_cache::constants::{Marks, values_of};
+use crate::plan::join::Join;
+use crate::plan::provider::{Located, narrowed};
+use crate::plan::rows_scan::RowsScan;
 use crate::plan::small_query::Load;
-use crate::{ChunkDef, Settings};
+use crate::resources::stack::roomy;
 use datafusion::common::config::ConfigOptions;
-use datafusion::common::tree_node::{Transformed, TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
-use datafusion::logical_expr::Expr;
+use datafusion::logical_expr::physical_planning_context::ScalarSubqueryResults;
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use parking_lot::Mutex;
-use proto::{ColumnPredicate, NodeName, ScanChunks};
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicU32, Ordering};
+use proto::{NodeName, ScanChunks};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-/// Of one statement; under other settings, or with other values of parameters that are not exchanged, it has another.
-const TEMPLATES_MAX: usize = 2;
 /// Of one template, for other sets of chunks.
 const CUTS_MAX: usize = 3;
-/// Making one costs a planning; a statement that is run once shall not pay for it.
-const RUNS_BEFORE: u32 = 1;
-/// A statement that cannot have one is not tried for ever.
-const TRIES_MAX: u32 = 8;
+/// Bounds the memory of a template, and the stack that copying it needs.
+const OPERATORS_MAX: usize = 200;
+/// The sides of joins are chosen again when an input has grown or shrunk by this factor. Fewer rows than `FEW_ROWS` are all alike.
+const GROWTH_MAX: usize = 4;
+const FEW_ROWS: usize = 1_000;
+/// Beside those that travel to nodes, the operators of which `reset_state` gives a copy that shares nothing with other runs.
+const COPIED: [&str; 4] = ["ChunkScan", "DataSourceExec", "InOrderExec", "RowsScan"];
 
-/// The templates of one statement.
-#[derive(Default)]
-pub(crate) struct Templates {
-    runs: AtomicU32,
-    tries: AtomicU32,
-    /// The last used first.
-    made: Mutex<Vec<Arc<Template>>>,
-}
-
-pub(crate) struct Template {
-    settings: FoldedSettings,
-    push_down: bool,
-    /// The continuous aggregates that could not answer it, and under which setting.
-    aggregates: (Vec<proto::TableId>, crate::AggregateUse),
-    /// Values of parameters that the plan was made for.
-    fixed: Vec<(usize, ScalarValue)>,
-    /// What gives the values of the marked constants.
-    exchanged: Vec<Expr>,
+pub(in crate::plan) struct Template {
     /// Not cut yet.
     plan: Plan,
-    scans: Vec<Scan>,
+    /// Its `ChunkScan`s and `RowsScan`s.
+    leaves: Vec<Plan>,
+    has_joins: bool,
+    has_subqueries: bool,
     /// The last used first.
     cuts: Mutex<Vec<Arc<Cut>>>,
-}
-
-/// One scan of a template.
-struct Scan {
-    number: u32,
-    relation: RelationName,
-    filters: Vec<Expr>,
 }
 
 /// A template's plan for chunks at certain places.
 struct Cut {
     places: Places,
-    plan: Plan,
+    /// `None` when each run needs a cut of its own.
+    plan: Option<Plan>,
     /// The same in one partition.
     narrow: OnceLock<Plan>,
     /// What its last runs have read.
@@ -94,155 +75,120 @@ enum Places {
 }
 
 /// A plan to be run once.
-pub(crate) struct Instance {
+pub(in crate::plan) struct Instance {
     pub plan: Plan,
     /// It is expected to read little, and has one partition.
     pub small: bool,
 }
 
-impl Templates {
-    /// The template for this run, with the values of its marked constants.
-    pub fn find(&self, params: &[ScalarValue], scope: &Scope) -> Option<(Arc<Template>, Vec<ScalarValue>)> {
-        let settings = &scope.context.settings;
-        let mut made = self.made.lock();
-        let found = made.iter().position(|template| template.is_for(params, settings))?;
-        let template = made.remove(found);
-        made.insert(0, Arc::clone(&template));
-        drop(made);
-        let values = values_of(&template.exchanged, params, scope)?;
-        Some((template, values))
-    }
-
-    /// Of a statement that is known to come again.
-    pub fn expected() -> Templates {
-        Templates { runs: AtomicU32::new(RUNS_BEFORE), ..Templates::default() }
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.made.lock().is_empty()
-    }
-
-    #[cfg(test)]
-    pub fn count(&self) -> usize {
-        self.made.lock().len()
-    }
-
-    /// Whether this run, which is planned, should leave one.
-    pub fn is_wanted(&self) -> bool {
-        self.runs.fetch_add(1, Ordering::Relaxed) >= RUNS_BEFORE
-            && self.tries.fetch_add(1, Ordering::Relaxed) < TRIES_MAX
-    }
-
-    pub fn keep(&self, template: Arc<Template>) {
-        // One that is good for its own values only may be the first of many.
-        if template.fixed.is_empty() {
-            self.tries.store(0, Ordering::Relaxed);
-        }
-        let mut made = self.made.lock();
-        made.insert(0, template);
-        made.truncate(TEMPLATES_MAX);
-    }
+/// What the leaves of a template read in one run.
+#[derive(Default)]
+struct Inputs<'a> {
+    /// By the number of the scan.
+    tables: BTreeMap<u32, Located>,
+    /// For each `RowsScan`, the operator that has its rows.
+    rows: Vec<(&'a Plan, Plan)>,
 }
 
 impl Template {
-    /// `None` when the finished plan shows that it depends on a value.
-    pub fn new(plan: Plan, marks: Marks, scope: &Scope) -> Option<Template> {
-        let settings = &scope.context.settings;
-        let (mut scans, mut found) = (Vec::new(), BTreeSet::new());
-        let mut fits = true;
-        let look = plan.apply(|node| {
-            if let Some(scan) = node.downcast_ref::<ChunkScan>() {
-                let source = scan.source.as_ref().expect("the coordinator's scans know their chunks");
-                let (relation, filters) = (source.relation.clone(), source.filters.clone());
-                scans.push(Scan { number: scan.scan, relation, filters });
-                return Ok(TreeNodeRecursion::Continue);
+    /// `plan` was made of `GenericPlan::for_template`, and `finish` is the last step before the cut. `None` when a run could not
+    /// get a copy of its own.
+    pub fn new(plan: Plan, finish: impl FnOnce(Plan) -> Result<Plan>) -> Result<Option<Template>> {
+        let slot = |part: &Arc<dyn PhysicalExpr>| Ok(slot_for(part).map(|slot| Arc::new(slot.clone()) as _));
+        let plan = finish(plan.transform_up(|node| parameter::replaced_in(node, &slot)).data()?)?;
+        let (mut leaves, mut count, mut has_joins, mut has_subqueries) = (Vec::new(), 0, false, false);
+        let is_unfit = plan.exists(|node| {
+            count += 1;
+            has_joins |= Join::of(node).is_some();
+            has_subqueries |= node.is::<ScalarSubqueryExec>();
+            if node.is::<ChunkScan>() || node.is::<RowsScan>() {
+                leaves.push(Arc::clone(node));
             }
-            let may_have_some = !parameter::places(node.as_ref()).is_empty();
-            fits &= can_travel(node.name());
-            node.apply_expressions(&mut |expr| {
-                let numbers = parameter::numbers(expr);
-                fits &= may_have_some || numbers.is_empty();
-                found.extend(numbers);
-                Ok(TreeNodeRecursion::Continue)
-            })
-        });
-        // With several scans a mark may be lost in one arm and be found in another; and joins learn before they leave.
-        let fits = look.is_ok() && fits && scans.len() <= 1 && found.len() == marks.exchanged.len();
-        fits.then(|| Template {
-            settings: FoldedSettings::of(settings),
-            push_down: settings.push_down,
-            aggregates: (continuous::candidates(scope), settings.aggregates),
-            fixed: marks.fixed,
-            exchanged: marks.exchanged,
-            plan,
-            scans,
-            cuts: Mutex::default(),
-        })
-    }
-
-    fn is_for(&self, params: &[ScalarValue], settings: &Settings) -> bool {
-        self.settings.are_of(settings)
-            && self.push_down == settings.push_down
-            && self.fixed.iter().all(|(position, value)| params.get(*position) == Some(value))
-    }
-
-    /// The plan of one run, cut. `None` when a relation is not the table it was.
-    pub fn instance(&self, values: &[ScalarValue], scope: &Scope, options: &ConfigOptions) -> Result<Option<Instance>> {
-        if self.aggregates != (continuous::candidates(scope), scope.context.settings.aggregates) {
-            return Ok(None);
-        }
-        let mut sources = BTreeMap::new();
-        for scan in &self.scans {
-            let (def, chunks) = match scope.relation(&scan.relation) {
-                Some(Relation::Table { def, chunks }) => (def, chunks),
-                Some(Relation::Target { def, chunks, only }) if only.is_empty() => (def, chunks),
-                _ => return Ok(None),
+            let is_replaced = matches!(node.name(), "FilterExec" | "ProjectionExec");
+            let is_stuck = |part: &Arc<dyn PhysicalExpr>| {
+                Ok(slot_for(part).is_some() || (part.is::<ScalarSubqueryExpr>() && !is_replaced))
             };
-            let filters = scan.filters.iter().map(|filter| parameter::valued(filter, values));
-            let filters = filters.collect::<Result<Vec<_>>>()?;
-            let predicates = bounds::predicates(&def, &filters);
-            let surviving = bounds::surviving(&def, &chunks, &predicates);
-            let relation = scan.relation.clone();
-            let source = ScanSource { table: def, relation, chunks: surviving, chunks_total: chunks.len(), filters };
-            sources.insert(scan.number, (source, predicates));
-        }
-        let cut = self.cut(&sources, scope, options)?;
+            let walk = node.apply_expressions(&mut |expr| {
+                Ok(if expr.exists(is_stuck)? { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+            });
+            let is_copied = can_travel(node.name()) || COPIED.contains(&node.name()) || node.is::<ScalarSubqueryExec>();
+            Ok(walk? == TreeNodeRecursion::Stop || !is_copied || count > OPERATORS_MAX)
+        })?;
+        Ok((!is_unfit).then(|| Template { plan, leaves, has_joins, has_subqueries, cuts: Mutex::default() }))
+    }
+
+    /// The plan of one run, cut. `None` when its joins were planned for inputs of very different sizes.
+    pub fn instance(&self, values: &[ScalarValue], scope: &Scope, options: &ConfigOptions) -> Result<Option<Instance>> {
+        let Some(inputs) = self.inputs(values, scope)? else { return Ok(None) };
+        let is_narrowed = inputs.tables.values().any(|table| table.narrowing.is_some());
+        let cut = (!is_narrowed && !self.has_subqueries).then(|| self.cut(&inputs, scope, options)).transpose()?;
+        let Some((Some(wide), cut)) = cut.as_ref().map(|cut| (&cut.plan, cut)) else {
+            let plan = roomy(|| {
+                let leaf = &mut |leaf: &Plan| Ok(inputs.scan(leaf)?.or_else(|| inputs.rows(leaf)));
+                let plan = parameter::instance(&self.plan, &values, leaf)?;
+                fragment(if self.has_subqueries { with_own_results(plan)? } else { plan }, scope, options)
+            });
+            return Ok(Some(Instance { plan: plan?, small: false }));
+        };
         let encoded = parameter::encode(values)?;
         let chunks = |scan: u32, node: &NodeName| {
-            let (source, predicates) = &sources[&scan];
+            let Located { source, predicates, .. } = &inputs.tables[&scan];
             ScanChunks { scan, chunks: ids_on(&source.chunks, node), predicates: predicates.clone() }
         };
-        let small = cut.load.is_small(sources.values().map(|(source, _)| most_on_a_node(&source.chunks)).sum());
+        let small = cut.load.is_small(inputs.tables.values().map(|table| most_on_a_node(&table.source.chunks)).sum());
         let run = Run { values: &encoded, chunks: &chunks, narrow: small, load: &cut.load };
         let leaf = &mut |leaf: &Plan| {
             let remote = leaf.downcast_ref::<RemoteExec>();
-            Ok(remote.map(|remote| Arc::new(remote.again(&run)) as Plan))
+            Ok(remote.map(|remote| Arc::new(remote.again(&run)) as Plan).or_else(|| inputs.rows(leaf)))
         };
-        let plan = if small { cut.narrow()? } else { &cut.plan };
+        if small && cut.narrow.get().is_none() {
+            // Whoever comes second made the same.
+            cut.narrow.set(narrow(Arc::clone(wide))?).ok();
+        }
+        let plan = cut.narrow.get().filter(|_| small).unwrap_or(wide);
         Ok(Some(Instance { plan: parameter::instance(plan, &values, leaf)?, small }))
     }
 
-    fn cut(
-        &self,
-        sources: &BTreeMap<u32, (ScanSource, Vec<ColumnPredicate>)>,
-        scope: &Scope,
-        options: &ConfigOptions,
-    ) -> Result<Arc<Cut>> {
-        let places = Places::of(sources.values().map(|(source, _)| &source.chunks));
+    fn inputs(&self, values: &[ScalarValue], scope: &Scope) -> Result<Option<Inputs<'_>>> {
+        let mut inputs = Inputs::default();
+        for leaf in &self.leaves {
+            let sizes = if let Some(scan) = leaf.downcast_ref::<ChunkScan>() {
+                let planned = scan.source.as_ref().expect("the coordinator's scans know their chunks");
+                let table = Located::of(&planned.relation, &scan.schema(), &planned.filters, values, scope)?;
+                let sizes = [planned.estimated_rows(), table.source.estimated_rows()];
+                inputs.tables.insert(scan.scan, table);
+                // The cut numbers the inputs of shuffles after the scans.
+                scope.next_scan();
+                sizes
+            } else {
+                let scan = leaf.downcast_ref::<RowsScan>().expect("there are two kinds of leaves");
+                let (rows, rows_count) = scan.read(values, scope)?;
+                inputs.rows.push((leaf, rows));
+                [scan.rows_count, rows_count]
+            };
+            let [then, now] = sizes.map(|rows| rows.max(FEW_ROWS));
+            if self.has_joins && then.max(now) / GROWTH_MAX >= then.min(now) {
+                return Ok(None);
+            }
+        }
+        Ok(Some(inputs))
+    }
+
+    fn cut(&self, inputs: &Inputs, scope: &Scope, options: &ConfigOptions) -> Result<Arc<Cut>> {
+        let places = Places::of(inputs.tables.values().map(|table| &table.source.chunks));
         let mut cuts = self.cuts.lock();
         if let Some(found) = cuts.iter().position(|cut| cut.places.same(&places)) {
-            let cut = cuts.remove(found);
-            cuts.insert(0, Arc::clone(&cut));
-            return Ok(cut);
+            cuts[..=found].rotate_right(1);
+            return Ok(Arc::clone(&cuts[0]));
         }
         drop(cuts);
-        let placed = Arc::clone(&self.plan).transform_up(|node| {
-            let Some(scan) = node.downcast_ref::<ChunkScan>() else { return Ok(Transformed::no(node)) };
-            let (source, predicates) = &sources[&scan.scan];
-            let scan = scan.clone().with_source(source.clone(), predicates.clone());
-            Ok(Transformed::yes(Arc::new(scan) as Plan))
+        let placed = |node: Plan| Ok(inputs.scan(&node)?.map_or(Transformed::no(node), Transformed::yes));
+        let plan = roomy(|| fragment(Arc::clone(&self.plan).transform_up(placed).data()?, scope, options))?;
+        let waits = plan.exists(|node| {
+            let remote = node.downcast_ref::<RemoteExec>();
+            Ok(node.is::<CollectedExec>() || remote.is_some_and(|remote| !remote.fragment.runtime.is_empty()))
         })?;
-        let plan = fragment(placed.data, scope, options)?;
+        let plan = (!waits).then_some(plan);
         let cut = Arc::new(Cut { places, plan, narrow: OnceLock::new(), load: Arc::default() });
         let mut cuts = self.cuts.lock();
         cuts.insert(0, Arc::clone(&cut));
@@ -251,14 +197,40 @@ impl Template {
     }
 }
 
-impl Cut {
-    fn narrow(&self) -> Result<&Plan> {
-        if self.narrow.get().is_none() {
-            // Whoever comes second made the same.
-            self.narrow.set(narrow(Arc::clone(&self.plan))?).ok();
-        }
-        Ok(self.narrow.get().expect("it was just made"))
+impl Inputs<'_> {
+    /// What replaces `leaf` if it is a scan of a table.
+    fn scan(&self, leaf: &Plan) -> Result<Option<Plan>> {
+        let Some(scan) = leaf.downcast_ref::<ChunkScan>() else { return Ok(None) };
+        let Located { source, predicates, narrowing } = &self.tables[&scan.scan];
+        narrowed(scan.clone().with_source(source.clone(), predicates.clone()), narrowing.as_ref()).map(Some)
     }
+
+    /// What replaces `leaf` if it is a scan of rows in memory.
+    fn rows(&self, leaf: &Plan) -> Option<Plan> {
+        self.rows.iter().find(|(scan, _)| Arc::ptr_eq(scan, leaf)).map(|(_, rows)| Arc::clone(rows))
+    }
+}
+
+/// Gives the scalar sub-queries of a copy their own place for their results: `reset_state` keeps the template's.
+fn with_own_results(plan: Plan) -> Result<Plan> {
+    let own = plan.transform_up(|node| {
+        let Some(level) = node.downcast_ref::<ScalarSubqueryExec>() else { return Ok(Transformed::no(node)) };
+        let results = ScalarSubqueryResults::new(level.subqueries().len());
+        let reader = |part: &Arc<dyn PhysicalExpr>| {
+            let old = part.downcast_ref::<ScalarSubqueryExpr>();
+            let Some(old) = old.filter(|old| ScalarSubqueryResults::ptr_eq(old.results(), level.results())) else {
+                return Ok(None);
+            };
+            let field = part.return_field(&node.schema())?;
+            let (ty, metadata) = (field.data_type().clone(), parameter::metadata_of(&field));
+            let new =
+                ScalarSubqueryExpr::new_with_metadata(ty, field.is_nullable(), metadata, old.index(), results.clone());
+            Ok(Some(Arc::new(new) as _))
+        };
+        let input = Arc::clone(level.input()).transform_up(|node| parameter::replaced_in(node, &reader)).data()?;
+        Ok(Transformed::yes(Arc::new(ScalarSubqueryExec::new(input, level.subqueries().to_vec(), results)) as Plan))
+    });
+    own.data()
 }
 
 impl Places {

@@ -3,7 +3,7 @@
 use super::cluster::{Chance, Cluster, DAY_US, START_US, hypertable, rows, statement, text};
 use super::equality::QUERIES;
 use crate::PgType;
-use crate::plan::engine::tests::templates_count;
+use crate::plan::engine::tests::cached;
 use crate::plan::{Prepared, QueryContext, Relation};
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
@@ -23,6 +23,10 @@ fn shared(cluster: &Arc<Cluster>, sql: &str) -> Prepared {
     let types = if sql.contains("LIMIT $2") { vec![None, Some(PgType::Int8)] } else { vec![] };
     let prepare = || cluster.engine.prepare(&statement(sql), &types, &cluster.context(true)).unwrap();
     prepare().shared().unwrap_or_else(prepare)
+}
+
+fn templates_count(prepared: &Prepared) -> usize {
+    cached(prepared).1.into_iter().filter(|has_template| *has_template).count()
 }
 
 fn time(us: i64) -> ScalarValue {
@@ -77,79 +81,184 @@ fn limit(chance: &mut Chance) -> (String, ScalarValue) {
     (format!("{limit}"), ScalarValue::Int64(Some(limit)))
 }
 
-/// With parameters; whether all of them are exchanged, so that one template is enough.
-const SHAPES: &[(bool, bool, &str, &[Draw])] = &[
-    (true, false, "SELECT count(*), sum(temp) FROM conditions WHERE device = $1 AND time < $2", &[device, moment]),
+/// A moment after all that `moment` draws.
+fn late_moment(chance: &mut Chance) -> (String, ScalarValue) {
+    let days = 33 + chance.below(5) as i64;
+    (format!("'2019-02-{:02}T00:00:00Z'::timestamptz", days - 30), time(START_US + days * DAY_US))
+}
+
+/// Some do not fit an `integer`.
+fn wide_device(chance: &mut Chance) -> (String, ScalarValue) {
+    let device = chance.below(30) as i64 + if chance.below(4) == 0 { 1 << 32 } else { 0 };
+    (device.to_string(), ScalarValue::Int64(Some(device)))
+}
+
+/// What later runs of a statement take from the cache.
+#[derive(PartialEq)]
+enum Kept {
+    Template,
+    /// The optimized logical plan.
+    Logical,
+    /// A plan for some of the values.
+    ByValue,
+}
+
+/// Statements with parameters, and whether the order of their rows counts.
+const SHAPES: &[(Kept, bool, &str, &[Draw])] = &[
     (
-        true,
+        Kept::Template,
+        false,
+        "SELECT count(*), sum(temp) FROM conditions WHERE device = $1 AND time < $2",
+        &[device, moment],
+    ),
+    (
+        Kept::Template,
         false,
         "SELECT * FROM conditions WHERE time >= $1 AND time < $2 AND device IN ($3, $4, $5, $6, $7)",
         &[moment, moment, device, device, device, device, device],
     ),
     (
-        true,
+        Kept::Template,
         true,
         "SELECT device, avg(temp) FROM conditions WHERE time BETWEEN $1 AND $2 GROUP BY device ORDER BY 1",
         &[moment, moment],
     ),
     (
-        true,
+        Kept::Template,
         true,
         "SELECT host, max(temp) FROM conditions WHERE device IN ($1, $2) AND temp > $3 GROUP BY host ORDER BY 1",
         &[device, device, temp],
     ),
     (
-        true,
+        Kept::Template,
         false,
         "SELECT host, count(*) FROM conditions WHERE NOT (device = $1 OR $2 <> host) GROUP BY host",
         &[device, host],
     ),
     (
-        true,
+        Kept::Template,
         true,
         "SELECT time, temp FROM conditions WHERE host = $1 AND time > $2 ORDER BY time DESC, temp LIMIT 5",
         &[host, moment],
     ),
     (
-        true,
+        Kept::Template,
         false,
         "SELECT device, max(temp) FROM conditions WHERE host <> $2 GROUP BY device HAVING max(temp) > $1",
         &[temp, host],
     ),
-    (true, false, "SELECT count(*) FROM hot WHERE temp < $1 AND device >= $2", &[temp, device]),
+    (Kept::Template, false, "SELECT count(*) FROM hot WHERE temp < $1 AND device >= $2", &[temp, device]),
     (
-        false,
+        Kept::Template,
         false,
         "SELECT c.host, count(*) FROM conditions c JOIN metrics m ON c.device = m.device \
       WHERE c.time > $1 AND m.host = $2 GROUP BY 1",
         &[moment, host],
     ),
     (
-        true,
+        Kept::Template,
         false,
         "SELECT DISTINCT ON (device) device, time FROM conditions WHERE time > $1 ORDER BY device, time DESC",
         &[moment],
     ),
     (
-        false,
+        Kept::ByValue,
         true,
         "SELECT time, device FROM conditions WHERE time > $1 ORDER BY time, device LIMIT $2",
         &[moment, limit],
     ),
-    (false, false, "SELECT count(*) FROM conditions WHERE temp + $1 > $2", &[temp, temp]),
+    (Kept::Template, false, "SELECT count(*) FROM conditions WHERE temp + $1 > $2", &[temp, temp]),
     (
-        false,
+        Kept::Template,
         false,
         "SELECT count(*) FROM conditions WHERE temp > (SELECT avg(temp) FROM metrics WHERE device > $1)",
         &[device],
     ),
+    (
+        Kept::Template,
+        false,
+        "SELECT c.time, m.temp FROM conditions c LEFT JOIN metrics m ON c.device = m.device AND m.temp > $2 \
+         WHERE c.device = $1",
+        &[device, temp],
+    ),
+    (
+        Kept::Template,
+        false,
+        "SELECT c.device, count(*) FROM conditions c JOIN metrics m ON c.temp = m.temp WHERE m.time > $1 \
+         GROUP BY 1",
+        &[moment],
+    ),
+    (
+        Kept::Template,
+        true,
+        "SELECT device FROM conditions WHERE device = $1 UNION ALL SELECT device FROM metrics WHERE device = \
+         $2 ORDER BY 1",
+        &[device, device],
+    ),
+    (
+        Kept::Template,
+        false,
+        "SELECT host FROM conditions WHERE device = $1 EXCEPT SELECT host FROM metrics WHERE temp > $2",
+        &[device, temp],
+    ),
+    (
+        Kept::Template,
+        false,
+        "SELECT count(*) FROM conditions c WHERE time > $1 AND EXISTS (SELECT FROM metrics m WHERE m.device \
+         = c.device AND m.temp > $2)",
+        &[moment, temp],
+    ),
+    (
+        Kept::Template,
+        false,
+        "SELECT time, device, sum(temp) OVER (PARTITION BY device ORDER BY time) + $2 AS s FROM conditions \
+         WHERE time > $1",
+        &[moment, temp],
+    ),
+    (
+        Kept::Template,
+        false,
+        "SELECT device, time FROM (SELECT *, rank() OVER (PARTITION BY device ORDER BY time) AS r FROM \
+         conditions) s WHERE r <= $1",
+        &[limit],
+    ),
+    (
+        Kept::Template,
+        false,
+        "SELECT time_bucket_gapfill('7 days', time, '2019-01-01', '2019-03-01') AS w, locf(max(temp)) AS t \
+         FROM conditions WHERE device = $1 GROUP BY 1",
+        &[device],
+    ),
+    (
+        Kept::Logical,
+        false,
+        "SELECT time_bucket_gapfill('7 days', time) AS w, locf(max(temp)) AS t FROM conditions WHERE time >= \
+         $1 AND time < $2 GROUP BY 1",
+        &[moment, late_moment],
+    ),
+    (Kept::Logical, false, "SELECT count(*) FILTER (WHERE temp > $1) AS n FROM conditions", &[temp]),
+    (
+        Kept::Logical,
+        false,
+        "SELECT d, t FROM (VALUES (1), (2)) v (d), LATERAL (SELECT temp AS t FROM conditions WHERE device = \
+         d AND time > $1 ORDER BY time, temp LIMIT 1) l",
+        &[moment],
+    ),
+    (
+        Kept::Logical,
+        false,
+        "WITH RECURSIVE r (n) AS (SELECT $1::int UNION ALL SELECT n + 1 FROM r WHERE n < $2) SELECT count(*) \
+         FROM r",
+        &[device, device],
+    ),
+    (Kept::ByValue, false, "SELECT count(*) FROM conditions WHERE device = $1::bigint", &[wide_device]),
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_values_get_their_own_answer() {
     let cluster = Cluster::new(&["dn1", "dn2", "dn3"]);
     let mut chance = Chance(5);
-    for (one_template, in_order, sql, draws) in SHAPES {
+    for (kept, in_order, sql, draws) in SHAPES {
         let prepared = shared(&cluster, sql);
         for round in 0..12 {
             let (constants, values): (Vec<_>, Vec<_>) = draws.iter().map(|draw| draw(&mut chance)).unzip();
@@ -159,10 +268,11 @@ async fn other_values_get_their_own_answer() {
             }
             let expected = cluster.query(&literal, false).await.unwrap();
             let answer = run(&cluster, &prepared, &values, &cluster.context(round % 5 > 0)).await;
+            assert!(round < 2 || *kept == Kept::ByValue || cached(&prepared).0, "round {round} was planned: {sql}");
             assert_eq!(text(&answer, *in_order), text(&expected, *in_order), "{literal}");
         }
         // One with push-down, one without.
-        assert!(!one_template || templates_count(&prepared) == 2, "{sql}: {}", templates_count(&prepared));
+        assert!(*kept == Kept::ByValue || cached(&prepared).1 == [*kept == Kept::Template; 2], "{sql}");
     }
 }
 
@@ -243,7 +353,38 @@ async fn now_is_the_runs_own() {
         let day = format!("2019-01-{:02}T00:00:00Z", days + 1);
         assert!(text(&answer, true)[1].contains(&day), "{:?}", text(&answer, true));
     }
-    assert_eq!((templates_count(&prepared), templates_count(&shown)), (1, 0));
+    assert_eq!((cached(&prepared), cached(&shown)), ((true, vec![true]), (true, vec![true])));
+}
+
+/// The optimizer finds that the call's argument is a literal, and must still leave the call to each run.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stable_call_of_a_column_is_computed_by_each_run() {
+    let cluster = Cluster::new(&["dn1"]);
+    let prepared = shared(&cluster, "SELECT word::date AS d FROM (SELECT 'today'::text AS word) s");
+    for days in [3, 20, 7] {
+        let mut context = cluster.context(true);
+        context.settings.now_us = START_US + days * DAY_US;
+        let answer = text(&run(&cluster, &prepared, &[], &context).await, true);
+        assert!(answer[1].contains(&format!("2019-01-{:02}", days + 1)), "{answer:?}");
+    }
+    assert_eq!(cached(&prepared), (true, vec![false]));
+}
+
+/// Runs that overlap share neither the table of a join nor the result of a sub-query.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn runs_at_the_same_time_get_their_own_answers() {
+    let cluster = Cluster::new(&["dn1", "dn2"]);
+    let sql = "SELECT count(*) FROM conditions c JOIN metrics m ON c.temp = m.temp \
+               WHERE m.device = $1 AND c.temp > (SELECT avg(temp) FROM metrics WHERE device = $1)";
+    let (cluster, prepared) = (&cluster, &shared(&cluster, sql));
+    let compared = |device: i32| async move {
+        let answer = run(cluster, prepared, &[ScalarValue::from(device)], &cluster.context(true)).await;
+        let expected = cluster.query(&sql.replace("$1", &device.to_string()), false).await.unwrap();
+        assert_eq!(text(&answer, true), text(&expected, true), "device {device}");
+    };
+    compared(0).await;
+    futures::future::join_all((1..7).map(compared)).await;
+    assert_eq!(cached(prepared), (true, vec![true]));
 }
 
 /// A day's name is a constant only for that day.
@@ -284,6 +425,8 @@ async fn a_template_reads_the_chunks_there_are() {
     cluster.relations.lock().insert("conditions".into(), Relation::Table { def: Arc::new(changed), chunks });
     let answer = run(&cluster, &prepared, &[time(START_US)], &cluster.context(true)).await;
     assert_eq!(text(&answer, true)[1], "| 600   |", "planned anew");
+    run(&cluster, &prepared, &[time(START_US)], &cluster.context(true)).await;
+    assert_eq!(cached(&prepared), (true, vec![true]), "the new plan has replaced the old one");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -95,6 +95,9 @@ impl Exchanged {
                 false,
                 PgType::Text
                 | PgType::Varchar(None)
+                | PgType::Name
+                | PgType::Char
+                | PgType::Oid
                 | PgType::Bool
                 | PgType::Int2
                 | PgType::Int4

@@ -1,0 +1,265 @@
+//! From a prepared statement to the cut plan of one run: through the plan cache, or with the run's values as literals.
+
+use super::{Engine, Prepared};
+use crate::error::reveal;
+use crate::exec::executor::{PARTITIONS_MAX, task};
+use crate::exec::operators::{conditions_in_turn, on_coordinator};
+use crate::host;
+use crate::plan::context::{QueryContext, Relation, Scope};
+use crate::plan::cut::fragment;
+use crate::plan::dependencies::Dependencies;
+use crate::plan::output::OutputColumn;
+use crate::plan::plan_cache::{Evaluator, GenericPlan, Instance, Template, TemplateValues};
+use crate::plan::prepare::Planner;
+use crate::plan::{continuous, last_point, ranked_rows, time_limit};
+use crate::resources::cooperative::interruptible;
+use crate::resources::stack::roomy_future;
+use crate::resources::workers::Rows;
+use crate::semantics::{QueryMemory, Reading, config, session_state, with_session};
+use datafusion::common::metadata::ScalarAndMetadata;
+use datafusion::common::{ParamValues, ScalarValue};
+use datafusion::execution::runtime_env::RuntimeEnv;
+use datafusion::execution::{SessionState, TaskContext};
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::physical_plan::{ExecutionPlan, execute_stream};
+use datafusion::prelude::SessionConfig;
+use futures::{StreamExt, TryStreamExt};
+use proto::{Error, Result, SqlState};
+use std::sync::Arc;
+
+type Plan = Arc<dyn ExecutionPlan>;
+
+/// Statements with more expressions are planned for each run, so that cached plans take little memory.
+const CACHED_EXPRESSIONS_MAX: usize = 4_000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Joins {
+    Hashed,
+    /// Slower, and never out of memory: sorts spill.
+    Merged,
+}
+
+pub(super) struct Planned {
+    pub plan: Plan,
+    pub task: Arc<TaskContext>,
+    /// It is expected to read little.
+    pub small: bool,
+}
+
+impl Planned {
+    pub fn interruptible(self) -> Result<Planned> {
+        let plan = conditions_in_turn(self.plan).and_then(on_coordinator).and_then(interruptible);
+        Ok(Planned { plan: plan.map_err(reveal)?, ..self })
+    }
+
+    /// Begins when the first is asked for, on the runtime of whoever asks.
+    pub fn rows(self) -> Rows {
+        let begun = async move { Ok(execute_stream(self.plan, self.task).map_err(reveal)?.map_err(reveal)) };
+        futures::stream::once(begun).try_flatten().boxed()
+    }
+}
+
+/// A statement's lowered plan as it is right for one run.
+struct Lowered {
+    plan: LogicalPlan,
+    dependencies: Dependencies,
+    /// It holds values that depend on the time of the run.
+    reads_clock: bool,
+    /// The values of the parameters, if it is right for no others.
+    params: Option<Vec<ScalarValue>>,
+}
+
+impl Engine {
+    /// The plan of a run, from the statement's cache if possible.
+    pub(super) async fn planned(
+        &self,
+        prepared: &Prepared,
+        params: &[ScalarValue],
+        context: &QueryContext,
+    ) -> Result<Planned> {
+        let typed = prepared.typed(params)?;
+        if !prepared.cache.is_empty() {
+            let scope = prepared.scope(context);
+            let mut config = configured(config(&context.settings), &scope);
+            config.options_mut().extensions.insert(self.query_memory());
+            context.relations.host().into_iter().for_each(|host| host::attach(config.options_mut(), host));
+            let evaluator = Evaluator { params: &typed, config: config.options() };
+            if let Some((generic, values)) = prepared.cache.find(&scope, &evaluator) {
+                let instance = generic.template().map(|template| template.instance(&values, &scope, config.options()));
+                return match instance.transpose().map_err(reveal)?.flatten() {
+                    Some(instance) => Ok(self.ready(instance, config)),
+                    None => roomy_future(Box::pin(self.by_generic_plan(&generic, values, &scope))).await,
+                };
+            }
+        }
+        if prepared.cache.missed() && prepared.expressions_count <= CACHED_EXPRESSIONS_MAX {
+            // If the error is the statement's own, planning it with its values will tell.
+            match roomy_future(Box::pin(self.newly_cached(prepared, &typed, context))).await {
+                Ok(planned) => return Ok(planned),
+                Err(error) => tracing::debug!(%error, "a statement gets no generic plan"),
+            }
+        }
+        roomy_future(self.plan(prepared, params, context, Joins::Hashed)).await
+    }
+
+    /// A plan for these values alone.
+    pub(super) async fn plan(
+        &self,
+        prepared: &Prepared,
+        params: &[ScalarValue],
+        context: &QueryContext,
+        joins: Joins,
+    ) -> Result<Planned> {
+        let _memory = self.statements.for_planning(prepared.expressions_count, params)?;
+        let scope = prepared.scope(context);
+        let mut state = state(&scope, &self.runtime);
+        state.config_mut().options_mut().optimizer.prefer_hash_join = joins == Joins::Hashed;
+        let params = prepared.typed(params)?;
+        let Lowered { mut plan, dependencies, .. } = lowered(prepared, &params, &state, &scope)?;
+        fit_to_relations(&mut state, &dependencies, &scope);
+        if !params.is_empty() {
+            plan = plan.with_param_values(ParamValues::List(params)).map_err(reveal)?;
+        }
+        match continuous::rewritten(&plan, &[], &state, &scope).map_err(reveal)? {
+            Some(rewritten) => self.over_partials(rewritten.plan, &state, &scope).await,
+            None => self.cut(state.create_physical_plan(&plan).await.map_err(reveal)?, &state, &scope),
+        }
+    }
+
+    pub(super) async fn over_partials(
+        &self,
+        analyzed: LogicalPlan,
+        state: &SessionState,
+        scope: &Scope,
+    ) -> Result<Planned> {
+        let optimized = state.optimizer().optimize(analyzed, state, |_, _| {}).map_err(reveal)?;
+        self.cut(physical(&optimized, true, state).await?, state, scope)
+    }
+
+    /// Makes a generic plan, and keeps it once it has served this run.
+    async fn newly_cached(
+        &self,
+        prepared: &Prepared,
+        params: &[ScalarAndMetadata],
+        context: &QueryContext,
+    ) -> Result<Planned> {
+        let scope = prepared.scope(context);
+        let state = state(&scope, &self.runtime);
+        let Lowered { plan, dependencies, reads_clock, params: pinned } = lowered(prepared, params, &state, &scope)?;
+        if reads_clock {
+            return Err(Error::internal("its plan holds the current time"));
+        }
+        let evaluator = Evaluator { params, config: state.config_options() };
+        let generic = GenericPlan::new(&plan, dependencies, pinned, &evaluator, &state, &scope).map_err(reveal)?;
+        let values = generic.values(&evaluator).ok_or_else(|| Error::internal("its constants change within a run"))?;
+        let planned = self.by_generic_plan(&generic, values, &scope).await?;
+        prepared.cache.keep(generic);
+        Ok(planned)
+    }
+
+    /// Makes a physical plan: a template if there can be one, or else one for this run.
+    async fn by_generic_plan(
+        &self,
+        generic: &GenericPlan,
+        values: Vec<ScalarValue>,
+        scope: &Arc<Scope>,
+    ) -> Result<Planned> {
+        let mut state = state(scope, &self.runtime);
+        fit_to_relations(&mut state, &generic.dependencies, scope);
+        if let Some(plan) = generic.for_template().map_err(reveal)? {
+            let mut state = state.clone();
+            state.config_mut().set_extension(Arc::new(TemplateValues(values.clone())));
+            let plan = physical(&plan, generic.reads_partials(), &state).await?;
+            let template = Template::new(plan, |plan| marked(plan, &state, scope)).map_err(reveal)?.map(Arc::new);
+            generic.set_template(template.clone());
+            let instance = template.map(|template| template.instance(&values, scope, state.config_options()));
+            if let Some(instance) = instance.transpose().map_err(reveal)?.flatten() {
+                return Ok(self.ready(instance, state.config().clone()));
+            }
+        }
+        let plan = generic.with_values(&values).map_err(reveal)?;
+        self.cut(physical(&plan, generic.reads_partials(), &state).await?, &state, scope)
+    }
+
+    fn cut(&self, plan: Plan, state: &SessionState, scope: &Scope) -> Result<Planned> {
+        let plan = marked(plan, state, scope).and_then(|plan| fragment(plan, scope, state.config_options()));
+        Ok(self.ready(Instance { plan: plan.map_err(reveal)?, small: false }, state.config().clone()))
+    }
+
+    fn ready(&self, Instance { plan, small }: Instance, config: SessionConfig) -> Planned {
+        Planned { plan, task: task(config, &self.runtime, self.scheduling()), small }
+    }
+}
+
+/// Binds the statement again if its relations have changed, or if its plan holds settings, values or a time that are not those of the run.
+fn lowered(prepared: &Prepared, params: &[ScalarAndMetadata], state: &SessionState, scope: &Scope) -> Result<Lowered> {
+    if prepared.dependencies.hold_in(scope) && prepared.holds_for(&scope.context.settings) {
+        let (plan, dependencies) = (prepared.plan.clone(), prepared.dependencies.clone());
+        return Ok(Lowered { plan, dependencies, reads_clock: prepared.now_us.is_some(), params: None });
+    }
+    let reading = prepared.reading.clone().unwrap_or_else(|| Reading::of(&scope.context.settings));
+    let values = params.iter().map(|param| param.value.clone()).collect::<Vec<_>>();
+    let planned = Planner::reading_as(state, scope, &reading)?.with_parameters(&values).plan(&*prepared.query)?;
+    let same_shape = |a: &OutputColumn, b: &OutputColumn| a.name == b.name && a.ty == b.ty;
+    let same = planned.columns.len() == prepared.columns.len()
+        && planned.columns.iter().zip(&prepared.columns).all(|(a, b)| same_shape(a, b));
+    match same {
+        true => Ok(Lowered {
+            plan: planned.plan,
+            dependencies: Dependencies::of(scope),
+            reads_clock: planned.reads_clock,
+            params: planned.reads_parameters.then_some(values),
+        }),
+        false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")),
+    }
+}
+
+async fn physical(optimized: &LogicalPlan, reads_partials: bool, state: &SessionState) -> Result<Plan> {
+    let plan = state.query_planner().create_physical_plan(optimized, state).await.map_err(reveal)?;
+    if reads_partials { continuous::aggregated_apart(plan).map_err(reveal) } else { Ok(plan) }
+}
+
+/// Tells scans and nodes which rows they may leave out.
+fn marked(plan: Plan, state: &SessionState, scope: &Scope) -> datafusion::common::Result<Plan> {
+    match scope.context.settings.push_down {
+        true => ranked_rows::mark(plan, state.config_options()).and_then(last_point::mark).and_then(time_limit::mark),
+        false => Ok(plan),
+    }
+}
+
+fn fit_to_relations(state: &mut SessionState, dependencies: &Dependencies, scope: &Scope) {
+    let (options, used) = (state.config_mut().options_mut(), scope.used());
+    if dependencies.has_changed_rows() {
+        // RETURNING gives rows in the order in which they were changed.
+        options.optimizer.enable_round_robin_repartition = false;
+        options.optimizer.repartition_file_scans = false;
+    }
+    if !used.is_empty() && used.iter().all(|(_, used)| matches!(used, Relation::Catalog(_))) {
+        // No node takes part, and there are too few rows to divide among threads.
+        options.execution.target_partitions = 1;
+    }
+}
+
+/// DataFusion under the statement's settings. What the cut relies on is set here, whatever `semantics` chose.
+pub(super) fn state(scope: &Arc<Scope>, runtime: &RuntimeEnv) -> SessionState {
+    let mut state = session_state(&scope.context.settings, QueryMemory::of(runtime));
+    let config = state.config().clone();
+    *state.config_mut() = configured(config, scope);
+    with_session(&mut state, scope.context.relations.sequences(), scope.context.relations.host());
+    state
+}
+
+fn configured(mut config: SessionConfig, scope: &Arc<Scope>) -> SessionConfig {
+    let settings = &scope.context.settings;
+    config.set_extension(Arc::clone(scope));
+    let options = config.options_mut();
+    // At least two, or there would be no exchanges to cut at.
+    options.execution.target_partitions = settings.partitions.clamp(2, PARTITIONS_MAX);
+    options.optimizer.prefer_existing_union = true;
+    // They are filled in while the plan runs, in one process.
+    options.optimizer.enable_dynamic_filter_pushdown = false;
+    options.optimizer.enable_topk_dynamic_filter_pushdown = false;
+    options.optimizer.enable_join_dynamic_filter_pushdown = false;
+    options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
+    config
+}

@@ -1,0 +1,130 @@
+//! A prepared statement: its lowered plan, what that depends on, and its cached plans.
+
+use crate::error::reveal;
+use crate::functions::cast::convert_scalar;
+use crate::host;
+use crate::plan::bindable::Bindable;
+use crate::plan::context::{QueryContext, Scope};
+use crate::plan::dependencies::{Dependencies, FoldedSettings};
+use crate::plan::output::OutputColumn;
+use crate::plan::plan_cache::PlanCache;
+use crate::semantics::{Reading, Zone};
+use crate::{PgType, Settings};
+use datafusion::common::ScalarValue;
+use datafusion::common::metadata::{FieldMetadata, ScalarAndMetadata};
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::logical_expr::LogicalPlan;
+use proto::{Error, Result, SqlState};
+use std::sync::Arc;
+
+/// A statement whose names and types are known. `run` plans it anew when its relations have changed, or when the plan holds
+/// settings or a time that are not those of the run.
+#[derive(Clone)]
+pub struct Prepared {
+    pub(super) query: Arc<dyn Bindable>,
+    pub(super) plan: LogicalPlan,
+    pub(super) params: Vec<PgType>,
+    pub(super) columns: Vec<OutputColumn>,
+    pub(super) dependencies: Dependencies,
+    /// What it looked up, for a run in the same breath.
+    pub(super) fresh: Option<Arc<Scope>>,
+    pub(super) cache: Arc<PlanCache>,
+    /// How its constants are read; `None`: as whoever runs it reads them.
+    pub(super) reading: Option<Reading>,
+    /// Those under which `plan` was made.
+    pub(super) settings: FoldedSettings,
+    /// The `now()` under which `plan` was made, if that matters.
+    pub(super) now_us: Option<i64>,
+    /// Lowering needs the values of its parameters, as for the offset of a window frame. `plan` only tells its columns then.
+    pub(super) reads_parameters: bool,
+    pub(super) warnings: Vec<Error>,
+    /// With all that planning copies.
+    pub(super) expressions_count: usize,
+}
+
+impl Prepared {
+    /// The types of `$1 …`.
+    pub fn params(&self) -> &[PgType] {
+        &self.params
+    }
+
+    pub fn columns(&self) -> &[OutputColumn] {
+        &self.columns
+    }
+
+    /// What the client is to be warned of, once.
+    pub fn warnings(&self) -> &[Error] {
+        &self.warnings
+    }
+
+    /// How its constants are read; `None` once it is shared.
+    pub fn reading(&self) -> Option<&Reading> {
+        self.reading.as_ref()
+    }
+
+    /// Whether it calls a function that the session's task must answer.
+    pub fn calls_session(&self) -> bool {
+        let mut found = false;
+        let _ = self.plan.apply_with_subqueries(|node| {
+            found |= node.expressions().iter().any(host::calls_session);
+            Ok(TreeNodeRecursion::Continue)
+        });
+        found
+    }
+
+    pub fn dependencies(&self) -> &Dependencies {
+        &self.dependencies
+    }
+
+    /// As [`Dependencies::hold`].
+    pub fn is_current(&self, context: &QueryContext) -> bool {
+        self.dependencies.hold(context)
+    }
+
+    /// For whoever runs it again and again, and from other sessions: it keeps nothing of the one that prepared it, and its
+    /// constants are read as each run's session reads them. `None` when it has constants that were read in another way.
+    pub fn shared(self) -> Option<Prepared> {
+        let is_lasting = self.reading.as_ref().is_none_or(|own| self.settings.read_as(own));
+        is_lasting.then(|| Prepared {
+            fresh: None,
+            cache: Arc::new(PlanCache::expecting_runs()),
+            reading: None,
+            ..self
+        })
+    }
+
+    pub(super) fn holds_for(&self, settings: &Settings) -> bool {
+        !self.reads_parameters
+            && self.settings.are_of(settings)
+            && self.now_us.is_none_or(|now_us| now_us == settings.now_us)
+    }
+
+    /// A statement that is run as it was prepared keeps what it looked up; a later run looks again.
+    pub(super) fn scope(&self, context: &QueryContext) -> Arc<Scope> {
+        let same =
+            |fresh: &&Arc<Scope>| (fresh.context.query, fresh.context.snapshot) == (context.query, context.snapshot);
+        Arc::new(self.fresh.as_ref().filter(same).map_or_else(|| Scope::new(context), |fresh| fresh.continued(context)))
+    }
+
+    /// Values in the types of its parameters. One such as a `jsonb` is a text to Arrow, so it takes its type along as a constant does.
+    pub(super) fn typed(&self, values: &[ScalarValue]) -> Result<Vec<ScalarAndMetadata>> {
+        let types = &self.params;
+        if values.len() != types.len() {
+            let message = format!(
+                "bind message supplies {} parameters, but the statement requires {}",
+                values.len(),
+                types.len()
+            );
+            return Err(Error::new(SqlState::PROTOCOL_VIOLATION, message));
+        }
+        let typed = values.iter().zip(types).map(|(value, ty)| {
+            let value = match ty {
+                PgType::Numeric(_) => convert_scalar(value, &ty.arrow(), Zone::UTC, 0),
+                _ => value.cast_to(&ty.arrow()),
+            };
+            let metadata = ty.has_own_text().then(|| FieldMetadata::new_from_field(&ty.field("", true)));
+            Ok(ScalarAndMetadata::new(value.map_err(reveal)?, metadata))
+        });
+        typed.collect()
+    }
+}

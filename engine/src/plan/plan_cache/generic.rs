@@ -1,0 +1,193 @@
+//! A generic plan: an optimized logical plan with parameters, and all that must be the same for another run to use it.
+
+use super::constants::{Constant, Evaluator, Keys, is_stable_call, lift, released};
+use super::join_conditions::AcrossJoins;
+use super::parameters::{filled_in, map_expressions, map_inner, with_opaque_calls};
+use super::template::Template;
+use crate::error::hide;
+use crate::host::{self, HostFunction};
+use crate::plan::context::Scope;
+use crate::plan::continuous::{self, Basis, Rewritten, Window};
+use crate::plan::dependencies::{Dependencies, FoldedSettings};
+use crate::settings::Shuffling;
+use crate::subquery::Apply;
+use crate::{AggregateUse, Settings};
+use datafusion::common::tree_node::{TransformedResult, TreeNode, TreeNodeRecursion};
+use datafusion::common::{DFSchema, Result, ScalarValue};
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::optimizer::{Optimizer, OptimizerRule};
+use parking_lot::Mutex;
+use proto::Error;
+use std::sync::Arc;
+
+pub(in crate::plan) struct GenericPlan {
+    settings: FoldedSettings,
+    switches: Switches,
+    pub dependencies: Dependencies,
+    aggregates: Basis,
+    /// The values of the statement's parameters, if it was lowered with them.
+    params: Option<Vec<ScalarValue>>,
+    constants: Vec<Constant>,
+    windows: Vec<Window>,
+    plan: LogicalPlan,
+    physical: Mutex<Physical>,
+}
+
+/// The settings that planners and the cut read.
+type Switches = (bool, Shuffling, bool, AggregateUse, usize);
+
+fn switches(settings: &Settings) -> Switches {
+    (settings.push_down, settings.shuffle, settings.unnest, settings.aggregates, settings.partitions)
+}
+
+enum Physical {
+    Untried,
+    Template(Arc<Template>),
+    /// Each run makes its own physical plan.
+    EachRun,
+}
+
+impl GenericPlan {
+    /// `lowered` is not analyzed, and has the statement's parameters.
+    ///
+    /// # Errors
+    /// When the statement can have no generic plan, or none with the values of this run.
+    pub fn new(
+        lowered: &LogicalPlan,
+        dependencies: Dependencies,
+        params: Option<Vec<ScalarValue>>,
+        evaluator: &Evaluator,
+        state: &SessionState,
+        scope: &Scope,
+    ) -> Result<GenericPlan> {
+        // Such calls are made in the order of the statement: one may change what another reads.
+        if any_part(lowered, |_, part, _| host::calls_session(part)) && any_part(lowered, is_stable_host_call) {
+            return Err(hide(Error::internal("it calls the session, and reads its settings or catalog")));
+        }
+        let (Analyzed { plan, constants, windows }, aggregates) =
+            Basis::of(scope, || analyzed(lowered, evaluator, state, scope))?;
+        let rules = state.optimizers().iter().cloned().map(|rule| match rule.name() {
+            "push_down_filter" => Arc::new(AcrossJoins(rule)) as Arc<dyn OptimizerRule + Send + Sync>,
+            _ => rule,
+        });
+        let plan = optimized(plan, &Optimizer::with_rules(rules.collect()), state)?;
+        let physical = Mutex::new(if needs_its_run(&plan) { Physical::EachRun } else { Physical::Untried });
+        let (settings, switches) = (FoldedSettings::of(&scope.context.settings), switches(&scope.context.settings));
+        Ok(GenericPlan { settings, switches, dependencies, aggregates, params, constants, windows, plan, physical })
+    }
+
+    pub(super) fn is_for(&self, settings: &Settings) -> bool {
+        self.switches == switches(settings) && self.settings.are_of(settings)
+    }
+
+    /// The values of its parameters; `None` when the run has other keys.
+    pub fn values(&self, evaluator: &Evaluator) -> Option<Vec<ScalarValue>> {
+        if self
+            .params
+            .as_ref()
+            .is_some_and(|params| !params.iter().eq(evaluator.params.iter().map(|param| &param.value)))
+        {
+            return None;
+        }
+        evaluator.values(&self.constants).filter(|values| self.windows.iter().all(|window| window.holds_for(values)))
+    }
+
+    pub(super) fn holds_in(&self, scope: &Scope) -> bool {
+        self.dependencies.hold_in(scope) && self.aggregates.holds_in(scope)
+    }
+
+    pub fn reads_partials(&self) -> bool {
+        self.aggregates.is_used()
+    }
+
+    pub fn with_values(&self, values: &[ScalarValue]) -> Result<LogicalPlan> {
+        filled_in(self.plan.clone(), values)
+    }
+
+    pub fn template(&self) -> Option<Arc<Template>> {
+        if let Physical::Template(template) = &*self.physical.lock() { Some(Arc::clone(template)) } else { None }
+    }
+
+    /// What to make a template of; `None` when there can be none.
+    pub fn for_template(&self) -> Result<Option<LogicalPlan>> {
+        let is_possible = !matches!(*self.physical.lock(), Physical::EachRun);
+        is_possible.then(|| with_opaque_calls(self.plan.clone())).transpose()
+    }
+
+    /// `None`: there can be none.
+    pub fn set_template(&self, template: Option<Arc<Template>>) {
+        *self.physical.lock() = template.map_or(Physical::EachRun, Physical::Template);
+    }
+}
+
+struct Analyzed {
+    plan: LogicalPlan,
+    constants: Vec<Constant>,
+    windows: Vec<Window>,
+}
+
+/// Also returns whether continuous aggregates answer it.
+fn analyzed(
+    lowered: &LogicalPlan,
+    evaluator: &Evaluator,
+    state: &SessionState,
+    scope: &Scope,
+) -> Result<(Analyzed, bool)> {
+    let (plan, constants) = lift(lowered.clone(), Keys::Deciding, evaluator)?;
+    let (literal, keys) = lift(lowered.clone(), Keys::All, evaluator)?;
+    let Some(by_literals) = continuous::rewritten(&literal, &[], state, scope)? else {
+        let plan = state.analyzer().execute_and_check(plan, state.config_options(), |_, _| {})?;
+        return Ok((Analyzed { plan, constants, windows: Vec::new() }, false));
+    };
+    let values = evaluator.values(&constants).filter(|values| !values.is_empty());
+    let by_parameters = values.map(|values| continuous::rewritten(&plan, &values, state, scope)).transpose()?.flatten();
+    // A condition in the definition of an aggregate matches only the same literal in the query.
+    let (Rewritten { plan, windows }, constants) = match by_parameters {
+        Some(rewritten) if rewritten.windows.len() == by_literals.windows.len() => (rewritten, constants),
+        _ => (by_literals, keys),
+    };
+    Ok((Analyzed { plan, constants, windows }, true))
+}
+
+fn optimized(analyzed: LogicalPlan, optimizer: &Optimizer, state: &SessionState) -> Result<LogicalPlan> {
+    let finished = optimizer.optimize(analyzed, state, |_, _| {})?.transform_up_with_subqueries(|node| {
+        let node = map_inner(node, |inner| optimized(inner, optimizer, state))?;
+        node.transform_data(|node| map_expressions(node, released))
+    });
+    finished.data()
+}
+
+/// Whether a physical plan would hold something of one run: a value that its planner computes, or a call with that run's clock,
+/// session and sequences.
+fn needs_its_run(plan: &LogicalPlan) -> bool {
+    let applies = plan.apply_with_subqueries(|node| match node {
+        LogicalPlan::Extension(own) if own.node.as_any().is::<Apply>() => Ok(TreeNodeRecursion::Stop),
+        _ => Ok(TreeNodeRecursion::Continue),
+    });
+    !matches!(applies, Ok(TreeNodeRecursion::Continue))
+        || any_part(plan, |node, part, schema| match (node, part) {
+            // The filter above has the same expressions.
+            (LogicalPlan::TableScan(_), _) => false,
+            (node, Expr::Placeholder(_)) => !matches!(node, LogicalPlan::Filter(_) | LogicalPlan::Projection(_)),
+            _ => part.is_volatile_node() || is_stable_call(part, schema),
+        })
+}
+
+fn is_stable_host_call(_: &LogicalPlan, part: &Expr, _: &DFSchema) -> bool {
+    matches!(part, Expr::ScalarFunction(call) if HostFunction::of(&call.func).is_some()) && !part.is_volatile_node()
+}
+
+/// Whether `is` holds for a part of an expression, with its node and the columns that it may read.
+fn any_part(plan: &LogicalPlan, is: impl Fn(&LogicalPlan, &Expr, &DFSchema) -> bool) -> bool {
+    let walk = plan.apply_with_subqueries(|node| {
+        let schema = merge_schema(&node.inputs());
+        node.apply_expressions(|expr| {
+            expr.apply(|part| {
+                Ok(if is(node, part, &schema) { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+            })
+        })
+    });
+    !matches!(walk, Ok(TreeNodeRecursion::Continue))
+}

@@ -1,0 +1,136 @@
+//! The parameters of a generic plan. In the logical plan they are placeholders `?0`, `?1` and so on, about which the optimizer
+//! assumes nothing but their type and that they are not NULL. DataFusion's physical planner refuses placeholders, so on the way to a
+//! template they are calls of [`Opaque`], and then slots.
+
+use crate::error::hide;
+use crate::fragment::parameter::{Slot, Values, metadata_of};
+use crate::subquery::Apply;
+use arrow::datatypes::{DataType, FieldRef};
+use datafusion::catalog::Session;
+use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::expr::Placeholder;
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
+use datafusion::logical_expr::{
+    ColumnarValue, Expr, LogicalPlan, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
+    Volatility,
+};
+use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
+use proto::Error;
+use std::sync::Arc;
+
+/// The values of the run that makes a template, from which scans estimate their rows. It is an extension of that run's config.
+pub(in crate::plan) struct TemplateValues(pub Vec<ScalarValue>);
+
+impl TemplateValues {
+    /// `None` when no template is being made.
+    pub fn of(state: &dyn Session) -> Option<Arc<TemplateValues>> {
+        state.config().get_extension()
+    }
+}
+
+pub(super) fn parameter(number: usize, field: FieldRef) -> Expr {
+    Expr::Placeholder(Placeholder::new_with_field(format!("?{number}"), Some(field)))
+}
+
+fn slot_of(expr: &Expr) -> Option<Slot> {
+    let Expr::Placeholder(Placeholder { id, field: Some(field) }) = expr else { return None };
+    Some(Slot { number: id.strip_prefix('?')?.parse().ok()?, field: Arc::clone(field) })
+}
+
+fn valued(expr: Expr, values: &[ScalarValue]) -> Result<Transformed<Expr>> {
+    expr.transform_up(|part| {
+        let Some(Slot { number, field }) = slot_of(&part) else { return Ok(Transformed::no(part)) };
+        Ok(Transformed::yes(Expr::Literal(values.value(number, field.data_type())?, metadata_of(&field))))
+    })
+}
+
+/// The filters of a scan in one run.
+pub(in crate::plan) fn with_values(filters: &[Expr], values: &[ScalarValue]) -> Result<Vec<Expr>> {
+    filters.iter().map(|filter| valued(filter.clone(), values).data()).collect()
+}
+
+/// The plan of one run.
+pub(super) fn filled_in(plan: LogicalPlan, values: &[ScalarValue]) -> Result<LogicalPlan> {
+    if values.is_empty() {
+        return Ok(plan);
+    }
+    let filled = plan.transform_up_with_subqueries(|node| {
+        let node = map_inner(node, |inner| filled_in(inner, values))?;
+        node.transform_data(|node| map_expressions(node, |expr| valued(expr, values)))
+    });
+    filled.data()
+}
+
+/// The plan that a template is made of. Filters of scans keep their placeholders, for each run to exclude chunks by.
+pub(super) fn with_opaque_calls(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let opaque = |part: Expr| {
+        let Some(slot) = slot_of(&part) else { return Ok(Transformed::no(part)) };
+        let function = Opaque { name: slot.to_string(), slot, signature: Signature::nullary(Volatility::Stable) };
+        Ok(Transformed::yes(ScalarUDF::from(function).call(Vec::new())))
+    };
+    let replaced = plan.transform_up_with_subqueries(|node| match node {
+        LogicalPlan::TableScan(_) => Ok(Transformed::no(node)),
+        node => map_expressions(node, |expr| expr.transform_up(opaque)),
+    });
+    replaced.data()
+}
+
+/// The slot for a call that [`with_opaque_calls`] has made.
+pub(super) fn slot_for(expr: &Arc<dyn PhysicalExpr>) -> Option<&Slot> {
+    Some(&expr.downcast_ref::<ScalarFunctionExpr>()?.fun().inner().downcast_ref::<Opaque>()?.slot)
+}
+
+/// Changes the expressions of one node. They keep their names, by which the nodes above refer to them.
+pub(super) fn map_expressions(
+    node: LogicalPlan,
+    mut change: impl FnMut(Expr) -> Result<Transformed<Expr>>,
+) -> Result<Transformed<LogicalPlan>> {
+    let names = NamePreserver::new(&node);
+    node.map_expressions(|expr| {
+        let name = names.save(&expr);
+        let changed = change(expr)?;
+        Ok(if changed.transformed { changed.update_data(|expr| name.restore(expr)) } else { changed })
+    })
+}
+
+/// Changes the inner plan of an [`Apply`], which no walk over an analyzed plan visits. The result must be optimized.
+pub(super) fn map_inner(
+    node: LogicalPlan,
+    change: impl FnOnce(LogicalPlan) -> Result<LogicalPlan>,
+) -> Result<Transformed<LogicalPlan>> {
+    let LogicalPlan::Extension(own) = &node else { return Ok(Transformed::no(node)) };
+    let Some(mut apply) = own.node.as_any().downcast_ref::<Apply>().cloned() else { return Ok(Transformed::no(node)) };
+    apply.inner = Arc::new(change(Arc::unwrap_or_clone(apply.inner))?);
+    apply.is_optimized = true;
+    Ok(Transformed::yes(apply.node()))
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Opaque {
+    name: String,
+    slot: Slot,
+    signature: Signature,
+}
+
+impl ScalarUDFImpl for Opaque {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _: &[DataType]) -> Result<DataType> {
+        Ok(self.slot.field.data_type().clone())
+    }
+
+    fn return_field_from_args(&self, _: ReturnFieldArgs) -> Result<FieldRef> {
+        Ok(Arc::clone(&self.slot.field))
+    }
+
+    fn invoke_with_args(&self, _: ScalarFunctionArgs) -> Result<ColumnarValue> {
+        Err(hide(Error::internal(format!("parameter {} has no value", self.name))))
+    }
+}

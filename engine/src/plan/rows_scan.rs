@@ -1,0 +1,127 @@
+//! Scans of rows that the coordinator has in memory: a catalog table's, or those that a write brings along. A template has a
+//! [`RowsScan`] in their place, which each run replaces by its own rows.
+
+use super::catalog_table::{Key, key};
+use super::context::{Relation, Scope};
+use super::plan_cache::{TemplateValues, with_values};
+use super::provider::{changed, scope};
+use crate::error::hide;
+use crate::fragment::scan::{RelationName, scan_properties};
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+use datafusion::catalog::Session;
+use datafusion::catalog::memory::MemorySourceConfig;
+use datafusion::common::stats::Precision;
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{Result, ScalarValue, Statistics};
+use datafusion::execution::TaskContext;
+use datafusion::logical_expr::Expr;
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
+use datafusion::physical_plan::statistics::StatisticsArgs;
+use datafusion::physical_plan::{
+    DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
+};
+use proto::Error;
+use std::fmt;
+use std::sync::Arc;
+
+type Plan = Arc<dyn ExecutionPlan>;
+
+#[derive(Debug)]
+pub(super) struct RowsScan {
+    relation: RelationName,
+    /// All columns of the relation.
+    whole: SchemaRef,
+    columns: Vec<usize>,
+    filters: Vec<Expr>,
+    /// How many rows there were when the template was made. Planners must take it for a guess.
+    pub rows_count: usize,
+    properties: Arc<PlanProperties>,
+}
+
+impl RowsScan {
+    /// The scan of a provider whose columns are `whole`.
+    pub fn planned(
+        relation: &RelationName,
+        whole: &SchemaRef,
+        projection: Option<&[usize]>,
+        filters: &[Expr],
+        state: &dyn Session,
+    ) -> Result<Plan> {
+        let columns = projection.map_or_else(|| (0..whole.fields().len()).collect(), <[usize]>::to_vec);
+        let properties = Arc::new(scan_properties(Arc::new(whole.project(&columns)?), 1));
+        let (relation, whole, filters) = (relation.clone(), Arc::clone(whole), filters.to_vec());
+        let scan = RowsScan { relation, whole, columns, filters, rows_count: 0, properties };
+        match TemplateValues::of(state) {
+            Some(values) => Ok(Arc::new(RowsScan { rows_count: scan.read(&values.0, &scope(state))?.1, ..scan })),
+            None => Ok(scan.read(&[], &scope(state))?.0),
+        }
+    }
+
+    /// The operator that has the rows of this run, and their number.
+    pub fn read(&self, values: &[ScalarValue], scope: &Scope) -> Result<(Plan, usize)> {
+        let chosen = |rows: &RecordBatch| rows.project(&self.columns);
+        let batches = match scope.relation(&self.relation) {
+            Some(Relation::Catalog(table)) => table.rows(&self.columns, &self.keys(values)?).map_err(hide)?,
+            Some(Relation::Rows(rows)) if rows.schema() == self.whole => vec![chosen(&rows)?],
+            Some(Relation::Changed { schema, batches, .. }) if schema == self.whole => {
+                batches.iter().map(chosen).collect::<Result<_, _>>()?
+            }
+            _ => return Err(changed()),
+        };
+        let rows_count = batches.iter().map(RecordBatch::num_rows).sum();
+        Ok((MemorySourceConfig::try_new_exec(&[batches], self.schema(), None)?, rows_count))
+    }
+
+    fn keys(&self, values: &[ScalarValue]) -> Result<Vec<Key>> {
+        let key = |filter: &Expr| {
+            let (column, values) = key(filter, &self.whole)?;
+            Some(Key { column, values: values.iter().map(|value| value.as_literal().cloned()).collect::<Option<_>>()? })
+        };
+        Ok(with_values(&self.filters, values)?.iter().filter_map(key).collect())
+    }
+}
+
+impl DisplayAs for RowsScan {
+    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl ExecutionPlan for RowsScan {
+    fn name(&self) -> &str {
+        "RowsScan"
+    }
+
+    fn properties(&self) -> &Arc<PlanProperties> {
+        &self.properties
+    }
+
+    fn children(&self) -> Vec<&Plan> {
+        Vec::new()
+    }
+
+    fn apply_expressions(
+        &self,
+        _: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
+    ) -> Result<TreeNodeRecursion> {
+        Ok(TreeNodeRecursion::Continue)
+    }
+
+    fn replace_children(self: Arc<Self>, _: Vec<Plan>, _: ReplaceChildrenOptions) -> Result<Plan> {
+        Ok(self)
+    }
+
+    fn with_new_children(self: Arc<Self>, _: Vec<Plan>) -> Result<Plan> {
+        Ok(self)
+    }
+
+    fn statistics_from_inputs(&self, _: &[Arc<Statistics>], _: &StatisticsArgs) -> Result<Arc<Statistics>> {
+        Ok(Arc::new(Statistics::new_unknown(&self.schema()).with_num_rows(Precision::Inexact(self.rows_count))))
+    }
+
+    fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
+        Err(hide(Error::internal("a template was run without its rows")))
+    }
+}
