@@ -211,7 +211,8 @@ impl<'a> Lifter<'a> {
             return Ok(once(inner));
         }
         if self.unnest
-            && let Some((input, mut values)) = unnest::looked_up(place.input, &inner, Kind::Value, &self.numbers)?
+            && let Some((input, mut values)) =
+                unnest::looked_up(place.input, &inner, Kind::Value, place.guard.as_ref(), &self.numbers)?
         {
             *place.input = input;
             return Ok(values.swap_remove(0));

@@ -270,7 +270,7 @@ impl Lifter<'_> {
         // The first row of each key is found in one pass; a join would number all of them.
         if self.unnest
             && !alone
-            && let Some((joined, values)) = unnest::looked_up(&left, &right, kind, &self.numbers)?
+            && let Some((joined, values)) = unnest::looked_up(&left, &right, kind, None, &self.numbers)?
         {
             let own = left.schema().columns().into_iter().map(Expr::Column);
             let others = right.schema().columns().into_iter().zip(values);

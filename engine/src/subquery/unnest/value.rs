@@ -29,10 +29,12 @@ use datafusion::logical_expr::{
 use std::sync::Arc;
 
 /// `input` with what `inner` yields for each row: a value for each of its columns. `None`: not this way.
+/// A key is computed only for the rows that pass `guard`, because it may fail on the others.
 pub fn looked_up(
     input: &LogicalPlan,
     inner: &LogicalPlan,
     kind: Kind,
+    guard: Option<&Expr>,
     numbers: &Numbers,
 ) -> Result<Option<(LogicalPlan, Vec<Expr>)>> {
     let outer = input.schema();
@@ -75,10 +77,13 @@ pub fn looked_up(
         Rows::First(order) => first(plan.clone(), &keys, &query.outputs, order, &relation)?,
         Rows::Only => only(plan.clone(), &keys, &query.outputs, &relation)?,
     };
-    let conditions = keys
-        .iter()
-        .zip(&side.keys)
-        .map(|((_, own), key)| Ok(from_outside(own.clone(), outer)?.eq(Expr::Column(key.clone()))));
+    let conditions = keys.iter().zip(&side.keys).map(|((_, own), key)| {
+        let own = match (from_outside(own.clone(), outer)?, guard) {
+            (own @ Expr::Column(_), _) | (own, None) => own,
+            (own, Some(guard)) => Expr::Case(Case::new(None, vec![(Box::new(guard.clone()), Box::new(own))], None)),
+        };
+        Ok(own.eq(Expr::Column(key.clone())))
+    });
     let filter = conjunction(conditions.collect::<Result<Vec<_>>>()?);
     let (left, right, equality) =
         (Arc::new(input.clone()), Arc::new(side.plan.clone()), NullEquality::NullEqualsNothing);
