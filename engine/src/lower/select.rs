@@ -4,7 +4,7 @@ use super::context::{Around, Input};
 use super::names::{Names, named};
 use super::query::Unsorted;
 use super::value::Value;
-use super::{from, function_rows, grouping, nodes, windows};
+use super::{from, function_rows, grouping, nodes, set_returning, windows};
 use datafusion::common::Result;
 use datafusion::logical_expr::{Distinct, DistinctOn, Expr, LogicalPlan, LogicalPlanBuilder, SortExpr};
 use std::collections::HashSet;
@@ -28,7 +28,17 @@ pub(super) fn select(select: &tree::Select, query: &tree::Query, needs_keys: boo
     input = with_windows(input, &select.windows, around)?;
     input = filtered(input, select.qualify.as_ref(), around)?;
     for (level, calls) in select.sets.iter().enumerate() {
-        input = function_rows::unnested(input, calls, &read_after(select, level), around)?;
+        // A list would hold all of a series, of which LIMIT wants only the beginning.
+        let stream = match &calls[..] {
+            [call] if level == 0 && query.limit.is_some() && is_one_row(select) => {
+                set_returning::stream(call, &around.over(&input))?.map(|plan| Input::new(plan, &call.columns))
+            }
+            _ => None,
+        };
+        input = match stream {
+            Some(stream) => stream,
+            None => function_rows::unnested(input, calls, &read_after(select, level), around)?,
+        };
     }
     let (context, mut names) = (around.over(&input), Names::default());
     let outputs =
@@ -51,6 +61,12 @@ pub(super) fn select(select: &tree::Select, query: &tree::Query, needs_keys: boo
     let rows = Input::new(plan, select.outputs.iter().map(|output| &output.column));
     let keys = around.over(&rows).sort_keys(&query.order_by)?;
     Ok(Unsorted { plan: rows.plan, keys })
+}
+
+/// Whether its set-returning functions are called once, for a row without columns.
+fn is_one_row(select: &tree::Select) -> bool {
+    let is_filtered = select.filter.is_some() || select.qualify.is_some();
+    select.from.is_none() && !is_filtered && select.grouping.is_none() && select.windows.is_empty()
 }
 
 fn list(outputs: Vec<(Expr, String)>) -> Vec<Expr> {

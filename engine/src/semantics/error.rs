@@ -111,7 +111,13 @@ fn first_line(text: &str) -> String {
 }
 
 /// A part of what DataFusion says, and PostgreSQL's code and words for it.
-const SAID: [(&str, &str, &str); 6] = [
+const SAID: [(&str, &str, &str); 8] = [
+    ("Uncomparable values", "0A000", "min and max of this type are not supported yet"),
+    (
+        "type for comparison operation List(",
+        "0A000",
+        "comparing arrays with different numbers of dimensions is not supported yet",
+    ),
     ("field position must not be zero", "22023", "field position must not be zero"),
     ("factorial of a negative number is undefined", "22003", "factorial of a negative number is undefined"),
     ("NTILE requires a positive integer", "22014", "argument of ntile must be greater than zero"),

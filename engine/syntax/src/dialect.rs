@@ -85,6 +85,11 @@ impl Dialect for Postgres {
         }
     }
 
+    /// A name may then follow a query of WITH after `FROM`, which is where a [`Traversal`](crate::Traversal) travels.
+    fn supports_from_first_insert(&self) -> bool {
+        true
+    }
+
     fn prec_value(&self, precedence: Precedence) -> u8 {
         BASE.prec_value(precedence)
     }

@@ -1,6 +1,6 @@
 //! SQL text to sqlparser's trees, and back: `reader` reads text in our `dialect`, and `printer` writes a tree as text that
 //! reads back as the same tree. Before parsing, `depth` refuses statements that are too deep, and `adapt` rewrites tokens that
-//! sqlparser does not know. `error` puts its errors in PostgreSQL's words, and [`walk`] visits its trees.
+//! sqlparser does not know. `error` puts its errors in PostgreSQL's words, and [`walk`] visits its trees. `traversal` reads SEARCH and CYCLE.
 //!
 //! It gives nothing a meaning: names and types are the planner's.
 //!
@@ -15,6 +15,7 @@ mod error;
 pub mod marks;
 mod printer;
 mod reader;
+mod traversal;
 pub mod walk;
 
 pub use adapt::adapted;
@@ -23,3 +24,4 @@ pub use error::{parser_error, syntax_error};
 pub use marks::call;
 pub use printer::{literal, print, print_token};
 pub use reader::{bare_tokens, parser, parser_of, statements, tokens};
+pub use traversal::Traversal;

@@ -9,6 +9,15 @@ use sqlparser::tokenizer::TokenWithSpan;
 /// The name of the argument after `VARIADIC`.
 pub const VARIADIC: &str = "\u{2063}variadic";
 
+/// The name of the field in `(row).*`.
+pub const ALL_FIELDS: &str = "\u{2063}*";
+
+/// Begins the alias in `USING (a) AS alias`, which travels as the last name of the list.
+pub const USING_ALIAS: &str = "\u{2063}alias ";
+
+/// Begins the text of a [`Traversal`](crate::Traversal).
+pub const TRAVERSAL: &str = "\u{2063}traversal ";
+
 const SEPARATOR: char = '\u{2063}';
 
 /// The name of a window whose frame has an EXCLUDE: 1 for CURRENT ROW, 2 for GROUP, 3 for TIES. `window` may be empty.

@@ -6,6 +6,7 @@ use crate::names::folded;
 use crate::scope::Role;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, AccessExpr, Expr as Written, Subscript};
+use syntax::marks::ALL_FIELDS;
 use tree::signatures::cast_context;
 use tree::{Coercion, Constant, Expr, ExprKind};
 use types::{DIMENSIONS_MAX, PgType};
@@ -16,7 +17,7 @@ impl Binder<'_> {
         let mut elements = Vec::with_capacity(written.elem.len());
         for item in &written.elem {
             let value = match item {
-                Written::Array(inner) => self.array(inner, element)?,
+                Written::Array(inner) => self.array(inner, element).and_then(|inner| self.typed(inner))?,
                 other => self.expression(other)?,
             };
             elements.push(match (element, &value.ty) {
@@ -28,18 +29,10 @@ impl Binder<'_> {
         let (elements, ty) = match (elements.is_empty(), element) {
             (false, _) => self.unify("ARRAY", elements)?,
             (true, Some(ty)) => (elements, ty.clone()),
-            (true, None) => {
-                let hint = "Explicitly cast to the desired type, for example ARRAY[]::integer[].";
-                return Err(errors::indeterminate("cannot determine type of empty array").hint(hint));
-            }
+            // As an extension, it takes its type from its place, as `'{}'` does.
+            (true, None) => return Ok(Expr::new(PgType::Unknown, ExprKind::Array(elements))),
         };
-        if ty.innermost().1 >= DIMENSIONS_MAX {
-            let given = ty.innermost().1 + 1;
-            let message =
-                format!("number of array dimensions ({given}) exceeds the maximum allowed ({DIMENSIONS_MAX})");
-            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
-        }
-        Ok(Expr::new(PgType::Array(Box::new(ty)), ExprKind::Array(elements)))
+        Ok(Expr::new(array_of(ty)?, ExprKind::Array(elements)))
     }
 
     /// `root.a[1][2].b`. The names that follow a name, or a relation's name in parentheses, continue it.
@@ -59,6 +52,7 @@ impl Binder<'_> {
         let names_max = if matches!(root, Written::Nested(_)) { 2 } else { usize::MAX };
         while let [AccessExpr::Dot(Written::Identifier(name)), rest @ ..] = chain
             && (1..names_max).contains(&names.len())
+            && name.value != ALL_FIELDS
         {
             names.push(folded(name));
             chain = rest;
@@ -186,4 +180,19 @@ impl Binder<'_> {
         let ty = PgType::Array(Box::new(PgType::Text));
         self.operator("#>", vec![document, Expr::new(ty, ExprKind::Array(path))])
     }
+}
+
+/// The type of an array that is made of such elements.
+pub(super) fn array_of(element: PgType) -> Result<PgType> {
+    let dimensions = element.innermost().1 + 1;
+    if dimensions > DIMENSIONS_MAX {
+        let message =
+            format!("number of array dimensions ({dimensions}) exceeds the maximum allowed ({DIMENSIONS_MAX})");
+        return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
+    }
+    // Functions would take the vectors for a further dimension.
+    if element.vector_element().is_some() {
+        return Err(Error::unsupported(format!("an array of {element}")));
+    }
+    Ok(PgType::Array(Box::new(element)))
 }

@@ -22,7 +22,7 @@ use types::PgType;
 pub(crate) use calls::{BoundCall, Called, FUNCTION_SCHEMAS, Given, described, signature_arguments, written_arguments};
 pub(crate) use comparisons::compared_type;
 pub(crate) use literals::whole_number;
-pub(crate) use rows::fields_of;
+pub(crate) use rows::{constructed, fields_of, is_expanded};
 pub(crate) use special::{is_special, type_called};
 
 impl Binder<'_> {
@@ -170,6 +170,8 @@ impl Binder<'_> {
 
     /// The operand and the values of a simple CASE in one type; or conditions, if they are not all compared in the same.
     fn case_operand(&mut self, operand: Expr, values: Vec<Expr>) -> Result<(Option<Expr>, Vec<Expr>)> {
+        let mut values = self.texts_as_numbers([operand].into_iter().chain(values).collect())?;
+        let operand = values.remove(0);
         let types = values.iter().map(|value| comparisons::compared_type(&operand.ty, "=", &value.ty));
         let types = types.collect::<Result<Vec<_>>>()?;
         match types.first().filter(|first| types.iter().all(|ty| ty.same_as(first))) {

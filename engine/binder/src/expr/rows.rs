@@ -6,6 +6,7 @@ use crate::errors::{self, type_name};
 use crate::names::{bare, parts};
 use proto::Result;
 use sqlparser::ast::{self, Expr as Written, FunctionArg, FunctionArgExpr};
+use syntax::marks::ALL_FIELDS;
 use tree::{Comparison, Expr, ExprKind, Test, Volatility};
 use types::PgType;
 
@@ -35,6 +36,12 @@ pub(crate) fn fields_of(row: Expr) -> Vec<Expr> {
     }
 }
 
+/// Whether it is `(row).*`, which stands for all fields in a list.
+pub(crate) fn is_expanded(written: &Written) -> bool {
+    let Written::CompoundFieldAccess { access_chain, .. } = written else { return false };
+    matches!(access_chain.last(), Some(ast::AccessExpr::Dot(Written::Identifier(name))) if name.value == ALL_FIELDS)
+}
+
 impl Binder<'_> {
     /// An operand of a comparison: the untyped fields of a row constructor stay untyped.
     pub(super) fn operand(&mut self, written: &Written) -> Result<Expr> {
@@ -61,6 +68,7 @@ impl Binder<'_> {
     pub(crate) fn add_field(&mut self, written: &Written, fields: &mut Vec<Expr>) -> Result<()> {
         match written {
             Written::QualifiedWildcard(name, _) => fields.extend(fields_of(self.row_of(name)?)),
+            other if is_expanded(other) => fields.extend(fields_of(self.value(other)?)),
             other => fields.push(self.operand(other)?),
         }
         Ok(())
@@ -87,7 +95,9 @@ impl Binder<'_> {
 
     /// A row is NULL if all its fields are, and NOT NULL if none is.
     pub(super) fn null_test(&mut self, written: &Written, negated: bool) -> Result<Expr> {
-        let value = self.value(written)?;
+        // As an extension, a later use may give a parameter its type: `$1 IS NULL OR id = $1`.
+        let value = self.expression(written)?;
+        let value = if matches!(value.kind, ExprKind::Parameter(_)) { value } else { self.typed(value)? };
         // A test of each field would compute the row once for each.
         if let PgType::Composite(fields) = &value.ty
             && !matches!(value.kind, ExprKind::Row { .. })
@@ -120,11 +130,13 @@ impl Binder<'_> {
     pub(crate) fn field(&mut self, row: Expr, name: &str) -> Result<Expr> {
         let PgType::Composite(types) = &row.ty else {
             let ty = type_name(&row.ty);
+            let name = if name == ALL_FIELDS { "*" } else { name };
             let message = format!("column notation .{name} applied to type {ty}, which is not a composite type");
             return Err(errors::wrong_object(message));
         };
         match types.iter().position(|(own, _)| own == name) {
             Some(at) => Ok(fields_of(row).swap_remove(at)),
+            None if name == ALL_FIELDS => Ok(row),
             None => Err(errors::undefined_column(format!("could not identify column \"{name}\" in record data type"))),
         }
     }

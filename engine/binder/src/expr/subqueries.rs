@@ -39,7 +39,7 @@ impl Binder<'_> {
 
     pub(super) fn array_subquery(&mut self, written: &ast::Query) -> Result<Expr> {
         let (query, ty) = self.one_column(written)?;
-        Ok(expression_of(PgType::Array(Box::new(ty)), SubqueryKind::Array, query))
+        Ok(expression_of(super::arrays::array_of(ty)?, SubqueryKind::Array, query))
     }
 
     pub(super) fn exists(&mut self, written: &ast::Query, negated: bool) -> Result<Expr> {

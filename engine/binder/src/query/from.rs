@@ -8,6 +8,7 @@ use crate::{Binder, Origin, Relation, RelationColumn, errors};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableSampleKind};
 use std::rc::Rc;
+use syntax::marks::USING_ALIAS;
 use tree::{Column, Comparison, Expr, FromItem, Join, JoinKind, RelationName, Rows, Select, Source};
 use types::PgType;
 
@@ -37,7 +38,9 @@ impl Binder<'_> {
         let mut left = self.factor(&written.relation)?;
         for join in &written.joins {
             let (mut visible, between) = (self.level().namespace.clone(), self.self_references());
-            visible.extend(left.names.clone())?;
+            // An alias of this join may yet hide a name that is there twice.
+            visible.relations.extend(left.names.relations.iter().cloned());
+            visible.columns.extend(left.names.columns.iter().cloned());
             let right = self.in_namespace(&mut visible, |binder| binder.factor(&join.relation))?;
             left = self.join(left, &join.join_operator, right)?;
             let at_end = self.self_references();
@@ -57,6 +60,12 @@ impl Binder<'_> {
 
     fn join(&mut self, mut left: Item, operator: &JoinOperator, mut right: Item) -> Result<Item> {
         let (mut kind, constraint) = match operator {
+            JoinOperator::LeftSemi(on) | JoinOperator::Semi(on) => return self.semi_join(left, on, right, false),
+            JoinOperator::LeftAnti(on) | JoinOperator::Anti(on) => return self.semi_join(left, on, right, true),
+            JoinOperator::RightSemi(on) | JoinOperator::RightAnti(on) => {
+                self.check_not_lateral(&left, &right)?;
+                return self.semi_join(right, on, left, matches!(operator, JoinOperator::RightAnti(_)));
+            }
             JoinOperator::Join(on) | JoinOperator::Inner(on) | JoinOperator::CrossJoin(on) => (JoinKind::Inner, on),
             JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => (JoinKind::Left, on),
             JoinOperator::AsOf { constraint, .. } => (JoinKind::Left, constraint),
@@ -75,7 +84,7 @@ impl Binder<'_> {
         if matches!(kind, JoinKind::Left | JoinKind::Full) {
             right.names.relations.iter_mut().for_each(|relation| relation.is_optional = true);
         }
-        let keys = match constraint {
+        let mut keys: Vec<String> = match constraint {
             JoinConstraint::Using(names) => names.iter().filter_map(|name| parts(name).pop()).collect(),
             JoinConstraint::Natural => {
                 let is_common = |name: &String| right.names.columns.iter().any(|other| other.name == *name);
@@ -83,6 +92,7 @@ impl Binder<'_> {
             }
             JoinConstraint::On(_) | JoinConstraint::None => Vec::new(),
         };
+        let alias = keys.pop_if(|name| name.starts_with(USING_ALIAS)).map(|name| name[USING_ALIAS.len()..].to_owned());
         let (merged, equalities) = self.merge(&left.names, &kind, &right.names, &keys)?;
         let mut names = left.names;
         names.extend(right.names)?;
@@ -102,9 +112,32 @@ impl Binder<'_> {
             }
             _ => (!equalities.is_empty()).then(|| Expr::all(equalities)),
         };
+        if let Some(name) = alias {
+            let relation = NamedRelation { name, columns: merged.clone(), ..NamedRelation::default() };
+            names.extend(Namespace { relations: vec![relation], columns: Vec::new() })?;
+        }
         names.columns.retain(|column| !keys.contains(&column.name));
         names.columns.splice(..0, merged);
         Ok(Item { from: FromItem::Join(Box::new(Join { kind, left: left.from, right: right.from, condition })), names })
+    }
+
+    /// As an extension, the rows of `kept` that have a partner in `other`, or those that have none.
+    fn semi_join(&mut self, kept: Item, on: &JoinConstraint, other: Item, is_anti: bool) -> Result<Item> {
+        let names = kept.names.clone();
+        let FromItem::Join(join) = self.join(kept, &JoinOperator::Inner(on.clone()), other)?.from else {
+            unreachable!("it was just joined")
+        };
+        let mut select = |from, filter| {
+            let outputs = vec![self.computed("found", Expr::boolean(true))];
+            selection(Select { from, filter, outputs, ..Select::default() })
+        };
+        let (query, one_row) = (select(Some(join.right), join.condition), select(None, None));
+        let subquery = tree::Subquery { kind: tree::SubqueryKind::Exists, query };
+        let exists = Expr::condition(tree::ExprKind::Subquery(Box::new(subquery)));
+        let one_row = self.in_level(crate::scope::Level::default(), |binder| Ok(binder.derived(one_row)))?;
+        let (right, condition) = (FromItem::Source(Box::new(one_row)), if is_anti { exists.negated() } else { exists });
+        let join = Join { kind: JoinKind::Inner, left: join.left, right, condition: Some(condition) };
+        Ok(Item { from: FromItem::Join(Box::new(join)), names })
     }
 
     /// The columns of USING, and the conditions that both sides are equal in them. Of an inner or left join such a column is
@@ -226,9 +259,17 @@ impl Binder<'_> {
         alias: Option<&TableAlias>,
     ) -> Result<Item> {
         let origins = columns.iter().map(|column| self.facts(column.id).origin.clone()?.stored).collect();
-        let column = |own: &Column| RelationColumn { name: own.name.clone(), ty: own.ty.clone(), hidden: false };
-        let relation =
-            Relation { schema: None, columns: columns.iter().map(column).collect(), primary_key: Vec::new() };
+        let shown_count = columns.len() - self.hidden_count(&rows);
+        let column = |(at, own): (usize, &Column)| RelationColumn {
+            name: own.name.clone(),
+            ty: own.ty.clone(),
+            hidden: at >= shown_count,
+        };
+        let relation = Relation {
+            schema: None,
+            columns: columns.iter().enumerate().map(column).collect(),
+            primary_key: Vec::new(),
+        };
         self.source(name, rows, relation, origins, alias)
     }
 

@@ -1,5 +1,6 @@
 //! Queries. This file has their bodies, VALUES and limits. `select` has the clauses of a SELECT, with `from`, `functions`
-//! (in FROM), `grouping` and `ordering`; `sets` has set operations, and `with` the named queries.
+//! (in FROM), `grouping` and `ordering`; `sets` has set operations, and `with` the named queries, with SEARCH and
+//! CYCLE in `traversal`.
 
 mod from;
 mod functions;
@@ -9,6 +10,7 @@ mod populated;
 mod returned;
 mod select;
 mod sets;
+mod traversal;
 mod with;
 
 use crate::scope::{Clause, Level, NamedColumn, Role};

@@ -1,6 +1,6 @@
 //! The clauses of a SELECT, in the order in which PostgreSQL analyzes them, so that the same mistake is reported first.
 
-use crate::expr::fields_of;
+use crate::expr::{fields_of, is_expanded};
 use crate::names::{bare, folded, parts};
 use crate::scope::{Clause, Level};
 use crate::{Binder, errors};
@@ -100,6 +100,7 @@ impl Binder<'_> {
             let (columns, written) = match item {
                 SelectItem::UnnamedExpr(written) => match bare(written) {
                     ast::Expr::QualifiedWildcard(name, _) => (self.columns_of(name)?, None),
+                    row if is_expanded(row) => (named_fields(self.value(row)?)?, None),
                     _ => {
                         let value = self.expression(written)?;
                         (vec![(self.output_name(written, &value), value)], Some(written))
@@ -113,7 +114,7 @@ impl Binder<'_> {
                     (self.columns_of(name)?, None)
                 }
                 SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::Expr(row), _) => {
-                    (self.fields(row)?, None)
+                    (named_fields(self.value(row)?)?, None)
                 }
                 SelectItem::ExprWithAliases { .. } => return Err(errors::syntax("syntax error at or near \"(\"")),
             };
@@ -162,11 +163,6 @@ impl Binder<'_> {
         let relation = self.relation_named(parts(name)).map_err(|error| errors::at_name(error, name))?;
         let shown = relation.columns.iter().filter(|column| !column.hidden);
         Ok(shown.map(|column| (column.name.clone(), column.value.clone())).collect())
-    }
-
-    /// `(row).*`
-    fn fields(&mut self, written: &ast::Expr) -> Result<Vec<(String, Expr)>> {
-        named_fields(self.value(written)?)
     }
 
     /// An output that is sorted, grouped or compared cannot wait for its type.

@@ -6,7 +6,9 @@ use crate::errors::{self, type_name};
 use crate::names::{folded, parts};
 use proto::Result;
 use sqlparser::ast::{self, CteAsMaterialized, LimitClause, SetExpr};
+use std::collections::HashSet;
 use std::ops::ControlFlow;
+use syntax::Traversal;
 use tree::{Column, Cte, CteRef, FromItem, Query, Rows, Select, SetOperation, SetOperator};
 use types::PgType;
 
@@ -20,6 +22,8 @@ pub(crate) struct NamedQuery {
     is_repeatable: bool,
     /// Its recursive term is being bound.
     is_pending: bool,
+    /// How many of its last columns `*` leaves out: within itself, those of SEARCH and CYCLE.
+    hidden_count: usize,
 }
 
 impl Binder<'_> {
@@ -31,8 +35,8 @@ impl Binder<'_> {
     ) -> Result<Query> {
         let Some(with) = with else { return bind(self) };
         let first = self.ctes.len();
-        let mut ctes = Vec::<Cte>::new();
-        for written in &with.cte_tables {
+        let (mut ctes, ordered) = (Vec::<Cte>::new(), in_order_of_use(with)?);
+        for written in &ordered {
             let name = folded(&written.alias.name);
             if ctes.iter().any(|before| before.name == name) {
                 return Err(errors::duplicate_alias(format!("WITH query name \"{name}\" specified more than once")));
@@ -40,7 +44,7 @@ impl Binder<'_> {
             ctes.push(self.cte(name, written, with.recursive)?);
         }
         let mut query = bind(self)?;
-        for ((cte, named), written) in ctes.iter_mut().zip(self.ctes.drain(first..)).zip(&with.cte_tables) {
+        for ((cte, named), written) in ctes.iter_mut().zip(self.ctes.drain(first..)).zip(ordered) {
             let is_materialized = written.materialized == Some(CteAsMaterialized::Materialized);
             cte.shared = named.uses_count > 1 && (is_materialized || !named.is_repeatable);
         }
@@ -59,6 +63,7 @@ impl Binder<'_> {
             uses_count: 0,
             is_repeatable: true,
             is_pending: false,
+            hidden_count: 0,
         });
         Ok(id)
     }
@@ -69,11 +74,20 @@ impl Binder<'_> {
         let recursive = may_recurse && mentions(&*written.query, &name);
         let query = match recursive {
             true => self.with_scope(written.query.with.as_ref(), |binder| binder.recursive(&name, id, written))?,
+            false if Traversal::of(written)?.is_some() => return Err(errors::syntax("WITH query is not recursive")),
             false => self.query(&written.query)?,
         };
         let columns = renamed(&name, written, &query.columns)?;
         let is_repeatable = self.unrepeatable_count == unrepeatable_before;
-        self.ctes.push(NamedQuery { name: name.clone(), id, columns, uses_count: 0, is_repeatable, is_pending: false });
+        self.ctes.push(NamedQuery {
+            name: name.clone(),
+            id,
+            columns,
+            uses_count: 0,
+            is_repeatable,
+            is_pending: false,
+            hidden_count: 0,
+        });
         Ok(Cte { id, name, query, recursive, shared: false })
     }
 
@@ -89,6 +103,9 @@ impl Binder<'_> {
         }
         check_clauses(&written.query)?;
         let left = self.body(left).and_then(|left| self.closed(left))?;
+        let (width, own) = (left.columns.len(), renamed(name, written, &left.columns)?);
+        let added = self.added_columns(written, &own)?;
+        let left = self.with_added(left, width, &added)?;
         let mut columns = renamed(name, written, &left.columns)?;
         columns.iter_mut().for_each(|column| column.ty = column.ty.without_modifiers());
         let types = columns.iter().map(|column| column.ty.clone()).collect::<Vec<_>>();
@@ -99,11 +116,13 @@ impl Binder<'_> {
             uses_count: 0,
             is_repeatable: true,
             is_pending: true,
+            hidden_count: added.count(),
         });
-        let right = self.body(right)?;
+        let mut right = self.body(right)?;
         if self.ctes.pop().is_some_and(|itself| itself.uses_count > 1) {
             return Err(misplaced(name, "more than once"));
         }
+        self.pass_added(&mut right, id, &added)?;
         for ((first, overall), number) in types.iter().zip(common_types("UNION", &left, &right)?).zip(1..) {
             // As an extension, wider integers are converted: they fit, or are an error.
             let is_integer = |ty: &PgType| matches!(ty, PgType::Int2 | PgType::Int4 | PgType::Int8);
@@ -115,7 +134,14 @@ impl Binder<'_> {
                 return Err(error.hint("Cast the output of the non-recursive term to the correct type."));
             }
         }
+        if added.count() > 0 {
+            right = self.with_types(right, &types).and_then(|right| self.with_added(right, width, &added))?;
+        }
         self.combined(SetOperation { operator: SetOperator::Union, all: is_all(*set_quantifier)?, left, right }, &types)
+    }
+
+    pub(super) fn hidden_count(&self, rows: &Rows) -> usize {
+        self.ctes.iter().find(|named| *rows == Rows::Cte(named.id)).map_or(0, |named| named.hidden_count)
     }
 
     /// Counts as one use.
@@ -161,6 +187,37 @@ impl Binder<'_> {
             FromItem::Join(join) => self.reads_pending(&join.left) || self.reads_pending(&join.right),
         }
     }
+}
+
+/// Under RECURSIVE, a query may read those that are written after it. They are bound before it.
+fn in_order_of_use(with: &ast::With) -> Result<Vec<&ast::Cte>> {
+    if !with.recursive {
+        return Ok(with.cte_tables.iter().collect());
+    }
+    let mut unbound: HashSet<String> = with.cte_tables.iter().map(|cte| folded(&cte.alias.name)).collect();
+    let (mut waiting, mut ordered) =
+        (with.cte_tables.iter().map(|cte| (cte, others_read(cte))).collect::<Vec<_>>(), Vec::new());
+    while !waiting.is_empty() {
+        let next = waiting.iter().position(|(_, read)| !read.iter().any(|name| unbound.contains(name)));
+        let next = next.ok_or_else(|| errors::not_allowed("mutual recursion between WITH items is not implemented"))?;
+        let (cte, _) = waiting.remove(next);
+        unbound.remove(&folded(&cte.alias.name));
+        ordered.push(cte);
+    }
+    Ok(ordered)
+}
+
+/// The unqualified names that it reads, without its own and those of its own WITH.
+fn others_read(cte: &ast::Cte) -> HashSet<String> {
+    let mut read = HashSet::new();
+    let _ = syntax::walk::visit_relations(&*cte.query, |relation: &ast::ObjectName| {
+        read.extend(<[String; 1]>::try_from(parts(relation)).into_iter().flatten());
+        ControlFlow::<()>::Continue(())
+    });
+    for own in cte.query.with.iter().flat_map(|with| &with.cte_tables).chain([cte]) {
+        read.remove(&folded(&own.alias.name));
+    }
+    read
 }
 
 pub(crate) fn mentions(part: &impl syntax::walk::Tree, name: &str) -> bool {

@@ -1,14 +1,18 @@
 //! Clauses that PostgreSQL has and sqlparser lacks, written as ones that mean the same: a text continued on the next line,
 //! `CONNECTION LIMIT -1`, `ALTER ROLE … SET name = a, b`, `VARIADIC`, `CREATE RECURSIVE VIEW`, `f() AS (a int)`, the target of
-//! `ON CONFLICT`, `OPERATOR(pg_catalog.=) ANY`, and what changes nothing here: `COST`, `ROWS`, `WITHOUT OIDS`, `COLLATE "C"` behind a type.
+//! `ON CONFLICT`, `USING (a) AS name`, `(row).*`, SEARCH and CYCLE,
+//! `OPERATOR(pg_catalog.=) ANY`, and what changes nothing here: `COST`, `ROWS`, `WITHOUT OIDS`, `COLLATE "C"` behind a type.
 
 use super::grouping;
 use super::words::Words;
 use crate::sql::session::setting_statements::list_value;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-use syntax::marks::{CONFLICT_EXPRESSION, CONFLICT_PREDICATE, VARIADIC};
-use syntax::print_token;
+use syntax::marks::{ALL_FIELDS, CONFLICT_EXPRESSION, CONFLICT_PREDICATE, TRAVERSAL, USING_ALIAS, VARIADIC};
+use syntax::{Traversal, print_token};
+
+/// The most tokens that SEARCH and CYCLE may have together.
+const TRAVERSAL_TOKENS_MAX: usize = 256;
 
 /// `None` for a statement that has none of them.
 pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
@@ -28,7 +32,11 @@ pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>>
     let mut words = Words { tokens, next: 0 };
     while let Some(token) = tokens.get(words.next) {
         let start = words.next;
+        let is_after_parenthesis = start > 0 && tokens[start - 1].token == Token::RParen;
         let replacement = match &token.token {
+            Token::Period if is_after_parenthesis => (words.take_token(&Token::Period)
+                && words.take_token(&Token::Mul))
+            .then(|| vec![Token::Period, Token::make_word(ALL_FIELDS, Some('"'))]),
             Token::SingleQuotedString(_) => continued(&mut words),
             Token::Word(_) if of_role => {
                 no_limit(&mut words).or_else(|| setting(Words { next: start, ..words }, &mut words))
@@ -43,9 +51,9 @@ pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>>
                 Keyword::RECURSIVE if of_view => recursive_view(&mut words),
                 Keyword::WITH if of_table && depth == 0 => super::options::with_clause(&mut words),
                 Keyword::WITH if of_view && depth == 0 => view_options(&mut words),
-                Keyword::AS if !is_create && start > 0 && tokens[start - 1].token == Token::RParen => {
-                    columns_alone(&mut words)
-                }
+                Keyword::AS if !is_create && is_after_parenthesis => columns_alone(&mut words),
+                Keyword::USING => using_alias(&mut words),
+                Keyword::SEARCH | Keyword::CYCLE if is_after_parenthesis => traversal(&mut words),
                 Keyword::COLLATE if !of_view => bytewise(&mut words),
                 Keyword::OPERATOR => quantified_operator(&mut words),
                 Keyword::CONFLICT => conflict_target(&mut words),
@@ -150,6 +158,29 @@ fn columns_alone(words: &mut Words<'_>) -> Option<Vec<Token>> {
     words.take("AS").then(|| vec![Token::make_keyword("AS"), Token::make_word("record", Some('"'))])
 }
 
+fn using_alias(words: &mut Words<'_>) -> Option<Vec<Token>> {
+    let start = words.next;
+    (words.take("USING") && words.take_token(&Token::LParen)).then(|| words.names())??;
+    let list = passed(words, start);
+    let alias = (words.take_token(&Token::RParen) && words.take("AS")).then(|| words.name())??;
+    let alias = Token::make_word(&format!("{USING_ALIAS}{alias}"), Some('"'));
+    Some([list, vec![Token::Comma, alias, Token::RParen]].concat())
+}
+
+fn traversal(words: &mut Words<'_>) -> Option<Vec<Token>> {
+    let start = words.next;
+    let mut parser =
+        syntax::parser_of(words.tokens[start..].iter().take(TRAVERSAL_TOKENS_MAX).copied().cloned().collect());
+    Traversal::parse(&mut parser).ok()?;
+    words.next = (start + parser.index()).min(words.tokens.len());
+    Some(vec![Token::make_keyword("FROM"), marked(TRAVERSAL, &passed(words, start))])
+}
+
+/// A name that holds the text of these tokens.
+fn marked(mark: &str, tokens: &[Token]) -> Token {
+    Token::make_word(&format!("{mark}{}", tokens.iter().map(print_token).collect::<Vec<_>>().join(" ")), Some('"'))
+}
+
 /// All texts are sorted so.
 fn bytewise(words: &mut Words<'_>) -> Option<Vec<Token>> {
     let name = words.take("COLLATE").then(|| words.relation())??.1;
@@ -172,9 +203,7 @@ fn quantified_operator(words: &mut Words<'_>) -> Option<Vec<Token>> {
 /// Expressions and the predicate become further names in the list, marked as what they are.
 fn conflict_target(words: &mut Words<'_>) -> Option<Vec<Token>> {
     (words.take("CONFLICT") && words.take_token(&Token::LParen)).then_some(())?;
-    let marked = |mark: &str, tokens: &[Token]| {
-        Token::make_word(&format!("{mark}{}", tokens.iter().map(print_token).collect::<Vec<_>>().join(" ")), Some('"'))
-    };
+
     let mut items = words.list(|words| {
         let start = words.next;
         while !matches!(words.peek()?, Token::Comma | Token::RParen) {

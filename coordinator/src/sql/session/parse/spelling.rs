@@ -39,7 +39,7 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Spelled {
     let mut may_log_in = false;
     // Between SELECT and the next clause, outside of parentheses.
     let mut in_select_list = false;
-    // Depths of the parentheses around VALUES that became a sub-select.
+    // Depths of the parentheses around queries that became a sub-select.
     let mut selects_of_values = Vec::new();
     // Tokens before it were read already.
     let mut next = 0;
@@ -141,8 +141,11 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Spelled {
                 before = Before::Word(Keyword::FROM);
                 continue;
             }
-            // As a value it is known behind SELECT only.
-            _ if keyword == Keyword::VALUES && before == Before::Open && wants_value(opened_by) => {
+            // As values, these queries are known only behind SELECT.
+            _ if before == Before::Open
+                && wants_value(opened_by)
+                && (keyword == Keyword::VALUES || opened_by != Before::Open && begins_set_operation(&tokens[at..])) =>
+            {
                 let all = TokenWithSpan::new(Token::Mul, token.span);
                 let open = TokenWithSpan::new(Token::LParen, token.span);
                 spelled.tokens.extend([written("SELECT"), all, written("FROM"), open, token.clone()]);
@@ -178,6 +181,10 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Spelled {
             first = keyword;
         }
         before = match &token.token {
+            // These are part of the operator before them.
+            _ if before == Before::Other && matches!(keyword, Keyword::ANY | Keyword::SOME | Keyword::ALL) => {
+                Before::Other
+            }
             Token::Word(_) => Before::Word(keyword),
             Token::LParen => Before::Open,
             Token::RParen => Before::Close,
@@ -194,6 +201,17 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Spelled {
         spelled.tokens.push(TokenWithSpan::new(Token::make_keyword("LOGIN"), last.span));
     }
     spelled
+}
+
+/// Whether the tokens begin with `(…) UNION`, or with another set operator there.
+fn begins_set_operation(tokens: &[TokenWithSpan]) -> bool {
+    let mut depth = 0;
+    let mut rest = significant(tokens).skip_while(|token| {
+        depth += i32::from(**token == Token::LParen) - i32::from(**token == Token::RParen);
+        depth > 0
+    });
+    tokens[0].token == Token::LParen
+        && matches!(rest.nth(1).map(keyword_of), Some(Keyword::UNION | Keyword::INTERSECT | Keyword::EXCEPT))
 }
 
 fn is_type(word: &str) -> bool {

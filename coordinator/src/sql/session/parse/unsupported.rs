@@ -29,9 +29,7 @@ pub(super) fn refusal(tokens: &[&TokenWithSpan]) -> Option<Error> {
     if behind(&["WHERE", "CURRENT", "OF"]).is_some() {
         return Some(Error::unsupported("WHERE CURRENT OF").hint("Name the row by its key."));
     }
-    if [["SEARCH", "DEPTH"], ["SEARCH", "BREADTH"]].iter().any(|phrase| behind(phrase).is_some()) {
-        return Some(Error::unsupported("SEARCH in a recursive query"));
-    }
+
     if behind(&["DROP", "DATABASE"]).is_some() && behind(&["FORCE"]).is_some() {
         let hint = "End the database's sessions with pg_terminate_backend, and drop it without FORCE.";
         return Some(Error::unsupported("DROP DATABASE with FORCE").hint(hint));

@@ -1,6 +1,7 @@
 //! The form in which columns keep their values. The binder has given the values their types; a plan may hold them otherwise.
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use arrow::datatypes::DataType;
+use arrow::array::{ListArray, Array, ArrayRef, AsArray, RecordBatch};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{Schema, SchemaRef};
 use engine::{ColumnDef, PgType, TableDef};
@@ -37,7 +38,7 @@ impl RowCoercion<'_> {
     pub fn fit(&self, batch: &RecordBatch) -> Result<RecordBatch> {
         let columns = batch.columns().iter().take(self.table.columns.len()).enumerate();
         let columns = columns.map(|(place, array)| self.column(place, array)).collect::<Result<Vec<_>>>()?;
-        RecordBatch::try_new(self.schema(), columns).map_err(|error| Error::internal(error.to_string()))
+        table_rows(self.schema(), columns)
     }
 
     /// `rows` with other values in the columns at these places.
@@ -64,6 +65,15 @@ pub fn fitted(columns: &[ColumnDef], batch: &RecordBatch, context: TimeContext) 
     let fields = columns.iter().map(|column| column.field().with_nullable(true)).collect::<Vec<_>>();
     let fitted = RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays.collect::<Result<Vec<_>>>()?);
     fitted.map_err(|error| Error::internal(error.to_string()))
+}
+
+/// # Errors
+/// `0A000` for a table without columns, whose rows cannot be stored.
+pub(super) fn table_rows(schema: SchemaRef, columns: Vec<ArrayRef>) -> Result<RecordBatch> {
+    if columns.is_empty() {
+        return Err(Error::unsupported("INSERT into a table without columns"));
+    }
+    RecordBatch::try_new(schema, columns).map_err(|error| Error::internal(error.to_string()))
 }
 
 fn fitted_column(column: &ColumnDef, array: &ArrayRef, context: TimeContext) -> Result<ArrayRef> {
@@ -96,7 +106,12 @@ pub fn fitted_array(name: &str, ty: &PgType, array: &ArrayRef, context: TimeCont
             }
             builder.finish()
         }
-        false if *array.data_type() == numeric::FREE => numeric::to_decimals(array, &wanted)?,
+        false if let (Some(lists), PgType::Array(element), DataType::List(item)) = (array.as_list_opt::<i32>(), ty, &wanted)
+ && matches!(ty.innermost().0, PgType::Numeric(_)) => {
+let (offsets, elements) = (lists.offsets().clone(), fitted_array(name, element, lists.values(), context)?);
+std::sync::Arc::new(ListArray::new(item.clone(), offsets, elements, lists.nulls().cloned()))
+}
+false if *array.data_type() == numeric::FREE => numeric::to_decimals(array, &wanted)?,
         false if wanted == numeric::FREE => numeric::to_free(array)?,
         // By default Arrow turns a value that it cannot convert into NULL.
         false => cast_with_options(array, &wanted, &CastOptions { safe: false, ..CastOptions::default() }).map_err(

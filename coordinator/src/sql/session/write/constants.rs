@@ -386,7 +386,7 @@ impl Rows {
         self.text_bytes = 0;
         // The columns before a value that did not fit are longer by it.
         let columns = self.columns.iter_mut().map(|column| column.finish().slice(0, count)).collect();
-        RecordBatch::try_new(schema, columns).map_err(|error| Error::internal(error.to_string()))
+        super::assign::table_rows(schema, columns)
     }
 }
 
