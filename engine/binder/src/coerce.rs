@@ -85,6 +85,10 @@ impl Binder<'_> {
     /// `value` as the `ty` that a clause such as WHERE or LIMIT takes.
     pub(crate) fn argument_of(&mut self, clause: &str, value: Expr, ty: &PgType) -> Result<Expr> {
         let value = self.typed_as(value, ty)?;
+        // As an extension, these two take an integer other than 0 for true.
+        if matches!(clause, "CASE/WHEN" | "FILTER") && matches!(value.ty, PgType::Int2 | PgType::Int4 | PgType::Int8) {
+            return self.cast(value, ty);
+        }
         if !value.ty.same_as(ty) && cast_context(&value.ty, ty).is_none_or(|context| context == Coercion::Explicit) {
             let given = type_name(&value.ty);
             return Err(errors::mismatch(format!("argument of {clause} must be type {ty}, not type {given}")));
@@ -102,7 +106,10 @@ impl Binder<'_> {
 
     /// An untyped value is text where nothing says otherwise.
     pub(crate) fn typed(&mut self, value: Expr) -> Result<Expr> {
-        self.typed_as(value, &PgType::Text)
+        match value.kind {
+            ExprKind::Array(_) => self.typed_as(value, &PgType::Array(Box::new(PgType::Text))),
+            _ => self.typed_as(value, &PgType::Text),
+        }
     }
 
     fn typed_as(&mut self, value: Expr, ty: &PgType) -> Result<Expr> {
@@ -114,6 +121,7 @@ impl Binder<'_> {
 
     /// The values in their common type, and that type. `construct` names them in an error.
     pub(crate) fn unify(&mut self, construct: &str, values: Vec<Expr>) -> Result<(Vec<Expr>, PgType)> {
+        let values = self.beside_texts(construct, values)?;
         let mut types = values.iter().map(|value| &value.ty).collect::<Vec<_>>();
         // A `character(n)` gets its blanks from its type, so a literal beside it must not take the length away.
         if types.iter().any(|ty| matches!(ty, PgType::Bpchar(Some(_)))) {
@@ -145,6 +153,8 @@ impl Binder<'_> {
             ExprKind::Constant(Constant::Text(text)) => {
                 self.read(&text, ty).inspect_err(|_| self.unreadable_literal = Some(text))
             }
+            // `ARRAY[]`.
+            ExprKind::Array(_) => self.read("{}", ty),
             _ => Ok(Expr::null(ty.clone())),
         }
     }

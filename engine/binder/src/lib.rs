@@ -20,6 +20,7 @@ mod coerce;
 mod definition;
 mod errors;
 mod expr;
+mod extensions;
 mod names;
 mod objects;
 mod policies;
@@ -138,6 +139,7 @@ struct Binder<'a> {
     /// The presence columns that some whole row reads.
     presences: HashSet<ColumnRef>,
     parameters: Vec<Option<PgType>>,
+    mentioned_parameters: HashSet<usize>,
     /// How many constructs so far might give other rows when they are run again.
     unrepeatable_count: usize,
     /// The literal that could not be read, so that the error can point to it.
@@ -161,6 +163,7 @@ impl<'a> Binder<'a> {
             parameters: variables
                 .chain(parameters.iter().skip(environment.variables.all.len()).map(declared))
                 .collect(),
+            mentioned_parameters: HashSet::new(),
             unrepeatable_count: 0,
             unreadable_literal: None,
             warnings: Vec::new(),
@@ -185,11 +188,11 @@ impl<'a> Binder<'a> {
         })
     }
 
-    /// A parameter that was announced without a type and is never used is text.
+    /// A parameter that was announced without a type and is never used is text. So is one whose uses ask for no type.
     fn parameter_types(&self, announced_count: usize) -> Result<Vec<PgType>> {
         let ty = |(at, ty): (usize, &Option<PgType>)| match ty {
             Some(ty) => Ok(ty.clone()),
-            None if at < announced_count => Ok(PgType::Text),
+            None if at < announced_count || self.mentioned_parameters.contains(&at) => Ok(PgType::Text),
             None => Err(errors::indeterminate(format!("could not determine data type of parameter ${}", at + 1))),
         };
         self.parameters.iter().enumerate().map(ty).collect()

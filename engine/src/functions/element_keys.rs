@@ -3,15 +3,18 @@
 //!
 //! Intervals and floats keep their type, and use `canonical` instead.
 
+use super::FUNCTIONS;
 use super::canonical::canonical;
-use super::scalar::{Function, Overload, raise};
+use super::scalar::{Call, Function, Overload, raise};
 use super::types::NUMERIC;
 use crate::PgType;
-use arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder, ListArray};
-use arrow::compute::cast;
+use crate::semantics::equality::key_function;
+use arrow::array::{Array, ArrayRef, AsArray, BinaryBuilder, ListArray, UInt32Array, make_comparator};
+use arrow::compute::{SortOptions, cast, take};
 use arrow::datatypes::{DataType, Field};
-use datafusion::common::Result;
-use datafusion::logical_expr::ScalarUDF;
+use datafusion::common::{Result, ScalarValue};
+use datafusion::logical_expr::{ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF};
+use proto::Error;
 use std::sync::Arc;
 use types::jsonb_key;
 use types::numeric::{Numbers, NumericBuilder};
@@ -20,8 +23,12 @@ use types::numeric::{Numbers, NumericBuilder};
 pub(crate) const NUMERIC_KEYS: &str = "numeric_element_keys";
 pub(crate) const JSONB_KEYS: &str = "jsonb_element_keys";
 
+/// `(array, the type of its elements, descending, nulls first)` sorts elements of a type that has a `key_function`.
+pub(crate) const SORTED_BY_KEY: &str = "array_sorted_by_key";
+
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
+        Function::new(SORTED_BY_KEY, |types| Some(Overload::new(types, types.first()?.clone())), sorted).udf(),
         Function::new(NUMERIC_KEYS, |types| overload(types, NUMERIC), |call| mapped(&call.array(0)?, numerics)).udf(),
         Function::new(JSONB_KEYS, |types| overload(types, DataType::Binary), |call| mapped(&call.array(0)?, documents))
             .udf(),
@@ -55,6 +62,32 @@ fn mapped(values: &ArrayRef, leaf: fn(&ArrayRef) -> Result<ArrayRef>) -> Result<
     let elements = mapped(lists.values(), leaf)?;
     let item = Arc::new(Field::new_list_field(elements.data_type().clone(), true));
     Ok(Arc::new(ListArray::try_new(item, lists.offsets().clone(), elements, lists.nulls().cloned())?))
+}
+
+fn sorted(call: &Call) -> Result<ArrayRef> {
+    let is_set = |at: usize| call.scalar(at) == Some(&ScalarValue::Boolean(Some(true)));
+    let ty = call.scalar(1).and_then(|name| PgType::parse(name.try_as_str()??));
+    let found = ty.and_then(|ty| Some((FUNCTIONS.scalar(key_function(&ty)?)?, ty)));
+    let (key, ty) = found.ok_or_else(|| raise(Error::internal("the elements of this array have no key")))?;
+    let arrays = call.array(0)?;
+    let (item, offsets, elements, nulls) = arrays.as_list::<i32>().clone().into_parts();
+
+    let mut args = vec![ColumnarValue::Array(Arc::clone(&elements))];
+    args.extend(matches!(ty, PgType::Enum(_)).then(|| call.args[1].clone()));
+    let arg_fields = args.iter().map(|arg| Arc::new(Field::new("", arg.data_type(), true))).collect::<Vec<_>>();
+    let return_field =
+        key.return_field_from_args(ReturnFieldArgs { arg_fields: &arg_fields, scalar_arguments: &[None, None] })?;
+    let (number_rows, config_options) = (elements.len(), Arc::new(call.config.clone()));
+    let keys =
+        key.invoke_with_args(ScalarFunctionArgs { args, arg_fields, number_rows, return_field, config_options })?;
+    let keys = keys.into_array(number_rows)?;
+
+    let compare = make_comparator(&keys, &keys, SortOptions { descending: is_set(2), nulls_first: is_set(3) })?;
+    let mut order = (0..number_rows as u32).collect::<Vec<_>>();
+    for ends in offsets.windows(2) {
+        order[ends[0] as usize..ends[1] as usize].sort_by(|a, b| compare(*a as usize, *b as usize));
+    }
+    Ok(Arc::new(ListArray::try_new(item, offsets, take(&elements, &UInt32Array::from(order), None)?, nulls)?))
 }
 
 fn numerics(values: &ArrayRef) -> Result<ArrayRef> {

@@ -2,14 +2,13 @@
 //! ranges of rows, so an aggregate over what is left of one is a window function of its own. As in PostgreSQL, each row's
 //! frame is gone through anew.
 
+use super::frame_aggregate::FrameAggregate;
 use arrow::array::{ArrayRef, make_comparator, new_empty_array};
 use arrow::compute::SortOptions;
-use arrow::datatypes::{DataType, FieldRef, Schema};
+use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::{Result, ScalarValue};
-use datafusion::logical_expr::function::{AccumulatorArgs, PartitionEvaluatorArgs, WindowUDFFieldArgs};
-use datafusion::logical_expr::{Accumulator, AggregateUDF, PartitionEvaluator, Signature, WindowUDF, WindowUDFImpl};
-use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::expressions::Column;
+use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldArgs};
+use datafusion::logical_expr::{AggregateUDF, PartitionEvaluator, Signature, WindowUDF, WindowUDFImpl};
 use std::ops::Range;
 use std::sync::Arc;
 use tree::Exclusion;
@@ -82,46 +81,17 @@ impl WindowUDFImpl for Excluded {
     }
 
     fn partition_evaluator(&self, args: PartitionEvaluatorArgs) -> Result<Box<dyn PartitionEvaluator>> {
-        let fields = args.input_fields().to_vec();
-        let exprs = fields.iter().enumerate();
-        let exprs = exprs.map(|(at, field)| Arc::new(Column::new(field.name(), at)) as Arc<dyn PhysicalExpr>);
-        Ok(Box::new(Evaluator {
-            aggregate: Arc::clone(&self.aggregate),
-            exclusion: self.exclusion,
-            result: self.aggregate.return_field(&fields)?,
-            exprs: exprs.collect(),
-            schema: Schema::new(fields.clone()),
-            fields,
-            ignore_nulls: args.ignore_nulls(),
-        }))
+        let mut aggregate = FrameAggregate::new(&self.aggregate, args.input_exprs(), args.input_fields())?;
+        aggregate.ignore_nulls = args.ignore_nulls();
+        Ok(Box::new(Evaluator { aggregate, exclusion: self.exclusion, args_count: args.input_fields().len() }))
     }
 }
 
 #[derive(Debug)]
 struct Evaluator {
-    aggregate: Arc<AggregateUDF>,
+    aggregate: FrameAggregate,
     exclusion: Exclusion,
-    fields: Vec<FieldRef>,
-    exprs: Vec<Arc<dyn PhysicalExpr>>,
-    schema: Schema,
-    result: FieldRef,
-    ignore_nulls: bool,
-}
-
-impl Evaluator {
-    fn accumulator(&self) -> Result<Box<dyn Accumulator>> {
-        self.aggregate.accumulator(AccumulatorArgs {
-            return_field: Arc::clone(&self.result),
-            schema: &self.schema,
-            ignore_nulls: self.ignore_nulls,
-            order_bys: &[],
-            is_reversed: false,
-            name: self.aggregate.name(),
-            is_distinct: false,
-            exprs: &self.exprs,
-            expr_fields: &self.fields,
-        })
-    }
+    args_count: usize,
 }
 
 impl PartitionEvaluator for Evaluator {
@@ -131,11 +101,11 @@ impl PartitionEvaluator for Evaluator {
 
     /// Gets the frames of all rows of a partition, because it does not support bounded execution.
     fn evaluate_ranges(&mut self, values: &[ArrayRef], frames: &[Range<usize>]) -> Result<ArrayRef> {
-        let (args, order) = values.split_at(self.fields.len());
+        let (args, order) = values.split_at(self.args_count);
         let mut results = Vec::with_capacity(frames.len());
         for peers in peers(order, frames.len())? {
             for row in peers.clone() {
-                let mut accumulator = self.accumulator()?;
+                let mut accumulator = self.aggregate.growing()?;
                 for part in leaves(self.exclusion, &frames[row], row, &peers) {
                     let part = args.iter().map(|arg| arg.slice(part.start, part.len())).collect::<Vec<_>>();
                     accumulator.update_batch(&part)?;
@@ -144,7 +114,7 @@ impl PartitionEvaluator for Evaluator {
             }
         }
         match results.is_empty() {
-            true => Ok(new_empty_array(self.result.data_type())),
+            true => Ok(new_empty_array(self.aggregate.result.data_type())),
             false => ScalarValue::iter_to_array(results),
         }
     }

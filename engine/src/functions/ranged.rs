@@ -4,18 +4,15 @@
 //! given a wider frame (`semantics::frames`), by which it only decides which rows to hold in memory. The frame that the function
 //! sees is found by `range_frame`.
 
+use super::frame_aggregate::FrameAggregate;
 use super::range_frame::{Frames, RangeFrame};
 use super::scalar::raise;
 use arrow::array::{ArrayRef, new_empty_array};
-use arrow::datatypes::{DataType, FieldRef, Schema};
+use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::{Result, ScalarValue};
-use datafusion::logical_expr::function::{AccumulatorArgs, PartitionEvaluatorArgs, WindowUDFFieldArgs};
+use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldArgs};
 use datafusion::logical_expr::window_state::WindowAggState;
-use datafusion::logical_expr::{
-    Accumulator, AggregateUDF, PartitionEvaluator, Signature, WindowFunctionDefinition, WindowUDFImpl,
-};
-use datafusion::physical_expr::PhysicalExpr;
-use datafusion::physical_expr::expressions::{Column, Literal};
+use datafusion::logical_expr::{Accumulator, PartitionEvaluator, Signature, WindowFunctionDefinition, WindowUDFImpl};
 use proto::Error;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -65,47 +62,17 @@ impl WindowUDFImpl for Ranged {
             PartitionEvaluatorArgs::new(args.input_exprs(), args.input_fields(), false, self.options.ignore_nulls);
         let function = match &self.function {
             WindowFunctionDefinition::AggregateUDF(function) => {
-                self.aggregate(function, &args, frames.has_unbounded_start())?
+                let mut call = FrameAggregate::new(function, args.input_exprs(), args.input_fields())?;
+                (call.ignore_nulls, call.distinct) = (self.options.ignore_nulls, self.options.distinct);
+                let over_no_rows = function.default_value(call.result.data_type())?;
+                let accumulator = if frames.has_unbounded_start() { call.growing()? } else { call.moving() };
+                Function::Aggregate { accumulator, over_no_rows }
             }
             WindowFunctionDefinition::WindowUDF(function) => {
                 Function::Window(function.partition_evaluator_factory(args)?)
             }
         };
         Ok(Box::new(Evaluator { frames, function, has_rows: false }))
-    }
-}
-
-impl Ranged {
-    /// # Errors
-    /// 0A000 for an aggregate that cannot take rows out again, unless the frame only grows.
-    fn aggregate(&self, function: &AggregateUDF, args: &PartitionEvaluatorArgs, only_grows: bool) -> Result<Function> {
-        let fields = args.input_fields();
-        // The schema of the input is not known here. Some aggregates read their constants, as `string_agg` its delimiter.
-        let exprs =
-            args.input_exprs().iter().zip(fields).enumerate().map(|(at, (expr, field))| match expr.is::<Literal>() {
-                true => Arc::clone(expr),
-                false => Arc::new(Column::new(field.name(), at)) as Arc<dyn PhysicalExpr>,
-            });
-        let (exprs, schema) = (exprs.collect::<Vec<_>>(), Schema::new(fields.to_vec()));
-        let return_field = function.return_field(fields)?;
-        let over_no_rows = function.default_value(return_field.data_type())?;
-        let call = AccumulatorArgs {
-            return_field,
-            schema: &schema,
-            ignore_nulls: self.options.ignore_nulls,
-            order_bys: &[],
-            is_reversed: false,
-            name: function.name(),
-            is_distinct: self.options.distinct,
-            exprs: &exprs,
-            expr_fields: fields,
-        };
-        let accumulator =
-            if only_grows { function.accumulator(call)? } else { function.create_sliding_accumulator(call)? };
-        if !only_grows && !accumulator.supports_retract_batch() {
-            return Err(raise(Error::unsupported(format_args!("{} over a frame whose start moves", function.name()))));
-        }
-        Ok(Function::Aggregate { accumulator, over_no_rows })
     }
 }
 

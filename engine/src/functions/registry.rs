@@ -92,6 +92,7 @@ impl Registry {
             enumeration::functions(),
             first_of_group::functions(),
             gapfill::functions(),
+            super::hash::functions(),
             crate::hyperfunctions::scalars(),
             crate::as_of::functions(),
             identity::functions(),
@@ -153,8 +154,8 @@ impl Registry {
                 windows.insert(function.name().to_owned(), function);
             }
         }
-        windows
-            .extend(excluded::functions(&aggregates_in_order).map(|function| (function.name().to_owned(), function)));
+        let ours = excluded::functions(&aggregates_in_order).chain(super::shift_by_row::functions());
+        windows.extend(ours.map(|function| (function.name().to_owned(), function)));
         Registry {
             scalars: by_name(&scalars_in_order, |function| (function.name(), function.aliases())),
             aggregates: by_name(&aggregates_in_order, |function| (function.name(), function.aliases())),

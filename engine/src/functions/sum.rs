@@ -154,7 +154,6 @@ impl AggregateUDFImpl for Sum {
         Ok(match way_of(&args) {
             Way::Interval if args.is_distinct => Box::new(DistinctIntervals::new(Box::new(IntervalSum::default()))),
             Way::Interval => Box::new(IntervalSum::default()),
-            Way::Money if args.is_distinct => return Err(raise(proto::Error::unsupported("sum(DISTINCT) of money"))),
             Way::Money => Box::new(MoneySum::default()),
             Way::Moments => moments::accumulator(Moment::Sum, args.is_distinct),
             Way::Theirs { state, argument } => {

@@ -3,7 +3,7 @@
 
 use super::scalar::{Call, Function, Overload, raise, session_now};
 use crate::semantics::literal;
-use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray, StringArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, ScalarValue};
@@ -20,6 +20,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         Function::new("typed_text", two_texts, evaluate).field(field).udf(),
         Function::new(CHECK_LENGTH, as_given, check_length).udf(),
+        Function::new("cast_or_null", like_second, cast_or_null).stable().udf(),
     ]
 }
 
@@ -49,6 +50,30 @@ fn evaluate(call: &Call) -> Result<ArrayRef> {
         return Ok(texts);
     }
     literal::parse_array(texts.as_string::<i32>(), &ty, call.zone()?, session_now(call.config)).map_err(raise)
+}
+
+/// `(text, a NULL of the result's type, the name of that type)`.
+fn like_second(types: &[DataType]) -> Option<Overload> {
+    let [_, result, _] = types else { return None };
+    Some(Overload::new([DataType::Utf8, result.clone(), DataType::Utf8], result.clone()))
+}
+
+fn cast_or_null(call: &Call) -> Result<ArrayRef> {
+    let (texts, ty) = (call.array(0)?, named_type(call.scalar(2))?);
+    let (zone, now_us) = (call.zone()?, session_now(call.config));
+    let read = |texts: &StringArray| literal::parse_array(texts, &ty, zone, now_us);
+    let texts = texts.as_string::<i32>();
+    read(texts)
+        .or_else(|_| {
+            read(
+                &texts
+                    .iter()
+                    .enumerate()
+                    .map(|(row, text)| text.filter(|_| read(&texts.slice(row, 1)).is_ok()))
+                    .collect(),
+            )
+        })
+        .map_err(raise)
 }
 
 fn check_length(call: &Call) -> Result<ArrayRef> {

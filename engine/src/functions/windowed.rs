@@ -4,6 +4,8 @@
 //! backwards, and a data node never learns that `lag` has to look ahead. A wrapped function cannot be reversed. It also holds
 //! what DataFusion's encoding leaves out of a call, so that it arrives on a data node (`fragment::codec`).
 
+use super::frame_aggregate::FrameAggregate;
+use super::raise;
 use arrow::array::{ArrayRef, new_null_array};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, FieldRef};
@@ -14,6 +16,7 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::Literal;
+use proto::{Error, SqlState};
 use std::sync::Arc;
 
 /// An aggregate over a window.
@@ -53,7 +56,9 @@ impl AggregateUDFImpl for WindowedAggregate {
     }
 
     fn create_sliding_accumulator(&self, args: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        self.0.create_sliding_accumulator(args)
+        let mut call = FrameAggregate::new(&self.0, args.exprs, args.expr_fields)?;
+        (call.ignore_nulls, call.distinct) = (args.ignore_nulls, args.is_distinct);
+        Ok(call.moving())
     }
 
     fn supports_null_handling_clause(&self) -> bool {
@@ -83,7 +88,8 @@ impl WindowUDFImpl for WindowedFunction {
     }
 
     fn field(&self, args: WindowUDFFieldArgs) -> Result<FieldRef> {
-        self.function.field(args)
+        let field = self.function.field(args)?;
+        Ok(if self.name() == "ntile" { Arc::new(field.as_ref().clone().with_nullable(true)) } else { field })
     }
 
     fn expressions(&self, args: ExpressionArgs) -> Vec<Arc<dyn PhysicalExpr>> {
@@ -91,9 +97,20 @@ impl WindowUDFImpl for WindowedFunction {
     }
 
     fn partition_evaluator(&self, args: PartitionEvaluatorArgs) -> Result<Box<dyn PartitionEvaluator>> {
-        let offset = args.input_exprs().get(1).and_then(|offset| offset.downcast_ref::<Literal>());
-        if matches!(self.name(), "lag" | "lead") && offset.is_some_and(|offset| offset.value().is_null()) {
-            return Ok(Box::new(NullOffset));
+        let count =
+            args.input_exprs().get(usize::from(self.name() != "ntile")).and_then(|it| it.downcast_ref::<Literal>());
+        match (self.name(), count.map(Literal::value)) {
+            (_, Some(count)) if count.is_null() => {
+                let result = self.field(WindowUDFFieldArgs::new(args.input_fields(), self.name()))?;
+                return Ok(Box::new(NullCount(result.data_type().clone())));
+            }
+            ("nth_value", Some(ScalarValue::Int32(Some(0)) | ScalarValue::Int64(Some(0)))) => {
+                return Err(raise(Error::new(
+                    SqlState::new("22016"),
+                    "argument of nth_value must be greater than zero",
+                )));
+            }
+            _ => {}
         }
         let args = PartitionEvaluatorArgs::new(args.input_exprs(), args.input_fields(), false, self.ignore_nulls);
         self.function.partition_evaluator_factory(args)
@@ -108,12 +125,12 @@ impl WindowUDFImpl for WindowedFunction {
     }
 }
 
-/// `lag` or `lead` by NULL rows is NULL, whatever the default is. DataFusion takes that offset for 0.
+/// `lag`, `lead`, `nth_value` and `ntile` give NULL of this type if their number of rows or buckets is NULL.
 #[derive(Debug)]
-struct NullOffset;
+struct NullCount(DataType);
 
-impl PartitionEvaluator for NullOffset {
-    fn evaluate_all(&mut self, values: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
-        Ok(new_null_array(values[0].data_type(), rows))
+impl PartitionEvaluator for NullCount {
+    fn evaluate_all(&mut self, _: &[ArrayRef], rows: usize) -> Result<ArrayRef> {
+        Ok(new_null_array(&self.0, rows))
     }
 }

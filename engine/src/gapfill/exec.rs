@@ -1,5 +1,6 @@
 //! The operator. Wants rows of one series in one partition, ordered by bucket; gives them back in that order.
 
+use super::extent::Extent;
 use super::filler::Filler;
 use super::filling::{Filling, output};
 use arrow::compute::SortOptions;
@@ -25,6 +26,8 @@ use std::sync::Arc;
 pub struct GapFillExec {
     input: Arc<dyn ExecutionPlan>,
     filling: Arc<Filling>,
+    /// Gives start and finish in the place of `filling`, if they depend on subqueries.
+    extent: Option<Arc<Extent>>,
     /// Group keys, then the bucket.
     ordering: LexOrdering,
     properties: Arc<PlanProperties>,
@@ -53,7 +56,11 @@ impl GapFillExec {
             input.boundedness(),
         );
         let (filling, properties) = (Arc::new(filling), Arc::new(properties));
-        Ok(GapFillExec { input, filling, ordering, properties, metrics: ExecutionPlanMetricsSet::new() })
+        Ok(GapFillExec { input, filling, extent: None, ordering, properties, metrics: ExecutionPlanMetricsSet::new() })
+    }
+
+    pub(super) fn within(self, extent: Option<Arc<Extent>>) -> GapFillExec {
+        GapFillExec { extent, ..self }
     }
 
     pub fn filling(&self) -> &Filling {
@@ -78,7 +85,8 @@ impl DisplayAs for GapFillExec {
 
 impl ExecutionPlan for GapFillExec {
     fn name(&self) -> &str {
-        "GapFillExec"
+        // Operators travel to data nodes by their names, and an extent cannot travel.
+        if self.extent.is_some() { "LocalGapFillExec" } else { "GapFillExec" }
     }
 
     fn properties(&self) -> &Arc<PlanProperties> {
@@ -93,7 +101,9 @@ impl ExecutionPlan for GapFillExec {
         &self,
         f: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
     ) -> Result<TreeNodeRecursion> {
-        datafusion::physical_plan::apply_expression_roots(self.ordering.iter().map(|key| &key.expr), f)
+        let edges = self.extent.iter().flat_map(|extent| extent.start.iter().chain(&extent.finish));
+        let exprs = self.ordering.iter().map(|key| &key.expr).chain(edges.map(|edge| &edge.value));
+        datafusion::physical_plan::apply_expression_roots(exprs, f)
     }
 
     fn required_input_distribution(&self) -> Vec<Distribution> {
@@ -121,12 +131,16 @@ impl ExecutionPlan for GapFillExec {
         _: ReplaceChildrenOptions,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         assert_eq!(children.len(), 1, "gaps of one input are filled");
-        Ok(Arc::new(GapFillExec::new(children.swap_remove(0), self.filling.as_ref().clone())?))
+        Ok(Arc::new(
+            GapFillExec::new(children.swap_remove(0), self.filling.as_ref().clone())?.within(self.extent.clone()),
+        ))
     }
 
     fn with_new_children(self: Arc<Self>, mut children: Vec<Arc<dyn ExecutionPlan>>) -> Result<Arc<dyn ExecutionPlan>> {
         assert_eq!(children.len(), 1, "gaps of one input are filled");
-        Ok(Arc::new(GapFillExec::new(children.swap_remove(0), self.filling.as_ref().clone())?))
+        Ok(Arc::new(
+            GapFillExec::new(children.swap_remove(0), self.filling.as_ref().clone())?.within(self.extent.clone()),
+        ))
     }
 
     fn metrics(&self) -> Option<MetricsSet> {
@@ -136,7 +150,12 @@ impl ExecutionPlan for GapFillExec {
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let input = self.input.execute(partition, Arc::clone(&context))?;
         let rows_max = context.session_config().batch_size();
-        let filler = Filler::new(Arc::clone(&self.filling), &self.input.schema(), self.schema(), rows_max)?;
+        let mut filling = Arc::clone(&self.filling);
+        if let Some(extent) = &self.extent {
+            let own = Arc::make_mut(&mut filling);
+            (own.start, own.finish) = extent.start_and_finish(&own.grid, context.session_config().options())?;
+        }
+        let filler = Filler::new(filling, &self.input.schema(), self.schema(), rows_max)?;
         let metrics = BaselineMetrics::new(&self.metrics, partition);
         let batches = stream::try_unfold((input, filler), move |(mut input, mut filler)| {
             let metrics = metrics.clone();

@@ -16,6 +16,7 @@
 //! - A filled row says nothing of the order in which its neighbours were read: it depends on the group's rows alone.
 
 mod exec;
+mod extent;
 mod filler;
 mod filling;
 mod grid;

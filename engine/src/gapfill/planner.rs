@@ -1,26 +1,26 @@
 //! From the logical node to the operator: constants are evaluated and checked, for every execution anew.
 
 use super::exec::GapFillExec;
+use super::extent::{Edge, Extent, evaluated};
 use super::filling::Filling;
 use super::grid::Grid;
+use super::invalid;
 use super::node::{Bound, GapFill};
-use super::{RANGE_HINT, invalid};
+use super::range::is_simple;
 use crate::as_of::{AsOfPlanner, with_own_nodes};
-use crate::functions::cast::convert_scalar;
 use crate::functions::raise;
-use crate::functions::scalar::{session_now, session_zone};
 use crate::functions::time_bucket::Width;
 use crate::functions::types::{Class, class};
 use crate::security::{BarrierPlanner, without_barriers};
-use crate::semantics::{is_finite, order};
+use crate::semantics::order;
 use crate::subquery::ApplyPlanner;
-use arrow::array::{RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{DataType, Schema};
+use arrow::datatypes::DataType;
 use datafusion::catalog::Session;
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::execution::context::QueryPlanner;
 use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::{Expr, LogicalPlan, UserDefinedLogicalNode};
+use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, PhysicalPlanner};
 use futures::future::{BoxFuture, ready};
@@ -97,10 +97,7 @@ impl Constants<'_> {
         inputs: &[Arc<dyn ExecutionPlan>],
     ) -> Result<Option<Arc<dyn ExecutionPlan>>> {
         let Some(fill) = node.as_any().downcast_ref::<GapFill>() else { return Ok(order::physical(node, inputs)) };
-        Ok(Some(Arc::new(GapFillExec::new(Arc::clone(&inputs[0]), self.filling(fill)?)?)))
-    }
 
-    fn filling(&self, fill: &GapFill) -> Result<Filling> {
         let ty = fill.input.schema().field(fill.time).data_type().clone();
         let zone = match &fill.zone {
             Some(zone) => match self.value(zone)? {
@@ -110,53 +107,25 @@ impl Constants<'_> {
             None => None,
         };
         let grid = grid(&self.value(&fill.width)?, &ty, zone).map_err(raise)?;
-        let bounds = |bounds: &[Bound], what| {
-            let values = bounds.iter().map(|bound| self.bound(bound, &ty, what));
-            values.collect::<Result<Vec<_>>>()
+        let edges = |bounds: &[Bound]| {
+            let edges = bounds.iter().map(|bound| Ok(Edge { value: self.physical(&bound.value)?, next: bound.next }));
+            edges.collect::<Result<Vec<_>>>()
         };
-        let start = bounds(&fill.start, "start")?.into_iter().max();
-        let finish = bounds(&fill.finish, "finish")?.into_iter().min();
-        let (Some(start), Some(finish)) = (start, finish) else {
-            return Err(raise(Error::internal("a gap-filling query without a range")));
-        };
-        let first = grid.starts(start, grid.zone().map_err(raise)?).map_err(raise)?.next();
-        if first.is_none_or(|first| first >= finish) {
-            return Err(raise(invalid("start must be before finish")));
-        }
-        Ok(Filling { time: fill.time, groups: fill.groups.clone(), grid, start, finish, fills: fill.fills.clone() })
-    }
-
-    /// In the units of the time column, as `>=` or `<` would have it.
-    fn bound(&self, bound: &Bound, ty: &DataType, what: &str) -> Result<i64> {
-        let options = self.session.config_options();
-        let value = self.value(&bound.value)?;
-        if value.is_null() {
-            return Err(raise(invalid(format!("{what} cannot be NULL")).hint(RANGE_HINT)));
-        }
-        let value = match value.data_type() == *ty {
-            true => value,
-            false => convert_scalar(&value, ty, session_zone(options)?, session_now(options))?,
-        };
-        let time = match value {
-            ScalarValue::Int16(Some(value)) => value.into(),
-            ScalarValue::Int32(Some(value)) => value.into(),
-            ScalarValue::Int64(Some(value)) => value,
-            ScalarValue::Date32(Some(i32::MIN | i32::MAX)) => i64::MAX,
-            ScalarValue::Date32(Some(days)) => days.into(),
-            ScalarValue::TimestampMicrosecond(Some(us), _) => us,
-            other => return Err(raise(Error::internal(format!("a time of type {}", other.data_type())))),
-        };
-        if class(ty) != Class::Integer && !is_finite(time) {
-            return Err(raise(invalid(format!("{what} cannot be infinite"))));
-        }
-        Ok(if bound.next { time.saturating_add(1) } else { time })
+        let extent = Extent { start: edges(&fill.start)?, finish: edges(&fill.finish)?, ty };
+        let waits = fill.start.iter().chain(&fill.finish).any(|bound| !is_simple(&bound.value));
+        let (start, finish) =
+            if waits { (0, 0) } else { extent.start_and_finish(&grid, self.session.config_options())? };
+        let filling =
+            Filling { time: fill.time, groups: fill.groups.clone(), grid, start, finish, fills: fill.fills.clone() };
+        Ok(Some(Arc::new(GapFillExec::new(Arc::clone(&inputs[0]), filling)?.within(waits.then(|| Arc::new(extent))))))
     }
 
     fn value(&self, expr: &Expr) -> Result<ScalarValue> {
-        let physical = self.planner.create_physical_expr(expr, &DFSchema::empty(), self.session, self.context)?;
-        let options = RecordBatchOptions::new().with_row_count(Some(1));
-        let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &options)?;
-        ScalarValue::try_from_array(&physical.evaluate(&row)?.to_array(1)?, 0)
+        evaluated(&self.physical(expr)?)
+    }
+
+    fn physical(&self, expr: &Expr) -> Result<Arc<dyn PhysicalExpr>> {
+        self.planner.create_physical_expr(expr, &DFSchema::empty(), self.session, self.context)
     }
 }
 

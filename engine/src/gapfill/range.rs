@@ -41,12 +41,16 @@ pub fn column_of(expr: &Expr) -> Option<&Column> {
 
 /// Known before the first row is read: constants, parameters, `now()`.
 pub fn is_simple(expr: &Expr) -> bool {
+    is_bound(expr) && !expr.exists(|part| Ok(matches!(part, Expr::ScalarSubquery(_)))).unwrap_or(true)
+}
+
+/// Start and finish may also depend on subqueries that run once.
+fn is_bound(expr: &Expr) -> bool {
     let mut simple = !expr.is_volatile() && !expr.any_column_refs();
     expr.apply(|part| {
         simple &= !matches!(
             part,
-            Expr::ScalarSubquery(_)
-                | Expr::Exists(_)
+            Expr::Exists(_)
                 | Expr::InSubquery(_)
                 | Expr::OuterReferenceColumn(..)
                 | Expr::AggregateFunction(_)
@@ -127,7 +131,7 @@ fn bound(op: Operator, value: &Expr, found: &mut Bounds) {
         Operator::LtEq => (&mut found.finish, true),
         _ => return,
     };
-    if is_simple(value) {
+    if is_bound(value) {
         list.push(Bound { value: value.clone(), next });
     }
 }

@@ -1,14 +1,18 @@
 //! Calls of aggregates. Each becomes one call of a registered aggregate, and an expression over its column that gives the
 //! SQL value.
 
-use super::calls::registered;
+use super::calls::{called, registered};
 use super::casts::convert;
-use super::scalar::expression;
+use super::scalar::{comparable, expression};
 use super::value::{Value, holds};
 use super::{Context, objects};
-use crate::functions::{BETWEEN, FUNCTIONS, raise};
+use crate::functions::element_keys::SORTED_BY_KEY;
+use crate::functions::nested_keys::NESTED_KEY;
+use crate::functions::{BETWEEN, FUNCTIONS, money, raise};
+use crate::semantics::equality::{key_function, orders_only};
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
+use datafusion::common::tree_node::TreeNode;
 use datafusion::logical_expr::expr::{AggregateFunction, NullTreatment, Sort};
 use datafusion::logical_expr::{AggregateUDF, Expr, TypeSignature};
 use proto::Error;
@@ -49,12 +53,12 @@ pub(super) struct Accumulation {
 }
 
 pub(super) fn aggregate(call: &tree::Aggregate, ty: &PgType, context: &Context) -> Result<Lowered> {
-    let Accumulation { mut function, args, finish } = accumulation(call, ty, context)?;
+    let Accumulation { mut function, args, finish } = accumulation(call, false, ty, context)?;
     // DataFusion's interpolates in steps of a millionth.
     if function.name() == "percentile_cont" {
         function = registered_aggregate(BETWEEN)?;
     }
-    let order_by = match ORDERED.contains(&function.name()) {
+    let order_by = match ORDERED.contains(&function.name()) && !sorts_distinct_values(call) {
         true => order(call, function.name(), &args[0], context)?,
         false => Vec::new(),
     };
@@ -66,7 +70,12 @@ pub(super) fn aggregate(call: &tree::Aggregate, ty: &PgType, context: &Context) 
 }
 
 /// What a call has in common over a group and over a window.
-pub(super) fn accumulation(call: &tree::Aggregate, ty: &PgType, context: &Context) -> Result<Accumulation> {
+pub(super) fn accumulation(
+    call: &tree::Aggregate,
+    is_window: bool,
+    ty: &PgType,
+    context: &Context,
+) -> Result<Accumulation> {
     // An ordered-set aggregate takes the ordered value first.
     let ordered = call.order_by.iter().filter(|_| call.function.kind == Kind::OrderedSet).map(|key| &key.expr);
     let given = objects::printed_arguments(&call.function, &call.args);
@@ -83,6 +92,27 @@ pub(super) fn accumulation(call: &tree::Aggregate, ty: &PgType, context: &Contex
             args.push(Value::literal(1_i64));
             ("count", result_of(ty))
         }
+        "sum" if call.distinct && *ty == PgType::Money => {
+            args = vec![Value::call(money::CENTS, args)?];
+            (
+                "sum",
+                Box::new(|cents, context: &Context| {
+                    called(money::OF_CENTS, vec![convert(cents, &DataType::Int64, context)?], context)
+                }) as Finish,
+            )
+        }
+        // Over groups, `semantics::equality` finds these extremes.
+        name @ ("min" | "max") if is_window && let Some(key) = order_key(&args[0], ty)? => {
+            args.push(key);
+            (if name == "min" { "first" } else { "last" }, result_of(ty))
+        }
+        name @ ("first" | "last") => {
+            if let Some(key) = order_key(&args[1], &call.args[1].ty)? {
+                args[1] = key;
+            }
+            (name, result_of(ty))
+        }
+        "array_agg" if sorts_distinct_values(call) => ("array_agg", sorted_elements(call, ty)),
         name => (name, result_of(ty)),
     };
     let function = registered_aggregate(name)?;
@@ -120,7 +150,8 @@ pub(super) fn sort_key(key: &SortKey, context: &Context) -> Result<Sort> {
 
 /// Refuses arguments that change from row to row, where DataFusion reads them once.
 pub(super) fn require_constants(function: &str, args: &[Value]) -> Result<()> {
-    match args.iter().any(|arg| arg.expr.any_column_refs()) {
+    let varies = |part: &Expr| Ok(matches!(part, Expr::Column(_) | Expr::ScalarSubquery(_)));
+    match args.iter().any(|arg| arg.expr.exists(varies).unwrap_or(true)) {
         true => Err(raise(
             Error::unsupported(format_args!("{function} with an argument that varies from row to row"))
                 .hint("Only the value itself may depend on the row."),
@@ -150,6 +181,30 @@ fn order(call: &tree::Aggregate, function: &str, value: &Value, context: &Contex
         Kind::OrderedSet => Ok(call.order_by.iter().map(by_value).collect()),
         _ => call.order_by.iter().map(|key| sort_key(key, context)).collect(),
     }
+}
+
+/// The key of a value whose text does not sort as the value does.
+fn order_key(value: &Value, ty: &PgType) -> Result<Option<Value>> {
+    match key_function(ty).is_some_and(|key| orders_only(key) || key == NESTED_KEY || *ty == PgType::Jsonb) {
+        true => Ok(comparable(vec![value.clone()], ty, true)?.pop()),
+        false => Ok(None),
+    }
+}
+
+/// Whether it is an `array_agg(DISTINCT …)` of values that are sorted by a key. DataFusion sorts them only by themselves.
+fn sorts_distinct_values(call: &tree::Aggregate) -> bool {
+    call.distinct && call.function.name == "array_agg" && key_function(&call.args[0].ty).is_some_and(orders_only)
+}
+
+fn sorted_elements(call: &tree::Aggregate, ty: &PgType) -> Finish {
+    let (descending, nulls_first) =
+        call.order_by.first().map_or((false, false), |key| (key.descending, key.nulls_first));
+    let (element, ty) = (call.args[0].ty.spelled(), ty.clone());
+    Box::new(move |array, _| {
+        let args =
+            vec![array, Value::literal(element.clone()), Value::literal(descending), Value::literal(nulls_first)];
+        Ok(Value::call(SORTED_BY_KEY, args)?.typed(&ty))
+    })
 }
 
 fn json_brackets(call: &tree::Aggregate, ty: &PgType) -> Finish {

@@ -9,7 +9,7 @@ use crate::functions::scalar::{no_function, raise};
 use crate::functions::types::{NUMERIC, TIME, TIMESTAMP};
 use crate::functions::{FUNCTIONS, variadic};
 use arrow::datatypes::DataType;
-use datafusion::common::Result;
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::type_coercion::functions::fields_with_udf;
 use datafusion::logical_expr::{ScalarUDF, TypeSignature};
 use proto::Error;
@@ -33,6 +33,22 @@ pub(super) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, con
     match (name, types.as_slice()) {
         ("coalesce", _) => return conditionals::coalesce(args, ty, context),
         ("greatest" | "least", _) => return conditionals::extreme(name, args, ty, context),
+        ("enum_first" | "enum_last" | "enum_range", [own @ PgType::Enum(enumeration)]) => {
+            let label = |label: &String| Value::literal(label.as_str()).typed(own);
+            let mut labels = enumeration.labels.iter().map(label);
+            return match name {
+                "enum_range" => super::arrays::array(labels.collect(), ty),
+                "enum_first" => labels.next().map_or_else(|| Value::null(ty), Ok),
+                _ => labels.next_back().map_or_else(|| Value::null(ty), Ok),
+            };
+        }
+        ("cast_or_null", _) => {
+            args = vec![
+                args.swap_remove(0),
+                Value::literal(ScalarValue::try_from(&ty.arrow())?),
+                Value::literal(ty.spelled()),
+            ]
+        }
         ("nullif", _) => return conditionals::nullif(args, ty, context),
         ("extract" | "date_part", [_, PgType::Timetz]) => return timetz_field(name, &args[0], &args[1], ty, context),
         // Unlike `extract`, it knows the hour of a date.

@@ -7,7 +7,7 @@ use crate::functions::cast::TIME_CASTS;
 use crate::functions::raise;
 use crate::functions::scalar_value::parse_scalar;
 use crate::functions::types::NUMERIC;
-use datafusion::common::tree_node::TreeNode;
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::simplify::SimplifyContext;
@@ -53,21 +53,59 @@ fn with_own_digits(value: &ScalarValue) -> Result<ScalarValue> {
 /// `$1` has the index 0.
 pub(super) fn parameter(index: usize, ty: &PgType) -> Value {
     let id = format!("${}", index + 1);
-    let ty = if *ty == PgType::Unknown { PgType::Text } else { ty.without_modifiers() };
-    let field = Arc::new(ty.field(&id, true));
+    // A parameter that is only tested for NULL here may have got its type elsewhere.
+    if *ty == PgType::Unknown {
+        return Value::of_type(
+            Expr::Placeholder(Placeholder::new_with_field(id, None)),
+            arrow::datatypes::DataType::Null,
+        );
+    }
+    let field = Arc::new(ty.without_modifiers().field(&id, true));
     Value { expr: Expr::Placeholder(Placeholder::new_with_field(id, Some(Arc::clone(&field)))), field }
 }
 
 /// The value of `expr`, if it is the same in every run of the plan. Parameters and the clock are not, since plans are cached.
 pub(super) fn constant_value(expr: &tree::Expr, context: &Context) -> Result<Option<ScalarValue>> {
-    let mut reads_input = false;
-    expr.visit(&mut |part| {
-        reads_input |= matches!(part.kind, ExprKind::Column(_) | ExprKind::Parameter(_) | ExprKind::Subquery(_));
-    });
-    if reads_input {
-        return Ok(None);
+    match has_part(expr, |kind| matches!(kind, ExprKind::Column(_) | ExprKind::Parameter(_) | ExprKind::Subquery(_))) {
+        true => Ok(None),
+        false => folded(expression(expr, context)?.expr, context),
     }
-    let (expr, schema) = (expression(expr, context)?.expr, DFSchema::empty());
+}
+
+pub(super) enum RunValue {
+    Known(ScalarValue),
+    /// It depends on parameters, and the statement is only being prepared.
+    NotYet,
+    /// Only a running plan can compute it.
+    Computed,
+}
+
+/// The value of `expr` with the parameters of this run. A plan that needs such a value is made anew for each run.
+pub(super) fn value_in_this_run(expr: &tree::Expr, context: &Context) -> Result<RunValue> {
+    if has_part(expr, |kind| matches!(kind, ExprKind::Column(_) | ExprKind::Subquery(_))) {
+        return Ok(RunValue::Computed);
+    }
+    let mut is_known = true;
+    let filled = expression(expr, context)?.expr.transform_up(|part| {
+        let Expr::Placeholder(parameter) = &part else { return Ok(Transformed::no(part)) };
+        let value = context.inside().statement.relations.parameter(&parameter.id);
+        is_known &= value.is_some();
+        Ok(value.map_or(Transformed::no(part), |value| Transformed::yes(Expr::Literal(value, None))))
+    })?;
+    Ok(match is_known {
+        true => folded(filled.data, context)?.map_or(RunValue::Computed, RunValue::Known),
+        false => RunValue::NotYet,
+    })
+}
+
+fn has_part(expr: &tree::Expr, is_wanted: fn(&ExprKind) -> bool) -> bool {
+    let mut found = false;
+    expr.visit(&mut |part| found |= is_wanted(&part.kind));
+    found
+}
+
+fn folded(expr: Expr, context: &Context) -> Result<Option<ScalarValue>> {
+    let schema = DFSchema::empty();
     if let Expr::Literal(value, _) = expr {
         return Ok(Some(value));
     }

@@ -62,6 +62,11 @@ use types::PgType;
 pub(crate) trait Relations {
     /// A scan, or the plan of a view. Its columns are those that the binder saw, in the same order.
     fn plan(&self, name: &tree::RelationName) -> Result<LogicalPlan>;
+
+    /// The value of `$1` or another parameter, if the plan is made for one run.
+    fn parameter(&self, _id: &str) -> Option<datafusion::common::ScalarValue> {
+        None
+    }
 }
 
 /// The plan of a query. Rows that are values stay structs.

@@ -4,11 +4,13 @@
 use super::Context;
 use super::aggregates::{Accumulation, Finish, Lowered};
 use super::aggregates::{accumulation, null_treatment, require_constants, result_of, sort_key};
-use super::scalar::{alike, constant_value, expression};
+use super::constants::{RunValue, value_in_this_run};
+use super::scalar::{alike, expression};
 use super::value::Value;
-use crate::functions::{FUNCTIONS, excluded, raise};
+use crate::functions::{FUNCTIONS, excluded, raise, shift_by_row};
 use crate::semantics::Zone;
 use crate::semantics::text_form::to_text;
+use datafusion::common::ScalarValue::UInt64;
 use datafusion::common::{DFSchema, Dependency, Result, ScalarValue};
 use datafusion::logical_expr::expr::{Sort, WindowFunction, WindowFunctionParams};
 use datafusion::logical_expr::{
@@ -71,7 +73,11 @@ fn window_function(
         return Err(raise(Error::unsupported("FILTER for non-aggregate window functions")));
     }
     let mut args = call.args.iter().map(|arg| expression(arg, context)).collect::<Result<Vec<_>>>()?;
-    require_constants(name, args.get(usize::from(name != "ntile")..).unwrap_or_default())?;
+    let varies = require_constants(name, args.get(usize::from(name != "ntile")..).unwrap_or_default());
+    let shifts_by_row = varies.is_err() && matches!(name, "lag" | "lead") && !call.ignore_nulls;
+    if !shifts_by_row {
+        varies?;
+    }
     // The default of `lag` and `lead` takes the place of a value.
     if args.len() == 3 {
         let offset = args.remove(1);
@@ -79,6 +85,7 @@ fn window_function(
         args.insert(1, offset);
     }
     let function = match (name, exclusion) {
+        _ if shifts_by_row => registered_window(&shift_by_row::name(name))?,
         ("first_value" | "last_value", Some(exclusion)) => registered_window(&excluded::name(name, exclusion))?,
         ("nth_value", Some(_)) => return Err(raise(Error::unsupported("nth_value over a frame with EXCLUDE"))),
         // The others do not look at their frame.
@@ -88,16 +95,18 @@ fn window_function(
 }
 
 fn aggregate(call: &tree::Aggregate, exclusion: Option<Exclusion>, ty: &PgType, context: &Context) -> Result<Function> {
-    let Accumulation { function, mut args, finish } = accumulation(call, ty, context)?;
+    let Accumulation { function, mut args, finish } = accumulation(call, true, ty, context)?;
     // DataFusion's encoding of a plan leaves out the FILTER of a window, so the condition goes into the argument.
     if let Some(condition) = &call.filter {
-        if !IGNORE_NULL.contains(&function.name()) {
+        // `first` and `last` ignore a row without a key.
+        let at = usize::from(matches!(function.name(), "first" | "last"));
+        if at == 0 && !IGNORE_NULL.contains(&function.name()) {
             return Err(raise(Error::unsupported(format_args!("{} with FILTER over a window", call.function.name))));
         }
-        let value = args.remove(0);
+        let value = args.remove(at);
         let own_type = PgType::from_field(&value.field);
         let filtered = when(expression(condition, context)?.expr, value.expr).end()?;
-        args.insert(0, own_type.iter().fold(Value::new(filtered, context.schema())?, Value::typed));
+        args.insert(at, own_type.iter().fold(Value::new(filtered, context.schema())?, Value::typed));
     }
     let function = match exclusion {
         Some(_) if call.distinct || function.name() == "nth_value" => {
@@ -147,13 +156,34 @@ fn frame(frame: &tree::Frame, context: &Context) -> Result<WindowFrame> {
     };
     let start = bound(&frame.start, "starting", WindowFrameBound::Preceding)?;
     let end = bound(&frame.end, "ending", WindowFrameBound::Following)?;
+    let starts_after_end = match (&start, &end) {
+        (WindowFrameBound::Preceding(UInt64(Some(start))), WindowFrameBound::Preceding(UInt64(Some(end)))) => {
+            start < end
+        }
+        (WindowFrameBound::Following(UInt64(Some(start))), WindowFrameBound::Following(UInt64(Some(end)))) => {
+            start > end
+        }
+        _ => false,
+    };
+    // DataFusion refuses such a frame. One that lies before any row is just as empty.
+    if starts_after_end {
+        let far = || WindowFrameBound::Preceding(UInt64(Some(i64::MAX.cast_unsigned())));
+        return Ok(WindowFrame::new_bounds(WindowFrameUnits::Rows, far(), far()));
+    }
     Ok(WindowFrame::new_bounds(units, start, end))
 }
 
 /// A count of rows or groups. For RANGE it is an interval or the text of a number, which `semantics::frames` checks.
 fn offset(expr: &tree::Expr, units: FrameUnits, side: &str, context: &Context) -> Result<ScalarValue> {
-    let Some(value) = constant_value(expr, context)? else {
-        return Err(raise(Error::unsupported("a parameter as the distance of a window frame")));
+    let value = match value_in_this_run(expr, context)? {
+        RunValue::Known(value) => value,
+        // This plan only describes its columns.
+        RunValue::NotYet if expr.ty.same_as(&PgType::Interval) => ScalarValue::new_interval_mdn(0, 0, 0),
+        RunValue::NotYet => ScalarValue::Int64(Some(0)),
+        RunValue::Computed => {
+            let error = Error::unsupported("this offset of a window frame");
+            return Err(raise(error.hint("An offset is made of constants, parameters and immutable functions.")));
+        }
     };
     match (units, value) {
         (_, value) if value.is_null() => {

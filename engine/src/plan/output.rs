@@ -15,6 +15,8 @@ use types::{PgType, set_record_fields};
 pub struct OutputColumn {
     pub name: String,
     pub ty: PgType,
+    /// The type without the precision and scale in which the plan holds a computed `numeric`.
+    pub declared: PgType,
     /// The name its relation has in the statement; `None` for a computed column.
     pub relation: Option<String>,
     /// Set when the column is one of a table's, unchanged.
@@ -36,6 +38,7 @@ pub(super) fn output_columns(bound: &BoundQuery, schema: &Schema, scope: &Scope)
         OutputColumn {
             name: column.name.clone(),
             ty: client_type(&column.ty, field),
+            declared: column.ty.external(),
             relation,
             table,
             column: id,
@@ -61,8 +64,7 @@ pub(super) fn with_record_fields(rows: Rows, columns: &[OutputColumn]) -> Rows {
     rows.map_ok(described).boxed()
 }
 
-/// A `numeric` that the plan holds as a decimal has the precision and scale of its field. Arrow clients then get decimals, and
-/// so do the columns of CREATE TABLE AS.
+/// A `numeric` that the plan holds as a decimal has the precision and scale of its field. Arrow clients then get decimals.
 fn client_type(ty: &PgType, field: &Field) -> PgType {
     let ty = ty.external();
     let held = match ty.innermost().0 {

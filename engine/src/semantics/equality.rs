@@ -42,6 +42,7 @@ pub fn key_function(ty: &PgType) -> Option<&'static str> {
         PgType::Enum(_) => Some(ENUM_KEY),
         PgType::Money => Some(CENTS),
         PgType::Timetz => Some(TIMETZ_KEY),
+        ty @ PgType::Array(_) if ty.innermost().1 > 1 => Some(NESTED_KEY),
         ty @ (PgType::Array(_) | PgType::Composite(_)) if has_keyed_part(ty) => Some(NESTED_KEY),
         _ => None,
     }
@@ -244,7 +245,7 @@ fn within_calls(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 
 fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
     let extreme = |name: &str, args: &[Expr]| {
-        let by_key = |arg: &Expr| key_function_of(arg, schema).is_some_and(orders_only);
+        let by_key = |arg: &Expr| key_function_of(arg, schema).is_some_and(|key| orders_only(key) || key == NESTED_KEY);
         matches!(name, "min" | "max") && args.first().is_some_and(by_key)
     };
     let is_nested = |arg: &Expr| key_function_of(arg, schema) == Some(NESTED_KEY);
@@ -256,9 +257,6 @@ fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
                 && aggregate.params.args.iter().any(is_nested) =>
         {
             Transformed::no(Expr::AggregateFunction(aggregate))
-        }
-        Expr::WindowFunction(window) if extreme(window.fun.name(), &window.params.args) => {
-            return Err(raise(Error::unsupported("min and max of this type as window functions")));
         }
         Expr::AggregateFunction(aggregate)
             if aggregate.func.name() == "percentile_disc" && extreme("min", &aggregate.params.args) =>

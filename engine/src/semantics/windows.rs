@@ -30,7 +30,16 @@ impl AnalyzerRule for WindowCalls {
 fn node(plan: LogicalPlan, config: &ConfigOptions) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Window(window) = &plan else { return Ok(Transformed::no(plan)) };
     let (schema, names) = (Arc::clone(window.input.schema()), NamePreserver::new(&plan));
+    // DataFusion names a common key in another way within an alias, and then takes the keys of two calls for different.
+    let needs_aliases = window.window_expr.len() > 1;
     plan.map_expressions(|expr| {
+        let expr = match expr {
+            Expr::WindowFunction(_) if needs_aliases => {
+                let name = expr.schema_name().to_string();
+                expr.alias(name)
+            }
+            expr => expr,
+        };
         let name = names.save(&expr);
         let rewritten = expr.transform_up(|expr| match expr {
             Expr::WindowFunction(call) if !is_wrapped(&call.fun) => {

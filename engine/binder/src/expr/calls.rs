@@ -182,11 +182,20 @@ impl Binder<'_> {
     }
 
     pub(super) fn resolve(&mut self, name: &str, given: Vec<Given>, form: CallForm) -> Result<BoundCall> {
+        let mut given = self.third_argument(name, given)?;
         let variadic = given.last().is_some_and(|last| last.name.as_deref() == Some(syntax::marks::VARIADIC));
         if variadic && given.last().is_some_and(|last| !matches!(last.value.ty, PgType::Array(_) | PgType::Unknown)) {
             return Err(errors::mismatch("VARIADIC argument must be an array"));
         }
-        let resolved = choose(name, &given, CallForm { variadic, ..form });
+        let mut resolved = choose(name, &given, CallForm { variadic, ..form });
+        // As an extension, the NULL of `sum(NULL)` is a number.
+        if let (Err(Unresolved::Ambiguous), [only]) = (&resolved, &mut given[..])
+            && only.value == Expr::null(PgType::Unknown)
+        {
+            only.value.ty = PgType::Float8;
+            resolved = choose(name, &given, form).map_err(|_| Unresolved::Ambiguous);
+            given[0].value.ty = PgType::Unknown;
+        }
         let resolved = resolved.map_err(|why| no_function(&described(name, &given), why))?;
         self.apply(resolved, given.into_iter().map(|given| given.value).collect(), variadic)
     }
@@ -203,8 +212,13 @@ impl Binder<'_> {
             });
         }
         self.unrepeatable_count += usize::from(resolved.function.volatility == Volatility::Volatile);
+        // A `character(n)` gets its blanks from its type, so `max` must keep the length.
+        let ty = match (resolved.result, &args[..]) {
+            (PgType::Bpchar(None), [only]) if matches!(only.ty, PgType::Bpchar(_)) => only.ty.clone(),
+            (ty, _) => ty,
+        };
         let call = Call { function: resolved.function.into(), args, variadic };
-        Ok(BoundCall { call, ty: resolved.result, columns: resolved.columns })
+        Ok(BoundCall { call, ty, columns: resolved.columns })
     }
 
     pub(crate) fn value_of_call(&mut self, called: Called) -> Result<Expr> {

@@ -49,6 +49,10 @@ impl Binder<'_> {
             }
             (_, right) => self.operand(right)?,
         };
+        let (left, right) = match op {
+            Comparison::Distinct | Comparison::NotDistinct => self.text_as_number(left, right)?,
+            _ => (left, right),
+        };
         self.compare(left, op, right)
     }
 
@@ -96,7 +100,8 @@ impl Binder<'_> {
         let unmarked = without_symmetric(low);
         let value = self.operand(value)?;
         let (low, high) = (self.operand(unmarked.as_ref().unwrap_or(low))?, self.operand(high)?);
-        let mut orders = vec![(low, high)];
+        let mut operands = self.texts_as_numbers(vec![value, low, high])?;
+        let (value, mut orders) = (operands.remove(0), vec![(operands.remove(0), operands.remove(0))]);
         if unmarked.is_some() {
             orders.push((orders[0].1.clone(), orders[0].0.clone()));
         }
@@ -113,6 +118,8 @@ impl Binder<'_> {
         let op = if negated { Comparison::NotEq } else { Comparison::Eq };
         let value = self.operand(value)?;
         let items = list.iter().map(|item| self.operand(item)).collect::<Result<Vec<_>>>()?;
+        let mut items = self.texts_as_numbers([value].into_iter().chain(items).collect())?;
+        let value = items.remove(0);
         let is_fixed = |item: &Expr| item.as_constant().is_some() || self.roles_read([item], self.depth()).is_empty();
         let (mut fixed, mut others): (Vec<_>, Vec<_>) = items.into_iter().partition(is_fixed);
         let common = common_type(&[&value].into_iter().chain(&fixed).map(|it| &it.ty).collect::<Vec<_>>());
@@ -154,7 +161,9 @@ impl Binder<'_> {
             }
             (Written::Subquery(query), _) => self.array_subquery(query)?,
             // As an extension, untyped elements take the type of the value.
-            (_, Written::Array(array)) if array.elem.iter().all(is_quoted) && !array.elem.is_empty() => {
+            (_, Written::Array(array))
+                if array.elem.iter().all(|item| self.is_untyped(item)) && !array.elem.is_empty() =>
+            {
                 let (value, items) = (self.expression(left)?, self.expressions(&array.elem)?);
                 return self.against_each(value, &symbol, items, &PgType::Unknown, all);
             }
@@ -178,6 +187,10 @@ impl Binder<'_> {
         let array_type = with_dimensions(&array_type, array.ty.innermost().1);
         let (value, array) = (Box::new(self.convert(value, &value_type)?), Box::new(self.convert(array, &array_type)?));
         Ok(Expr::condition(ExprKind::Quantified { value, op: test, all, array }))
+    }
+
+    fn is_untyped(&mut self, written: &Written) -> bool {
+        matches!(written, Written::Value(value) if self.literal(value).is_ok_and(|value| value.ty == PgType::Unknown))
     }
 
     /// ANY or ALL over elements that are known one by one, so that a scan can use them.
@@ -230,10 +243,6 @@ fn elements_of(array: &Expr) -> Result<Option<Vec<Expr>>> {
         }
         _ => None,
     })
-}
-
-fn is_quoted(written: &Written) -> bool {
-    matches!(written, Written::Value(value) if !matches!(value.value, sqlparser::ast::Value::Number(..) | sqlparser::ast::Value::Boolean(_) | sqlparser::ast::Value::Placeholder(_)))
 }
 
 /// The lower bound of BETWEEN SYMMETRIC, which `syntax` marks with a prefix operator that PostgreSQL lacks.

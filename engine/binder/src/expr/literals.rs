@@ -54,6 +54,7 @@ impl Binder<'_> {
         if self.parameters.len() < number {
             self.parameters.resize(number, None);
         }
+        self.mentioned_parameters.insert(number - 1);
         let ty = self.parameters[number - 1].clone().unwrap_or(PgType::Unknown);
         Ok(Expr::new(ty, ExprKind::Parameter(number - 1)))
     }

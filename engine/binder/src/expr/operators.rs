@@ -17,6 +17,9 @@ impl Binder<'_> {
         if *op == BinaryOperator::Overlaps {
             return self.overlaps(left, right);
         }
+        if *op == BinaryOperator::Spaceship {
+            return self.comparison(left, tree::Comparison::NotDistinct, right);
+        }
         let symbol = symbol_of(op);
         if let Some(op) = comparison_of(&symbol) {
             return self.comparison(left, op, right);
@@ -120,6 +123,7 @@ impl Binder<'_> {
 pub(super) fn symbol_of(op: &BinaryOperator) -> String {
     match op {
         BinaryOperator::PGCustomBinaryOperator(parts) => parts.last().cloned().unwrap_or_default(),
+        BinaryOperator::Xor => "#".to_owned(),
         other => other.to_string(),
     }
 }

@@ -6,7 +6,7 @@ use crate::Binder;
 use crate::errors;
 use crate::names::trim_function;
 use proto::{Error, Result};
-use sqlparser::ast::{CeilFloorKind, DateTimeField, Expr as Written};
+use sqlparser::ast::{CastKind, CeilFloorKind, DateTimeField, Expr as Written};
 use tree::signatures::functions;
 use tree::{Case, Comparison, Constant, Expr, ExprKind};
 use types::{PgType, TimeLimits};
@@ -17,7 +17,7 @@ pub(crate) fn is_special(name: &str, arguments: &[Given]) -> bool {
         return false;
     }
     match (name, arguments) {
-        ("coalesce" | "greatest" | "least" | "grouping", [_, ..])
+        ("coalesce" | "greatest" | "least" | "grouping" | "struct" | "named_struct", [_, ..])
         | ("nullif", [_, _])
         | ("pg_typeof", [_])
         | ("current_date" | "current_role" | "current_catalog" | "user", [])
@@ -47,6 +47,7 @@ impl Binder<'_> {
             }
             "nullif" => self.nullif(arguments.remove(0), arguments.remove(0)),
             "grouping" => self.grouping_mask(arguments),
+            "struct" | "named_struct" => self.structure(arguments, name == "named_struct"),
             "pg_typeof" => {
                 let oid = arguments[0].ty.oid();
                 self.typed(arguments.remove(0))?;
@@ -74,6 +75,7 @@ impl Binder<'_> {
 
     /// The two are compared as by `=`, and the result has the type of the first.
     fn nullif(&mut self, first: Expr, second: Expr) -> Result<Expr> {
+        let (first, second) = self.text_as_number(first, second)?;
         let ty = compared_type(&first.ty, "=", &second.ty)?;
         let keeps_type =
             first.ty == PgType::Unknown || first.ty.same_as(&ty) || !has_mixed_operators(&first.ty, &second.ty);
@@ -85,6 +87,33 @@ impl Binder<'_> {
         let (ty, equal) = (first.ty.clone(), self.compare(first.clone(), Comparison::Eq, second)?);
         let case = Case { operand: None, branches: vec![(equal, Expr::null(ty.clone()))], otherwise: Some(first) };
         Ok(Expr::new(ty, ExprKind::Case(Box::new(case))))
+    }
+
+    /// As an extension, `struct(a, b)` and `named_struct('x', a, 'y', b)` are rows.
+    fn structure(&mut self, arguments: Vec<Expr>, has_names: bool) -> Result<Expr> {
+        let (mut types, mut fields) = (Vec::new(), Vec::new());
+        for field in arguments.chunks(1 + usize::from(has_names)) {
+            let (name, value) = match field {
+                [value] if !has_names => (format!("f{}", fields.len() + 1), value),
+                [name, value] if let Some(Constant::Text(name)) = name.as_constant() => (name.clone(), value),
+                _ => return Err(errors::mismatch("named_struct takes pairs of a constant name and a value")),
+            };
+            let value = self.typed(value.clone())?;
+            types.push((name, value.ty.clone()));
+            fields.push(value);
+        }
+        Ok(Expr::new(PgType::Composite(types), ExprKind::Row { fields, presence: None }))
+    }
+
+    /// As an extension, TRY_CAST gives NULL for a text that is not a value of the type.
+    fn try_cast(&mut self, written: &Written, ty: &sqlparser::ast::DataType) -> Result<Expr> {
+        let (value, ty) = (self.value(written)?, self.data_type(ty)?);
+        let is_text = |ty: &PgType| matches!(ty, PgType::Text | PgType::Varchar(_) | PgType::Bpchar(_));
+        if !is_text(&value.ty) || is_text(&ty) || ty.innermost().0.is_object() {
+            return self.cast(value, &ty);
+        }
+        let read = self.call_by_name("cast_or_null", vec![value, Expr::null(ty.without_modifiers())])?;
+        self.cast(read, &ty)
     }
 
     fn now_as(&mut self, ty: PgType, precision: Option<&Expr>) -> Result<Expr> {
@@ -138,6 +167,9 @@ impl Binder<'_> {
             Written::Trim { expr, trim_where, trim_what, trim_characters } => {
                 let characters = trim_what.as_deref().into_iter().chain(trim_characters.iter().flatten());
                 self.call_of(trim_function(trim_where.as_ref()), [&**expr].into_iter().chain(characters))
+            }
+            Written::Cast { kind: CastKind::TryCast | CastKind::SafeCast, expr, data_type, format: None } => {
+                self.try_cast(expr, data_type)
             }
             Written::IsNormalized { .. } => Err(Error::unsupported("IS NORMALIZED")),
             Written::IsJson { .. } => Err(Error::unsupported("IS JSON")),

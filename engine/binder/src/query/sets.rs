@@ -16,7 +16,9 @@ impl Binder<'_> {
         quantifier: SetQuantifier,
         right: &SetExpr,
     ) -> Result<Query> {
-        let all = is_all(quantifier)?;
+        let by_name = written == ast::SetOperator::Union
+            && matches!(quantifier, SetQuantifier::ByName | SetQuantifier::AllByName | SetQuantifier::DistinctByName);
+        let all = if by_name { quantifier == SetQuantifier::AllByName } else { is_all(quantifier)? };
         let operator = match written {
             ast::SetOperator::Union => SetOperator::Union,
             ast::SetOperator::Intersect => SetOperator::Intersect,
@@ -29,6 +31,7 @@ impl Binder<'_> {
         };
         let left = side(left, operator == SetOperator::Union || !all)?;
         let right = side(right, operator == SetOperator::Union || (operator == SetOperator::Intersect && !all))?;
+        let (left, right) = if by_name { self.aligned_by_name(left, right)? } else { (left, right) };
         let types = common_types(&name, &left, &right)?;
         self.combined(SetOperation { operator, all, left, right }, &types)
     }

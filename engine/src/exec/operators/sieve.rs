@@ -14,6 +14,7 @@ use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::execution::TaskContext;
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
+use datafusion::physical_expr::{conjunction, split_conjunction};
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::metrics::{ExecutionPlanMetricsSet, MetricsSet};
@@ -130,7 +131,10 @@ impl SieveExec {
     /// The same over an input that has codes in place of texts; texts are made of the rows that pass.
     pub fn in_texts(&self, input: Arc<dyn ExecutionPlan>) -> Result<SieveExec> {
         let mut coded = self.over(input);
-        coded.sieve.predicate = over_codes(&self.sieve.predicate, &coded.input.schema(), false)?;
+        // Each part stays apart, so that it can be kept from the rows that an earlier one rules out.
+        let parts = split_conjunction(&self.sieve.predicate).into_iter();
+        let parts = parts.map(|part| over_codes(part, &coded.input.schema(), false)).collect::<Result<Vec<_>>>()?;
+        coded.sieve.predicate = conjunction(parts);
         Ok(coded)
     }
 

@@ -26,6 +26,12 @@ fn example(function: &str, parameter: &str) -> PgType {
         "anyarray" | "anycompatiblearray" => integers(),
         _ if function == "array_concat" => integers(),
         "any" | "anyelement" | "anycompatible" => PgType::Int4,
+        "anyenum" => PgType::Enum(Box::new(types::Enumeration {
+            oid: 16_400,
+            array_oid: 16_401,
+            name: "e".to_owned(),
+            labels: vec!["a".to_owned()],
+        })),
         "char" => PgType::Char,
         "record" => PgType::Composite(vec![("a".to_owned(), PgType::Int4)]),
         name if name.starts_with("state") => PgType::Bytea,

@@ -78,7 +78,7 @@ pub(crate) fn operator(plan: &dyn ExecutionPlan) -> Title {
         "UnnestExec" => "ProjectSet",
         "WorkTableExec" => "WorkTable Scan",
         "ApplyExec" => return Title::custom("Apply"),
-        "GapFillExec" => return Title::custom("GapFill"),
+        "GapFillExec" | "LocalGapFillExec" => return Title::custom("GapFill"),
         "GlobalLimitExec" | "LocalLimitExec" => "Limit",
         "ScalarSubqueryExec" => "InitPlan",
         "SentRows" => "Broadcast Scan",

@@ -3,8 +3,7 @@
 //! between its definition and its use. Random statements cover windows, intervals, `real`, parameters and mistakes.
 //! Rows, types and SQLSTATEs must be PostgreSQL's, and no error may be internal.
 //!
-//! `not_yet.txt` lists the kinds of difference that remain. `SERIATIM_SEED` is the first seed, and `SERIATIM_ROUNDS` the
-//! number of seeds.
+//! `SERIATIM_SEED` is the first seed, and `SERIATIM_ROUNDS` the number of seeds.
 
 mod grammar;
 mod outcome;
@@ -15,10 +14,9 @@ use crate::generated::place::{Refusal, Row};
 use grammar::{Dice, Grammar, first_column, with_columns, with_parameters};
 use outcome::{Outcome, ask, is_extension, mismatch};
 use scripts::{AFTER, BEFORE, BETWEEN, COLUMNS, DATABASE, DISTRIBUTE, FORMS, VIEW};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use tokio_postgres::config::Host;
 
-/// Every entry of `not_yet.txt` shows with one of the seeds from 1 to this.
 const ROUNDS: u64 = 4;
 /// Cases for each topic in one round.
 const EXPRESSIONS: usize = 2;
@@ -50,33 +48,23 @@ async fn every_form_gets_the_answers_of_postgres() {
         // A long run would fill the disk.
         connect(&config).await.unwrap().run(&format!("DROP DATABASE {database} WITH (FORCE)")).await;
     }
-    tally.report(first == 1 && rounds >= ROUNDS);
+    tally.report();
 }
 
 #[derive(Default)]
 struct Tally {
     compared: usize,
-    /// The count and the first example of each kind of difference. The key is a line as `not_yet.txt` has it.
+    /// The count and the first example of each kind of difference.
     differences: BTreeMap<String, (usize, String)>,
 }
 
 impl Tally {
-    /// A run that lacks one of the usual seeds cannot tell that an entry is obsolete.
-    fn report(&self, has_usual_seeds: bool) {
-        let lines = include_str!("not_yet.txt").lines();
-        let known = lines.filter(|line| !line.is_empty() && !line.starts_with('#')).collect::<BTreeSet<_>>();
-        let mut failures = Vec::new();
-        for (kind, (count, example)) in &self.differences {
-            if known.contains(kind.as_str()) {
-                println!("known: {kind} ({count} times)");
-            } else {
-                failures.push(format!("{kind} ({count} times)\n{example}\n"));
-            }
-        }
+    fn report(&self) {
         let differing = self.differences.values().map(|(count, _)| count).sum::<usize>();
         println!("forms: {differing} of {} statements differ", self.compared);
-        let mended = known.into_iter().filter(|kind| has_usual_seeds && !self.differences.contains_key(*kind));
-        failures.extend(mended.map(|kind| format!("now as expected, take it out of forms/not_yet.txt: {kind}")));
+        let failure =
+            |(kind, (count, example)): (&String, &(usize, String))| format!("{kind} ({count} times)\n{example}\n");
+        let failures = self.differences.iter().map(failure).collect::<Vec<_>>();
         assert!(failures.is_empty(), "{}", failures.join("\n"));
     }
 }

@@ -68,7 +68,7 @@ pub fn ask(session: &mut RawClient, text: &str, parameters: &[String]) -> Outcom
 }
 
 pub struct Mismatch {
-    /// The kind of difference, as `not_yet.txt` has it.
+    /// The kind of difference.
     pub symptom: String,
     pub details: String,
 }
@@ -103,8 +103,10 @@ fn unequal(theirs: &Answer, ours: &Answer) -> Option<Mismatch> {
         .find_map(|(symptom, details)| details.map(|details| Mismatch { symptom: symptom.to_owned(), details }))
 }
 
-/// Whether Seriatim answers for types that PostgreSQL has no operator, function or cast for. It may, as an extension.
+/// Whether Seriatim answers for types that PostgreSQL has no operator, function or cast for. It may, as an extension,
+/// and may then find that a text is not a value of the type that it is read as.
 pub fn is_extension(expected: &Outcome, found: &Outcome) -> bool {
     let is_about_types = |refusal: &Refusal| ["42883", "42725", "42804", "42846"].contains(&refusal.code.as_str());
-    found.is_ok() && expected.as_ref().is_err_and(is_about_types)
+    let is_unreadable = |refusal: &Refusal| ["22007", "22P02"].contains(&refusal.code.as_str());
+    found.as_ref().err().is_none_or(is_unreadable) && expected.as_ref().is_err_and(is_about_types)
 }

@@ -53,6 +53,7 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
         }
         Some(query) => {
             let query = Statement::Query(query.clone());
+            let writes = binder::writes_in_with(&query) || crate::sql::session::write::writes(&query);
             let output = if create.with_data.as_ref().is_none_or(|with| with.data) {
                 let (output, stream) = rows_of_any(session, &query).await?;
                 filling = Some(stream);
@@ -60,8 +61,18 @@ pub async fn create(session: &mut Session, create: &CreateTable) -> Result<Outco
             } else {
                 query::prepare(session, &query, &[]).await?.columns().into()
             };
-            let plain = |(n, column): (usize, &service::OutputColumn)| new_column(id_at(n), &column.name, &column.ty);
-            output.iter().enumerate().map(plain).collect()
+            let mut types = output.iter().map(|column| column.ty.clone()).collect::<Vec<_>>();
+            // A computed `numeric` has no limits, even if its rows come as decimals.
+            if !writes && types.iter().any(|ty| matches!(ty.innermost().0, PgType::Numeric(Some(_)))) {
+                let plan = query::prepare(session, &query, &[]).await?;
+                types = plan.prepared.columns().iter().map(|column| column.declared.clone()).collect();
+            }
+            output
+                .iter()
+                .zip(&types)
+                .enumerate()
+                .map(|(n, (column, ty))| new_column(id_at(n), &column.name, ty))
+                .collect()
         }
     };
     check_columns(&columns)?;
