@@ -22,10 +22,10 @@ pub fn find<'a>(
 /// The type that a name means anywhere but in the declaration of a column. A domain is its base type.
 ///
 /// # Errors
-/// `0A000` for a domain with constraints, which nothing would check.
+/// `0A000` for a domain with constraints, which nothing would check; `42501` for a schema that the role may not use.
 pub fn find_type(
     catalog: &CatalogState,
-    database: &str,
+    (role, database): (&str, &str),
     path: &[String],
     schema: Option<&str>,
     name: &str,
@@ -35,6 +35,7 @@ pub fn find_type(
     if let Some(spelled) = Enumeration::parse(name) {
         return Ok(catalog.enumeration(spelled.oid).map(of_enum));
     }
+    schema.iter().try_for_each(|schema| catalog.check_usage(role, database, schema))?;
     let found = in_schemas(path, schema, |schema| match catalog.find_domain(database, schema, name) {
         Some(domain) if domain.is_constrained() => {
             Some(Err(Error::unsupported(format!("the domain \"{name}\", which has constraints, but for a column"))))

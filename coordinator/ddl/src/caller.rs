@@ -29,13 +29,20 @@ impl Caller<'_> {
         with_own(self.variables.search_path(self.variables.current_user()), self.temporary_schema)
     }
 
+    /// The same without the schemas that the current role may not use.
+    pub fn usable_path(&self, catalog: &CatalogState) -> Vec<String> {
+        catalog.usable_path(self.variables.current_user(), self.database, self.search_path())
+    }
+
     /// The table, view or sequence that a name means.
     pub fn find<'c>(&self, catalog: &'c CatalogState, (schema, name): &Name) -> Option<Relation<'c>> {
-        find(catalog, self.database, &self.search_path(), schema.as_deref(), name)
+        find(catalog, self.database, &self.usable_path(catalog), schema.as_deref(), name)
     }
 
     pub(crate) fn find_enum<'c>(&self, catalog: &'c CatalogState, (schema, name): &Name) -> Option<&'c Arc<EnumDef>> {
-        in_schemas(&self.search_path(), schema.as_deref(), |schema| catalog.find_enum(self.database, schema, name))
+        in_schemas(&self.usable_path(catalog), schema.as_deref(), |schema| {
+            catalog.find_enum(self.database, schema, name)
+        })
     }
 
     pub(crate) fn find_domain<'c>(
@@ -43,7 +50,9 @@ impl Caller<'_> {
         catalog: &'c CatalogState,
         (schema, name): &Name,
     ) -> Option<&'c Arc<DomainDef>> {
-        in_schemas(&self.search_path(), schema.as_deref(), |schema| catalog.find_domain(self.database, schema, name))
+        in_schemas(&self.usable_path(catalog), schema.as_deref(), |schema| {
+            catalog.find_domain(self.database, schema, name)
+        })
     }
 
     /// # Errors

@@ -8,9 +8,10 @@ use binder::{Definition, Violation};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Object, Part, expressions};
 use cluster::txn::locks::Mode;
 use definitions::{ColumnDef, ColumnSource, KeyKind, TableDef};
-use pgcatalog::definitions::{expression_text, trigger_condition_text};
+use pgcatalog::deparse::{expression_text, trigger_condition_text};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, DataType};
+use syntax::parse::{IdentityChange, SequenceSetting};
 use tree::signatures::cast_context;
 use tree::{Coercion, Expr, ExprKind, Stored, StoredColumn};
 use types::PgType;
@@ -81,6 +82,10 @@ pub async fn change_types(session: &mut dyn Context, table: &TableDef, mut chang
         session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await?;
     }
     change_rows(session, table, &changes).await?;
+    for change in changes.iter().filter(|change| matches!(change.column.source, ColumnSource::Identity { .. })) {
+        let settings = IdentityChange::Sequence(vec![SequenceSetting::As(change.ty.clone())]);
+        super::identity::apply(session, table, change.column, &settings).await?;
+    }
     let catalog = session.catalog().await;
     let changed = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
     convert_expressions(session, changed, &changes).await?;

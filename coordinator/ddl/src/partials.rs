@@ -45,7 +45,7 @@ impl Partials {
         let snapshot = {
             let mut transaction = transaction.lock().await;
             transaction.align_snapshot().await?;
-            transaction.read_txn().await?;
+            transaction.own_changes().await?;
             Arc::clone(transaction.snapshot())
         };
         let catalog = session.catalog().await;

@@ -7,7 +7,7 @@
 //!    turns them into a batch.
 //! 3. The plan calls `format_type` and the like on the coordinator, where `functions` answers them.
 //!
-//! `definitions` prints stored definitions, and `label` describes hypertables to `pg_dump`. The crate runs no queries, reads no
+//! `deparse` prints stored definitions, and `label` describes hypertables to `pg_dump`. The crate runs no queries, reads no
 //! SQL and knows no session.
 //!
 //! Invariants
@@ -17,7 +17,7 @@
 pub mod acl;
 mod arrow;
 mod catalogs;
-pub mod definitions;
+pub mod deparse;
 pub mod extensions;
 mod functions;
 mod label;

@@ -13,6 +13,7 @@ use proto::{ColumnId, Result, TableId};
 use service::{Notice, OutputColumn, RowStream};
 use std::sync::Arc;
 use syntax::ast::{OnCommit, Statement};
+use types::PgType;
 
 impl Session {
     pub(crate) fn caller(&self) -> Caller<'_> {
@@ -92,10 +93,19 @@ impl Context for Session {
     }
 
     async fn select(&mut self, query: &Statement, with_data: bool) -> Result<(Arc<[OutputColumn]>, Option<RowStream>)> {
-        match with_data {
-            true => rows_of_any(self, query).await.map(|(columns, rows)| (columns, Some(rows))),
-            false => Ok((query::prepare(self, query, &[]).await?.columns().into(), None)),
+        let (mut columns, rows): (Arc<[OutputColumn]>, _) = match with_data {
+            true => rows_of_any(self, query).await.map(|(columns, rows)| (columns, Some(rows)))?,
+            false => (query::prepare(self, query, &[]).await?.columns().into(), None),
+        };
+        // A computed `numeric` has no limits, even if its rows come as decimals.
+        let has_decimals = columns.iter().any(|column| matches!(column.ty.innermost().0, PgType::Numeric(Some(_))));
+        if has_decimals && !binder::writes_in_with(query) && binder::writing_part(query).is_none() {
+            let plan = query::prepare(self, query, &[]).await?;
+            let pairs = columns.iter().zip(plan.prepared.columns());
+            columns =
+                pairs.map(|(column, bound)| OutputColumn { ty: bound.declared.clone(), ..column.clone() }).collect();
         }
+        Ok((columns, rows))
     }
 
     async fn insert(&mut self, table: &TableDef, rows: RowStream) -> Result<u64> {

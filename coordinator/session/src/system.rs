@@ -17,7 +17,7 @@ use jobs::History;
 use parking_lot::Mutex;
 use pgcatalog::{
     Activity, ActivityDetails, Bytes, DataNodeServer, Database, ListedFunction, ListedLock, OpenCursor,
-    PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View, definitions,
+    PreparedStatement, Role, Schema, Setting, SlowQuery, SystemCatalog, View, deparse,
 };
 use proto::{ChunkStats, TableId};
 use service::Statements;
@@ -83,15 +83,15 @@ impl SystemCatalog for System {
     }
 
     fn expression_text(&self, expr: &Stored, table: Option<&TableDef>, pretty: bool) -> String {
-        definitions::expression_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
+        deparse::expression_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
     }
 
     fn trigger_condition_text(&self, expr: &Stored, table: &TableDef, pretty: bool) -> String {
-        definitions::trigger_condition_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
+        deparse::trigger_condition_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
     }
 
     fn query_text(&self, relation: TableId, pretty: bool) -> Option<String> {
-        definitions::query_text(&self.catalog, &self.database, &self.search_path(), relation, pretty)
+        deparse::query_text(&self.catalog, &self.database, &self.search_path(), relation, pretty)
     }
 
     fn updatable_columns(&self, view: TableId) -> Vec<String> {
@@ -287,7 +287,12 @@ impl SystemCatalog for System {
 
     fn search_path(&self) -> Vec<String> {
         let variables = self.variables.lock();
-        with_own(variables.search_path(variables.current_user()), self.temporary_schema.as_deref())
+        let role = variables.current_user();
+        self.catalog.usable_path(
+            role,
+            &self.database,
+            with_own(variables.search_path(role), self.temporary_schema.as_deref()),
+        )
     }
 
     fn temporary_schema(&self) -> Option<String> {
@@ -381,9 +386,9 @@ impl SystemCatalog for System {
         self.server.options.configuration.access_lines()
     }
 
-    fn may_read(&self, relation: &str) -> bool {
+    fn may_read(&self, owner: Option<&str>, relation: &str) -> bool {
         !privileges::SUPERUSERS_ONLY.contains(&relation)
-            || self.catalog.role(&self.current_user).is_ok_and(|role| role.superuser)
+            || self.catalog.is_superuser(owner.unwrap_or(&self.current_user))
     }
 
     fn slow_queries(&self) -> Vec<SlowQuery> {

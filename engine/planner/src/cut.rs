@@ -31,10 +31,10 @@ use datafusion::physical_plan::{
     Distribution, ExecutionPlan, ExecutionPlanProperties, Partitioning, replace_children_if_necessary,
 };
 use definitions::ChunkDef;
+use exec::fragment::codec;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::{Shards, home};
 use exec::fragment::shuffled_rows::ShuffledRows;
-use exec::fragment::{codec, parameter};
 use functions::error::from_datafusion;
 use functions::sequences::is_of_sequences;
 use proto::{NodeName, ReplicaId, ScanChunks};
@@ -74,7 +74,7 @@ fn cut(plan: Plan, bare: Option<String>, scope: &Scope, options: &ConfigOptions)
     scans_declare_no_hash(plan.as_ref())?;
     check_plan_tree_sanity(&plan, &options.optimizer)?;
     // Sorts that are seen were gathered as one stream.
-    row_by_row(settled(plan)?, scope.context.txn.is_some())
+    row_by_row(settled(plan)?)
 }
 
 /// Cuts a fragment's plan anew after it was learnt which of its inputs stay on the coordinator; in one stream.
@@ -318,7 +318,7 @@ impl<'a> Cutter<'a> {
             runtime.inputs.extend(node.downcast_ref().and_then(ExchangeInput::of));
             Ok(TreeNodeRecursion::Continue)
         })?;
-        let (bytes, values) = Cutter::encoded(&plan, &runtime)?;
+        let (bytes, values) = (Cutter::encoded(&plan, &runtime)?, Bytes::new());
         let (number, why) = (self.next_fragment(), why.to_owned());
         Ok(RemoteExec::new(Fragment { number, plan, bytes, values, parts, why, runtime, narrow: false }))
     }
@@ -328,16 +328,13 @@ impl<'a> Cutter<'a> {
         self.fragments
     }
 
-    /// The plan and the values of its parameters.
-    pub fn encoded(plan: &Plan, runtime: &RuntimeInputs) -> Result<(Bytes, Bytes)> {
+    pub fn encoded(plan: &Plan, runtime: &RuntimeInputs) -> Result<Bytes> {
         // With sides that are empty as yet: whether it can travel must be known now.
         let travelling = match runtime.sides.is_empty() {
             true => plan.clone(),
             false => SentRows::replaced(plan.clone(), |sent| sent.filled(Vec::new()))?,
         };
-        let bytes = codec::encode(&parameter::with_slots(&travelling)?).map_err(functions::error::to_datafusion)?;
-        let values = parameter::encode(&parameter::values_in(plan)?)?;
-        Ok((bytes, values))
+        codec::encode(&travelling).map_err(functions::error::to_datafusion)
     }
 }
 

@@ -11,13 +11,14 @@ use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
+use datafusion::physical_expr::expressions::{BinaryExpr, Column};
 use datafusion::physical_expr::utils::{collect_columns, split_conjunction};
 use datafusion::physical_expr::{PhysicalExpr, PhysicalSortExpr};
 use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
+use exec::fragment::parameter::is_constant;
 use exec::fragment::scan::ChunkScan;
 use exec::fragment::shards::{column as index, outputs};
 use proto::{ColumnId, LastPoint, TableId};
@@ -233,5 +234,5 @@ fn is_lower_bound(
     let Some(comparison) = expr.downcast_ref::<BinaryExpr>() else { return false };
     matches!(comparison.op(), Operator::Gt | Operator::GtEq)
         && column(comparison.left()) == Some(time)
-        && comparison.right().is::<Literal>()
+        && is_constant(comparison.right())
 }

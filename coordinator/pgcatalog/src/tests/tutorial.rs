@@ -86,9 +86,9 @@ fn chunks_are_the_hypertables_children() {
 #[test]
 fn every_relation_can_be_read() {
     let catalogs = Arc::new(Catalogs::new(Arc::new(Tutorial::finished())));
-    assert!(relation(Some("public"), "conditions", &catalogs).is_none());
+    assert!(relation(Some("public"), "conditions", None, &catalogs).is_none());
     for def in schema::relations() {
-        let Some(Relation::Catalog(table)) = relation(Some(&def.schema), &def.name, &catalogs) else {
+        let Some(Relation::Catalog(table)) = relation(Some(&def.schema), &def.name, None, &catalogs) else {
             panic!("{}", def.name)
         };
         table.rows(&(0..table.schema().fields().len()).collect::<Vec<_>>(), &[]).unwrap();
@@ -99,7 +99,9 @@ fn every_relation_can_be_read() {
 #[test]
 fn a_key_limits_the_rows_that_are_made() {
     let catalogs = Arc::new(Catalogs::new(Arc::new(Tutorial::finished())));
-    let Some(Relation::Catalog(table)) = relation(None, "pg_attribute", &catalogs) else { panic!("it is a catalog") };
+    let Some(Relation::Catalog(table)) = relation(None, "pg_attribute", None, &catalogs) else {
+        panic!("it is a catalog")
+    };
     let key = planner::Key { column: 0, values: vec![fake::DEVICES.into()] };
     assert_eq!(table.rows(&[0], &[key]).unwrap().last().unwrap().num_rows(), 4);
 }

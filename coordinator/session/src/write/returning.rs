@@ -50,10 +50,6 @@ impl Returning {
         Ok(Some(Returning { query, table: Arc::clone(table), changed, schema }))
     }
 
-    pub fn query(&self) -> &QueryPlan {
-        &self.query
-    }
-
     /// For other sessions too.
     pub fn shared(self) -> Option<Returning> {
         Some(Returning { query: self.query.shared()?, ..self })

@@ -21,6 +21,7 @@
 //! Invariants
 //! - Nothing calls the session while a statement is bound, planned or described.
 //! - A plan that calls the session is run at most once: it has no failover to other replicas, and no fallback to another join.
+//!   The exception is one whose calls are all stable and come before its first row. It streams, and has failover.
 //! - A waiting call holds no thread that any other plan needs.
 
 mod function;

@@ -155,9 +155,9 @@ fn own_staged_rows_are_visible_to_their_transaction_only() {
         .stage(txn(1), SubTxn::FIRST, vec![write(1, &[row(1, "a", 1.0, 1)]), write(2, &[row(2, "b", 1.0, 2)])])
         .unwrap();
     let mut own = request(1, 0);
-    own.txn = Some(txn(1));
+    own.txn = Some(txn(1).into());
     assert_eq!(rows_of(store.scan(own.clone()).unwrap()).unwrap(), [row(1, "a", 1.0, 1)]);
-    own.txn = Some(txn(2));
+    own.txn = Some(txn(2).into());
     assert!(rows_of(store.scan(own).unwrap()).unwrap().is_empty());
 }
 
