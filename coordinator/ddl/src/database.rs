@@ -5,13 +5,16 @@ use super::columns::{checked_name, unserved};
 use super::drop::{self, Kind};
 use super::{database_options, sequence, skip_or};
 use crate::Context;
+use catalog::SettingScope;
 use catalog::{CatalogChange, CatalogState, Database, Extension, Object, Relation, Right, Rights, Schema};
 use pgcatalog::extensions::{AVAILABLE, served_part};
 use pgcatalog::is_system_schema;
 use proto::{Error, Result, SqlState};
 use service::Notice;
+use settings::{check_settable, needs_superuser};
 use sqlparser::ast::{AlterSchema, AlterSchemaOperation, CreateExtension, DropExtension, Owner, SchemaName};
 use std::collections::BTreeMap;
+use syntax::parse::SettingChange;
 use syntax::parse::{DatabaseOption, fold, object_name};
 
 pub async fn create(
@@ -83,6 +86,38 @@ pub async fn set_owner(session: &mut dyn Context, name: &str, owner: &Owner) -> 
         return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied to change owner of database"));
     }
     session.change(CatalogChange::SetDatabaseOwner { name: name.to_owned(), owner }).await?;
+    Ok("ALTER DATABASE")
+}
+
+/// The settings that new sessions in the database begin with.
+///
+/// # Errors
+/// `42501` unless the role owns the database and may change the setting; those of the value.
+pub async fn change_setting(session: &mut dyn Context, name: &str, change: &SettingChange) -> Result<&'static str> {
+    session.check_writable("ALTER DATABASE")?;
+    let catalog = session.catalog().await;
+    let (database, is_superuser) = (catalog.database(name)?, session.is_superuser().await);
+    session.check_owner_of("database", name, &database.owner).await?;
+    let changes = match change {
+        SettingChange::Set { name, value } => vec![(name, Some(value.clone()))],
+        SettingChange::FromCurrent(name) => vec![(name, Some(session.caller().variables.show(name)?))],
+        SettingChange::Reset(name) => vec![(name, None)],
+        // What only a superuser can set stays, unless a superuser resets it.
+        SettingChange::ResetAll => database
+            .settings
+            .keys()
+            .filter(|name| is_superuser || !needs_superuser(name))
+            .map(|name| (name, None))
+            .collect(),
+    };
+    for (setting, value) in changes {
+        check_settable(setting, is_superuser)?;
+        if let Some(value) = &value {
+            session.caller().variables.clone().set(setting, value)?;
+        }
+        let scope = SettingScope::Database(name.to_owned());
+        session.change(CatalogChange::SetSetting { scope, name: setting.clone(), value }).await?;
+    }
     Ok("ALTER DATABASE")
 }
 

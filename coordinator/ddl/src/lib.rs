@@ -65,7 +65,9 @@ mod view;
 pub use columns::column_type;
 pub use comment::comment_on;
 pub use continuous::alter as alter_aggregate;
-pub use database::{create as create_database, set_owner as set_database_owner};
+pub use database::{
+    change_setting as change_database_setting, create as create_database, set_owner as set_database_owner,
+};
 pub use domain::create as create_domain;
 pub use identity::alter as alter_identity;
 pub use materialized::refresh;

@@ -61,6 +61,8 @@ pub struct Database {
     pub oid: u32,
     pub name: String,
     pub owner: String,
+    /// Each as `name=value`.
+    pub settings: Vec<String>,
     pub acl: Option<Vec<String>>,
 }
 

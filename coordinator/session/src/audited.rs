@@ -25,6 +25,7 @@ fn kind(command: &Command) -> Kind {
         | Command::DefaultPrivileges(_)
         | Command::Backup(BackupCommand::AsOf { .. } | BackupCommand::Catalog | BackupCommand::BeginRestore)
         | Command::DatabaseOwner { .. }
+        | Command::DatabaseSetting { .. }
         | Command::AlterRelation { change: RelationChange::SetOwner(_), .. }
         | Command::Owned { .. } => return Kind::Rights,
         Command::CreateDatabase { options, .. } if options.iter().any(|option| option.name == "owner") => {

@@ -162,6 +162,10 @@ pub(super) async fn execute(
     if let Some(action) = changes_session(&parsed.command) {
         session.check_unrestricted(action)?;
     }
+    if let Some(other) = parsed.databases.iter().find(|name| **name != session.database) {
+        let text = format!("cross-database references are not implemented: \"{other}\" is not the current database");
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+    }
     match (&parsed.command, plan) {
         (_, Some(Plan::Query(plan))) => query::run(session, plan, &params, prepared.columns.clone()).await,
         (_, Some(Plan::Shared(shape, values))) => match (&shape.plan, &shape.parsed.command) {
@@ -239,6 +243,9 @@ pub(super) async fn execute(
         }
         (Command::DatabaseOwner { name, owner }, _) => {
             done(Box::pin(ddl::set_database_owner(session, name, owner)).await?)
+        }
+        (Command::DatabaseSetting { name, change }, _) => {
+            done(Box::pin(ddl::change_database_setting(session, name, change)).await?)
         }
         (Command::Domain(create), _) => done(Box::pin(ddl::create_domain(session, create)).await?),
         (Command::Procedure(create), _) => done(Box::pin(ddl::procedure(session, create)).await?),

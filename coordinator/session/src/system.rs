@@ -198,7 +198,14 @@ impl SystemCatalog for System {
                 let letters = [(Right::Create, 'C'), (Right::Temporary, 'T'), (Right::Connect, 'c')];
                 let rights = database.rights.as_ref().filter(|rights| **rights != usual);
                 let acl = rights.map(|rights| privileges::rights_acl(&database.owner, rights, &letters));
-                Database { oid: database.oid, name: database.name.clone(), owner: database.owner.clone(), acl }
+                let settings = database.settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
+                Database {
+                    oid: database.oid,
+                    name: database.name.clone(),
+                    owner: database.owner.clone(),
+                    settings,
+                    acl,
+                }
             })
             .collect()
     }

@@ -81,15 +81,16 @@ fn config(role: &crate::system::Role) -> Value {
 }
 
 fn role_settings(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.roles().into_iter().flat_map(|role| {
-        role.settings.into_iter().map(move |(database, settings)| {
-            fill.row([
-                ("setdatabase", int(database)),
-                ("setrole", int(role.oid)),
-                ("setconfig", Value::texts(settings)),
-            ])
-        })
-    });
+    let of_databases = catalog.databases().into_iter().map(|database| (database.oid, 0, database.settings));
+    let of_roles = catalog
+        .roles()
+        .into_iter()
+        .flat_map(|role| role.settings.into_iter().map(move |(database, settings)| (database, role.oid, settings)));
+    let rows = of_databases.chain(of_roles).filter(|(_, _, settings)| !settings.is_empty()).map(
+        |(database, role, settings)| {
+            fill.row([("setdatabase", int(database)), ("setrole", int(role)), ("setconfig", Value::texts(settings))])
+        },
+    );
     rows.collect()
 }
 

@@ -190,8 +190,13 @@ impl SystemCatalog for Tutorial {
     }
 
     fn databases(&self) -> Vec<Database> {
-        let database =
-            |oid, name: &str| Database { oid, name: name.to_owned(), owner: "postgres".to_owned(), acl: None };
+        let database = |oid, name: &str| Database {
+            oid,
+            name: name.to_owned(),
+            owner: "postgres".to_owned(),
+            settings: Vec::new(),
+            acl: None,
+        };
         vec![database(5, "postgres"), database(16385, "multinode"), database(1, "template1"), database(4, "template0")]
     }
 

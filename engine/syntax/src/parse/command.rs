@@ -83,6 +83,11 @@ pub enum Command {
         name: String,
         owner: Owner,
     },
+    /// `ALTER DATABASE d SET …` and `RESET …`.
+    DatabaseSetting {
+        name: String,
+        change: super::SettingChange,
+    },
     /// CREATE DOMAIN, read as a table with one column.
     Domain(Box<CreateTable>),
     /// CREATE PROCEDURE, read as a function.

@@ -13,6 +13,15 @@ pub struct DatabaseOption {
     pub value: Option<String>,
 }
 
+/// A change to the settings that sessions begin with.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SettingChange {
+    Set { name: String, value: String },
+    FromCurrent(String),
+    Reset(String),
+    ResetAll,
+}
+
 /// After CREATE DATABASE: `name [WITH] [option [=] value]…`.
 pub(super) fn create(mut words: Words<'_>) -> Option<Command> {
     let if_not_exists = words.take_all(&["IF", "NOT", "EXISTS"]);
@@ -29,11 +38,15 @@ pub(super) fn create(mut words: Words<'_>) -> Option<Command> {
     Some(Command::CreateDatabase { name, if_not_exists, options })
 }
 
-/// After ALTER DATABASE: `name OWNER TO role`.
+/// After ALTER DATABASE: `name OWNER TO role`, `name SET …` or `name RESET …`.
 pub(super) fn alter(mut words: Words<'_>) -> Option<Command> {
     let name = words.name()?;
+    let mut rest = Words { ..words };
+    if let Some(change) = setting_change(&mut rest).filter(|_| rest.is_done()) {
+        return Some(Command::DatabaseSetting { name, change });
+    }
     if !words.take_all(&["OWNER", "TO"]) {
-        return Some(Command::Refused { what: "ALTER DATABASE other than OWNER TO" });
+        return Some(Command::Refused { what: "ALTER DATABASE other than OWNER TO, SET and RESET" });
     }
     let owner = if words.take("CURRENT_USER") || words.take("CURRENT_ROLE") {
         Owner::CurrentUser
@@ -43,6 +56,28 @@ pub(super) fn alter(mut words: Words<'_>) -> Option<Command> {
         Owner::Ident(quoted(words.name()?))
     };
     words.is_done().then_some(Command::DatabaseOwner { name, owner })
+}
+
+fn setting_change(words: &mut Words<'_>) -> Option<SettingChange> {
+    if words.take_all(&["RESET", "ALL"]) {
+        return Some(SettingChange::ResetAll);
+    }
+    let resets = words.take("RESET");
+    (resets || words.take("SET")).then_some(())?;
+    let is_zone = words.take_all(&["TIME", "ZONE"]);
+    let mut name = if is_zone { "timezone".to_owned() } else { words.name()?.to_lowercase() };
+    while words.take_token(&Token::Period) {
+        name = format!("{name}.{}", words.name()?.to_lowercase());
+    }
+    if words.take_all(&["FROM", "CURRENT"]) {
+        return (!resets).then_some(SettingChange::FromCurrent(name));
+    }
+    (resets || is_zone || words.take("TO") || words.take_token(&Token::Eq)).then_some(())?;
+    if resets || words.take("DEFAULT") || (is_zone && words.take("LOCAL")) {
+        return Some(SettingChange::Reset(name));
+    }
+    let value = super::list_value(&name, words.list(option_value)?.into_iter());
+    Some(SettingChange::Set { name, value })
 }
 
 /// After CREATE EXTENSION: `[IF NOT EXISTS] name [WITH] [SCHEMA s] [VERSION v] [CASCADE]`, each option at most once.
@@ -71,7 +106,12 @@ fn quoted(name: String) -> Ident {
 }
 
 fn option_value(words: &mut Words<'_>) -> Option<String> {
-    words.integer().map(|number| number.to_string()).or_else(|| name_or_text(words))
+    let sign = if words.take_token(&Token::Minus) { "-" } else { "" };
+    let is_signed = !sign.is_empty() || words.take_token(&Token::Plus);
+    let Token::Number(digits, _) = words.peek()? else { return name_or_text(words).filter(|_| !is_signed) };
+    let number = format!("{sign}{digits}");
+    words.next += 1;
+    Some(number)
 }
 
 fn name_or_text(words: &mut Words<'_>) -> Option<String> {

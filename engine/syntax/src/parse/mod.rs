@@ -53,7 +53,7 @@ pub use clauses::deferrable;
 pub use command::{ChannelCommand, Command, Direction, IdentityChange, TableOption};
 pub use comment::Commented;
 pub use copy::{CopySetting, SettingValue};
-pub use database::DatabaseOption;
+pub use database::{DatabaseOption, SettingChange};
 pub use grant::{Granted, Granting, Objects};
 pub use kinds::{StatementKind, statement_kinds};
 pub use like::{Copied, LikeTable};
@@ -95,8 +95,10 @@ fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
     check_unicode_escapes(sql, &tokens)?;
     let parts = tokens.split(|token| token.token == Token::SemiColon);
     let located = |part: &[TokenWithSpan]| {
-        let first = part.iter().find(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF))?;
-        Some(parse_one(sql, part).map(|parsed| Parsed { start: Some(first.span.start), ..parsed }))
+        let significant = part.iter().filter(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF));
+        let significant = significant.collect::<Vec<_>>();
+        let (start, databases) = (Some(significant.first()?.span.start), names::databases(&significant));
+        Some(parse_one(sql, part, significant).map(|parsed| Parsed { start, databases, ..parsed }))
     };
     parts.filter_map(located).collect()
 }
@@ -124,9 +126,7 @@ fn check_unicode_escapes(sql: &str, tokens: &[TokenWithSpan]) -> Result<()> {
     Ok(())
 }
 
-fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
-    let significant = tokens.iter().filter(|t| !matches!(t.token, Token::Whitespace(_) | Token::EOF));
-    let significant = significant.collect::<Vec<_>>();
+fn parse_one(sql: &str, tokens: &[TokenWithSpan], significant: Vec<&TokenWithSpan>) -> Result<Parsed> {
     let text = slice(sql, &significant);
     let offset = significant.first().map_or(0, |first| position(sql, first.span.start) - 1);
     if let Some(command) = utility::command(&significant).or_else(|| backup::command(&significant).map(Command::Backup))

@@ -17,13 +17,15 @@ pub struct Parsed {
     pub start: Option<Location>,
     /// Relations that it named with ONLY.
     pub only: Vec<RelationName>,
+    /// The databases in the names of its objects, which `command` does not keep.
+    pub databases: Vec<String>,
     /// The memory that working on it takes, if it is part of a long text.
     pub memory_bytes: Option<usize>,
 }
 
 impl Parsed {
     pub fn new(command: Command, text: String, offset: u32, only: Vec<RelationName>) -> Parsed {
-        Parsed { command, text, offset, start: None, only, memory_bytes: None }
+        Parsed { command, text, offset, start: None, only, databases: Vec::new(), memory_bytes: None }
     }
 
     /// As [`Parsed::locate`], for an error of preparing this very statement: the binder may have said where it is.

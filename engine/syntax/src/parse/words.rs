@@ -43,13 +43,15 @@ impl Words<'_> {
         Some(name)
     }
 
-    /// `t` or `schema.t`.
+    /// `t` or `schema.t`. A database before them is dropped; `names::databases` finds it.
     pub fn relation(&mut self) -> Option<(Option<String>, String)> {
-        let first = self.name()?;
-        match self.take_token(&Token::Period) {
-            true => Some((Some(first), self.name()?)),
-            false => Some((None, first)),
+        let (mut schema, mut name) = (None, self.name()?);
+        for _ in 0..2 {
+            if self.take_token(&Token::Period) {
+                schema = Some(std::mem::replace(&mut name, self.name()?));
+            }
         }
+        Some((schema, name))
     }
 
     /// Past what stands in parentheses here, if anything does.
