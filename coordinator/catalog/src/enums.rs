@@ -4,9 +4,12 @@ use super::dependents::Object;
 use super::errors;
 use super::expressions::{expressions, expressions_mut};
 use super::state::CatalogState;
+use definitions::view::ViewQuery;
 use proto::{Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
+use tree::RenamedLabel;
+use tree::stack::with_large_stack;
 use tree::{Stored, replace_enum};
 use types::{Enumeration, PgType};
 
@@ -54,20 +57,24 @@ impl CatalogState {
     }
 
     pub(super) fn alter_enum(&mut self, def: &EnumDef) -> Result<()> {
-        let before = self.enums.get(&def.ty.oid).ok_or_else(|| errors::changed_meanwhile("the type"))?;
+        let before = self.enums.get(&def.ty.oid).cloned().ok_or_else(|| errors::changed_meanwhile("the type"))?;
         let is_renamed = before.ty.name != def.ty.name;
         if is_renamed && self.find_enum(&def.database, &def.schema, &def.ty.name).is_some() {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.ty.name));
         }
         Arc::make_mut(&mut self.enums).insert(def.ty.oid, Arc::new(def.clone()));
         let oid = def.ty.oid;
+        // No label is ever dropped, so one that is gone was renamed.
+        let mut pairs = before.ty.labels.iter().zip(&def.ty.labels);
+        let renamed = pairs.find(|(old, new)| old != new).filter(|(old, _)| !def.ty.labels.contains(old));
+        let renamed = renamed.map(|(from, to)| RenamedLabel { oid, from, to });
         let uses_it = |stored: &Stored| stored.dependencies().types.contains(&oid);
         let has_it = |table: &definitions::TableDef| {
             table.columns.iter().any(|column| enum_of(&column.ty) == Some(oid))
                 || expressions(table).iter().any(|(_, stored)| uses_it(stored))
         };
         let follow = |stored: &mut Stored| match uses_it(stored) {
-            true => stored.with_enum(&def.ty).map(|new| *stored = new),
+            true => stored.with_enum(&def.ty, renamed).map(|new| *stored = new),
             false => Ok(()),
         };
         for table in Arc::make_mut(&mut self.tables).values_mut().filter(|table| has_it(table)).map(Arc::make_mut) {
@@ -77,6 +84,19 @@ impl CatalogState {
         for domain in Arc::make_mut(&mut self.domains).values_mut().map(Arc::make_mut) {
             replace_enum(&mut domain.ty, &def.ty);
             domain.expressions_mut().try_for_each(follow)?;
+        }
+        let Some(renamed) = renamed else { return Ok(()) };
+        for function in Arc::make_mut(&mut self.functions).values_mut().map(Arc::make_mut) {
+            function.arguments.iter_mut().filter_map(|argument| argument.default.as_mut()).try_for_each(follow)?;
+        }
+        let is_user = |query: &ViewQuery| query.dependencies().types.contains(&oid);
+        let views = Arc::make_mut(&mut self.views).values_mut().filter(|view| is_user(&view.query));
+        let tables = Arc::make_mut(&mut self.tables)
+            .values_mut()
+            .filter(|table| table.query.as_ref().is_some_and(|own| is_user(&own.query)));
+        let materialized = tables.filter_map(|table| Some(&mut Arc::make_mut(table).query.as_mut()?.query));
+        for query in views.map(|view| &mut Arc::make_mut(view).query).chain(materialized) {
+            *query = with_large_stack(|| query.bound()?.with_label(renamed).map(ViewQuery::new))?;
         }
         Ok(())
     }

@@ -115,13 +115,21 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterType) -> Result<&'sta
             let at = place(own, &from.value)?;
             own.labels.remove(at);
             insert(own, at, &to.value)?;
-            // Rows and constants have the label itself.
+            // Rows, keys and partials store the label itself.
             let (catalog, object) = (session.catalog().await, Object::Type(own.oid));
             if !catalog.tables_with_enum(own.oid).is_empty() {
                 return Err(unserved("ALTER TYPE … RENAME VALUE of a type that columns have"));
             }
-            if !catalog.dependent_parts(object).is_empty() || !catalog.dependent_views(object).is_empty() {
-                return Err(unserved("ALTER TYPE … RENAME VALUE of a type that definitions use"));
+            let has_key = catalog
+                .dependent_parts(object)
+                .iter()
+                .any(|part| matches!(part.removal, CatalogChange::DropKey { .. }));
+            if has_key
+                || catalog.dependent_views(object).iter().any(|view| catalog.aggregates().contains_key(&view.id()))
+            {
+                return Err(unserved(
+                    "ALTER TYPE … RENAME VALUE of a type that a unique index or a continuous aggregate uses",
+                ));
             }
         }
     }

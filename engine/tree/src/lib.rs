@@ -37,6 +37,6 @@ pub use program::Program;
 pub use query::*;
 pub use relation::*;
 pub use signatures::{Builtin, Coercion, Function, Routine, Volatility};
-pub use stored::{Stored, StoredColumn, replace_enum};
+pub use stored::{RenamedLabel, Stored, StoredColumn, replace_enum};
 pub use stored_query::StoredQuery;
 pub use write::*;

@@ -193,14 +193,50 @@ impl Stored {
     /// With the name and the labels that an enum has now.
     ///
     /// # Errors
-    /// As [`Stored::expr`].
-    pub fn with_enum(&self, own: &Enumeration) -> Result<Stored> {
+    /// As [`Stored::expr`] and [`RenamedLabel::apply`].
+    pub fn with_enum(&self, own: &Enumeration, renamed: Option<RenamedLabel>) -> Result<Stored> {
         let mut expr = self.expr()?.clone();
+        renamed.map_or(Ok(()), |renamed| renamed.apply(&mut expr))?;
         change_parts(&mut expr, |part| {
             replace_enum(&mut part.ty, own);
             true
         });
         Stored::new(expr, self.columns())
+    }
+}
+
+/// A label of an enum that gets another name.
+#[derive(Debug, Clone, Copy)]
+pub struct RenamedLabel<'a> {
+    pub oid: u32,
+    pub from: &'a str,
+    pub to: &'a str,
+}
+
+impl RenamedLabel<'_> {
+    /// Renames it in all constants, including those of sub-queries.
+    ///
+    /// # Errors
+    /// `0A000` for a constant array or row that may contain it.
+    pub fn apply(&self, expr: &mut Expr) -> Result<()> {
+        expr.rewrite(&mut |part| {
+            let ExprKind::Constant(crate::Constant::Text(text)) = &mut part.kind else { return Ok(true) };
+            let mut named = Dependencies::default();
+            named.note_type(&part.ty);
+            match &part.ty {
+                _ if !named.types.contains(&self.oid) => {}
+                PgType::Enum(_) if text == self.from => self.to.clone_into(text),
+                PgType::Enum(_) => {}
+                _ if text.contains(self.from) || self.from.contains(['"', '\\']) => {
+                    return Err(Error::unsupported(
+                        "renaming a label that is part of an array or row literal in a definition",
+                    )
+                    .hint("Write the literal with ARRAY[…] or ROW(…)."));
+                }
+                _ => {}
+            }
+            Ok(true)
+        })
     }
 }
 
