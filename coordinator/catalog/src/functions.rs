@@ -59,6 +59,9 @@ pub struct ArgumentDef {
     pub name: String,
     pub ty: PgType,
     pub default: Option<Stored>,
+    /// It is an `OUT` argument of a procedure: CALL passes a value, which is ignored.
+    #[serde(default)]
+    pub is_out: bool,
     /// It is a row of this table or view.
     #[serde(default)]
     pub row_of: Option<TableId>,

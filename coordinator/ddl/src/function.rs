@@ -45,7 +45,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
     let catalog = session.catalog().await;
     let written = create.args.as_deref().unwrap_or_default();
     let Parameters { mut arguments, out, is_variadic } = parameters(session, &catalog, written, is_procedure)?;
-    let inputs = written.iter().filter(|arg| arg.mode != Some(ArgMode::Out)).collect::<Vec<_>>();
+    let inputs = written.iter().filter(|arg| is_procedure || arg.mode != Some(ArgMode::Out)).collect::<Vec<_>>();
     for (argument, written) in arguments.iter_mut().zip(inputs) {
         if let Some(value) = &written.default_expr {
             let place = DefinedTable { schema: &schema, ..DefinedTable::default() };
@@ -276,13 +276,14 @@ fn parameters(
         let name = arg.name.as_ref().map_or(Ok(String::new()), |name| checked_name(fold(name)))?;
         let ty = type_of(session, catalog, &arg.data_type)?;
         if matches!(arg.mode, Some(ArgMode::Out | ArgMode::InOut)) {
-            if is_procedure {
-                return Err(Error::unsupported("OUT and INOUT arguments of procedures"));
+            if is_procedure && name.is_empty() {
+                return Err(Error::unsupported("an OUT or INOUT argument of a procedure without a name"));
             }
             let column = if name.is_empty() { format!("column{}", all.out.len() + 1) } else { name.clone() };
             all.out.push((column, ty.clone()));
         }
-        if arg.mode == Some(ArgMode::Out) {
+        let is_out = arg.mode == Some(ArgMode::Out);
+        if is_out && !is_procedure {
             continue;
         }
         if all.is_variadic {
@@ -296,7 +297,7 @@ fn parameters(
             return Err(invalid(format!("parameter name \"{name}\" used more than once")));
         }
         let row_of = table_of(session, catalog, &arg.data_type).map(|table| table.id());
-        all.arguments.push(ArgumentDef { name, ty, default: None, row_of });
+        all.arguments.push(ArgumentDef { name, ty, default: None, is_out, row_of });
     }
     Ok(all)
 }
@@ -411,13 +412,20 @@ pub async fn drop(
 
 pub fn found(session: &dyn Context, catalog: &CatalogState, wanted: &FunctionDesc) -> Result<Option<Arc<FunctionDef>>> {
     let (schema, name) = object_name(&wanted.name);
-    let inputs = wanted.args.iter().flatten().filter(|arg| arg.mode != Some(ArgMode::Out));
-    let types = inputs.map(|arg| type_of(session, catalog, &arg.data_type)).collect::<Result<Vec<_>>>()?;
+    let written = wanted.args.as_deref().unwrap_or_default();
+    let all = written.iter().map(|arg| type_of(session, catalog, &arg.data_type)).collect::<Result<Vec<_>>>()?;
+    let inputs =
+        all.iter().zip(written).filter(|(_, arg)| arg.mode != Some(ArgMode::Out)).map(|(ty, _)| ty).collect::<Vec<_>>();
+    // A procedure is named with or without its OUT arguments.
+    let fits = |def: &FunctionDef| {
+        let own = def.arguments.iter().filter(|own| !own.is_out).collect::<Vec<_>>();
+        let has_inputs = own.len() == inputs.len() && own.iter().zip(&inputs).all(|(own, ty)| own.ty.same_as(ty));
+        has_inputs || (def.is_procedure && def.has_types(all.iter()))
+    };
     let path = session.search_path();
     for schema in temporary::functions_path(&path, schema.as_deref()) {
         let named = catalog.functions_named(session.database(), schema, &name);
-        let mut fitting =
-            named.filter(|def| wanted.args.is_none() || catalog.current_function(def).has_types(types.iter()));
+        let mut fitting = named.filter(|def| wanted.args.is_none() || fits(&catalog.current_function(def)));
         if let Some(found) = fitting.next() {
             return match fitting.next() {
                 None => Ok(Some(Arc::clone(found))),

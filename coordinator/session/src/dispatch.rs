@@ -31,6 +31,8 @@ pub(super) enum Plan {
     Explain(Arc<ExplainPlan>),
     /// Of the query that a cursor is declared for.
     Cursor(Arc<QueryPlan>),
+    /// For each output of the procedure, the parameter that is passed for it, if it is one.
+    Call(Vec<Option<usize>>),
     /// Nothing worth keeping.
     Utility,
 }
@@ -139,10 +141,7 @@ pub(super) async fn prepare(
             let plan = cursor::prepare(session, stmts, declared).await?;
             Typed { params: plan.params(), columns: None, plan: Plan::Cursor(Arc::new(plan)) }
         }
-        Statement::Call(call) => {
-            let params = Box::pin(routines::parameters_of(session, call, variables, declared)).await?;
-            Typed { params, ..Typed::utility(None) }
-        }
+        Statement::Call(call) => Box::pin(routines::prepare_call(session, call, variables, declared)).await?,
         Statement::ShowVariable { variable } => Typed::utility(Some(setting_statements::show_columns(variable))),
         Statement::Execute { .. } => Typed::utility(prepared::execute_columns(&session.statements, statement)),
         _ => Typed::utility(None),

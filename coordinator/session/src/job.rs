@@ -80,7 +80,10 @@ impl Session {
             Action::Call(call) => {
                 let arguments =
                     vec![(PgType::Int4, ScalarValue::Int32(Some(job.id as i32))), jsonb(call.config.as_deref())];
-                Box::pin(call_by_name(self, &(call.schema.clone(), call.name.clone()), arguments)).await.map(drop)
+                let outer = std::mem::replace(&mut self.functions.may_commit, commits == Commits::AsItGoes);
+                let called = Box::pin(call_by_name(self, &(call.schema.clone(), call.name.clone()), arguments)).await;
+                self.functions.may_commit = outer;
+                called.map(drop)
             }
             Action::Refresh { start, end } => {
                 let Some(aggregate) = job.table.and_then(|partials| catalog.aggregate_in(partials)) else {

@@ -39,6 +39,7 @@ pub(crate) fn parameters(own: &FunctionDef) -> Vec<Parameter<'_>> {
         type_oid: argument.row_of.map_or_else(|| argument.ty.oid(), |relation| relation.0),
         mode: match own.is_variadic && at + 1 == own.arguments.len() {
             true => 'v',
+            false if argument.is_out => 'o',
             false if is_out(&argument.name) => 'b',
             false => 'i',
         },
@@ -138,7 +139,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             (Some(relation), _) => relation.0,
             (None, []) if own.is_trigger => TRIGGER,
             (None, []) => PgType::Void.oid(),
-            (None, [(_, ty)]) => ty.oid(),
+            (None, [(_, ty)]) if !own.is_procedure => ty.oid(),
             (None, _) => PgType::Record.oid(),
         };
         let variadic = own.arguments.last().filter(|_| own.is_variadic).map_or(0, |last| last.ty.innermost().0.oid());

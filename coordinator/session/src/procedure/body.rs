@@ -2,6 +2,7 @@
 
 use super::site::Site;
 use super::statement::Statement;
+use crate::block::Ending;
 use binder::{Conflict, Variable, Variables};
 use proto::Result;
 use std::sync::OnceLock;
@@ -75,6 +76,10 @@ pub(super) enum Operation {
         row: usize,
         has_run: usize,
         end: usize,
+    },
+    EndTransaction {
+        ending: Ending,
+        chain: bool,
     },
     ReturnNext(Output),
     ReturnQuery(Sql),

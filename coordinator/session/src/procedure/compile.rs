@@ -3,6 +3,7 @@
 use super::body::{Body, Guard, Operation, Output, Slot, Sql};
 use super::compiler::{Around, Compiler, LATER, Returns};
 use super::site::{Source, Wanted};
+use crate::block::Ending;
 use catalog::FunctionDef;
 use proto::{Error, Result, SqlState};
 use std::sync::OnceLock;
@@ -199,6 +200,10 @@ impl Compiler {
                 if let Some(row) = row {
                     self.store(row, targets);
                 }
+            }
+            Written::EndTransaction { commits, chain } => {
+                let ending = if *commits { Ending::Commit } else { Ending::Rollback };
+                self.operation(Operation::EndTransaction { ending, chain: *chain });
             }
             Written::RowCount(variable) => self.assign(self.target(variable)?, Source::Slot(self.body.row_count)),
         }

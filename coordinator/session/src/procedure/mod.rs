@@ -71,6 +71,7 @@ impl Bodies {
 /// Those of the block and of its statements.
 pub(super) async fn run(session: &mut Session, block: &str) -> Result<Outcome> {
     let body = compile::anonymous(&parse_block(block)?);
+    session.begin_procedure().await;
     Run::new(&body, Vec::new())?.finish(session).await?;
     done("DO")
 }

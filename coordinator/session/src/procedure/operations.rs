@@ -1,5 +1,6 @@
 //! The steps that only a session can do: SQL statements, loops over their rows, and notices.
 
+use super::Scope;
 use super::body::{Operation, Sql};
 use super::exceptions::diagnostic;
 use super::run::Run;
@@ -92,6 +93,10 @@ impl Run<'_> {
                 self.frame.set(*row, ScalarValue::Struct(Arc::new(record)));
                 self.frame.set(*has_run, true.into());
             }
+            Operation::EndTransaction { ending, chain } => {
+                self.sites.forget_session();
+                Box::pin(session.end_within_procedure(*ending, *chain)).await?;
+            }
             Operation::ReturnNext(output) => self.return_next(session, output)?,
             Operation::ReturnQuery(sql) => {
                 let answer = self.answer(session, sql, usize::MAX).await?;
@@ -125,6 +130,9 @@ impl Run<'_> {
             Sql::Written { statement, .. } => statement.get().and_then(|it| it.as_ref().ok()).map(|it| it.command()),
             Sql::Computed { .. } => None,
         };
+        if command.is_some() && !answer.outputs.is_empty() {
+            self.store_outputs(session, &answer).await?;
+        }
         let writes = matches!(command, Some(Command::Sql(Insert(_) | Update(_) | Delete(_) | Merge(_))));
         if strict && answer.rows_count == 0 {
             return Err(Error::new(SqlState::new("P0002"), "query returned no rows"));
@@ -143,6 +151,30 @@ impl Run<'_> {
             let record = cursor.fetch().map_or_else(|| cursor.nulls(), Ok)?;
             self.frame.set(row, ScalarValue::Struct(Arc::new(record)));
             self.retype(row, cursor.ty);
+        }
+        Ok(())
+    }
+
+    /// Assigns the results of a CALL to the variables that were its arguments.
+    async fn store_outputs(&mut self, session: &mut Session, answer: &Answer) -> Result<()> {
+        let scope = Scope::of(session).await?;
+        for (position, (slot, column)) in answer.outputs.iter().zip(&answer.columns).enumerate() {
+            let Some(slot) = *slot else {
+                let text = format!(
+                    "procedure parameter \"{}\" is an output parameter but corresponding argument is not writable",
+                    column.name
+                );
+                return Err(Error::new(SqlState::SYNTAX_ERROR, text));
+            };
+            let value = answer.column(position, &self.types[slot], &scope.around)?;
+            if value.is_null(0) && self.body.slots[slot].not_null {
+                let text = format!(
+                    "null value cannot be assigned to variable \"{}\" declared NOT NULL",
+                    self.body.slots[slot].name
+                );
+                return Err(Error::new(SqlState::new("22004"), text));
+            }
+            self.frame.set(slot, ScalarValue::try_from_array(&value, 0).map_err(to_error)?);
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use super::values::Epoch;
 use crate::Session;
-use crate::dispatch::{self, Typed};
+use crate::dispatch::{self, Plan, Typed};
 use crate::parse_memory::reserve;
 use crate::routines::{self, Reading};
 use arrow::array::{ArrayRef, RecordBatch, new_empty_array};
@@ -57,6 +57,8 @@ pub struct Answer {
     pub rows_count: usize,
     /// How many rows it returned or changed, as its command tag tells.
     pub touched: u64,
+    /// Of a CALL: for each column, the variable that was passed for it.
+    pub(super) outputs: Vec<Option<usize>>,
     pub(super) memory: Memory,
 }
 
@@ -168,7 +170,9 @@ async fn answer(
     let outcome = Box::pin(dispatch::execute(session, parsed, variables, Some(&typed.plan), &prepared, values)).await;
     session.procedures_depth = depth;
     let memory = session.server.engine.memory("rows of a DO block");
-    let mut answer = Answer { columns: Vec::new(), batches: Vec::new(), rows_count: 0, touched: 0, memory };
+    let outputs = if let Plan::Call(outputs) = &typed.plan { outputs.clone() } else { Vec::new() };
+    let kept_count = kept_count.max(outputs.len().min(1));
+    let mut answer = Answer { columns: Vec::new(), batches: Vec::new(), rows_count: 0, touched: 0, outputs, memory };
     let tag = match outcome.map_err(|error| session.block.hidden_keys.conceal(error).without_location())? {
         Outcome::Rows { columns, mut stream, tag } => {
             answer.columns = columns.to_vec();

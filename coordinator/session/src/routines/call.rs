@@ -1,38 +1,60 @@
 //! Calls that are no part of a query: the statement CALL, and the routines of jobs.
 
 use super::{executable, run};
+use crate::dispatch::{Plan, Typed};
+use crate::query::QueryPlan;
 use crate::relations::LocalRelations;
 use crate::{Session, dispatch, query};
 use arrow::array::ArrayRef;
 use binder::{BoundQuery, Environment, Variables, bind_call_with, bind_procedure_call};
+use catalog::FunctionDef;
 use datafusion::common::ScalarValue;
+use ddl::routines::existing;
 use functions::error::to_error;
 use futures::TryStreamExt;
 use lowering::routine::held_as;
+use planner::{Bindable, ForClient};
 use proto::{Error, Result};
 use service::Outcome;
+use service::Tag;
 use std::sync::Arc;
 use syntax::ast::Function;
 use tree::stack::with_large_stack_async;
+use tree::{Body, Builder, Coercion, Expr, ExprKind, StoredQuery};
 use types::PgType;
 
-/// The types of the parameters of a CALL.
-///
 /// # Errors
 /// When there is no such procedure, and those of the arguments.
-pub async fn parameters_of(
+pub async fn prepare(
     session: &mut Session,
     call: &Function,
     variables: &Variables,
     declared: &[Option<PgType>],
-) -> Result<Vec<PgType>> {
+) -> Result<Typed> {
     let bind =
         |environment: &Environment| bind_procedure_call(call, declared, &Environment { variables, ..*environment });
-    Ok(bound(session, bind).await?.1.parameters)
+    let (oid, arguments) = bound(session, bind).await?;
+    let def = match oid {
+        Some(oid) => Some(existing(&*session.catalog().await, oid)?),
+        None => None,
+    };
+    let (Some(def), Body::Select(select)) = (def.filter(|def| def.has_out), &arguments.query.body) else {
+        return Ok(Typed { params: arguments.parameters, columns: None, plan: Plan::Utility });
+    };
+    let passed = |(name, _): &(String, PgType)| {
+        let mut value = &select.outputs[def.arguments.iter().position(|own| own.name == *name)?].value;
+        while let ExprKind::Cast(inner, Coercion::Implicit) = &value.kind {
+            value = inner;
+        }
+        if let ExprKind::Parameter(at) = value.kind { Some(at) } else { None }
+    };
+    let plan = Plan::Call(def.columns.iter().map(passed).collect());
+    let columns = Some(result_row(session, &def, variables).await?.columns());
+    Ok(Typed { params: arguments.parameters.clone(), columns, plan })
 }
 
 /// # Errors
-/// As [`parameters_of`], and those of the procedure.
+/// As [`prepare`], and those of the procedure.
 pub async fn call(
     session: &mut Session,
     call: &Function,
@@ -43,11 +65,35 @@ pub async fn call(
     let declared = types.iter().cloned().map(Some).collect::<Vec<_>>();
     let bind =
         |environment: &Environment| bind_procedure_call(call, &declared, &Environment { variables, ..*environment });
-    match bound(session, bind).await? {
-        (Some(oid), arguments) => called(session, oid, arguments, values, &[]).await.map(drop)?,
-        (None, built_in) => query::call(session, Arc::new(built_in), values).await?,
+    let (oid, arguments) = match bound(session, bind).await? {
+        (Some(oid), arguments) => (oid, arguments),
+        (None, built_in) => return query::call(session, Arc::new(built_in), values).await.and(dispatch::done("CALL")),
+    };
+    session.begin_procedure().await;
+    let def = existing(&*session.catalog().await, oid)?;
+    let wanted = def.columns.iter().map(|(_, ty)| ty.clone()).collect::<Vec<_>>();
+    let results = called(session, oid, arguments, values, &wanted).await?;
+    if !def.has_out {
+        return dispatch::done("CALL");
     }
-    dispatch::done("CALL")
+    let results = results
+        .iter()
+        .map(|values| ScalarValue::try_from_array(values, 0).map_err(to_error))
+        .collect::<Result<Vec<_>>>()?;
+    let plan = result_row(session, &def, variables).await?;
+    let (columns, stream) = query::rows(session, &plan, &results).await?;
+    Ok(Outcome::Rows { columns, stream, tag: Tag::Bare("CALL".into()) })
+}
+
+/// The query that shows a procedure's outputs, which are its parameters, to the client or to the calling routine.
+async fn result_row(session: &mut Session, def: &FunctionDef, variables: &Variables) -> Result<QueryPlan> {
+    let parameters = def.columns.iter().map(|(_, ty)| ty.clone()).collect::<Vec<_>>();
+    let values = parameters.iter().enumerate().map(|(at, ty)| Expr::new(ty.clone(), ExprKind::Parameter(at)));
+    let mut row = StoredQuery { query: Builder::default().select(values.collect(), None, None) };
+    def.columns.iter().enumerate().for_each(|(at, (name, _))| row.rename_column(at, name));
+    let row = BoundQuery { parameters, ..BoundQuery::of(row.query) };
+    let row: Arc<dyn Bindable> = if variables.all.is_empty() { Arc::new(ForClient(row)) } else { Arc::new(row) };
+    query::prepare_bindable(session, row, &LocalRelations::default()).await
 }
 
 /// Calls a function or a procedure with these values, and with the defaults of its further parameters. Returns its columns.

@@ -4,7 +4,9 @@
 
 use super::{RUNNING_MAX, Reading};
 use crate::Session;
+use crate::block::Ending;
 use catalog::FunctionDef;
+use ddl::Commits;
 use proto::{Error, Result, SqlState, TableId};
 use settings::{Variables, check_settable};
 
@@ -15,6 +17,7 @@ pub struct Caller {
     written: Option<TableId>,
     reading: Reading,
     was_definer: bool,
+    may_commit: bool,
 }
 
 /// The state of a session before it began to run another role's code.
@@ -90,19 +93,55 @@ impl Session {
         if def.volatility == 'v' {
             self.functions.reading = Reading::Latest;
         }
-        Ok(Caller { settings, reading, written: self.functions.written.take(), was_definer })
+        let may_commit = self.functions.may_commit;
+        self.functions.may_commit &= def.is_procedure && !def.has_environment() && def.language != "sql";
+        Ok(Caller { settings, may_commit, reading, written: self.functions.written.take(), was_definer })
     }
 
     /// # Errors
     /// None for values that the settings had.
     pub(crate) fn leave_function(&mut self, caller: Caller) -> Result<()> {
         self.functions.depth = self.functions.depth.saturating_sub(1);
-        self.functions.is_definer = caller.was_definer;
+        (self.functions.is_definer, self.functions.may_commit) = (caller.was_definer, caller.may_commit);
         (self.functions.written, self.functions.reading) = (caller.written, caller.reading);
         caller.settings.into_iter().rev().try_for_each(|(name, value)| match value {
             Some(value) => self.variables.set(&name, &value),
             None => self.variables.reset(&name),
         })
+    }
+
+    /// Before CALL and DO. Within a routine, they may end the transaction if that routine may.
+    pub(crate) async fn begin_procedure(&mut self) {
+        if self.procedures_depth == 0 {
+            self.functions.may_commit = self.commits().await == Commits::AsItGoes;
+        }
+    }
+
+    /// COMMIT or ROLLBACK in PL/pgSQL. The next transaction begins at once.
+    ///
+    /// # Errors
+    /// `2D000` where the transaction is not the procedure's own; those of the commit.
+    pub(crate) async fn end_within_procedure(&mut self, ending: Ending, chain: bool) -> Result<()> {
+        let refused = |text: &str| Err(Error::new(SqlState::new("2D000"), text));
+        // Another role's code would go on with the rights of the invoker, whose settings a rollback restores.
+        if !self.functions.may_commit || self.functions.is_definer {
+            return refused("invalid transaction termination");
+        }
+        match (self.block.has_savepoints(), ending) {
+            (true, Ending::Commit) => return refused("cannot commit while a subtransaction is active"),
+            (true, Ending::Rollback) => return refused("cannot roll back while a subtransaction is active"),
+            (false, _) => {}
+        }
+        let (depth, characteristics) = (self.procedures_depth, self.block.characteristics);
+        // Deferred triggers run now.
+        self.functions.may_commit = false;
+        let ended = self.end(ending).await;
+        (self.procedures_depth, self.functions.may_commit) = (depth, true);
+        self.block.enter(&self.variables, self.server.clock.now_us());
+        if chain {
+            self.block.characteristics = characteristics;
+        }
+        ended
     }
 
     /// Before each statement of a routine. Only a volatile one sees what others have committed since its caller began.

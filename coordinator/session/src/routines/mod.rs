@@ -15,7 +15,7 @@ use proto::{Error, OwnChanges, Result, TableId};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-pub(super) use call::{call, call_by_name, parameters_of};
+pub(super) use call::{call, call_by_name, prepare as prepare_call};
 pub(super) use ddl::routines::{declared, executable, named, only_reads, plain_query};
 pub(super) use run::run;
 
@@ -40,6 +40,8 @@ pub(super) struct Running {
     pub reading: Reading,
     /// How many of their statements were more than a query.
     pub writes_count: u64,
+    /// Only procedures are running, and no transaction block, so they may end the transaction.
+    pub may_commit: bool,
     /// How many are under way.
     depth: usize,
     /// One of them runs as its owner.
@@ -56,7 +58,7 @@ impl Running {
     /// The last statement may have been cancelled between two of its parts.
     pub fn begin(&mut self) {
         (self.depth, self.is_definer, self.is_restricted) = (0, false, false);
-        (self.written, self.reading) = (None, Reading::Latest);
+        (self.written, self.reading, self.may_commit) = (None, Reading::Latest, false);
         self.incomplete.clear();
     }
 

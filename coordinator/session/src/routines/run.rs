@@ -27,13 +27,16 @@ const KEPT_MAX: usize = 1000;
 pub async fn run(
     session: &mut Session,
     oid: u32,
-    arguments: Vec<ScalarValue>,
+    mut arguments: Vec<ScalarValue>,
     wanted: &[PgType],
 ) -> Result<Vec<ArrayRef>> {
     let catalog = session.catalog().await;
     let def = executable(&catalog, session.current_user(), oid)?;
     if def.strict && arguments.iter().any(ScalarValue::is_null) {
         return Ok(wanted.iter().map(|ty| new_null_array(&ty.arrow(), usize::from(!def.returns_set))).collect());
+    }
+    for (value, own) in arguments.iter_mut().zip(&def.arguments).filter(|(_, own)| own.is_out) {
+        *value = ScalarValue::try_from(&own.ty.arrow()).map_err(to_error)?;
     }
     let dimensions = |ty: &DataType| std::iter::successors(Some(ty), element_type).count();
     if arguments

@@ -283,9 +283,14 @@ impl<'a> Parser<'a> {
                 self.expect(&["ROW_COUNT"])?;
                 Some(Step::RowCount(variable))
             }
-            () if ["COMMIT", "ROLLBACK", "OPEN", "FETCH", "CLOSE", "MOVE"].iter().any(|word| self.is(word)) => {
+            () if self.is("COMMIT") || self.is("ROLLBACK") => {
+                let commits = self.words.take("COMMIT") || !self.words.take("ROLLBACK");
+                let chain = !self.words.take_all(&["AND", "NO", "CHAIN"]) && self.words.take_all(&["AND", "CHAIN"]);
+                Some(Step::EndTransaction { commits, chain })
+            }
+            () if ["OPEN", "FETCH", "CLOSE", "MOVE"].iter().any(|word| self.is(word)) => {
                 let word = self.words.peek().map(ToString::to_string).unwrap_or_default().to_uppercase();
-                return Err(Error::unsupported(format!("{word} in a DO block")));
+                return Err(Error::unsupported(format!("{word} of a cursor in PL/pgSQL")));
             }
             () => Some(self.assignment_or_sql()?),
         };

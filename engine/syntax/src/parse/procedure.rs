@@ -107,6 +107,11 @@ pub enum Step {
         strict: bool,
     },
     RowCount(Name),
+    /// COMMIT or ROLLBACK, perhaps AND CHAIN.
+    EndTransaction {
+        commits: bool,
+        chain: bool,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq)]
