@@ -71,6 +71,8 @@ impl ColumnId {
     pub const PART: ColumnId = ColumnId(u32::MAX - 1);
     /// The row's position in its part, as `bigint`.
     pub const ROW: ColumnId = ColumnId(u32::MAX);
+    /// The whole address as a text. All scans of one query give a row the same one, or fail.
+    pub const CTID: ColumnId = ColumnId(u32::MAX - 4);
 }
 
 /// A trillion commits per epoch, sixteen million epochs.

@@ -146,6 +146,7 @@ fn each(
     let (snapshot, batch_rows) = (CommitSeq(u64::MAX), 64 << 10);
     let request = ScanRequest {
         chunk,
+        query: proto::QueryId(0),
         snapshot,
         txn: None,
         columns,

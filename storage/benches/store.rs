@@ -80,6 +80,7 @@ fn scan(store: &Store, columns: &[ColumnId]) -> usize {
     let columns = columns.iter().map(|id| ScanColumn { id: *id, field: field(*id), missing: None }).collect();
     let request = ScanRequest {
         chunk: CHUNK,
+        query: proto::QueryId(0),
         snapshot: CommitSeq::MAX,
         txn: None,
         columns,

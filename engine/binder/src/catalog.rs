@@ -93,6 +93,8 @@ pub struct Relation {
     pub columns: Vec<RelationColumn>,
     /// Positions in `columns`.
     pub primary_key: Vec<usize>,
+    /// It can be read as [`RelationName::WithCtid`].
+    pub has_ctid: bool,
 }
 
 #[derive(Debug, Clone)]

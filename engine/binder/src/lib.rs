@@ -28,6 +28,7 @@ mod query;
 mod routines;
 mod scope;
 mod stored;
+mod system_columns;
 #[cfg(test)]
 mod tests;
 mod type_names;
@@ -38,7 +39,7 @@ mod write;
 use proto::{Error, Result};
 use scope::{ColumnFacts, Level};
 use sqlparser::ast;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use tree::{ColumnRef, Expr, Query, RelationName};
 use types::{PgType, TimeContext};
 
@@ -138,6 +139,8 @@ struct Binder<'a> {
     columns: Vec<ColumnFacts>,
     /// The presence columns that some whole row reads.
     presences: HashSet<ColumnRef>,
+    /// Of each table in a FROM that is not complete yet, by its presence column.
+    ctids: HashMap<ColumnRef, system_columns::SystemColumn>,
     parameters: Vec<Option<PgType>>,
     mentioned_parameters: HashSet<usize>,
     /// How many constructs so far might give other rows when they are run again.
@@ -160,6 +163,7 @@ impl<'a> Binder<'a> {
             ctes_count: 0,
             columns: Vec::new(),
             presences: HashSet::new(),
+            ctids: HashMap::new(),
             parameters: variables
                 .chain(parameters.iter().skip(environment.variables.all.len()).map(declared))
                 .collect(),

@@ -4,6 +4,7 @@
 use crate::{Binder, Origin, errors};
 use proto::Result;
 use sqlparser::ast;
+use std::cell::Cell;
 use std::rc::Rc;
 use tree::{Aggregate, Column, ColumnRef, Computed, Expr, ExprKind, SetCall, WindowCall};
 use types::PgType;
@@ -102,6 +103,8 @@ pub(crate) struct NamedColumn {
     pub field_name: String,
     pub value: Expr,
     pub hidden: bool,
+    /// Some name has been resolved to it.
+    pub is_named: Cell<bool>,
 }
 
 /// What the binder knows of a column besides its name and type.
@@ -148,17 +151,19 @@ impl Namespace {
 
 impl NamedColumn {
     pub fn new(name: String, value: Expr) -> NamedColumn {
-        NamedColumn { field_name: name.clone(), name, value, hidden: false }
+        NamedColumn { field_name: name.clone(), name, value, hidden: false, is_named: Cell::new(false) }
     }
 }
 
 /// # Errors
 /// `42702` when several have the name.
 pub(crate) fn find_column(columns: &[Rc<NamedColumn>], name: &str) -> Result<Option<Expr>> {
-    let mut found = columns.iter().filter(|column| column.name == name);
+    // A table may have a column of its own with the name of a system column.
+    let is_shown = columns.iter().any(|column| column.name == name && !column.hidden);
+    let mut found = columns.iter().filter(|column| column.name == name && !(is_shown && column.hidden));
     match (found.next(), found.next()) {
         (Some(_), Some(_)) => Err(errors::ambiguous_column(format!("column reference \"{name}\" is ambiguous"))),
-        (found, _) => Ok(found.map(|column| column.value.clone())),
+        (found, _) => Ok(found.inspect(|column| column.is_named.set(true)).map(|column| column.value.clone())),
     }
 }
 

@@ -164,6 +164,9 @@ fn close(source: &mut Source, read: &HashSet<ColumnRef>, catalog: &dyn Catalog) 
         all.retain(|_| is_read.next() == Some(&true));
     }
     let Rows::Relation(name) = &source.rows else { return Ok(()) };
+    if let RelationName::WithCtid(_) = name {
+        return Err(Error::unsupported("ctid in a definition"));
+    }
     let has_alias = !matches!(name, RelationName::Written { name, .. } if *name == source.name);
     let (relation, mut stored) = look_up(name, catalog)?;
     let is_read = source.columns.iter().map(|column| read.contains(&column.id)).collect::<Vec<_>>();

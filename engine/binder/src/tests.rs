@@ -26,6 +26,7 @@ impl Catalog for Tables {
             schema: Some("public".to_owned()),
             columns: columns.split("; ").map(column).collect(),
             primary_key: if *own == "t" { vec![0] } else { Vec::new() },
+            has_ctid: true,
         }))
     }
 

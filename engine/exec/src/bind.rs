@@ -25,8 +25,8 @@ use datafusion::physical_plan::{
 use functions::error::to_datafusion;
 use futures::stream;
 use proto::{
-    Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, OwnChanges, ReplicaId, ScanChunks,
-    ScanTally, ScanTotals, SqlState,
+    Clock, ColumnId, ColumnPredicate, CommitSeq, Error, FragmentRequest, LastPoint, OwnChanges, QueryId, ReplicaId,
+    ScanChunks, ScanTally, ScanTotals, SqlState,
 };
 use resources::admission::Admission;
 use std::collections::VecDeque;
@@ -82,6 +82,7 @@ pub(crate) struct BoundScan {
     /// Set when a sort above wants its first rows only.
     bound: Option<Arc<SortBound>>,
     limit: Option<usize>,
+    query: QueryId,
     snapshot: CommitSeq,
     txn: Option<OwnChanges>,
     chunks: Vec<ReplicaId>,
@@ -117,6 +118,7 @@ impl BoundScan {
             bound: None,
             limit: scan.limit,
             clock,
+            query: request.query,
             snapshot: request.snapshot,
             txn: request.txn,
             chunks: chunks.chunks.clone(),
@@ -284,6 +286,7 @@ impl ExecutionPlan for BoundScan {
             shares: self.windows.is_none() && self.limit.is_none(),
             template: ChunkRequest {
                 chunk: ReplicaId(0),
+                query: self.query,
                 snapshot: self.snapshot,
                 txn: self.txn,
                 columns: self.columns.clone(),

@@ -23,7 +23,7 @@ const VISIT_TIME: Duration = Duration::from_millis(1);
 /// One that takes longer waits for the disk.
 const VISIT_TIME_SLOW: Duration = Duration::from_millis(3);
 /// Columns of which a scan waits for a chunk that is being sealed.
-const ADDRESSES: [ColumnId; 3] = [ColumnId::CHUNK, ColumnId::PART, ColumnId::ROW];
+const ADDRESSES: [ColumnId; 4] = [ColumnId::CTID, ColumnId::CHUNK, ColumnId::PART, ColumnId::ROW];
 
 /// What no partition has taken yet.
 pub(crate) struct ChunkQueue {

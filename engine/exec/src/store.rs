@@ -3,7 +3,8 @@
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::Field;
 use proto::{
-    ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, ReplicaId, Result, ScanTally, TxnId,
+    ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, Result, ScanTally,
+    TxnId,
 };
 use std::sync::Arc;
 
@@ -22,6 +23,7 @@ pub struct ScanColumn {
 #[derive(Debug, Clone)]
 pub struct ChunkRequest {
     pub chunk: ReplicaId,
+    pub query: QueryId,
     pub snapshot: CommitSeq,
     pub txn: Option<OwnChanges>,
     pub columns: Vec<ScanColumn>,

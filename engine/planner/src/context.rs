@@ -144,6 +144,15 @@ impl Scope {
 
     /// Looks a relation up once per statement, so that its parts cannot disagree about what a name means.
     pub fn relation(&self, name: &RelationName) -> Option<Relation> {
+        if let RelationName::WithCtid(table) = name {
+            return Some(match self.relation(table)? {
+                Relation::Restricted(part) => {
+                    let source = RelationName::WithCtid(Box::new(part.source.clone()));
+                    Relation::Restricted(Arc::new(crate::Restricted { source, ..crate::Restricted::clone(&part) }))
+                }
+                whole => whole,
+            });
+        }
         let mut relations = self.relations.lock();
         let found = relations.entry(name.clone());
         found.or_insert_with(|| self.context.relations.relation(name)).clone()

@@ -65,8 +65,9 @@ impl Catalog for Planner<'_> {
             let position = |id: &proto::ColumnId| table.columns.iter().position(|column| column.id == *id);
             table.primary_key()?.columns.iter().map(position).collect::<Option<Vec<_>>>()
         });
+        let has_ctid = relation.table().is_some() && !matches!(relation, Relation::Changed { .. });
         let schema = relation.table().map(|table| table.schema.clone());
-        Ok(Some(binder::Relation { schema, columns, primary_key: primary_key.unwrap_or_default() }))
+        Ok(Some(binder::Relation { schema, columns, primary_key: primary_key.unwrap_or_default(), has_ctid }))
     }
 
     fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>> {

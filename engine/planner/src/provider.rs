@@ -10,7 +10,7 @@ use crate::bounds;
 use crate::context::{Relation, Scope};
 use crate::plan_cache::{TemplateValues, with_values};
 use crate::rows_scan::RowsScan;
-use crate::target::{ADDRESS, address_fields};
+use crate::target::{ADDRESS, system_field};
 use arrow::datatypes::{Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::{Session, TableProvider};
@@ -30,6 +30,7 @@ use functions::error::to_datafusion;
 use futures::future::{BoxFuture, ready};
 use proto::{ColumnId, ColumnPredicate, Error, SqlState};
 use std::sync::Arc;
+use types::PgType;
 
 /// The error PostgreSQL gives when a prepared statement's relation changed shape under it.
 pub(super) fn changed() -> datafusion::error::DataFusionError {
@@ -44,8 +45,9 @@ pub(super) fn scope(state: &dyn Session) -> Arc<Scope> {
 pub(crate) struct HypertableProvider {
     name: RelationName,
     table: Arc<TableDef>,
-    /// The table's columns; behind them the address, where rows are to be changed.
+    /// The table's columns, and behind them the system columns.
     schema: SchemaRef,
+    system_columns: Vec<ColumnId>,
 }
 
 pub(crate) fn is_of_hypertable(scan: &TableScan) -> bool {
@@ -67,20 +69,27 @@ pub(super) fn holds_rows(plan: &LogicalPlan) -> bool {
 
 impl HypertableProvider {
     pub fn new(name: RelationName, table: Arc<TableDef>) -> HypertableProvider {
-        let schema = table.schema();
-        HypertableProvider { name, table, schema }
-    }
-
-    pub fn with_addresses(name: RelationName, table: Arc<TableDef>) -> HypertableProvider {
-        let columns = table.columns.iter().map(definitions::ColumnDef::field).chain(address_fields());
-        let schema = Arc::new(Schema::new(columns.collect::<Vec<_>>()));
-        HypertableProvider { name, table, schema }
+        let (plain, ctid) = match &name {
+            RelationName::WithCtid(plain) => (&**plain, Some(("ctid", PgType::Text, ColumnId::CTID))),
+            plain => (plain, None),
+        };
+        let is_target = matches!(plain, RelationName::Target(_) | RelationName::WholeTarget(_));
+        let address = ADDRESS.into_iter().filter(|_| is_target).map(|(name, id)| (name, PgType::Int8, id));
+        let system = address.chain(ctid).collect::<Vec<_>>();
+        let columns = table
+            .columns
+            .iter()
+            .map(definitions::ColumnDef::field)
+            .chain(system.iter().map(|(name, ty, id)| system_field(name, ty, *id)));
+        let schema =
+            if system.is_empty() { table.schema() } else { Arc::new(Schema::new(columns.collect::<Vec<_>>())) };
+        HypertableProvider { name, table, schema, system_columns: system.iter().map(|(.., id)| *id).collect() }
     }
 
     fn column(&self, index: usize) -> Result<ScannedColumn> {
         let Some(column) = self.table.columns.get(index) else {
-            let (_, id) = ADDRESS[index - self.table.columns.len()];
-            return Ok(ScannedColumn { id, missing: ScalarValue::Int64(None) });
+            let missing = ScalarValue::try_from(self.schema.field(index).data_type())?;
+            return Ok(ScannedColumn { id: self.system_columns[index - self.table.columns.len()], missing });
         };
         let missing = match column.missing_value().map_err(to_datafusion)? {
             Some(value) => ScalarValue::try_from_array(&value, 0)?,

@@ -10,6 +10,7 @@ pub(crate) fn reference(name: &RelationName) -> TableReference {
         RelationName::Written { schema: Some(schema), name } | RelationName::System { schema, name, .. } => {
             return TableReference::partial(schema.as_str(), name.as_str());
         }
+        RelationName::WithCtid(table) => return reference(table),
         RelationName::Written { schema: None, name } => return TableReference::bare(name.as_str()),
         RelationName::Id { id, reader: Reader::Session } => ("session", 0, id.0),
         RelationName::Id { id, reader: Reader::OwnerOf(view) } => ("view", view.0, id.0),

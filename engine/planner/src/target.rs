@@ -71,13 +71,12 @@ fn folded(mut into: impl Accumulator, values: &ArrayRef) -> Option<ScalarValue> 
     into.evaluate().ok()
 }
 
-pub(crate) fn address_fields() -> impl Iterator<Item = Field> {
-    ADDRESS.into_iter().map(|(name, id)| {
-        let field = PgType::Int8.field(name, false);
-        let mut metadata = field.metadata().clone();
-        metadata.insert(FIELD_ID.to_owned(), id.to_string());
-        field.with_metadata(metadata)
-    })
+/// A column that every scan can produce.
+pub(crate) fn system_field(name: &str, ty: &PgType, id: ColumnId) -> Field {
+    let field = ty.field(name, false);
+    let mut metadata = field.metadata().clone();
+    metadata.insert(FIELD_ID.to_owned(), id.to_string());
+    field.with_metadata(metadata)
 }
 
 /// Whether equal values of the column are equal to Arrow too. `1.5` and `1.50` are not, nor are `1 day` and `24:00:00`.

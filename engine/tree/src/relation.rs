@@ -20,6 +20,8 @@ pub enum RelationName {
     Rows(u32),
     /// The chunks of a table that the planner has chosen for an answer from a continuous aggregate.
     Chunks(TableId),
+    /// A table with one more column, the `ctid` of its rows.
+    WithCtid(Box<RelationName>),
 }
 
 /// Whose privileges and row-level policies apply to a relation.
@@ -61,6 +63,7 @@ impl RelationName {
         match self {
             RelationName::Id { reader, .. } | RelationName::System { reader, .. } => *reader,
             RelationName::Chunks(_) => Reader::System,
+            RelationName::WithCtid(table) => table.reader(),
             RelationName::Written { .. }
             | RelationName::Target(_)
             | RelationName::WholeTarget(_)

@@ -16,7 +16,9 @@ pub(crate) use file::{file_name, load, write};
 use crate::error::{Result, StorageError};
 use crate::log::Lsn;
 use crate::segment::SegmentRecord;
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, BooleanBufferBuilder, Int64Array, RecordBatch};
+use arrow::array::{
+    Array, ArrayRef, AsArray, BooleanArray, BooleanBufferBuilder, Int64Array, RecordBatch, StringArray,
+};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use bytes::Bytes;
 use proto::data_node::FIELD_ID;
@@ -284,6 +286,13 @@ impl PartView {
             ColumnId::CHUNK => Some(same(i64::from(self.chunk.0))),
             ColumnId::PART => Some(same(self.part.0)),
             ColumnId::ROW => Some(Arc::new(positions.clone())),
+            ColumnId::CTID => {
+                // Batches sort after segments, and in the order in which they were written.
+                let (chunk, part) =
+                    (self.chunk.0, self.part.0.unsigned_abs() | (u64::from(!self.part.is_segment()) << 63));
+                let texts = positions.values().iter().map(|row| format!("({chunk:08x}{part:016x},{row:08x})"));
+                Some(Arc::new(StringArray::from_iter_values(texts)))
+            }
             _ => None,
         }
     }
@@ -291,7 +300,7 @@ impl PartView {
 
 /// Whether the column is part of an address, and so in no table.
 pub(crate) fn is_address(id: ColumnId) -> bool {
-    id >= ColumnId::CHUNK
+    id >= ColumnId::CHUNK || id == ColumnId::CTID
 }
 
 pub(crate) fn positions_array(positions: &[Range<u32>]) -> Int64Array {

@@ -11,7 +11,9 @@ use arrow::array::RecordBatch;
 use arrow::compute::BatchCoalescer;
 use arrow::datatypes::SchemaRef;
 use parking_lot::MutexGuard;
-use proto::{ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, ReplicaId, ScanTally, TxnId};
+use proto::{
+    ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, ScanTally, TxnId,
+};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -23,6 +25,7 @@ const PIECE_ROWS_MIN: usize = 8 * PAGE_ROWS;
 #[derive(Debug, Clone)]
 pub struct ScanRequest {
     pub chunk: ReplicaId,
+    pub query: QueryId,
     /// Rows of commits up to and with this one are visible.
     pub snapshot: CommitSeq,
     pub txn: Option<OwnChanges>,
@@ -245,6 +248,12 @@ impl Store {
         let mut state = core.state.lock();
         if projection.addresses() {
             core.pin(&mut state, request.chunk)?;
+        }
+        // A query that compares the addresses of two scans would take a row that has moved for another one.
+        if request.columns.iter().any(|column| column.id == ColumnId::CTID)
+            && state.chunks.get_mut(&request.chunk).is_some_and(|chunk| !chunk.keeps_ctids(request.query))
+        {
+            return Err(StorageError::Conflict(request.chunk));
         }
         state.check_readable(request.chunk, request.txn.map(|own| own.txn))?;
         let own = request.txn.and_then(|own| state.txns.get(&own.txn));

@@ -7,15 +7,17 @@ use crate::error::{Result, StorageError};
 use crate::log::Lsn;
 use crate::manifest::ChunkSet;
 use crate::segment::Segment;
-use proto::{ChunkLayout, CommitSeq, NodeIdentity, ReplicaId, SubTxn, TxnId};
+use proto::{ChunkLayout, CommitSeq, NodeIdentity, QueryId, ReplicaId, SubTxn, TxnId};
 use roaring::RoaringBitmap;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// Outcomes remembered in memory. A coordinator asks within seconds; this is a minute of small transactions.
 const ENDED_MAX: usize = 64 << 10;
+/// For one chunk. It is more than the queries that run at once.
+const CTID_READERS_MAX: usize = 1024;
 /// Times noted for one `snapshot_age_max`.
 const MARKS: u32 = 16;
 /// Commits remembered in the manifest, in case the log that holds them is gone.
@@ -70,6 +72,8 @@ pub(super) struct Chunk {
     pub(super) moving_before: Lsn,
     /// Somebody may hold addresses of rows; until then, by the store's clock, they are not moved without need.
     pub(super) pinned_until: Duration,
+    /// The most recent queries that have read `ColumnId::CTID`, each with the segments that it saw.
+    ctid_readers: VecDeque<(QueryId, Weak<Vec<Arc<Segment>>>)>,
     /// Rows removed up to here may be gone for good.
     pub(super) horizon: CommitSeq,
     /// Up to which commit it last took rows from another replica.
@@ -175,11 +179,23 @@ impl Chunk {
             moving: BTreeSet::new(),
             moving_before: Lsn(0),
             pinned_until: Duration::ZERO,
+            ctid_readers: VecDeque::new(),
             horizon: CommitSeq::ZERO,
             caught_up: CommitSeq::ZERO,
             unmergeable: false,
             damage: None,
         }
+    }
+
+    /// Notes that the query reads `ColumnId::CTID`. False if rows may have moved since it last did.
+    pub(super) fn keeps_ctids(&mut self, query: QueryId) -> bool {
+        let now = Arc::downgrade(&self.segments);
+        if let Some((_, seen)) = self.ctid_readers.iter().find(|(reader, _)| *reader == query) {
+            return seen.ptr_eq(&now);
+        }
+        self.ctid_readers.truncate(CTID_READERS_MAX - 1);
+        self.ctid_readers.push_front((query, now));
+        true
     }
 
     /// Rows of the part; `None` when the chunk does not have it, or no longer.

@@ -145,13 +145,13 @@ impl Conflict {
             false => {
                 let wanted = self.without_conflict(session, target, &keyed, params).await?;
                 let rows = taken(&rows, &wanted)?;
-                Written { removed: None, inserted: rows.clone(), rows }
+                Written::all_new(rows)
             }
             true => self.inserted_or_updated(session, target, (&rows, &keyed), params).await?,
         };
         let rules = RowRules::of(session, table, Some(&Event::INSERT)).await?;
         refer(rules.as_ref(), &written.inserted)?;
-        kept.keep(&written.rows)?;
+        kept.keep_inserted(&written.rows, |at| written.is_updated[at])?;
         let transaction = session.transaction();
         let mut transaction = transaction.lock().await;
         let count = written.rows.num_rows() as u64;
@@ -280,7 +280,7 @@ impl Conflict {
         let first = rows.num_rows() as u32;
         let Some(found) = found else {
             let rows = taken(rows, &places.into())?;
-            return Ok(Written { removed: None, inserted: rows.clone(), rows });
+            return Ok(Written::all_new(rows));
         };
         let of_address = found.project(&[1, 2, 3]).map_err(internal)?;
         let updated = UInt32Array::from(removed);
@@ -318,7 +318,13 @@ impl Conflict {
         RowChecks::of(session, target, PolicyCommand::Update, Clause::Check).await?.check(session, &new).await?;
         let inserted = places.iter().copied().filter(|place| *place < first).collect::<UInt32Array>();
         let all = super::concat(&coercion.schema(), &[under(&coercion, rows)?, new])?;
-        Ok(Written { removed: Some(removed), inserted: taken(rows, &inserted)?, rows: taken(&all, &places.into())? })
+        let is_updated = places.iter().map(|place| *place >= first).collect();
+        Ok(Written {
+            removed: Some(removed),
+            is_updated,
+            inserted: taken(rows, &inserted)?,
+            rows: taken(&all, &places.into())?,
+        })
     }
 }
 
@@ -335,8 +341,15 @@ fn needs_old(table: &TableDef, event: &Event) -> bool {
 struct Written {
     removed: Option<Addresses>,
     rows: RecordBatch,
+    is_updated: Vec<bool>,
     /// Those of them that were not there.
     inserted: RecordBatch,
+}
+
+impl Written {
+    fn all_new(rows: RecordBatch) -> Written {
+        Written { removed: None, is_updated: vec![false; rows.num_rows()], inserted: rows.clone(), rows }
+    }
 }
 
 fn taken(rows: &RecordBatch, indices: &UInt32Array) -> Result<RecordBatch> {

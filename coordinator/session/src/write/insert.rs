@@ -38,6 +38,7 @@ pub struct InsertPlan {
     source: Source,
     conflict: Option<Conflict>,
     has_returning: bool,
+    returns_xmax: bool,
 }
 
 #[expect(clippy::large_enum_variant, reason = "kept behind one Arc")]
@@ -58,7 +59,13 @@ pub enum Way {
 
 impl InsertPlan {
     pub fn of_constants(target: Target, constants: Constants) -> InsertPlan {
-        InsertPlan { target, source: Source::Constants(constants), conflict: None, has_returning: false }
+        InsertPlan {
+            target,
+            source: Source::Constants(constants),
+            conflict: None,
+            has_returning: false,
+            returns_xmax: false,
+        }
     }
 
     pub fn queries(&self) -> Vec<&QueryPlan> {
@@ -132,7 +139,8 @@ pub(super) async fn prepare(
         Some(conflict) => Some(Box::pin(Conflict::prepare(session, bound, conflict, &target)).await?),
         None => None,
     };
-    Ok(InsertPlan { target, source, conflict, has_returning: bound.write.returning.is_some() })
+    let returns_xmax = bound.write.returning.as_ref().is_some_and(|returning| !returning.carried.is_empty());
+    Ok(InsertPlan { target, source, conflict, has_returning: bound.write.returning.is_some(), returns_xmax })
 }
 
 /// The values of a query that has one row, if an evaluator computes them by itself.
@@ -247,7 +255,7 @@ async fn run_bound(session: &mut Session, plan: &InsertPlan, params: &[ScalarVal
     let checks = RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?;
     let mut stream = source_rows(session, plan, params).await?;
     let coercion = RowCoercion::new(table, session.times()?);
-    let mut kept = Kept::new(&session.server.engine, plan.has_returning);
+    let mut kept = Kept { has_xmax: plan.returns_xmax, ..Kept::new(&session.server.engine, plan.has_returning) };
     if let Some(conflict) = &plan.conflict {
         let mut batches = Vec::new();
         while let Some(batch) = stream.next().await {
@@ -266,7 +274,7 @@ async fn run_bound(session: &mut Session, plan: &InsertPlan, params: &[ScalarVal
             let batch = inserted(session, rules.as_ref(), batch).await?;
             checks.check(session, &batch).await?;
             refer(rules.as_ref(), &batch)?;
-            kept.keep(&batch)?;
+            kept.keep_inserted(&batch, |_| false)?;
             rows += transaction.lock().await.write(table, batch).await?;
             session.fired.lock().has_unstored_rows = false;
         }

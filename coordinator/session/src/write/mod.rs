@@ -71,7 +71,9 @@ pub(super) use with::{WithParts, WithPlan, prepare as prepare_with, run as run_w
 
 use super::dispatch::done;
 use super::{Session, query};
+use arrow::array::BooleanArray;
 use arrow::array::RecordBatch;
+use arrow::compute::cast;
 use arrow::compute::concat_batches;
 use arrow::datatypes::SchemaRef;
 use binder::writing_part;
@@ -87,6 +89,7 @@ use service::{Outcome, Tag};
 use std::borrow::Cow;
 use std::sync::Arc;
 use syntax::ast::{Insert, Statement};
+use types::PgType;
 
 /// Whether it is an INSERT, UPDATE, DELETE or MERGE, with or without a WITH in front of it.
 pub(super) fn writes(statement: &Statement) -> bool {
@@ -208,17 +211,30 @@ struct Kept {
     memory: Memory,
     /// For RETURNING; `None` when nobody asks.
     batches: Option<Vec<RecordBatch>>,
+    /// The RETURNING of an INSERT reads `xmax`.
+    has_xmax: bool,
 }
 
 impl Kept {
     fn new(engine: &Engine, returning: bool) -> Kept {
-        Kept { memory: engine.memory("changed rows"), batches: returning.then(Vec::new) }
+        Kept { memory: engine.memory("changed rows"), batches: returning.then(Vec::new), has_xmax: false }
     }
 
     /// # Errors
     /// 53200 when there is no memory left for them.
     fn count(&self, batch: &RecordBatch) -> Result<()> {
         self.memory.grow(batch.get_array_memory_size())
+    }
+
+    /// Applications tell by `xmax`, which is otherwise 0, that ON CONFLICT has updated a row.
+    fn keep_inserted(&mut self, rows: &RecordBatch, is_updated: impl Fn(usize) -> bool) -> Result<()> {
+        if !self.has_xmax {
+            return self.keep(rows);
+        }
+        let updated = (0..rows.num_rows()).map(|at| Some(is_updated(at))).collect::<BooleanArray>();
+        let xmax = cast(&updated, &PgType::Xid.arrow()).map_err(expressions::internal)?;
+        let columns = rows.columns().iter().cloned().chain([xmax]).map(|values| ("", values));
+        self.keep(&RecordBatch::try_from_iter(columns).map_err(expressions::internal)?)
     }
 
     /// Rows as RETURNING shows them.

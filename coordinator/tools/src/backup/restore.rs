@@ -113,6 +113,7 @@ fn scan(store: &Store, chunk: ReplicaId, table: &TableDef) -> anyhow::Result<Chu
     let row_bytes = stored_bytes + missing.map(|value| value.get_buffer_memory_size() as u64).sum::<u64>();
     Ok(store.scan(ScanRequest {
         chunk,
+        query: proto::QueryId(0),
         snapshot: CommitSeq::MAX,
         txn: None,
         columns,

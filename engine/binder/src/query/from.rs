@@ -124,9 +124,10 @@ impl Binder<'_> {
     /// As an extension, the rows of `kept` that have a partner in `other`, or those that have none.
     fn semi_join(&mut self, kept: Item, on: &JoinConstraint, other: Item, is_anti: bool) -> Result<Item> {
         let names = kept.names.clone();
-        let FromItem::Join(join) = self.join(kept, &JoinOperator::Inner(on.clone()), other)?.from else {
+        let FromItem::Join(mut join) = self.join(kept, &JoinOperator::Inner(on.clone()), other)?.from else {
             unreachable!("it was just joined")
         };
+        self.keep_presences_read(&mut join.right);
         let mut select = |from, filter| {
             let outputs = vec![self.computed("found", Expr::boolean(true))];
             selection(Select { from, filter, outputs, ..Select::default() })
@@ -269,6 +270,7 @@ impl Binder<'_> {
             schema: None,
             columns: columns.iter().enumerate().map(column).collect(),
             primary_key: Vec::new(),
+            has_ctid: false,
         };
         self.source(name, rows, relation, origins, alias)
     }
@@ -302,18 +304,23 @@ impl Binder<'_> {
             facts.label = if name.is_empty() { shown.clone() } else { format!("{name}.{shown}") };
             facts.origin = (!name.is_empty()).then(|| Origin { source: name.clone(), stored: origin });
             let field_name = if is_stored { stored.name } else { shown.clone() };
-            let named = Rc::new(NamedColumn { name: shown, field_name, value: column.read(), hidden: stored.hidden });
+            let named =
+                Rc::new(NamedColumn { field_name, hidden: stored.hidden, ..NamedColumn::new(shown, column.read()) });
             names.relations[0].columns.push(Rc::clone(&named));
             names.columns.push(named);
             columns.push(column);
         }
         names.relations[0].primary_key = relation.primary_key.iter().map(|at| columns[*at].id).collect();
+        if relation.has_ctid {
+            let ctid = self.system_column(&mut names, "ctid", PgType::Text);
+            self.ctids.insert(presence, ctid);
+        }
         let name = if name.is_empty() { "subquery".to_owned() } else { name };
         Ok(Item { from: FromItem::Source(Box::new(Source { name, rows, columns, presence: Some(presence) })), names })
     }
 
     /// `TABLESAMPLE BERNOULLI (10)` takes each row with a chance of a tenth. So does SYSTEM, which may choose as it likes.
-    fn sampled(&mut self, item: Item, sample: &ast::TableSample) -> Result<Item> {
+    fn sampled(&mut self, mut item: Item, sample: &ast::TableSample) -> Result<Item> {
         if sample.seed.is_some() || sample.bucket.is_some() || sample.offset.is_some() {
             return Err(Error::unsupported("TABLESAMPLE with REPEATABLE"));
         }
@@ -323,6 +330,8 @@ impl Binder<'_> {
         if !(0.0..=100.0).contains(&percentage) {
             return Err(Error::new(SqlState::new("2202H"), "sample percentage must be between 0 and 100"));
         }
+        item.names.columns.retain(|column| !column.hidden);
+        item.names.relations[0].columns.retain(|column| !column.hidden);
         let FromItem::Source(mut source) = item.from else { unreachable!("a table is a source") };
         let inner = source.columns.iter().map(|column| self.new_column(&column.name, column.ty.clone(), Role::Output));
         let inner = Source { columns: inner.collect(), presence: None, ..(*source).clone() };
@@ -335,10 +344,13 @@ impl Binder<'_> {
         Ok(Item { from: FromItem::Source(source), names: item.names })
     }
 
-    /// Each source has a presence column at first. Only those stay that a whole row reads.
-    pub(crate) fn keep_presences_read(&self, from: &mut FromItem) {
+    /// When all clauses are bound: a source keeps its presence column only if a whole row reads it, and gets its `ctid`.
+    pub(crate) fn keep_presences_read(&mut self, from: &mut FromItem) {
         match from {
-            FromItem::Source(source) => source.presence = source.presence.filter(|it| self.presences.contains(it)),
+            FromItem::Source(source) => {
+                source.presence.and_then(|it| self.ctids.remove(&it)).iter().for_each(|ctid| ctid.add_to(source));
+                source.presence = source.presence.filter(|it| self.presences.contains(it));
+            }
             FromItem::Join(join) => {
                 self.keep_presences_read(&mut join.left);
                 self.keep_presences_read(&mut join.right);

@@ -96,7 +96,12 @@ impl Binder<'_> {
             Some(OnInsert::OnConflict(on)) => Some(self.conflict(on, &mut target)?),
             Some(_) => return Err(errors::syntax("ON DUPLICATE KEY is not PostgreSQL's")),
         };
-        self.level().namespace = target.names();
+        let mut names = target.names();
+        // RETURNING carries it if it reads it.
+        if target.bound.views.is_empty() {
+            self.system_column(&mut names, "xmax", types::PgType::Xid);
+        }
+        self.level().namespace = names;
         let returning = self.returning(written.returning.as_deref(), &mut target)?;
         let action = Action::Insert(Box::new(Insert { rows, conflict }));
         Ok(Write { with: Vec::new(), target: target.bound, action, returning })

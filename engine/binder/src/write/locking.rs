@@ -103,6 +103,9 @@ impl Binder<'_> {
                 Some(false) => LockStrength::Update,
             };
             let found = match &source.rows {
+                Rows::Relation(RelationName::WithCtid(_)) => {
+                    return Err(Error::unsupported("ctid in a query that locks rows"));
+                }
                 Rows::Relation(name) if catalog.stored_relation(name).is_some() => catalog.writable(name)?,
                 _ => None,
             };

@@ -143,6 +143,7 @@ pub(super) fn wanted(id: ColumnId) -> ScanColumn {
 pub(super) fn request(chunk: u32, snapshot: u64) -> ScanRequest {
     ScanRequest {
         chunk: ReplicaId(chunk),
+        query: proto::QueryId(0),
         snapshot: CommitSeq(snapshot),
         txn: None,
         columns: [NUMBER, TIME, HOST, VALUE].map(wanted).to_vec(),

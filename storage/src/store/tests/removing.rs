@@ -384,3 +384,24 @@ fn versions_that_nobody_reads_any_more_leave_memory_and_log() {
         assert_eq!(numbers(read(&store, 1, 500).unwrap()), [201]);
     }
 }
+
+#[test]
+fn a_query_never_sees_two_ctids_of_one_row() {
+    let vfs = SimVfs::new(1);
+    let store = open(&vfs);
+    insert(&store, 1, 1, 1, &rows(10)).unwrap();
+    let ctids = |query: u64| -> Result<BTreeSet<String>> {
+        let columns =
+            vec![ScanColumn { id: ColumnId::CTID, field: Field::new("ctid", DataType::Utf8, false), missing: None }];
+        let mut found = BTreeSet::new();
+        for batch in store.scan(ScanRequest { query: proto::QueryId(query), columns, ..request(1, 1) })? {
+            found.extend(batch?.column(0).as_string::<i32>().iter().flatten().map(str::to_owned));
+        }
+        Ok(found)
+    };
+    let first = ctids(7).unwrap();
+    assert_eq!((first.len(), ctids(7).unwrap()), (10, first));
+    assert!(store.seal(ReplicaId(1)).unwrap());
+    assert_eq!(code(ctids(7)), SqlState::SERIALIZATION_FAILURE);
+    assert_eq!(ctids(8).unwrap().len(), 10);
+}

@@ -150,6 +150,7 @@ pub(super) fn rows_of(store: &Store, snapshot: CommitSeq, chunks: &[ReplicaId]) 
     for chunk in chunks {
         let scan = store.scan(ScanRequest {
             chunk: *chunk,
+            query: proto::QueryId(0),
             snapshot,
             txn: None,
             columns: vec![column(ENTRY), column(AMOUNT)],
