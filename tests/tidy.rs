@@ -98,12 +98,12 @@ const CRATES: &[Crate] = &[
     Crate { name: "binder", folder: "engine/binder", edges: &["proto", "types", "syntax", "tree"] },
     Crate { name: "patterns", folder: "engine/patterns", edges: &["proto", "types"] },
     Crate { name: "definitions", folder: "engine/definitions", edges: &["proto", "types", "tree"] },
+    Crate { name: "resources", folder: "engine/resources", edges: &["proto"] },
     Crate {
         name: "functions",
         folder: "engine/functions",
-        edges: &["proto", "types", "tree", "patterns", "definitions"],
+        edges: &["proto", "types", "tree", "patterns", "definitions", "resources"],
     },
-    Crate { name: "resources", folder: "engine/resources", edges: &["proto"] },
     Crate {
         name: "semantics",
         folder: "engine/semantics",
@@ -230,8 +230,18 @@ const CRATES: &[Crate] = &[
 ];
 
 /// Edges for tests alone. They bind and plan real SQL, and talk to sessions through a real front end.
-const TEST_EDGES: &[(&str, &str)] =
-    &[("lowering", "syntax"), ("lowering", "binder"), ("node", "planner"), ("session", "frontend")];
+const TEST_EDGES: &[(&str, &str)] = &[
+    ("lowering", "syntax"),
+    ("lowering", "binder"),
+    ("node", "syntax"),
+    ("node", "tree"),
+    ("node", "definitions"),
+    ("node", "planner"),
+    ("pgcatalog", "syntax"),
+    ("pgcatalog", "semantics"),
+    ("pgcatalog", "exec"),
+    ("session", "frontend"),
+];
 
 /// Crates of others that would carry a layer where it does not belong, and those of ours that may name them.
 const CONFINED: &[(&str, &[&str])] = &[

@@ -31,7 +31,13 @@ impl Binder<'_> {
         self.closed(query)
     }
 
-    fn closed(&mut self, query: Query) -> Result<Query> {
+    fn closed(&mut self, mut query: Query) -> Result<Query> {
+        if let Body::Select(select) = &mut query.body {
+            for (output, column) in select.outputs.iter_mut().zip(&mut query.columns) {
+                self.settle_output(output)?;
+                column.ty = output.column.ty.clone();
+            }
+        }
         let typed = |column: &Column| if column.ty == PgType::Unknown { PgType::Text } else { column.ty.clone() };
         let types = query.columns.iter().map(typed).collect::<Vec<_>>();
         self.with_types(query, &types)

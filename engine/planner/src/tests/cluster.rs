@@ -232,7 +232,7 @@ impl Relations for World {
         let relations = self.0.relations.lock();
         match name {
             RelationName::Written { schema, .. } if schema.as_deref() == Some("other") => None,
-            RelationName::Written { name, .. } => relations.get(name).cloned(),
+            RelationName::Written { name, .. } | RelationName::System { name, .. } => relations.get(name).cloned(),
             RelationName::Target(id) => relations.values().find_map(|relation| match relation.clone() {
                 Relation::Table { def, chunks } if def.id == *id => {
                     Some(Relation::Target { def, chunks, only: Arc::new(self.0.only.lock().clone()) })
