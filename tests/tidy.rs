@@ -379,7 +379,7 @@ const HOMES: &[Home] = &[
         words: &["SqlToRel", "statement_to_plan", "create_logical_plan", "create_logical_expr"],
         homes: &["nowhere"],
     },
-    Home { words: &["VisitorMut", "visit_mut", "visit_expressions_mut"], homes: &["engine/syntax/src/"] },
+    Home { words: &["VisitorMut", "visit_mut"], homes: &["engine/syntax/src/"] },
     // Only `syntax` drives a parser.
     Home { words: &["sqlparser::parser", "syntax::parser", "tokenizer::Token"], homes: &["engine/syntax/src/"] },
     // Only these ask it for statements without `syntax::parse`: recorded answers, and views that earlier releases stored as text.

@@ -66,7 +66,6 @@ impl SqlState {
     pub const DEADLOCK_DETECTED: SqlState = SqlState::new("40P01");
     pub const SYNTAX_ERROR: SqlState = SqlState::new("42601");
     pub const INSUFFICIENT_PRIVILEGE: SqlState = SqlState::new("42501");
-    pub const GROUPING_ERROR: SqlState = SqlState::new("42803");
     pub const DATATYPE_MISMATCH: SqlState = SqlState::new("42804");
     pub const WRONG_OBJECT_TYPE: SqlState = SqlState::new("42809");
     pub const UNDEFINED_COLUMN: SqlState = SqlState::new("42703");
@@ -82,7 +81,6 @@ impl SqlState {
     pub const DUPLICATE_TABLE: SqlState = SqlState::new("42P07");
     pub const DUPLICATE_OBJECT: SqlState = SqlState::new("42710");
     pub const INVALID_OBJECT_DEFINITION: SqlState = SqlState::new("42P17");
-    pub const AMBIGUOUS_COLUMN: SqlState = SqlState::new("42702");
     pub const INVALID_TABLE_DEFINITION: SqlState = SqlState::new("42P16");
     pub const DISK_FULL: SqlState = SqlState::new("53100");
     pub const OUT_OF_MEMORY: SqlState = SqlState::new("53200");

@@ -13,7 +13,6 @@ use super::rights::predefined_role;
 use super::sequences::SequenceDef;
 use super::view::ViewDef;
 use definitions::TableDef;
-use definitions::view::Materialized;
 use proto::{ClusterId, CommitSeq, NodeName, ReplicaId, Result, TableId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -336,12 +335,6 @@ impl CatalogState {
 
     pub fn views(&self) -> impl Iterator<Item = &Arc<ViewDef>> {
         self.views.values()
-    }
-
-    /// The materialized views that read a relation, with their queries.
-    pub fn stored_readers(&self, relation: TableId) -> impl Iterator<Item = (&Arc<TableDef>, &Materialized)> {
-        let queries = self.tables.values().filter_map(|table| Some((table, table.query.as_ref()?)));
-        queries.filter(move |(_, query)| query.query.reads().contains(&relation))
     }
 
     /// Empty for a table without chunks, and for a table that is not there.

@@ -32,15 +32,6 @@ pub struct Interval {
     pub micros: i64,
 }
 
-impl Interval {
-    /// Length as `extract(epoch FROM …)` has it: a year is 365.25 days, a month beyond that 30.
-    pub fn epoch_us(&self) -> i128 {
-        const DAY_US: i128 = 86_400_000_000;
-        let (years, months) = (self.months as i128 / 12, self.months as i128 % 12);
-        years * DAY_US * 1461 / 4 + (months * 30 + self.days as i128) * DAY_US + self.micros as i128
-    }
-}
-
 pub type Row = Vec<Value>;
 
 impl Value {

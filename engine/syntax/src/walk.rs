@@ -166,25 +166,9 @@ impl<B, F: FnMut(&Expr) -> ControlFlow<B>> Visitor for Expressions<F> {
     }
 }
 
-impl<B, F: FnMut(&mut Expr) -> ControlFlow<B>> VisitorMut for Expressions<F> {
-    type Break = B;
-
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<B> {
-        self.0(expr)
-    }
-}
-
 /// Every expression, before its parts.
 pub fn visit_expressions<B>(tree: &(impl Tree + ?Sized), step: impl FnMut(&Expr) -> ControlFlow<B>) -> ControlFlow<B> {
     visit(tree, &mut Expressions(step))
-}
-
-/// Every expression, behind its parts.
-pub fn visit_expressions_mut<B>(
-    tree: &mut (impl Tree + ?Sized),
-    step: impl FnMut(&mut Expr) -> ControlFlow<B>,
-) -> ControlFlow<B> {
-    visit_mut(tree, &mut Expressions(step))
 }
 
 struct Relations<F>(F);
