@@ -63,6 +63,11 @@ impl OutputColumn {
     pub fn computed(name: impl Into<String>, ty: PgType) -> OutputColumn {
         OutputColumn { name: name.into(), ty, table_oid: 0, attnum: 0 }
     }
+
+    /// Whether a client that was told of one list of columns can read rows of the other. They may come from other tables.
+    pub fn are_alike(told: &[OutputColumn], now: &[OutputColumn]) -> bool {
+        told.len() == now.len() && told.iter().zip(now).all(|(told, now)| told.ty == now.ty && told.name == now.name)
+    }
 }
 
 /// Statements prepared by name on one connection. A clone is what they are now.

@@ -150,7 +150,7 @@ async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Re
     }
     let declared = plan.params().into_iter().map(Some).collect::<Vec<_>>();
     match Box::pin(prepare(session, query, &declared, &plan.variables)).await? {
-        Some(renewed) if renewed.columns() == plan.columns() => {
+        Some(renewed) if OutputColumn::are_alike(&plan.columns(), &renewed.columns()) => {
             for (target, _) in &renewed.targets {
                 session.lock_for_rows(&target.table, Mode::RowShare).await?;
             }

@@ -117,7 +117,8 @@ impl SqlSession for Session {
                 let typed = Box::pin(dispatch::prepare(self, &own, &Arc::default(), &[]))
                     .await
                     .map_err(|error| own.locate_bound(error))?;
-                if typed.columns.as_deref() != prepared.columns.as_deref() {
+                let told = prepared.columns.as_deref().unwrap_or_default();
+                if !OutputColumn::are_alike(told, typed.columns.as_deref().unwrap_or_default()) {
                     return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
                 }
                 plan = Some(own_plan.insert(typed.plan));

@@ -333,9 +333,7 @@ impl Connection {
 
 /// The client was told the columns when the statement was described; a change since then would be misread.
 fn check_plan_kept(prepared: &Prepared, columns: &[OutputColumn]) -> Result<()> {
-    let told = prepared.columns.as_deref().unwrap_or_default();
-    let same = |(told, now): (&OutputColumn, &OutputColumn)| told.ty == now.ty && told.name == now.name;
-    match told.len() == columns.len() && told.iter().zip(columns).all(same) {
+    match OutputColumn::are_alike(prepared.columns.as_deref().unwrap_or_default(), columns) {
         true => Ok(()),
         false => Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type")),
     }

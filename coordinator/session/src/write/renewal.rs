@@ -10,6 +10,7 @@ use definitions::{DateParsingContext, TableDef};
 use planner::Dependencies;
 use proto::{Error, Result, SqlState};
 use resources::interrupt::stop_if_interrupted;
+use service::OutputColumn;
 use syntax::ast::Statement;
 
 /// Each time somebody else has changed the table, or put another in its place.
@@ -87,7 +88,7 @@ pub(super) async fn renew(
         }
         let declared = prepared.params().into_iter().map(Some).collect::<Vec<_>>();
         let plan = Box::pin(prepare_in(session, statement, &declared, &prepared.variables)).await?;
-        if plan.columns() != prepared.columns() {
+        if !OutputColumn::are_alike(&prepared.columns().unwrap_or_default(), &plan.columns().unwrap_or_default()) {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cached plan must not change result type"));
         }
         *renewed = Some(plan);
