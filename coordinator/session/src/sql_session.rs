@@ -110,7 +110,7 @@ impl SqlSession for Session {
             let mut plan = prepared.body.as_ref().and_then(|body| body.downcast_ref::<Plan>());
             let (mut own, mut own_plan) = (parsed, None);
             if let Some(Plan::Shared(shape, _)) = plan
-                && !shape.is_valid(self).await
+                && !shape.still_holds(self).await
             {
                 // Its constants may have other types now.
                 own = parsed_anew(&prepared.statement, &own)?;

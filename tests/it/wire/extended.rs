@@ -343,3 +343,21 @@ async fn the_record_of_create_hypertable_comes_in_binary() {
     let fields = [field(23, &1_i32.to_be_bytes()), field(19, b"public"), field(19, b"a,\"b"), field(16, &[1])];
     assert_eq!(row.get::<_, Raw>(0).0, [4_i32.to_be_bytes().to_vec(), fields.concat()].concat());
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn constants_of_a_shared_plan_are_read_anew_under_another_search_path() {
+    let server = server_with_readings().await;
+    let session = server.connect().await;
+    let client = &session.client;
+    let tables = "CREATE TABLE visits (at date); CREATE SCHEMA other; CREATE TABLE other.visits (at timestamp); \
+                  INSERT INTO other.visits VALUES ('2024-01-01 05:00'), ('2024-01-01 15:00')";
+    client.batch_execute(tables).await.unwrap();
+    let sql = "DELETE FROM visits WHERE at > '2024-01-01 10:00'";
+    // A statement gets a shared plan when it comes again.
+    for _ in 0..2 {
+        client.execute(sql, &[]).await.unwrap();
+    }
+    let statement = client.prepare(sql).await.unwrap();
+    client.batch_execute("SET search_path = other").await.unwrap();
+    assert_eq!(client.execute(&statement, &[]).await.unwrap(), 1);
+}

@@ -58,6 +58,8 @@ pub(super) struct Shape {
     exchanged: Vec<(Exchanged, PgType)>,
     /// The other constants.
     fixed: Vec<(usize, String)>,
+    /// Where its names were looked up.
+    search_path: Vec<String>,
     /// The catalog under which its relations were last what they were when it was made.
     valid_under: Mutex<Weak<CatalogState>>,
 }
@@ -145,8 +147,13 @@ fn may_have_plan(sql: &str) -> bool {
 }
 
 impl Shape {
-    /// Whether its relations are what they were when it was made.
-    pub async fn is_valid(&self, session: &mut Session) -> bool {
+    /// For a statement that was prepared earlier. Under another search path, its constants may stand beside columns of other types.
+    pub async fn still_holds(&self, session: &mut Session) -> bool {
+        self.search_path == session.search_path() && self.is_valid(session).await
+    }
+
+    /// Whether its relations are what they were when it was made, in a session that has its search path.
+    async fn is_valid(&self, session: &mut Session) -> bool {
         let catalog = session.catalog().await;
         if self.valid_under.lock().upgrade().is_some_and(|known| Arc::ptr_eq(&known, &catalog)) {
             return true;
@@ -271,6 +278,7 @@ impl CacheKey {
             declared: declared.to_vec(),
             exchanged,
             fixed,
+            search_path: session.search_path(),
             valid_under: Mutex::new(Arc::downgrade(&catalog)),
         }))
     }
