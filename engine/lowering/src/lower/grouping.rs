@@ -95,6 +95,12 @@ fn keys(grouping: &tree::Grouping, names: &mut Names, context: &Context) -> Resu
             Expr::Cast(_) => names.aliased(expr.clone(), &format!("{}::{}", expr.schema_name(), key.column.ty)),
             _ => names.computed(expr.clone()),
         };
+        // When a parameter gets its value, DataFusion keeps the name of a key, but not of one within a set.
+        let expr = match (expr, &column) {
+            (expr @ (Expr::Column(_) | Expr::Alias(_)), _) => expr,
+            (expr, Expr::Column(column)) if grouping.sets.is_some() => expr.alias(&column.name),
+            (expr, _) => expr,
+        };
         keys.push(Key { expr, column });
     }
     Ok(keys)
