@@ -69,12 +69,16 @@ pub(super) fn holds_rows(plan: &LogicalPlan) -> bool {
 
 impl HypertableProvider {
     pub fn new(name: RelationName, table: Arc<TableDef>) -> HypertableProvider {
-        let (plain, ctid) = match &name {
-            RelationName::WithCtid(plain) => (&**plain, Some(("ctid", PgType::Text, ColumnId::CTID))),
-            plain => (plain, None),
-        };
-        let is_target = matches!(plain, RelationName::Target(_) | RelationName::WholeTarget(_));
-        let address = ADDRESS.into_iter().filter(|_| is_target).map(|(name, id)| (name, PgType::Int8, id));
+        HypertableProvider::with(name, table, &[])
+    }
+
+    pub fn with_addresses(name: RelationName, table: Arc<TableDef>) -> HypertableProvider {
+        HypertableProvider::with(name, table, &ADDRESS)
+    }
+
+    fn with(name: RelationName, table: Arc<TableDef>, address: &[(&str, ColumnId)]) -> HypertableProvider {
+        let address = address.iter().map(|(name, id)| (*name, PgType::Int8, *id));
+        let ctid = matches!(name, RelationName::WithCtid(_)).then_some(("ctid", PgType::Text, ColumnId::CTID));
         let system = address.chain(ctid).collect::<Vec<_>>();
         let columns = table
             .columns

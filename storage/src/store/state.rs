@@ -73,7 +73,7 @@ pub(super) struct Chunk {
     /// Somebody may hold addresses of rows; until then, by the store's clock, they are not moved without need.
     pub(super) pinned_until: Duration,
     /// The most recent queries that have read `ColumnId::CTID`, each with the segments that it saw.
-    ctid_readers: VecDeque<(QueryId, Weak<Vec<Arc<Segment>>>)>,
+    pub(super) ctid_readers: VecDeque<(QueryId, Weak<Vec<Arc<Segment>>>)>,
     /// Rows removed up to here may be gone for good.
     pub(super) horizon: CommitSeq,
     /// Up to which commit it last took rows from another replica.

@@ -189,7 +189,7 @@ fn inserted(statement: &Statement) -> Option<&Insert> {
 async fn outcome(session: &mut Session, plan: &WritePlan, params: &[ScalarValue], written: Done) -> Result<Outcome> {
     let tag = plan.tag(written.rows);
     let Some(returning) = &plan.returning else { return done(tag) };
-    let Kept { memory, batches } = written.kept;
+    let Kept { memory, batches, .. } = written.kept;
     let stream = Box::pin(returning.rows(session, params, batches.unwrap_or_default())).await?;
     // The memory is taken until the last row has gone out.
     let stream = stream.map(move |batch| {

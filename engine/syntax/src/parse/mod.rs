@@ -95,10 +95,9 @@ fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
     check_unicode_escapes(sql, &tokens)?;
     let parts = tokens.split(|token| token.token == Token::SemiColon);
     let located = |part: &[TokenWithSpan]| {
-        let significant = part.iter().filter(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF));
-        let significant = significant.collect::<Vec<_>>();
+        let significant = significant(part);
         let (start, databases) = (Some(significant.first()?.span.start), names::databases(&significant));
-        Some(parse_one(sql, part, significant).map(|parsed| Parsed { start, databases, ..parsed }))
+        Some(parse_one(sql, part).map(|parsed| Parsed { start, databases, ..parsed }))
     };
     parts.filter_map(located).collect()
 }
@@ -126,7 +125,12 @@ fn check_unicode_escapes(sql: &str, tokens: &[TokenWithSpan]) -> Result<()> {
     Ok(())
 }
 
-fn parse_one(sql: &str, tokens: &[TokenWithSpan], significant: Vec<&TokenWithSpan>) -> Result<Parsed> {
+fn significant(tokens: &[TokenWithSpan]) -> Vec<&TokenWithSpan> {
+    tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF)).collect()
+}
+
+fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
+    let significant = significant(tokens);
     let text = slice(sql, &significant);
     let offset = significant.first().map_or(0, |first| position(sql, first.span.start) - 1);
     if let Some(command) = utility::command(&significant).or_else(|| backup::command(&significant).map(Command::Backup))
