@@ -286,16 +286,17 @@ impl PartView {
             ColumnId::CHUNK => Some(same(i64::from(self.chunk.0))),
             ColumnId::PART => Some(same(self.part.0)),
             ColumnId::ROW => Some(Arc::new(positions.clone())),
-            ColumnId::CTID => {
-                // Batches sort after segments, and in the order in which they were written.
-                let (chunk, part) =
-                    (self.chunk.0, self.part.0.unsigned_abs() | (u64::from(!self.part.is_segment()) << 63));
-                let texts = positions.values().iter().map(|row| format!("({chunk:08x}{part:016x},{row:08x})"));
-                Some(Arc::new(StringArray::from_iter_values(texts)))
-            }
+            ColumnId::CTID => Some(ctids(self.chunk, positions.values().iter().map(|row| (self.part, *row as u32)))),
             _ => None,
         }
     }
+}
+
+/// The column `ColumnId::CTID` of the rows at these addresses. Batches sort after segments, in the order of writing.
+pub(crate) fn ctids(chunk: ReplicaId, addresses: impl Iterator<Item = (Part, u32)>) -> ArrayRef {
+    let place = |part: Part| part.0.unsigned_abs() | (u64::from(!part.is_segment()) << 63);
+    let texts = addresses.map(|(part, row)| format!("({:08x}{:016x},{row:08x})", chunk.0, place(part)));
+    Arc::new(texts.map(Some).collect::<StringArray>())
 }
 
 /// Whether the column is part of an address, and so in no table.

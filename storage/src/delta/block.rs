@@ -118,6 +118,9 @@ impl DeltaBlock {
             ColumnId::CHUNK => Some(each(&|_| i64::from(chunk.0))),
             ColumnId::PART => Some(each(&|position| self.address(position).0.0)),
             ColumnId::ROW => Some(each(&|position| i64::from(self.address(position).1))),
+            ColumnId::CTID => {
+                Some(crate::deletes::ctids(chunk, positions.values().iter().map(|at| self.address(*at as u32))))
+            }
             _ => None,
         }
     }
