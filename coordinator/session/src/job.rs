@@ -5,7 +5,7 @@ use super::server::{Shared, SqlServer};
 
 use super::Session;
 use catalog::{Action, Age, CatalogChange, Job};
-use cluster::txn::locks::{Mode, Object, Wanted};
+use cluster::txn::locks::{Locks, Mode, Object, Term, Wanted};
 use datafusion::common::ScalarValue;
 use ddl::{Commits, Refresh};
 use futures::future::BoxFuture;
@@ -55,26 +55,42 @@ impl JobRunner for JobSessions {
     }
 }
 
+/// A lock that outlasts transactions. It is given back also when the run is cancelled.
+struct Turn<'a>(&'a Locks, Wanted);
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        let Turn(locks, held) = self;
+        locks.release(held.owner, &held.object, held.mode, held.term);
+    }
+}
+
 impl Session {
     /// Runs the job as its owner.
     pub(super) async fn run_job(&mut self, job: &Job, commits: Commits) -> Result<()> {
         let catalog = self.catalog().await;
         let Some((_, owner)) = catalog.job_owner(job) else { return Ok(()) };
         let invoker = self.enter_owner(owner).await?;
-        let done = self.run_action(job, commits).await;
+        let done = self.run_in_turn(job, commits).await;
         self.leave_owner(invoker);
         done
     }
 
-    /// Waits for another session that runs the job.
+    /// Waits for another session that runs the job. The next run waits for the last of this one's transactions.
+    async fn run_in_turn(&mut self, job: &Job, commits: Commits) -> Result<()> {
+        let locks = Arc::clone(self.cluster().locks());
+        let (owner, object) = (self.lock_owner(), Object::Job(job.id));
+        let wanted = Wanted { owner, object, mode: Mode::Exclusive, term: Term::Session };
+        let term = self.transaction_term().await;
+        locks.acquire(Wanted { term, ..wanted.clone() }, self.lock_timeout()).await?;
+        locks.acquire(wanted.clone(), None).await?;
+        let _turn = Turn(&locks, wanted.clone());
+        self.run_action(job, commits).await?;
+        let term = self.transaction_term().await;
+        locks.acquire(Wanted { term, ..wanted }, None).await
+    }
+
     async fn run_action(&mut self, job: &Job, commits: Commits) -> Result<()> {
-        let wanted = Wanted {
-            owner: self.lock_owner(),
-            object: Object::Job(job.id),
-            mode: Mode::Exclusive,
-            term: self.transaction_term().await,
-        };
-        self.cluster().locks().clone().acquire(wanted, self.lock_timeout()).await?;
         let catalog = self.catalog().await;
         match &job.action {
             Action::Call(call) => {
