@@ -113,7 +113,7 @@ pub async fn change_setting(session: &mut dyn Context, name: &str, change: &Sett
     for (setting, value) in changes {
         check_settable(setting, is_superuser)?;
         if let Some(value) = &value {
-            session.caller().variables.clone().set(setting, value)?;
+            super::role::check_default(session, setting, value)?;
         }
         let scope = SettingScope::Database(name.to_owned());
         session.change(CatalogChange::SetSetting { scope, name: setting.clone(), value }).await?;

@@ -3,7 +3,7 @@
 
 use super::{function, no_relation, rights};
 use crate::{Context, done};
-use catalog::{CatalogChange, CatalogState, Grant, Grantee, Privilege, Relation, Securable};
+use catalog::{CatalogChange, CatalogState, DATABASE_OWNER, Grant, Grantee, Privilege, Relation, Securable};
 use proto::{ColumnId, Error, NodeName, Result, SqlState};
 use service::{Notice, Outcome};
 use syntax::parse::{Granted, Granting, Objects};
@@ -173,6 +173,12 @@ pub(super) fn check_administers(catalog: &CatalogState, user: &str, role: &str) 
     Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message))
 }
 
+/// # Errors
+/// `0LP01` for the role that stands for another one in each database.
+pub(super) fn check_takes_members(role: &str) -> Result<()> {
+    if role == DATABASE_OWNER { Err(invalid(format!("role \"{role}\" cannot have explicit members"))) } else { Ok(()) }
+}
+
 async fn memberships(
     session: &mut dyn Context,
     granting: &Granting,
@@ -182,6 +188,9 @@ async fn memberships(
     let catalog = session.catalog().await;
     for role in roles {
         check_administers(&catalog, session.current_user(), role)?;
+        if granting.grant {
+            check_takes_members(role)?;
+        }
         for member in members {
             let Grantee::Role(member) = member else { return catalog.role("public").map(drop) };
             let (role, member) = (role.clone(), member.clone());
@@ -306,6 +315,9 @@ async fn on_object(
             };
             session.change(change).await?;
         }
+    }
+    if !granting.grant && grantees.contains(&Grantee::Role(owner.to_owned())) {
+        warn_without_effect(session, "revocations from the owner", "An owner always has all privileges.");
     }
     if passed_count == 0 || (passed_count < wanted.len() && privileges[0].0 != "all") {
         let described = catalog.described(object);

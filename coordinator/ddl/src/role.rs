@@ -1,7 +1,7 @@
 //! Roles. The only place that sees a password: it becomes a SCRAM verifier here, before anything is logged or sent.
 
 use super::columns::{checked_name, unserved};
-use super::grant::check_administers;
+use super::grant::{check_administers, check_takes_members};
 use super::skip_or;
 use crate::Context;
 use catalog::{CatalogChange, Role, RoleAlteration, SettingScope};
@@ -9,7 +9,7 @@ use datafusion::scalar::ScalarValue;
 use functions::scalar_value::parse_scalar;
 use proto::{Error, Result, SqlState};
 use service::scram::Verifier;
-use settings::{check_settable, needs_superuser};
+use settings::{IDEMPOTENCY_KEY, check_settable, needs_superuser};
 use sqlparser::ast::{
     AlterRoleOperation, CreateRole, Expr, Ident, ObjectName, Password, ResetConfig, RoleOption, SetConfigValue,
     Value as Literal,
@@ -53,6 +53,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateRole) -> Result<&'
         for above in create.in_role.iter().chain(&create.in_group) {
             let catalog = session.catalog().await;
             check_administers(&catalog, session.current_user(), &fold(above))?;
+            check_takes_members(&fold(above))?;
             session.change(CatalogChange::GrantRole { role: fold(above), member: name.clone() }).await?;
         }
         for below in create.role.iter().chain(&create.user).chain(&create.admin) {
@@ -240,7 +241,7 @@ pub async fn alter(session: &mut dyn Context, name: &Ident, operation: &AlterRol
                 SetConfigValue::FromCurrent => Some(session.caller().variables.show(&setting)?),
             };
             if let Some(value) = &value {
-                session.caller().variables.clone().set(&setting, value)?;
+                check_default(session, &setting, value)?;
             }
             let scope = scope(&name, in_database.as_ref().map(|database| object_name(database).1));
             session.change(CatalogChange::SetSetting { scope, name: setting, value }).await?;
@@ -273,6 +274,18 @@ pub async fn alter(session: &mut dyn Context, name: &Ident, operation: &AlterRol
         other => return Err(unserved(&format!("ALTER ROLE … {other}"))),
     }
     Ok("ALTER ROLE")
+}
+
+/// Whether sessions can begin with this value.
+///
+/// # Errors
+/// Those of the value. `22023` for an idempotency key, with which all sessions but one would lose their first write.
+pub(super) fn check_default(session: &dyn Context, name: &str, value: &str) -> Result<()> {
+    if name.eq_ignore_ascii_case(IDEMPOTENCY_KEY) {
+        let text = format!("parameter \"{name}\" names one transaction, and cannot have a default");
+        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, text));
+    }
+    session.caller().variables.clone().set(name, value)
 }
 
 fn scope(role: &str, database: Option<String>) -> SettingScope {
