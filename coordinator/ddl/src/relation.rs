@@ -52,7 +52,9 @@ pub async fn alter(
         return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text));
     }
     session.check_owner_of(found.kind(), found.name(), found.owner()).await?;
-    session.change_relation(change(&found, wanted)?).await?;
+    if !matches!(wanted, RelationChange::SetSchema(schema) if schema == found.place().1) {
+        session.change_relation(change(&found, wanted)?).await?;
+    }
     Ok(tag)
 }
 

@@ -142,6 +142,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             (None, [(_, ty)]) if !own.is_procedure => ty.oid(),
             (None, _) => PgType::Record.oid(),
         };
+        let inputs = all[..own.arguments.len()].iter().filter(|it| it.mode != 'o');
         let variadic = own.arguments.last().filter(|_| own.is_variadic).map_or(0, |last| last.ty.innermost().0.oid());
         let defaults = own.arguments.iter().filter_map(|argument| argument.default.as_ref());
         let defaults = defaults.map(|value| catalog.expression_text(value, None, false)).collect::<Vec<_>>();
@@ -159,12 +160,12 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             ("proisstrict", Value::Bool(own.strict)),
             ("prosecdef", Value::Bool(own.is_definer)),
             ("proconfig", if settings.is_empty() { Value::Null } else { Value::texts(settings) }),
-            ("pronargs", Value::Int(own.arguments.len() as i64)),
+            ("pronargs", Value::Int(inputs.clone().count() as i64)),
             ("pronargdefaults", Value::Int(defaults.len() as i64)),
             ("proargdefaults", if defaults.is_empty() { Value::Null } else { Value::text(defaults.join(", ")) }),
             ("prorettype", int(returned)),
             ("provariadic", int(variadic)),
-            ("proargtypes", Value::array(all[..own.arguments.len()].iter().map(|it| int(it.type_oid)))),
+            ("proargtypes", Value::array(inputs.map(|it| int(it.type_oid)))),
             ("proargnames", each(named, |it| Value::text(it.name))),
             ("proargmodes", each(has_modes, |it| char(it.mode))),
             ("proallargtypes", each(has_modes, |it| int(it.type_oid))),

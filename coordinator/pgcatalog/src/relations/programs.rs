@@ -1,7 +1,7 @@
 //! Functions and triggers in `information_schema`.
 
-use super::Viewer;
-use super::standard::{data_type, yes_or_no};
+use super::standard::{data_type, type_schema, yes_or_no};
+use super::{Viewer, parameters};
 use crate::quote_ident;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
@@ -49,6 +49,40 @@ pub(super) fn routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ])
         });
     rows.collect()
+}
+
+pub(super) fn arguments(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (viewer, mut rows) = (Viewer::of(catalog), Vec::new());
+    let database = || Value::text(catalog.current_database());
+    for own in catalog.routines().into_iter().filter(|own| viewer.has_any("function", own.oid, &["EXECUTE"])) {
+        for (at, parameter) in parameters(&own).into_iter().enumerate() {
+            let mode = match parameter.mode {
+                'o' | 't' => "OUT",
+                'b' => "INOUT",
+                _ => "IN",
+            };
+            let is_row = parameter.type_oid != parameter.ty.oid();
+            let default = parameter.default.filter(|_| viewer.acts_as(&own.owner));
+            let default = default.map(|value| catalog.expression_text(value, None, false));
+            rows.push(fill.row([
+                ("specific_catalog", database()),
+                ("specific_schema", Value::text(&own.schema)),
+                ("specific_name", Value::text(format!("{}_{}", own.name, own.oid))),
+                ("ordinal_position", Value::Int(at as i64 + 1)),
+                ("parameter_mode", Value::text(mode)),
+                ("is_result", yes_or_no(false)),
+                ("as_locator", yes_or_no(false)),
+                ("parameter_name", if parameter.name.is_empty() { Value::Null } else { Value::text(parameter.name) }),
+                ("data_type", if is_row { Value::text("USER-DEFINED") } else { Value::text(data_type(parameter.ty)) }),
+                ("udt_catalog", database()),
+                ("udt_schema", if is_row { Value::Null } else { type_schema(catalog, parameter.ty) }),
+                ("udt_name", if is_row { Value::Null } else { Value::text(parameter.ty.internal_name()) }),
+                ("dtd_identifier", Value::text((at + 1).to_string())),
+                ("parameter_default", Value::opt_text(default)),
+            ]));
+        }
+    }
+    rows
 }
 
 fn events(trigger: &TriggerDef) -> impl Iterator<Item = &'static str> {

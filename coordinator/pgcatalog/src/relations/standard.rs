@@ -21,7 +21,9 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "views" => views,
         "domains" => super::domains::standard,
         "routines" => super::programs::routines,
+        "parameters" => super::programs::arguments,
         "triggers" => super::programs::triggers,
+        "applicable_roles" => applicable_roles,
         "information_schema_catalog_name" => {
             |fill, catalog| vec![fill.row([("catalog_name", Value::text(catalog.current_database()))])]
         }
@@ -36,6 +38,20 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
 
 pub(super) fn yes_or_no(yes: bool) -> Value {
     Value::text(if yes { "YES" } else { "NO" })
+}
+
+fn applicable_roles(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (viewer, mut rows) = (Viewer::of(catalog), Vec::new());
+    for role in catalog.roles().into_iter().filter(|role| viewer.acts_as(&role.name)) {
+        rows.extend(role.member_of.iter().map(|group| {
+            fill.row([
+                ("grantee", Value::text(&role.name)),
+                ("role_name", Value::text(group)),
+                ("is_grantable", yes_or_no(role.admin_of.contains(group))),
+            ])
+        }));
+    }
+    rows
 }
 
 fn schemata(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {

@@ -9,12 +9,14 @@ use sqlparser::ast::{Expr, SelectItem, SetExpr, Statement};
 /// A variable, with the label of its block before it or a field after it.
 pub type Name = Vec<String>;
 
-/// Reads an expression of a block. As in PostgreSQL, it is whatever a query may select.
+/// Reads an expression of a block. As in PostgreSQL, it is whatever a query may select, and the rest of that query may
+/// follow: `max(n) FROM t`.
 ///
 /// # Errors
 /// `42601` for anything else.
 pub fn parse_expression(text: &str) -> Result<Expr> {
-    let statements = parse(&format!("SELECT ({text})")).map_err(|error| Error { position: None, ..error })?;
+    let statements = parse(&format!("SELECT ({text})"))
+        .or_else(|error| parse(&format!("SELECT (SELECT {text})")).map_err(|_| Error { position: None, ..error }))?;
     if let Some(Command::Sql(Statement::Query(query))) = statements.into_iter().next().map(|parsed| parsed.command)
         && let SetExpr::Select(select) = *query.body
         && let Ok([SelectItem::UnnamedExpr(expr)]) = <[SelectItem; 1]>::try_from(select.projection)

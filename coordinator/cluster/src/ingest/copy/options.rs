@@ -259,7 +259,7 @@ impl Written {
         }
         if let Some(encoding) = self.encoding {
             let plain = encoding.to_ascii_lowercase().replace(['-', '_'], "");
-            if !matches!(plain.as_str(), "utf8" | "unicode") {
+            if !matches!(plain.as_str(), "utf8" | "unicode" | "sqlascii") {
                 return Err(Error::unsupported(format_args!("COPY in encoding \"{encoding}\"")));
             }
         }
