@@ -35,10 +35,10 @@ pub enum Bound {
     Following(Distance),
 }
 
-/// Finite and not negative.
+/// Not negative.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Distance {
-    /// In decimal digits. Microseconds, if the key is a time of day or an interval.
+    /// In decimal digits, or `Infinity`. Microseconds, if the key is a time of day or an interval.
     Number(String),
     /// Between dates or timestamps. Months and days are counted on the clocks of `zone`.
     Interval { months: i32, days: i32, nanoseconds: i64, zone: String },
@@ -105,7 +105,7 @@ impl Frames {
         let mut frames = Vec::with_capacity(count);
         for row in first..first + count {
             if let Edge::At(step) = &self.start {
-                let edge = keys.point(row, step.as_ref())?;
+                let edge = keys.edge(row, step.as_ref(), self.descending)?;
                 while start < rows && self.order(keys.point(start, None)?.as_ref(), edge.as_ref()).is_lt() {
                     start += 1;
                 }
@@ -114,7 +114,7 @@ impl Frames {
             match &self.end {
                 Edge::Unbounded => end = rows,
                 Edge::At(step) => {
-                    let edge = keys.point(row, step.as_ref())?;
+                    let edge = keys.edge(row, step.as_ref(), !self.descending)?;
                     while end < rows && self.order(keys.point(end, None)?.as_ref(), edge.as_ref()).is_le() {
                         end += 1;
                     }
@@ -201,6 +201,12 @@ enum Point {
     Exact(Numeric),
 }
 
+impl Point {
+    fn is_nan(&self) -> bool {
+        matches!(self, Point::Whole(i128::MAX) | Point::Exact(Numeric::NaN))
+    }
+}
+
 enum Keys {
     /// Integers, and times as microseconds.
     Whole(Int64Array),
@@ -219,6 +225,18 @@ impl Keys {
             Class::Date => whole(&midnights(column)?),
             _ => whole(column),
         }
+    }
+
+    /// The upper or the lower end of the frame of `row`. Infinity minus infinity shuts out no number.
+    fn edge(&self, row: usize, step: Option<&Step>, is_upper: bool) -> Result<Option<Point>> {
+        let moved = self.point(row, step)?;
+        if !moved.as_ref().is_some_and(Point::is_nan) || self.point(row, None)? == moved {
+            return Ok(moved);
+        }
+        Ok(Some(match self {
+            Keys::Exact(_) => Point::Exact(if is_upper { Numeric::Infinity } else { Numeric::NegativeInfinity }),
+            _ => float_point(if is_upper { f64::INFINITY } else { f64::NEG_INFINITY }),
+        }))
     }
 
     /// The key of `row`, moved by `step`; `None` for NULL.

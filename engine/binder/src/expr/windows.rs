@@ -2,7 +2,7 @@
 
 use crate::Binder;
 use crate::errors::{self, type_name, windowing};
-use crate::names::folded;
+use crate::names::{bare, folded};
 use crate::scope::{Clause, Role};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, NamedWindowExpr, WindowFrameBound, WindowFrameUnits, WindowSpec, WindowType};
@@ -154,7 +154,13 @@ impl Binder<'_> {
             return Err(errors::bad_reference(format!("argument of {units} must not contain variables")));
         }
         match (units, keys) {
-            (WindowFrameUnits::Range, [key]) => self.distance(offset, &key.expr.ty),
+            (WindowFrameUnits::Range, [key]) => self.distance(offset, &key.expr.ty).or_else(|error| match written {
+                // As an extension, a constant is read without a cast that does not suit the key.
+                ast::Expr::Cast { expr, .. } if matches!(bare(expr), ast::Expr::Value(_)) => {
+                    self.expression(expr).and_then(|value| self.distance(value, &key.expr.ty)).map_err(|_| error)
+                }
+                _ => Err(error),
+            }),
             (WindowFrameUnits::Range, _) => {
                 Err(windowing("RANGE with offset PRECEDING/FOLLOWING requires exactly one ORDER BY column"))
             }

@@ -61,14 +61,10 @@ fn distance(value: &ScalarValue, key: &DataType, config: &ConfigOptions) -> Resu
     }
 }
 
-/// An infinite distance is refused: PostgreSQL counts two infinite values as near each other, which no sum says.
 fn number(text: &str, key: &DataType) -> proto::Result<Distance> {
     let number = Numeric::parse(text)?;
     if number == Numeric::NaN || number < Numeric::ZERO {
         return Err(invalid_size());
-    }
-    if !number.is_finite() {
-        return Err(Error::unsupported("a window frame with an infinite distance"));
     }
     let digits = number.to_string();
     if class(key) == Class::Integer && digits.parse::<i64>().is_err() {

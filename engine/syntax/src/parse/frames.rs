@@ -1,5 +1,5 @@
-//! Frames of windows as sqlparser reads them: without the cast of an offset (`RANGE '2 days'::interval PRECEDING`), and
-//! without EXCLUDE. `EXCLUDE NO OTHERS` says nothing; the others go behind the window's name, where the binder finds them.
+//! Frames of windows as sqlparser reads them: with parentheses around a text that is cast (`RANGE '2 days'::interval PRECEDING`),
+//! and without EXCLUDE. `EXCLUDE NO OTHERS` says nothing; the others go behind the window's name, where the binder finds them.
 
 use super::fold;
 use crate::marks::exclusion_name;
@@ -41,18 +41,12 @@ pub(super) fn read_frames(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
                 edits.extend(named(exclusion, &tokens, &places[open..]));
             }
             edits.extend(places[index..index + words].iter().map(|place| (*place, Vec::new())));
-        } else if token(0) == Some(&Token::DoubleColon) && in_frame(2) {
-            let offset = match token(-1) {
-                Some(Token::SingleQuotedString(text))
-                    if any(1, &["BIGINT", "INTEGER", "INT", "SMALLINT", "INT4", "INT8"]) =>
-                {
-                    Token::Number(text.clone(), false)
-                }
-                Some(offset @ (Token::SingleQuotedString(_) | Token::Number(..))) => offset.clone(),
-                _ => continue,
-            };
-            edits.push((places[index - 1], vec![offset]));
-            edits.extend(places[index..index + 2].iter().map(|place| (*place, Vec::new())));
+        } else if let Some(text @ Token::SingleQuotedString(_)) = token(0)
+            && token(1) == Some(&Token::DoubleColon)
+            && any(-1, &["RANGE", "ROWS", "GROUPS", "BETWEEN", "AND"])
+            && in_frame(3)
+        {
+            edits.push((places[index], vec![Token::LParen, text.clone(), Token::RParen]));
         }
     }
     if edits.is_empty() {
@@ -117,11 +111,11 @@ mod tests {
     fn offsets_and_exclusions_of_frames_are_read() {
         assert_eq!(
             read("SELECT sum(a) OVER (ORDER BY a RANGE BETWEEN '2 days'::interval PRECEDING AND CURRENT ROW) FROM t"),
-            "SELECT sum(a) OVER (ORDER BY a RANGE BETWEEN INTERVAL '2 days' PRECEDING AND CURRENT ROW) FROM t"
+            "SELECT sum(a) OVER (ORDER BY a RANGE BETWEEN ('2 days')::INTERVAL PRECEDING AND CURRENT ROW) FROM t"
         );
         assert_eq!(
             read("SELECT sum(a) OVER (ORDER BY a RANGE '10'::bigint PRECEDING EXCLUDE NO OTHERS) FROM t"),
-            "SELECT sum(a) OVER (ORDER BY a RANGE 10 PRECEDING) FROM t"
+            "SELECT sum(a) OVER (ORDER BY a RANGE ('10')::BIGINT PRECEDING) FROM t"
         );
         assert_eq!(
             read(
