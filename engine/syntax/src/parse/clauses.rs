@@ -1,6 +1,6 @@
 //! Clauses that PostgreSQL has and sqlparser lacks, written as ones that mean the same: a text continued on the next line,
 //! `CONNECTION LIMIT -1`, `ALTER ROLE … SET name = a, b`, `VARIADIC`, `CREATE RECURSIVE VIEW`, `f() AS (a int)`, the target of
-//! `ON CONFLICT`, `USING (a) AS name`, `(row).*`, SEARCH and CYCLE,
+//! `ON CONFLICT`, `USING (a) AS name`, `(row).*`, SEARCH and CYCLE, `FETCH FIRST (n) ROWS`,
 //! `OPERATOR(pg_catalog.=) ANY`, and what changes nothing here: `COST`, `ROWS`, `WITHOUT OIDS`, `COLLATE "C"` behind a type.
 
 use super::grouping;
@@ -53,6 +53,7 @@ pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>>
                 Keyword::WITH if of_table && depth == 0 => super::options::with_clause(&mut words),
                 Keyword::WITH if of_view && depth == 0 => view_options(&mut words),
                 Keyword::AS if !is_create && is_after_parenthesis => columns_alone(&mut words),
+                Keyword::FETCH => computed_fetch(&mut words),
                 Keyword::USING => using_alias(&mut words),
                 Keyword::SEARCH | Keyword::CYCLE if is_after_parenthesis => traversal(&mut words),
                 Keyword::COLLATE if !of_view => bytewise(&mut words),
@@ -157,6 +158,21 @@ fn columns_alone(words: &mut Words<'_>) -> Option<Vec<Token>> {
     (ahead.take_token(&Token::LParen) && !queries.iter().any(|word| ahead.take(word))).then(|| ahead.name())??;
     ahead.name()?;
     words.take("AS").then(|| vec![Token::make_keyword("AS"), Token::make_word("record", Some('"'))])
+}
+
+/// sqlparser takes only a constant after FETCH FIRST, so a count in parentheses becomes a LIMIT.
+/// `FETCH ROWS WITH TIES` may follow it.
+fn computed_fetch(words: &mut Words<'_>) -> Option<Vec<Token>> {
+    (words.take("FETCH") && (words.take("FIRST") || words.take("NEXT"))).then_some(())?;
+    let start = words.next;
+    words.skip_parentheses();
+    let mut limit = [vec![Token::make_keyword("LIMIT")], passed(words, start)].concat();
+    (words.next > start && (words.take("ROWS") || words.take("ROW"))).then_some(())?;
+    if words.take_all(&["WITH", "TIES"]) {
+        limit.extend(["FETCH", "ROWS", "WITH", "TIES"].map(Token::make_keyword));
+        return Some(limit);
+    }
+    words.take("ONLY").then_some(limit)
 }
 
 fn using_alias(words: &mut Words<'_>) -> Option<Vec<Token>> {
