@@ -1,4 +1,5 @@
-//! Arrays with other elements: `array_remove`, `array_replace`, `array_fill`, `trim_array`, and what `SET a[1] = x` does.
+//! Arrays with other elements: `array_remove`, `array_replace`, `array_fill`, `trim_array`, and what `SET a[1] = x` and
+//! `SET a[1:2] = x` do.
 
 use super::arrays::{ARRAY_SUBSCRIPT, bounds, chosen, element, innermost, rows_of, same_list, with_nulls};
 use super::element_keys::keys;
@@ -12,6 +13,7 @@ use arrow::datatypes::{DataType, Field, FieldRef, Int32Type, Int64Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::{ReturnFieldArgs, ScalarUDF};
 use proto::{Error, SqlState};
+use std::ops::Range;
 use std::sync::Arc;
 use types::PgType;
 
@@ -27,6 +29,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new("trim_array", trim_types, trim).field(same_list).udf(),
         Function::new("array_fill", fill_types, fill).field(list_of_first).udf(),
         Function::new("array_put", put_types, put).field(same_list).udf(),
+        Function::new("array_put_slice", put_slice_types, put_slice).field(same_list).udf(),
     ]
 }
 
@@ -133,6 +136,14 @@ fn wrong_subscripts() -> Error {
     Error::new(ARRAY_SUBSCRIPT, "wrong number of array subscripts")
 }
 
+fn null_subscript() -> Error {
+    Error::new(SqlState::new("22004"), "array subscript in assignment must not be null")
+}
+
+fn other_lower_bound() -> Error {
+    Error::unsupported("an array whose subscripts do not begin with 1")
+}
+
 fn too_many() -> Error {
     Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("array size exceeds the maximum allowed ({ELEMENTS_MAX})"))
 }
@@ -143,9 +154,7 @@ fn fill(call: &Call) -> Result<ArrayRef> {
         let (lengths, lower) = (sizes(&args[1], row)?, args.get(2).map(|lower| sizes(lower, row)).transpose()?);
         match (&lengths[..], lower) {
             (_, Some(lower)) if lower.len() != lengths.len() => Err(wrong_subscripts()),
-            (_, Some(lower)) if lower.iter().any(|bound| *bound != 1) => {
-                Err(Error::unsupported("an array whose subscripts do not begin with 1"))
-            }
+            (_, Some(lower)) if lower.iter().any(|bound| *bound != 1) => Err(other_lower_bound()),
             ([], _) => Ok(0),
             ([length], _) => usize::try_from(*length).map_err(|_| too_many()),
             _ => Err(Error::unsupported("array_fill with several lengths that are not written as ARRAY[…]")),
@@ -175,13 +184,12 @@ fn put(call: &Call) -> Result<ArrayRef> {
     let (lists, subscripts) = (lists.as_list::<i32>(), subscripts.as_primitive::<Int64Type>());
     for row in 0..call.rows {
         if subscripts.is_null(row) {
-            let text = "array subscript in assignment must not be null";
-            return Err(raise(Error::new(SqlState::new("22004"), text)));
+            return Err(raise(null_subscript()));
         }
         let (length, subscript) =
             (if lists.is_valid(row) { bounds(lists, row).len() as i64 } else { 0 }, subscripts.value(row));
         if subscript < 1 || (length == 0 && subscript > 1) {
-            return Err(raise(Error::unsupported("an array whose subscripts do not begin with 1")));
+            return Err(raise(other_lower_bound()));
         }
         if subscript > ELEMENTS_MAX.max(length) {
             return Err(raise(too_many()));
@@ -204,5 +212,64 @@ fn put(call: &Call) -> Result<ArrayRef> {
             _ => nothing,
         };
         (0..old.len().max(subscript + 1)).map(place).collect()
+    })
+}
+
+/// `(array, values, lower bound, upper bound)`.
+fn put_slice_types(types: &[DataType]) -> Option<Overload> {
+    let [list, _, _, _] = types else { return None };
+    element(list).map(|_| Overload::new([list.clone(), list.clone(), DataType::Int64, DataType::Int64], list.clone()))
+}
+
+/// The places, from 0, that a slice names in an array of `length` elements. The least and the greatest bound mean its ends.
+fn slice_places(lower: i64, upper: i64, length: usize, values_count: usize) -> Result<Range<usize>, Error> {
+    if length == 0 && (lower == i64::MIN || upper == i64::MAX) {
+        return Err(Error::new(ARRAY_SUBSCRIPT, "array slice subscript must provide both boundaries"));
+    }
+    let lower = if lower == i64::MIN { 1 } else { lower };
+    let upper = if upper == i64::MAX { length as i64 } else { upper };
+    if upper < lower {
+        return Err(Error::new(ARRAY_SUBSCRIPT, "upper bound cannot be less than lower bound"));
+    }
+    if upper > ELEMENTS_MAX.max(length as i64) {
+        return Err(too_many());
+    }
+    if upper.abs_diff(lower) >= values_count as u64 {
+        return Err(Error::new(ARRAY_SUBSCRIPT, "source array too small"));
+    }
+    if lower < 1 || (length == 0 && lower > 1) {
+        return Err(other_lower_bound());
+    }
+    Ok(lower as usize - 1..upper as usize)
+}
+
+/// Values beyond the length of the slice are ignored, and NULL in the place of all values changes nothing.
+fn put_slice(call: &Call) -> Result<ArrayRef> {
+    let (lists, values, lowers, uppers) = (call.array(0)?, call.array(1)?, call.array(2)?, call.array(3)?);
+    let (lists, values) = (lists.as_list::<i32>(), values.as_list::<i32>());
+    let (lowers, uppers) = (lowers.as_primitive::<Int64Type>(), uppers.as_primitive::<Int64Type>());
+    let old_places = |row: usize| if lists.is_valid(row) { bounds(lists, row) } else { 0..0 };
+    let slice = |row: usize| match (lowers.is_valid(row) && uppers.is_valid(row), values.is_valid(row)) {
+        (false, _) => Err(null_subscript()),
+        (true, false) => Ok(0..0),
+        (true, true) => {
+            slice_places(lowers.value(row), uppers.value(row), old_places(row).len(), bounds(values, row).len())
+        }
+    };
+    let slices = (0..call.rows).map(slice).collect::<Result<Vec<_>, Error>>().map_err(raise)?;
+    // New values lie behind the old ones, and a NULL behind them.
+    let null = new_null_array(values.values().data_type(), 1);
+    let all = concat(&[lists.values().as_ref(), values.values().as_ref(), null.as_ref()])?;
+    let (old_count, nothing) = (lists.values().len(), all.len() - 1);
+    let item = lists.clone().into_parts().0;
+    let whole = ListArray::try_new(item, OffsetBuffer::from_lengths(vec![0; call.rows]), all, None)?;
+    chosen(&whole, |row, _| {
+        let (old, slice) = (old_places(row), &slices[row]);
+        let place = |at: usize| match at {
+            _ if slice.contains(&at) => old_count + bounds(values, row).start + at - slice.start,
+            _ if at < old.len() => old.start + at,
+            _ => nothing,
+        };
+        (0..old.len().max(slice.end)).map(place).collect()
     })
 }

@@ -107,3 +107,6 @@ pub fn call(name: &str, args: Vec<Expr>) -> Expr {
 
 /// The parser cannot read `SET a[1] = x`. It gets `SET a = f(x, 1)` instead, with this name for `f`.
 pub const SET_ELEMENT: &str = "set element";
+
+/// The subscript `1:2` there is a call of this name. A bound that is left out is `DEFAULT`.
+pub const SLICE: &str = "slice of";

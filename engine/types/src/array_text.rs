@@ -1,4 +1,4 @@
-//! The text of arrays: `{1,2,NULL,"a b"}`, `{{1,2},{3,4}}`. Explicit bounds are refused.
+//! The text of arrays: `{1,2,NULL,"a b"}`, `{{1,2},{3,4}}`. Explicit bounds, as in `[1:2]={1,2}`, must begin with 1.
 
 use super::plain::{is_space, trim};
 use proto::{Error, Result, SqlState};
@@ -32,7 +32,19 @@ pub(super) fn split_nested(text: &str) -> Result<(Vec<usize>, Vec<Element>)> {
     };
     let body = text.trim_start_matches(is_space);
     if body.starts_with('[') {
-        return Err(Error::unsupported("an array literal with explicit bounds"));
+        let (bounds, rest) = split_bounds(body).ok_or_else(|| malformed("Array dimensions are not [m:n]=."))?;
+        if bounds.iter().any(|(lower, upper)| upper < lower) {
+            return Err(Error::new(SqlState::new("2202E"), "upper bound cannot be less than lower bound"));
+        }
+        let (lengths, elements) = split_nested(rest)?;
+        let declared = bounds.iter().map(|(lower, upper)| upper.abs_diff(*lower) as usize + 1);
+        if !declared.eq(lengths.iter().copied()) {
+            return Err(malformed("Specified array dimensions do not match array contents."));
+        }
+        if bounds.iter().any(|(lower, _)| *lower != 1) {
+            return Err(Error::unsupported("an array whose subscripts do not begin with 1"));
+        }
+        return Ok((lengths, elements));
     }
     let mut reader = Reader { rest: body, lengths: vec![None; dimensions_of(body)], elements: Vec::new() };
     match reader.lengths.len() {
@@ -53,8 +65,22 @@ pub(super) fn split_nested(text: &str) -> Result<(Vec<usize>, Vec<Element>)> {
     Ok((lengths, reader.elements))
 }
 
-/// How many braces a literal begins with.
+/// The lower and upper bounds in `[1:2][3]={…}`, and the text from the brace on.
+fn split_bounds(text: &str) -> Option<(Vec<(i32, i32)>, &str)> {
+    let pair = |part: &str| -> Option<(i32, i32)> {
+        let inner = trim(part).strip_prefix('[')?.strip_suffix(']')?;
+        let (lower, upper) = inner.split_once(':').unwrap_or(("1", inner));
+        Some((lower.parse().ok()?, upper.parse().ok()?))
+    };
+    let (bounds, rest) = text.split_once('=')?;
+    let bounds = trim(bounds).split_inclusive(']').map(pair).collect::<Option<Vec<_>>>()?;
+    let rest = rest.trim_start_matches(is_space);
+    rest.starts_with('{').then_some((bounds, rest))
+}
+
+/// How many braces a literal begins with, behind its bounds.
 pub fn dimensions_of(text: &str) -> usize {
+    let text = split_bounds(text).map_or(text, |(_, rest)| rest);
     text.chars().take_while(|c| *c == '{' || is_space(*c)).filter(|c| *c == '{').count()
 }
 

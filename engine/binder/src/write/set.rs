@@ -1,4 +1,4 @@
-//! The SET list of UPDATE, of ON CONFLICT DO UPDATE and of MERGE: whole columns, rows of columns, and single elements.
+//! The SET list of UPDATE, of ON CONFLICT DO UPDATE and of MERGE: whole columns, rows of columns, single elements and slices.
 
 use super::assign::is_default;
 use super::target::{Generation, TableColumn, Target};
@@ -8,7 +8,7 @@ use crate::scope::Clause;
 use crate::{Binder, expr};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, AssignmentTarget, FunctionArg, FunctionArgExpr, FunctionArguments};
-use syntax::marks::SET_ELEMENT;
+use syntax::marks::{SET_ELEMENT, SLICE};
 use tree::{Assignments, Body, Distinct, Expr, ExprKind, Query, Right, SortKey, Subquery, SubqueryKind, Volatility};
 use types::PgType;
 
@@ -89,15 +89,30 @@ impl Binder<'_> {
         if is_default(value) {
             return Err(errors::not_allowed("cannot set an array element to DEFAULT"));
         }
+        let slice = subscripts.iter().find_map(|subscript| arguments_of(subscript, SLICE));
         let whole = match (&column.ty, subscripts) {
+            (PgType::Array(_), [_]) if let Some(&[lower, upper]) = slice.as_deref() => {
+                if column.ty.innermost().1 > 1 {
+                    return Err(Error::unsupported("an assignment to a slice of an array with several dimensions"));
+                }
+                let mut arguments = vec![before, self.assigned(value, column)?];
+                for (bound, open) in [(lower, i64::MIN), (upper, i64::MAX)] {
+                    arguments.push(match is_default(bound) {
+                        true => Expr::integer(PgType::Int8, open),
+                        false => self.assigned_subscript(bound)?,
+                    });
+                }
+                self.call_by_name("array_put_slice", arguments)?
+            }
             (PgType::Array(element), [index]) => {
                 let value = self.assigned(value, &TableColumn { ty: (**element).clone(), ..column.clone() })?;
-                let index = self.expression(index)?;
-                let index =
-                    self.assign(index, &PgType::Int4, |_| errors::mismatch("array subscript must have type integer"))?;
+                let index = self.assigned_subscript(index)?;
                 self.call_by_name("array_put", vec![before, index, value])?
             }
             (PgType::Array(_), _) => return Err(Error::unsupported("an assignment with several subscripts")),
+            (PgType::Jsonb, _) if slice.is_some() => {
+                return Err(errors::mismatch("jsonb subscript does not support slices"));
+            }
             (PgType::Jsonb, _) => {
                 let mut arguments = vec![before, self.assigned(value, column)?];
                 for subscript in subscripts {
@@ -113,6 +128,11 @@ impl Binder<'_> {
             }
         };
         self.assign_to(whole, column)
+    }
+
+    fn assigned_subscript(&mut self, written: &ast::Expr) -> Result<Expr> {
+        let index = self.expression(written)?;
+        self.assign(index, &PgType::Int4, |_| errors::mismatch("array subscript must have type integer"))
     }
 
     /// The right side of `(a, b) = …`.

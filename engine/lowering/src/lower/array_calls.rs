@@ -28,6 +28,11 @@ pub(super) fn function(name: &str, mut args: Vec<Value>, ty: &PgType, context: &
             args = with_one_element_type(args, ty, context)?;
             args.insert(1, subscript);
         }
+        "array_put_slice" => {
+            let bounds = args.split_off(2);
+            args = with_one_element_type(args, ty, context)?;
+            args.extend(bounds);
+        }
         "array_position" | "array_positions" | "array_has" | "array_has_all" | "array_has_any" | "array_contains"
         | "array_overlaps" => {
             let rest = args.split_off(2);

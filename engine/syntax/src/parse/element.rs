@@ -2,7 +2,7 @@
 //! What that means depends on the column's type, which the binder knows.
 
 use super::spelling::keyword_of;
-use crate::marks::SET_ELEMENT;
+use crate::marks::{SET_ELEMENT, SLICE};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use std::ops::Range;
@@ -52,21 +52,20 @@ fn item(tokens: &[TokenWithSpan], at: usize) -> Option<(Vec<TokenWithSpan>, usiz
         (from..tokens.len()).find(|place| !matches!(tokens[*place].token, Token::Whitespace(_))).unwrap_or(tokens.len())
     };
     let is = |place: usize, wanted: &Token| tokens.get(place).is_some_and(|token| token.token == *wanted);
-    let (mut place, mut subscripts) = (next(at + 1), Vec::<Range<usize>>::new());
+    let (mut place, mut subscripts) = (next(at + 1), Vec::<(Range<usize>, Option<usize>)>::new());
     while is(place, &Token::LBracket) {
         let start = place + 1;
-        let mut depth = 1;
+        let (mut depth, mut colon) = (1, None);
         while depth > 0 {
             place += 1;
             match tokens.get(place)?.token {
                 Token::LBracket => depth += 1,
                 Token::RBracket => depth -= 1,
-                // A slice.
-                Token::Colon if depth == 1 => return None,
+                Token::Colon if depth == 1 => colon = Some(place),
                 _ => {}
             }
         }
-        subscripts.push(start..place);
+        subscripts.push((start..place, colon));
         place = next(place + 1);
     }
     if subscripts.is_empty() || !is(place, &Token::Eq) {
@@ -77,9 +76,20 @@ fn item(tokens: &[TokenWithSpan], at: usize) -> Option<(Vec<TokenWithSpan>, usiz
     let mut written =
         vec![tokens[at].clone(), token(Token::Eq), token(Token::make_word(SET_ELEMENT, None)), token(Token::LParen)];
     written.extend_from_slice(&tokens[value.clone()]);
-    for subscript in subscripts {
+    for (subscript, colon) in subscripts {
         written.push(token(Token::Comma));
-        written.extend_from_slice(&tokens[subscript]);
+        let Some(colon) = colon else {
+            written.extend_from_slice(&tokens[subscript]);
+            continue;
+        };
+        written.extend([token(Token::make_word(SLICE, None)), token(Token::LParen)]);
+        for (bound, after) in [(subscript.start..colon, Token::Comma), (colon + 1..subscript.end, Token::RParen)] {
+            if next(bound.start) == bound.end {
+                written.push(token(Token::make_keyword("DEFAULT")));
+            }
+            written.extend_from_slice(&tokens[bound]);
+            written.push(token(after));
+        }
     }
     written.push(token(Token::RParen));
     // Words behind it stay apart by being tokens.
