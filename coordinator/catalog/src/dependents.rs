@@ -15,6 +15,7 @@ pub enum Object {
     /// A table, a view or a sequence.
     Relation(TableId),
     Column(TableId, ColumnId),
+    PrimaryKey(TableId),
     /// An enum.
     Type(u32),
     Routine(u32),
@@ -35,6 +36,7 @@ impl Object {
         match self {
             Object::Relation(id) => dependencies.has_relation(id),
             Object::Column(table, column) => dependencies.has_column(table, column),
+            Object::PrimaryKey(table) => dependencies.primary_keys.contains(&table),
             Object::Type(oid) => dependencies.types.contains(&oid),
             Object::Routine(oid) => dependencies.routines.contains(&oid),
         }
@@ -128,7 +130,7 @@ fn parts_using(table: &TableDef, object: Object) -> Vec<Part> {
         let uses = match object {
             Object::Routine(oid) => trigger.function == oid,
             Object::Column(of, column) => of == table.id && trigger.columns.contains(&column),
-            Object::Relation(_) | Object::Type(_) => false,
+            Object::Relation(_) | Object::PrimaryKey(_) | Object::Type(_) => false,
         };
         if uses && !parts.contains(&Part::Trigger(trigger.oid)) {
             parts.push(Part::Trigger(trigger.oid));

@@ -182,7 +182,7 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &Alte
             }
             Ok(())
         }
-        AlterTableOperation::DropConstraint { if_exists, name, .. } => {
+        AlterTableOperation::DropConstraint { if_exists, name, drop_behavior } => {
             if let Some(check) = check_named(table, name) {
                 return session.change(CatalogChange::DropCheck { table: table.id, check: check.name.clone() }).await;
             }
@@ -194,6 +194,19 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &Alte
                 let text =
                     format!("cannot drop constraint {name} on table {} because other objects depend on it", table.name);
                 return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
+            }
+            if table.primary_key().is_some_and(|key| key.name == name) {
+                let object = catalog::Object::PrimaryKey(table.id);
+                match drop_behavior {
+                    Some(sqlparser::ast::DropBehavior::Cascade) => {
+                        super::dependents::drop_dependents(session, object).await?
+                    }
+                    _ => catalog.check_unused(
+                        object,
+                        &format!("constraint {name} on table {}", table.name),
+                        Vec::new(),
+                    )?,
+                }
             }
             match table.key(&name).filter(|key| key.kind != KeyKind::Index) {
                 Some(_) => session.change(CatalogChange::DropKey { table: table.id, key: name }).await,

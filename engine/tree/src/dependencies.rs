@@ -1,5 +1,6 @@
 //! The objects that a stored tree names by their ids. None of them can be dropped without the definition.
 
+use crate::Body;
 use crate::{Call, Constant, Expr, ExprKind, Query, Rows, StoredRelation};
 use proto::{ColumnId, TableId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +12,8 @@ pub struct Dependencies {
     pub relations: BTreeMap<TableId, BTreeSet<ColumnId>>,
     /// The relations that `regclass` constants name, as the sequence in `nextval('s')`.
     pub named: BTreeSet<TableId>,
+    /// The tables on whose primary keys a GROUP BY relies.
+    pub primary_keys: BTreeSet<TableId>,
     /// Enums, by oid.
     pub types: BTreeSet<u32>,
     /// Users' functions, by oid.
@@ -47,9 +50,14 @@ impl Dependencies {
         query.visit_parts(&mut |part| {
             part.introduced().into_iter().for_each(|column| self.note_type(&column.ty));
             part.set_calls().into_iter().for_each(|set| self.note_call(&set.call));
+            let grouping = if let Body::Select(select) = &part.body { select.grouping.as_ref() } else { None };
+            let implied = grouping.iter().flat_map(|grouping| grouping.keys.iter().rev().take(grouping.implied_count));
+            let implied = implied.filter_map(|key| key.value.as_column()).collect::<Vec<_>>();
             for source in part.sources() {
                 if let Rows::Stored { relation: StoredRelation::Id { id, columns }, .. } = &source.rows {
                     self.relations.entry(*id).or_default().extend(columns);
+                    self.primary_keys
+                        .extend(source.columns.iter().any(|column| implied.contains(&column.id)).then_some(*id));
                 }
             }
         });

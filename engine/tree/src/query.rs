@@ -122,6 +122,9 @@ pub struct Grouping {
     pub aggregates: Vec<Computed<Aggregate>>,
     /// Calls of `GROUPING(…)`, with positions in `keys`. They are integers.
     pub masks: Vec<Computed<Vec<usize>>>,
+    /// How many of the last keys were not written, and follow from a primary key among the others.
+    #[serde(default)]
+    pub implied_count: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

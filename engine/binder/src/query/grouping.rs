@@ -199,6 +199,7 @@ impl Binder<'_> {
             *part = key.column.read();
             grouping.sets.iter_mut().flatten().for_each(|set| set.push(grouping.keys.len()));
             grouping.keys.push(key);
+            grouping.implied_count += 1;
             Ok(false)
         })
     }
