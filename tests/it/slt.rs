@@ -1,5 +1,6 @@
-//! The scripts of `tests/slt`, each on a fresh cluster: on three processes with push-down, without it, and with joins shuffled
-//! between the nodes; and in one process with replicas. A statement must answer the same in all. Expected values come from
+//! The scripts of `tests/slt`, each on a fresh cluster: on three processes, and in one process with replicas. Those with
+//! groups also run without push-down, and those with joins with shuffles between the nodes.
+//! A statement must answer the same in all. Expected values come from
 //! PostgreSQL 15 or from TimescaleDB, as the head of each script says; `ts_*.slt` are about what PostgreSQL does not
 //! have and never run there.
 //!
@@ -43,17 +44,22 @@ async fn scripts_embedded_with_push_down() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_on_three_processes_with_push_down() {
-    run_all(PushDown::On).await;
+    if reference().is_some() {
+        println!("skipped: SERIATIM_REFERENCE is set");
+        return;
+    }
+    report_against_known(run_each(scripts(), Shape::Processes, PushDown::On).await);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_on_three_processes_without_push_down() {
-    run_all(PushDown::Off).await;
+    report_unless_known(run_each(scripts_with(&["group by"]), Shape::Processes, PushDown::Off).await);
 }
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn scripts_on_three_processes_with_shuffles() {
-    run_all(PushDown::Shuffled).await;
+    let scripts = scripts_with(&["join", "exists (", " in (select"]);
+    report_unless_known(run_each(scripts, Shape::Processes, PushDown::Shuffled).await);
 }
 
 /// Nodes in one process plan a shuffle as others do, and only hand over its rows differently.
@@ -84,12 +90,13 @@ async fn scripts_on_postgres() {
     report(failures);
 }
 
-async fn run_all(push_down: PushDown) {
-    if reference().is_some() {
-        println!("skipped: SERIATIM_REFERENCE is set");
-        return;
-    }
-    report_against_known(run_each(scripts(), Shape::Processes, push_down).await);
+/// The scripts that have one of these phrases. The others say little about a way of planning them.
+fn scripts_with(phrases: &[&str]) -> Vec<PathBuf> {
+    let has_one = |script: &PathBuf| {
+        let text = std::fs::read_to_string(script).unwrap().to_lowercase();
+        phrases.iter().any(|phrase| text.contains(phrase))
+    };
+    scripts().into_iter().filter(|script| reference().is_none() && has_one(script)).collect()
 }
 
 async fn run_each(scripts: Vec<PathBuf>, shape: Shape, push_down: PushDown) -> Vec<Differing> {
