@@ -225,8 +225,8 @@ const SHAPES: &[(Kept, bool, &str, &[Draw])] = &[
     (
         Kept::Template,
         false,
-        "SELECT time_bucket_gapfill('7 days', time, '2019-01-01', '2019-03-01') AS w, locf(max(temp)) AS t \
-         FROM conditions WHERE device = $1 GROUP BY 1",
+        "SELECT time_bucket_gapfill('7 days', time, '2019-01-01'::timestamptz, '2019-03-01') AS w, \
+         locf(max(temp)) AS t FROM conditions WHERE device = $1 GROUP BY 1",
         &[device],
     ),
     (

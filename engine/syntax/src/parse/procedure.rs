@@ -148,7 +148,7 @@ mod tests {
         let query = Query::Sql("SELECT count(*) FROM t".into());
         assert_eq!(block.body[2], Step::Run { query, into: vec![vec!["n".into()]], strict: false });
         assert_eq!(block.handlers[0].0, ["duplicate_table", "unique_violation"]);
-        assert_eq!(parse_block("BEGIN COMMIT; END").unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
+        assert_eq!(parse_block("BEGIN OPEN c; END").unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
         assert_eq!(parse_block("BEGIN IF true THEN").unwrap_err().code, SqlState::SYNTAX_ERROR);
     }
 }
