@@ -1,6 +1,6 @@
 //! How a function that computes for a long time learns that its query has been dropped.
 //!
-//! Dropping a query aborts its tasks, but a task ends only where it waits. So whoever holds a query also holds a [`Wanted`], and
+//! Dropping a query aborts its tasks, but a task ends only where it waits. So whoever holds a query also holds a `Wanted`, and
 //! the function asks [`check`]. The tasks that DataFusion starts inherit the flag of the task that starts them.
 
 use datafusion::common::runtime::{JoinSetTracer, set_join_set_tracer};

@@ -48,7 +48,7 @@ pub fn parser_of(tokens: Vec<TokenWithSpan>) -> Parser<'static> {
 }
 
 /// # Errors
-/// As [`tokens`].
+/// For a quote or a comment that is never closed.
 pub fn parser(sql: &str) -> Result<Parser<'static>, ParserError> {
     Ok(parser_of(tokens(sql)?))
 }

@@ -238,7 +238,7 @@ const SHAPES: &[(Kept, bool, &str, &[Draw])] = &[
     ),
     (Kept::Logical, false, "SELECT count(*) FILTER (WHERE temp > $1) AS n FROM conditions", &[temp]),
     (
-        Kept::Logical,
+        Kept::Template,
         false,
         "SELECT d, t FROM (VALUES (1), (2)) v (d), LATERAL (SELECT temp AS t FROM conditions WHERE device = \
          d AND time > $1 ORDER BY time, temp LIMIT 1) l",
@@ -272,7 +272,11 @@ async fn other_values_get_their_own_answer() {
             assert_eq!(text(&answer, *in_order), text(&expected, *in_order), "{literal}");
         }
         // One with push-down, one without.
-        assert!(*kept == Kept::ByValue || cached(&prepared).1 == [*kept == Kept::Template; 2], "{sql}");
+        assert!(
+            *kept == Kept::ByValue || cached(&prepared).1 == [*kept == Kept::Template; 2],
+            "{:?}: {sql}",
+            cached(&prepared).1
+        );
     }
 }
 

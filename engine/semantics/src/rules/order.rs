@@ -1,6 +1,6 @@
 //! ORDER BY in a sub-select, view or WITH: SQL promises nothing, and people rely on what PostgreSQL does. One walk from the
 //! top asks at each operator whether anybody sees the order of its rows. A sort that nobody sees is taken away; one that is
-//! seen gets the node [`InOrder`] above it, because the planner would take a sort below an aggregate, a window or a join
+//! seen gets the node `InOrder` above it, because the planner would take a sort below an aggregate, a window or a join
 //! for needless.
 //!
 //! An order is seen by the client and by LIMIT, by aggregates that collect (`array_agg`), by DISTINCT ON, and by window
