@@ -5,10 +5,14 @@ use proto::Result;
 use resources::interrupt;
 use service::tokens::token;
 use syntax::SQL_BYTES_MAX;
-use syntax::parse::{Parsed, is_plain_insert, parse};
+use syntax::parse::{Parsed, parse, plain_values};
 
 /// Texts below this size are not counted, so that small statements run even when large ones hold all memory.
 const COUNTED_TEXT_BYTES_MIN: usize = 16 << 10;
+
+/// A statement that needs this much, about 10,000 tokens, keeps its thread busy for so long that other tasks must move to
+/// another. For an ordinary batch of rows, moving them would cost more than it saves.
+pub const BLOCKING_BYTES_MIN: usize = 8 << 20;
 
 /// The peak of resident memory for each name, constant or operator, measured on long lists. It covers the copies of the tree
 /// that a session makes; the engine counts plans itself.
@@ -28,7 +32,7 @@ const HEAD_WORDS: usize = 4;
 pub fn parse_counted(engine: &Engine, sql: &str) -> Result<Vec<Parsed>> {
     let Some(bytes) = memory_bytes(sql).filter(|_| sql.len() <= SQL_BYTES_MAX) else { return parse(sql) };
     let _memory = engine.statement_memory(bytes)?;
-    let mut statements = interrupt::blocking(|| parse(sql))?;
+    let mut statements = if bytes < BLOCKING_BYTES_MIN { parse(sql) } else { interrupt::blocking(|| parse(sql)) }?;
     statements.iter_mut().for_each(|parsed| parsed.memory_bytes = Some(bytes));
     Ok(statements)
 }
@@ -47,9 +51,9 @@ fn memory_bytes(sql: &str) -> Option<usize> {
     if sql.len() < COUNTED_TEXT_BYTES_MIN {
         return None;
     }
-    let (tokens, separators) = count(sql, true);
-    let separators = if is_plain_insert(sql) { 0 } else { separators };
-    Some(tokens * TOKEN_BYTES + separators * SEPARATOR_BYTES + sql.len() * TEXT_COPIES)
+    let (values, rest) = plain_values(sql).unwrap_or((0, sql));
+    let (tokens, separators) = count(rest, true);
+    Some((values + tokens) * TOKEN_BYTES + separators * SEPARATOR_BYTES + sql.len() * TEXT_COPIES)
 }
 
 /// Tokens that become parts of a tree, and those that only separate them. A quoted text is one token. The body of a routine is

@@ -3,7 +3,7 @@
 use super::block::{Ending, State};
 use super::dispatch::{self, Plan, Typed};
 use super::measure::Measure;
-use super::parse_memory::{parse_counted, reserve};
+use super::parse_memory::{BLOCKING_BYTES_MIN, parse_counted, reserve};
 use super::setting_statements::check_carried;
 use super::statement_cache::{self, CacheKey, SharedPlan};
 use super::{Session, copy, temporary, write};
@@ -344,7 +344,7 @@ pub(super) fn parsed_of(statement: &Statement) -> Option<Arc<Parsed>> {
     }
 }
 
-/// A long statement needs its memory reserved, and takes long between two waits, so that other tasks must leave its thread.
+/// A long statement needs its memory reserved. A very long one takes so long between two waits that other tasks must leave its thread.
 fn boxed_for<'a, T: Send + 'a>(
     memory: Result<Option<Memory>>,
     work: impl Future<Output = Result<T>> + Send + 'a,
@@ -353,8 +353,8 @@ fn boxed_for<'a, T: Send + 'a>(
     match memory.transpose() {
         None => work,
         Some(memory) => Box::pin(async move {
-            let _memory = memory?;
-            interrupt::blocking_future(work).await
+            let memory = memory?;
+            if memory.bytes() < BLOCKING_BYTES_MIN { work.await } else { interrupt::blocking_future(work).await }
         }),
     }
 }

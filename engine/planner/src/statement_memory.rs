@@ -22,6 +22,10 @@ const COUNTED_BYTES_MIN: usize = 8 << 20;
 pub struct Memory(pub(crate) MemoryReservation);
 
 impl Memory {
+    pub fn bytes(&self) -> usize {
+        self.0.size()
+    }
+
     /// # Errors
     /// `OUT_OF_MEMORY` when there is not as much left.
     pub fn grow(&self, bytes: usize) -> Result<()> {

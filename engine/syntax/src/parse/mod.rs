@@ -65,7 +65,7 @@ pub use rights::DefaultPrivileges;
 pub use secret::without_passwords;
 pub use sequence::{SequenceChange, SequenceCommand, SequenceSetting};
 pub use table_action::TableAction;
-pub use values::is_plain as is_plain_insert;
+pub use values::plain_values;
 
 use crate::adapted;
 use copy::Clauses;

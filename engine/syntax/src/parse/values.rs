@@ -30,36 +30,37 @@ pub(super) fn parse(sql: &str) -> Option<Vec<Parsed>> {
     Some(all)
 }
 
-/// Whether the text is INSERTs whose rows are all read here. It keeps nothing of what it reads.
-pub fn is_plain(sql: &str) -> bool {
+/// If the text is INSERTs whose rows are all read here: how many values they have, and the short text that follows the last
+/// row. It allocates nothing.
+pub fn plain_values(sql: &str) -> Option<(usize, &str)> {
     /// What may follow the rows of the last INSERT.
     const REST_BYTES_MAX: usize = 4 << 10;
-    let mut rest = sql;
+    let (mut count, mut rest) = (0, sql);
     while rest.len() > REST_BYTES_MAX {
-        let Some(mut scanner) = Scanner::at_rows(rest) else { return false };
-        let Some(width) = scanner.row().map(|row| row.len()) else { return false };
+        let mut scanner = Scanner::at_rows(rest)?;
+        let width = scanner.row(drop)?;
+        count += width;
         while scanner.next_is(b',') {
-            if scanner.row().is_none_or(|row| row.len() != width) {
-                return false;
-            }
+            count += scanner.row(drop).filter(|own| *own == width)?;
         }
-        if !scanner.next_is(b';') {
-            return !rest[scanner.at..].trim_end().trim_end_matches(';').contains(';')
-                && rest.len() - scanner.at <= REST_BYTES_MAX;
-        }
+        let is_ended = scanner.next_is(b';');
         rest = &rest[scanner.at..];
+        if !is_ended && (rest.len() > REST_BYTES_MAX || rest.trim_end().trim_end_matches(';').contains(';')) {
+            return None;
+        }
     }
-    true
+    Some((count, rest))
 }
 
 /// The first statement, and how long it is with what ends it.
 fn first_of(sql: &str) -> Option<(Parsed, usize)> {
     let mut scanner = Scanner::at_rows(sql)?;
-    let first = scanner.row()?;
+    let width = scanner.row(drop)?;
     let first_end = scanner.at;
     let mut rows = Vec::new();
     while scanner.next_is(b',') {
-        let row = scanner.row().filter(|row| row.len() == first.len())?;
+        let mut row = Vec::with_capacity(width);
+        scanner.row(|cell| row.push(cell.into_expr())).filter(|own| *own == width)?;
         rows.push(row);
     }
     let rows_end = scanner.at;
@@ -74,9 +75,10 @@ fn first_of(sql: &str) -> Option<(Parsed, usize)> {
     let Command::Sql(Statement::Insert(Insert { source: Some(source), .. })) = &mut parsed.command else { return None };
     let SetExpr::Values(values) = &mut *source.body else { return None };
     let [only] = &values.rows[..] else { return None };
-    let only = only.clone();
+    let mut empty = only.clone();
+    empty.content.clear();
     values.rows.extend(rows.into_iter().map(|row| {
-        let mut whole = only.clone();
+        let mut whole = empty.clone();
         whole.content = row;
         whole
     }));
@@ -112,6 +114,33 @@ fn is_of_word(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || byte == b'_' || byte >= 0x80
 }
 
+/// A constant as it is written.
+enum Cell<'a> {
+    /// Without its outer quotes. Inner ones are still doubled.
+    Text(&'a str),
+    Number(&'a str),
+    /// Without its sign.
+    Negative(&'a str),
+    Boolean(bool),
+    Null,
+}
+
+impl Cell<'_> {
+    fn into_expr(self) -> Expr {
+        let value = match self {
+            Cell::Text(text) if text.contains('\'') => Value::SingleQuotedString(text.replace("''", "'")),
+            Cell::Text(text) => Value::SingleQuotedString(text.to_owned()),
+            Cell::Number(digits) => Value::Number(digits.to_owned(), false),
+            Cell::Negative(digits) => {
+                return Expr::UnaryOp { op: UnaryOperator::Minus, expr: Box::new(Cell::Number(digits).into_expr()) };
+            }
+            Cell::Boolean(value) => Value::Boolean(value),
+            Cell::Null => Value::Null,
+        };
+        Expr::Value(value.into())
+    }
+}
+
 struct Scanner<'a> {
     sql: &'a str,
     at: usize,
@@ -142,68 +171,46 @@ impl<'a> Scanner<'a> {
         self.at > before
     }
 
-    fn row(&mut self) -> Option<Vec<Expr>> {
-        let mut cells = Vec::new();
+    /// Passes each cell of the next row to `take`, and returns their number.
+    fn row(&mut self, mut take: impl FnMut(Cell<'a>)) -> Option<usize> {
         if !self.next_is(b'(') {
             return None;
         }
-        loop {
+        for width in 1..=ROW_CELLS_MAX {
             self.skip_blanks();
-            cells.push(self.cell().filter(|_| cells.len() < ROW_CELLS_MAX)?);
-            match (self.next_is(b','), self.next_is(b')')) {
-                (true, false) => {}
-                (false, true) => return Some(cells),
-                _ => return None,
+            take(self.cell()?);
+            if !self.next_is(b',') {
+                return self.next_is(b')').then_some(width);
             }
         }
+        None
     }
 
     /// What stands between commas, if it is a plain constant.
-    fn cell(&mut self) -> Option<Expr> {
+    fn cell(&mut self) -> Option<Cell<'a>> {
         let rest = &self.sql[self.at..];
-        let (value, length) = match rest.as_bytes().first()? {
-            b'\'' => {
-                let (text, length) = quoted(rest)?;
-                (Value::SingleQuotedString(text), length)
-            }
-            b'-' => {
-                let length = number_length(&rest[1..])?;
-                self.at += 1 + length;
-                let number = Value::Number(rest[1..=length].to_owned(), false);
-                return Some(Expr::UnaryOp { op: UnaryOperator::Minus, expr: Box::new(Expr::Value(number.into())) });
-            }
-            b'0'..=b'9' => {
-                let length = number_length(rest)?;
-                (Value::Number(rest[..length].to_owned(), false), length)
-            }
+        let (cell, length) = match rest.as_bytes().first()? {
+            b'\'' => quoted_length(rest).map(|length| (Cell::Text(&rest[1..length - 1]), length))?,
+            b'-' => number_length(&rest[1..]).map(|length| (Cell::Negative(&rest[1..=length]), 1 + length))?,
+            b'0'..=b'9' => number_length(rest).map(|length| (Cell::Number(&rest[..length]), length))?,
             _ => {
                 let length = rest.bytes().take_while(|byte| is_of_word(*byte)).count();
-                let value = match rest[..length].to_ascii_lowercase().as_str() {
-                    "null" => Value::Null,
-                    "true" => Value::Boolean(true),
-                    "false" => Value::Boolean(false),
-                    _ => return None,
-                };
-                (value, length)
+                let words = [("null", Cell::Null), ("true", Cell::Boolean(true)), ("false", Cell::Boolean(false))];
+                (words.into_iter().find(|(word, _)| rest[..length].eq_ignore_ascii_case(word))?.1, length)
             }
         };
         self.at += length;
-        Some(Expr::Value(value.into()))
+        Some(cell)
     }
 }
 
-/// A text in single quotes, and how long it is with them.
-fn quoted(rest: &str) -> Option<(String, usize)> {
-    let (mut text, mut at) = (String::new(), 1);
-    loop {
-        let end = at + rest[at..].find('\'')?;
-        text.push_str(&rest[at..end]);
-        if rest.as_bytes().get(end + 1) != Some(&b'\'') {
-            return Some((text, end + 1));
-        }
-        text.push('\'');
-        at = end + 2;
+/// The length of a text in single quotes, with them.
+fn quoted_length(rest: &str) -> Option<usize> {
+    let mut length = 0;
+    while rest.as_bytes().get(length) == Some(&b'\'') {
+        length += 2 + rest[length + 1..].find('\'')?;
     }
+    Some(length)
 }
 
 /// Of digits, a fraction and an exponent, with nothing else behind them.
@@ -268,6 +275,13 @@ mod tests {
         let places = |all: &[Parsed]| all.iter().map(|one| (one.text.clone(), one.offset)).collect::<Vec<_>>();
         assert_eq!(places(&quick), places(&whole));
         assert_eq!(quick.len(), 4);
+    }
+
+    #[test]
+    fn values_are_counted_across_statements() {
+        let sql = [long("(1, 'a'',')", 900, ";"), long("(NULL)", 800, " RETURNING a")].concat();
+        assert_eq!(plain_values(&sql), Some((2600, " RETURNING a")));
+        assert_eq!(plain_values(&long("(1)", 2000, ", (1 + 1)")), None);
     }
 
     #[test]
