@@ -253,13 +253,15 @@ impl Lifter<'_> {
         }
         conditions.retain(|condition| !matches!(condition, Expr::Literal(ScalarValue::Boolean(Some(true)), _)));
         let keeps_all = join.join_type == JoinType::Inner || conditions.is_empty();
-        if self.unnest
-            && keeps_all
-            && !conditions.iter().any(has)
-            && let Some(repeated) = unnest::repeated(&left, &right, &self.numbers)?
-        {
-            let conditions = conditions.into_iter().map(|condition| from_outside(condition, left.schema()));
-            return filtered(repeated, conditions.collect::<Result<_>>()?);
+        if self.unnest && keeps_all && !conditions.iter().any(has) {
+            let joined = match unnest::repeated(&left, &right, &self.numbers)? {
+                None if join.join_type == JoinType::Inner => unnest::computed(&left, &right, &self.numbers)?,
+                repeated => repeated,
+            };
+            if let Some(joined) = joined {
+                let conditions = conditions.into_iter().map(|condition| from_outside(condition, left.schema()));
+                return filtered(joined, conditions.collect::<Result<_>>()?);
+            }
         }
         let right = match conjunction(conditions) {
             Some(predicate) => self.filter(Filter::try_new(predicate, Arc::new(right))?)?,

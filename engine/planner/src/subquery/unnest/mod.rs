@@ -15,7 +15,7 @@ mod value;
 
 pub use listed::repeated;
 pub use matching::{mark, semi};
-pub use rows::join;
+pub use rows::{computed, join};
 pub use value::looked_up;
 
 use super::outer::{refers, used};
