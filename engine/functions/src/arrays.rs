@@ -33,6 +33,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new("array_dims", one_list, dimensions).udf(),
         Function::new("array_length", length_types, length).udf(),
         Function::new("array_ndims", count_types, dimension_count).udf(),
+        Function::new("accumulated_arrays", one_list_back, accumulated).field(same_list).udf(),
         Function::new("even_array", one_list_back, even).field(same_list).udf(),
         Function::new("array_range", range_types, range).field(same_list).udf(),
         Function::new("array_contains", two_lists, |call| compared(call, contains)).operator("@>").udf(),
@@ -166,6 +167,19 @@ fn even(call: &Call) -> Result<ArrayRef> {
         }
     }
     Ok(arrays)
+}
+
+/// What `array_agg` has made of arrays, if that is an array.
+fn accumulated(call: &Call) -> Result<ArrayRef> {
+    let arrays = call.array(0)?;
+    let Some(ragged) = arrays.as_list::<i32>().iter().flatten().find(|array| lengths(array).is_none()) else {
+        return Ok(arrays);
+    };
+    Err(raise(match ragged.as_list::<i32>() {
+        parts if parts.null_count() > 0 => Error::new(SqlState::new("22004"), "cannot accumulate null arrays"),
+        parts if parts.value_length(0) == 0 => Error::new(ARRAY_SUBSCRIPT, "cannot accumulate empty arrays"),
+        _ => Error::new(ARRAY_SUBSCRIPT, "cannot accumulate arrays of different dimensionality"),
+    }))
 }
 
 /// How many elements an array has in each dimension; `None` where that differs, or is nothing.

@@ -115,6 +115,7 @@ pub(super) fn accumulation(
         "array_agg" if sorts_distinct_values(call) => ("array_agg", sorted_elements(call, ty)),
         name => (name, result_of(ty)),
     };
+    let finish = if name == "array_agg" && ty.innermost().1 > 1 { rectangular(finish, ty) } else { finish };
     let function = registered_aggregate(name)?;
     if call.ignore_nulls && !function.supports_null_handling_clause() {
         return Err(raise(Error::unsupported(format_args!("{} with IGNORE NULLS", call.function.name))));
@@ -205,6 +206,12 @@ fn sorted_elements(call: &tree::Aggregate, ty: &PgType) -> Finish {
             vec![array, Value::literal(element.clone()), Value::literal(descending), Value::literal(nulls_first)];
         Ok(Value::call(SORTED_BY_KEY, args)?.typed(&ty))
     })
+}
+
+/// Arrow holds lists of any lengths, but only arrays of one shape make an array.
+fn rectangular(finish: Finish, ty: &PgType) -> Finish {
+    let ty = ty.clone();
+    Box::new(move |column, context| Ok(Value::call("accumulated_arrays", vec![finish(column, context)?])?.typed(&ty)))
 }
 
 fn json_brackets(call: &tree::Aggregate, ty: &PgType) -> Finish {
