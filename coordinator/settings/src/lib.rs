@@ -25,9 +25,10 @@ pub use definitions::{
 use check::{checked, fixed, is_custom, of_any_kind, unknown, with_unit};
 use definitions::{Definition, Kind, definition};
 use facts::Facts;
+use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
 use service::Severity;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 /// One setting as `pg_settings` has it: values without their unit.
@@ -62,6 +63,9 @@ struct Sets {
     values: BTreeMap<String, String>,
     /// What `RESET` goes back to, where that is not the definition's default.
     base: BTreeMap<String, String>,
+    /// The custom settings that the session has ever set. As in PostgreSQL, each stays defined after a RESET or a rollback,
+    /// with an empty value, so all clones share this.
+    defined: Arc<Mutex<BTreeSet<String>>>,
     /// What follows from them, when somebody has asked.
     facts: OnceLock<Facts>,
 }
@@ -98,6 +102,7 @@ impl Variables {
         match (raw.or(definition.map(|definition| definition.default)), definition) {
             (Some(raw), Some(definition)) => Ok(with_unit(raw, definition.kind)),
             (Some(raw), None) => Ok(raw.to_owned()),
+            (None, _) if self.0.defined.lock().contains(&key) => Ok(String::new()),
             (None, _) => Err(unknown(name)),
         }
     }
@@ -122,6 +127,9 @@ impl Variables {
     /// Unknown name, a value outside the setting's domain, or a setting that only the server's start can set.
     pub fn set(&mut self, name: &str, value: &str) -> Result<()> {
         let (key, value) = checked(name, value, self)?;
+        if definition(&key).is_none() {
+            self.0.defined.lock().insert(key.clone());
+        }
         self.change().values.insert(key, value);
         Ok(())
     }
