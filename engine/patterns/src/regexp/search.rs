@@ -389,6 +389,14 @@ impl Matcher<'_> {
         }
         let (min, max, _) = bounds;
         if start == end && min == 0 {
+            // One empty repetition is preferred to none, because it sets its groups.
+            let may_repeat = max != Some(0) && inner.preference() != Some(Preference::Shortest);
+            if may_repeat
+                && self.is_exact(std::slice::from_ref(inner), start, end)?
+                && !self.dissect(inner, start, end)?
+            {
+                self.forget(inner);
+            }
             return Ok(true);
         }
         let refers = has_references(inner);
