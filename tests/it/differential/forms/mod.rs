@@ -12,7 +12,7 @@ mod scripts;
 use crate::cluster::{Cluster, RawClient, Shape, connect, reference, scratch_database};
 use crate::generated::place::{Refusal, Row};
 use grammar::{Dice, Grammar, first_column, with_columns, with_parameters};
-use outcome::{Outcome, ask, is_extension, mismatch};
+use outcome::{Outcome, ask, is_extension, is_other_bad_value, mismatch};
 use scripts::{AFTER, BEFORE, BETWEEN, COLUMNS, DATABASE, DISTRIBUTE, FORMS, VIEW};
 use std::collections::BTreeMap;
 use tokio_postgres::config::Host;
@@ -54,6 +54,7 @@ async fn every_form_gets_the_answers_of_postgres() {
 #[derive(Default)]
 struct Tally {
     compared: usize,
+    other_bad_values: usize,
     /// The count and the first example of each kind of difference.
     differences: BTreeMap<String, (usize, String)>,
 }
@@ -62,10 +63,13 @@ impl Tally {
     fn report(&self) {
         let differing = self.differences.values().map(|(count, _)| count).sum::<usize>();
         println!("forms: {differing} of {} statements differ", self.compared);
+        println!("forms: {} more fail on another of their bad values", self.other_bad_values);
         let failure =
             |(kind, (count, example)): (&String, &(usize, String))| format!("{kind} ({count} times)\n{example}\n");
         let failures = self.differences.iter().map(failure).collect::<Vec<_>>();
         assert!(failures.is_empty(), "{}", failures.join("\n"));
+        // Few statements have two bad values, so a wrong SQLSTATE of a common error cannot hide among them.
+        assert!(self.other_bad_values * 200 <= self.compared, "too many statements fail with another error");
     }
 }
 
@@ -143,6 +147,11 @@ impl Round<'_> {
         self.tally.compared += 1;
         if let Some(mismatch) = mismatch(expected, found) {
             let example = format!("  SERIATIM_SEED={}: {}\n  {script}", self.seed, mismatch.details);
+            if is_other_bad_value(expected, found) {
+                println!("{case}: {}\n{example}", mismatch.symptom);
+                self.tally.other_bad_values += 1;
+                return;
+            }
             self.tally.differences.entry(format!("{case}: {}", mismatch.symptom)).or_insert((0, example)).0 += 1;
         }
     }

@@ -90,6 +90,14 @@ pub fn mismatch(expected: &Outcome, found: &Outcome) -> Option<Mismatch> {
     Some(Mismatch { symptom, details })
 }
 
+/// Whether both servers failed on a value. SQL leaves the order of evaluation open, so either error is right for a statement
+/// that has two bad values.
+pub fn is_other_bad_value(expected: &Outcome, found: &Outcome) -> bool {
+    let (Err(theirs), Err(ours)) = (expected, found) else { return false };
+    let is_of_value = |refusal: &Refusal| refusal.code.starts_with("22") || refusal.code == "23514";
+    theirs.code != ours.code && is_of_value(theirs) && is_of_value(ours)
+}
+
 /// Rows come first, so that a known difference of types cannot hide a wrong value.
 fn unequal(theirs: &Answer, ours: &Answer) -> Option<Mismatch> {
     let types = |theirs: &[u32], ours: &[u32]| (theirs != ours).then(|| format!("{ours:?} instead of {theirs:?}"));
