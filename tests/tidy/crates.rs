@@ -1,0 +1,278 @@
+//! What each crate may depend on, and how large it may be.
+
+use crate::sources::Tree;
+
+pub struct Crate {
+    pub name: &'static str,
+    pub folder: &'static str,
+    /// Our own crates that it may name in its `Cargo.toml`.
+    edges: &'static [&'static str],
+}
+
+/// From the bottom up. The root package is the only one that sees everything.
+pub const CRATES: &[Crate] = &[
+    Crate { name: "proto", folder: "proto", edges: &[] },
+    Crate { name: "storage", folder: "storage", edges: &["proto"] },
+    Crate { name: "types", folder: "engine/types", edges: &["proto"] },
+    Crate { name: "syntax", folder: "engine/syntax", edges: &["proto", "types"] },
+    Crate { name: "tree", folder: "engine/tree", edges: &["proto", "types"] },
+    Crate { name: "binder", folder: "engine/binder", edges: &["proto", "types", "syntax", "tree"] },
+    Crate { name: "patterns", folder: "engine/patterns", edges: &["proto", "types"] },
+    Crate { name: "definitions", folder: "engine/definitions", edges: &["proto", "types", "tree"] },
+    Crate { name: "resources", folder: "engine/resources", edges: &["proto"] },
+    Crate {
+        name: "functions",
+        folder: "engine/functions",
+        edges: &["proto", "types", "tree", "patterns", "definitions", "resources"],
+    },
+    Crate {
+        name: "semantics",
+        folder: "engine/semantics",
+        edges: &["proto", "types", "tree", "definitions", "functions", "resources"],
+    },
+    Crate {
+        name: "lowering",
+        folder: "engine/lowering",
+        edges: &["proto", "types", "tree", "definitions", "functions", "resources", "semantics"],
+    },
+    Crate {
+        name: "exec",
+        folder: "engine/exec",
+        edges: &["proto", "types", "tree", "definitions", "functions", "resources", "semantics", "lowering"],
+    },
+    Crate {
+        name: "planner",
+        folder: "engine/planner",
+        edges: &[
+            "proto",
+            "types",
+            "syntax",
+            "tree",
+            "binder",
+            "definitions",
+            "functions",
+            "resources",
+            "semantics",
+            "lowering",
+            "exec",
+        ],
+    },
+    Crate { name: "node", folder: "node", edges: &["proto", "storage", "types", "resources", "exec"] },
+    Crate { name: "consensus", folder: "coordinator/raft", edges: &["proto", "storage"] },
+    Crate {
+        name: "catalog",
+        folder: "coordinator/catalog",
+        edges: &["proto", "storage", "types", "tree", "definitions"],
+    },
+    Crate {
+        name: "cluster",
+        folder: "coordinator/cluster",
+        edges: &["proto", "storage", "types", "syntax", "definitions", "consensus", "catalog"],
+    },
+    Crate { name: "service", folder: "coordinator/service", edges: &["proto", "types", "resources", "exec"] },
+    Crate {
+        name: "frontend",
+        folder: "coordinator/frontend",
+        edges: &["proto", "types", "functions", "exec", "service"],
+    },
+    Crate { name: "settings", folder: "coordinator/settings", edges: &["proto", "types", "service"] },
+    Crate { name: "jobs", folder: "coordinator/jobs", edges: &["proto", "types", "definitions", "catalog", "cluster"] },
+    Crate {
+        name: "pgcatalog",
+        folder: "coordinator/pgcatalog",
+        edges: &[
+            "proto",
+            "types",
+            "tree",
+            "binder",
+            "definitions",
+            "functions",
+            "planner",
+            "catalog",
+            "cluster",
+            "service",
+            "jobs",
+        ],
+    },
+    Crate {
+        name: "ddl",
+        folder: "coordinator/ddl",
+        edges: &[
+            "proto",
+            "storage",
+            "types",
+            "syntax",
+            "tree",
+            "binder",
+            "definitions",
+            "functions",
+            "lowering",
+            "planner",
+            "catalog",
+            "cluster",
+            "service",
+            "settings",
+            "jobs",
+            "pgcatalog",
+        ],
+    },
+    Crate {
+        name: "session",
+        folder: "coordinator/session",
+        edges: &[
+            "proto",
+            "storage",
+            "types",
+            "syntax",
+            "tree",
+            "binder",
+            "definitions",
+            "functions",
+            "resources",
+            "semantics",
+            "lowering",
+            "exec",
+            "planner",
+            "catalog",
+            "cluster",
+            "service",
+            "settings",
+            "jobs",
+            "pgcatalog",
+            "ddl",
+        ],
+    },
+    Crate {
+        name: "tools",
+        folder: "coordinator/tools",
+        edges: &["proto", "storage", "types", "definitions", "catalog", "cluster"],
+    },
+    Crate { name: "bench", folder: "bench", edges: &[] },
+];
+
+/// Edges for tests alone. They bind and plan real SQL, and talk to sessions through a real front end.
+const TEST_EDGES: &[(&str, &str)] = &[
+    ("lowering", "syntax"),
+    ("lowering", "binder"),
+    ("node", "syntax"),
+    ("node", "tree"),
+    ("node", "definitions"),
+    ("node", "planner"),
+    ("pgcatalog", "syntax"),
+    ("pgcatalog", "semantics"),
+    ("pgcatalog", "exec"),
+    ("session", "frontend"),
+];
+
+/// Crates of others that would carry a layer where it does not belong, and those of ours that may name them.
+const CONFINED: &[(&str, &[&str])] = &[
+    (
+        "datafusion",
+        &[
+            "functions",
+            "resources",
+            "semantics",
+            "lowering",
+            "exec",
+            "planner",
+            "node",
+            "service",
+            "frontend",
+            "pgcatalog",
+            "ddl",
+            "session",
+        ],
+    ),
+    ("datafusion-proto", &["exec"]),
+    // Others that route statements get the types of the tree from `syntax::ast`, and no parser.
+    ("sqlparser", &["syntax", "binder", "planner", "ddl"]),
+    ("raft", &["consensus"]),
+    ("tonic", &["proto"]),
+    ("prost", &["proto"]),
+    ("pgwire", &["frontend"]),
+    ("parquet", &["storage", "tools"]),
+];
+
+/// Widely used crates that some of ours must do without.
+const STRANGERS: &[(&str, &str)] = &[("storage", "tokio"), ("catalog", "tokio"), ("bench", "arrow")];
+
+pub fn crate_edges(tree: &Tree) -> Vec<String> {
+    let manifests = tree.files.iter().filter_map(|file| file.path.strip_suffix("/Cargo.toml"));
+    let unknown = manifests.filter(|folder| CRATES.iter().all(|known| known.folder != *folder));
+    let mut found = unknown.map(|folder| format!("{folder} is not among the CRATES")).collect::<Vec<_>>();
+    for Crate { name, folder, edges } in tree.crates() {
+        for (dependency, for_tests) in tree.dependencies(folder) {
+            let dependency = dependency.as_str();
+            let ours = dependency == "seriatim" || CRATES.iter().any(|known| known.name == dependency);
+            let allowed = edges.contains(&dependency) || (for_tests && TEST_EDGES.contains(&(name, dependency)));
+            let confined = CONFINED.iter().any(|(other, users)| *other == dependency && !users.contains(name));
+            if (ours && !allowed) || confined || STRANGERS.contains(&(name, dependency)) {
+                found.push(format!("{name} must not depend on {dependency}"));
+            }
+        }
+    }
+    found
+}
+
+/// These depend on DataFusion neither directly nor through a crate of ours, and nor do their tests.
+const WITHOUT_DATAFUSION: &[&str] = &[
+    "proto",
+    "storage",
+    "types",
+    "syntax",
+    "tree",
+    "binder",
+    "patterns",
+    "definitions",
+    "consensus",
+    "catalog",
+    "cluster",
+    "tools",
+];
+
+pub fn without_datafusion(tree: &Tree) -> Vec<String> {
+    let mut found = Vec::new();
+    for known in tree.crates().filter(|known| WITHOUT_DATAFUSION.contains(&known.name)) {
+        for (dependency, _) in tree.dependencies(known.folder) {
+            let ours = CRATES.iter().any(|other| other.name == dependency);
+            if dependency.starts_with("datafusion") || (ours && !WITHOUT_DATAFUSION.contains(&dependency.as_str())) {
+                found.push(format!("{} must not depend on {dependency}", known.name));
+            }
+        }
+    }
+    found
+}
+
+/// Lines of Rust under `src/`, with the tests among them.
+const CRATE_LINES_MAX: usize = 21_000;
+
+pub fn crate_sizes(tree: &Tree) -> Vec<String> {
+    let sizes = tree.crates().map(|known| {
+        let sources = format!("{}/src/", known.folder);
+        let files = tree.rust().filter(|file| file.is_under(&sources));
+        (known.name, files.map(|file| file.text.lines().count()).sum::<usize>())
+    });
+    let large = sizes.filter(|(_, count)| *count > CRATE_LINES_MAX);
+    large.map(|(name, count)| format!("{name} has {count} lines, and may have {CRATE_LINES_MAX}")).collect()
+}
+
+/// Folders of a crate from the top down. None imports one above it.
+const LAYERS: &[(&str, &[&str])] = &[("engine/exec/src/", &["operators", "fragment"])];
+
+pub fn layers(tree: &Tree) -> Vec<String> {
+    let mut found = Vec::new();
+    for (root, folders) in LAYERS {
+        for (level, folder) in folders.iter().enumerate() {
+            let inside = format!("{root}{folder}/");
+            let files = tree.rust().filter(|file| file.is_under(&inside) && !file.is_test()).collect::<Vec<_>>();
+            assert!(!files.is_empty(), "there is no {inside}");
+            for (file, (number, line)) in
+                files.iter().flat_map(|file| file.product_lines().map(move |line| (file, line)))
+            {
+                let above = folders[..level].iter().filter(|above| line.contains(&format!("crate::{above}::")));
+                found.extend(above.map(|above| format!("{}:{number}: {folder} must not import {above}", file.path)));
+            }
+        }
+    }
+    found
+}
