@@ -64,6 +64,9 @@ pub(crate) struct Removal {
     pub(crate) bytes: usize,
 }
 
+/// Rows by their addresses.
+pub(crate) type RowSet = BTreeMap<Part, RoaringBitmap>;
+
 /// A committed removal that no deletes file holds yet.
 #[derive(Clone)]
 pub(crate) struct DeltaRemoval {

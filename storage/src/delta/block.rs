@@ -1,7 +1,7 @@
 //! A block of the delta: rows of one or more committed writes, and which of them were removed since.
 
 use super::rows::DeltaRows;
-use crate::deletes::{self, Part, PartDeletes, Removal};
+use crate::deletes::{self, Part, PartDeletes, Removal, RowSet};
 use crate::log::Lsn;
 use arrow::array::{ArrayRef, BooleanArray, BooleanBufferBuilder, Int64Array};
 use proto::{ColumnId, CommitSeq, ReplicaId};
@@ -65,6 +65,13 @@ impl DeltaBlock {
         let removed = blocks.iter().map(|block| (block.len() as usize, Some(block.deletes.as_ref())));
         let deletes = Arc::new(deletes::carried(removed, None));
         DeltaBlock { rows: Arc::new(rows), writes: Arc::new(Writes::new(list)), deletes }
+    }
+
+    /// Staged rows as a commit adds them to its chunk.
+    pub(crate) fn committed(&self, seq: CommitSeq, first_lsn: Lsn, commit_lsn: Lsn) -> DeltaBlock {
+        let list = self.writes.list.iter();
+        let list = list.map(|(start, write)| (*start, DeltaWrite { part: write.part, seq, first_lsn, commit_lsn }));
+        DeltaBlock { writes: Arc::new(Writes::new(list.collect())), ..self.clone() }
     }
 
     pub(crate) fn len(&self) -> u32 {
@@ -151,6 +158,14 @@ impl DeltaBlock {
             }
         }
         positions
+    }
+
+    /// The positions of the set's rows that are here.
+    pub(super) fn positions_of(&self, set: &RowSet) -> RoaringBitmap {
+        let here =
+            set.range(self.writes.parts.clone()).filter_map(|(part, rows)| Some((self.find(*part)?.1.start, rows)));
+        // Later writes have lower parts, and a bitmap grows fastest at its end.
+        here.rev().flat_map(|(start, rows)| rows.iter().map(move |row| start + row)).collect()
     }
 
     /// What a snapshot does not see; `None`: it sees no row.

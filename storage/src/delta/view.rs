@@ -2,7 +2,7 @@
 
 use super::block::DeltaBlock;
 use super::lookup::KeyLookup;
-use crate::deletes::Removal;
+use crate::deletes::RowSet;
 use crate::error::Result;
 use crate::projection::Projection;
 use crate::segment::matches;
@@ -30,14 +30,17 @@ impl DeltaView {
         Some(DeltaView { hidden: block.hidden(snapshot)?, block: block.clone(), rows: 0..block.len() })
     }
 
-    /// Hides also what the reader's own transaction removes.
-    pub(crate) fn hide(&mut self, removals: &[Arc<Removal>]) {
-        for removal in removals {
-            let positions = self.block.positions(removal);
-            if !positions.is_empty() {
-                *Arc::make_mut(&mut self.hidden) |= positions;
-            }
+    /// Hides these rows too. `false`: no row is left.
+    pub(crate) fn hide(&mut self, set: &RowSet) -> bool {
+        if self.rows.len() == 1 {
+            let (part, row) = self.block.address(self.rows.start);
+            return !set.get(&part).is_some_and(|rows| rows.contains(row));
         }
+        let positions = self.block.positions_of(set);
+        if !positions.is_empty() {
+            *Arc::make_mut(&mut self.hidden) |= positions;
+        }
+        self.hidden.len() < u64::from(self.block.len())
     }
 
     /// Only the rows with a key; `None`: as it was.

@@ -10,7 +10,6 @@ use crate::error::{Result, StorageError};
 use parking_lot::MutexGuard;
 use proto::{ReplicaId, SubTxn, TxnId};
 use roaring::RoaringBitmap;
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -68,13 +67,10 @@ impl Core {
         removal: &Removal,
         shared: bool,
     ) -> Result<Option<Busy>> {
-        let own = state.txns.get(&txn).into_iter().flat_map(|entry| &entry.writes);
-        let own = own.filter(|write| write.chunk == id);
-        let own = own.filter_map(|write| Some((write.part?, write.rows.batch.num_rows() as u64)));
-        let own = own.collect::<HashMap<_, _>>();
+        let own = state.staged(txn, id);
         let chunk = state.chunks.get(&id);
         for (part, rows) in &removal.parts {
-            let held = own.get(part).copied().or_else(|| chunk?.rows_of(*part));
+            let held = own.and_then(|own| own.rows_of(*part)).or_else(|| chunk?.rows_of(*part));
             let held = held.ok_or(StorageError::Conflict(id))?;
             if rows.max().is_some_and(|row| u64::from(row) >= held) {
                 return Err(StorageError::BadWrite(format!("part {} of chunk {id} has {held} rows", part.0)));
@@ -97,10 +93,9 @@ impl Core {
 fn claimant(state: &State, txn: TxnId, id: ReplicaId, part: Part, rows: &RoaringBitmap, shared: bool) -> Option<TxnId> {
     let others = state.txns.iter().filter(|(other, _)| **other != txn);
     let mut claiming = others.filter(|(_, entry)| {
-        let removed = entry.removals.iter().filter(|staged| staged.chunk == id).map(|staged| &staged.removal);
+        let removed = entry.staged.get(&id).and_then(|staged| staged.removed().get(&part));
         let locked = entry.locks.iter().filter(|lock| lock.chunk == id && !(shared && lock.shared));
-        let claimed = removed.chain(locked.map(|lock| &lock.rows));
-        claimed.filter_map(|claimed| claimed.of(part)).any(|other| !other.is_disjoint(rows))
+        removed.into_iter().chain(locked.filter_map(|lock| lock.rows.of(part))).any(|other| !other.is_disjoint(rows))
     });
     claiming.next().map(|(other, _)| *other)
 }

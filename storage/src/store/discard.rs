@@ -63,17 +63,15 @@ impl State {
         let Some(entry) = self.txns.get_mut(&txn) else { return };
         let before = entry.bytes;
         entry.discard(subs);
-        self.bytes -= before - entry.bytes;
+        self.bytes = self.bytes + entry.bytes - before;
     }
 }
 
 impl Txn {
     fn discard(&mut self, subs: &Range<SubTxn>) {
-        let writes = self.writes.extract_if(.., |write| subs.contains(&write.sub)).map(|write| write.rows.bytes);
-        let removals = self.removals.extract_if(.., |staged| subs.contains(&staged.sub));
-        let locks = self.locks.extract_if(.., |lock| subs.contains(&lock.sub)).map(|lock| lock.rows.bytes);
-        let removals = removals.map(|staged| staged.removal.bytes);
-        self.bytes -= writes.sum::<usize>() + removals.sum::<usize>() + locks.sum::<usize>();
+        self.staged.values_mut().for_each(|staged| staged.discard(subs));
+        self.locks.retain(|lock| !subs.contains(&lock.sub));
+        self.recount();
         self.broken = self.broken.filter(|broken| !subs.contains(&broken.sub));
         self.sub_min = self.sub_min.max(subs.end);
     }

@@ -33,6 +33,7 @@ mod reorder;
 mod replica;
 mod scan;
 mod seal;
+mod staged;
 mod state;
 #[cfg(test)]
 mod tests;

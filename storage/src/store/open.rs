@@ -230,18 +230,20 @@ fn replay(state: &mut State, manifest: &Manifest, lsn: Lsn, bytes: &Bytes, now: 
                         let rows = DeltaRows::decode(&write.body, &write.layout);
                         let rows = Arc::new(rows.map_err(|error| bad(error.to_string()))?);
                         entry.bytes += rows.bytes;
-                        let part = Some(Part::batch(lsn, index));
-                        entry.writes.push(StagedWrite { sub, chunk, layout: write.layout, rows, part });
+                        let staged = StagedWrite { sub, chunk, layout: write.layout, rows: Arc::clone(&rows) };
+                        entry.staged.entry(chunk).or_default().add_write(staged);
+                        entry.set_logged(chunk, &rows, Part::batch(lsn, index));
                     }
                     WriteKind::Delete => {
                         let removal = Removal::decode(&write.body).map_err(|error| bad(error.to_string()))?;
                         entry.bytes += removal.bytes;
-                        entry.removals.push(StagedRemoval { sub, chunk, removal: Arc::new(removal) });
+                        let staged = StagedRemoval { sub, removal: Arc::new(removal) };
+                        entry.staged.entry(chunk).or_default().add_removal(staged);
                     }
                     WriteKind::Lock | WriteKind::Share => return Err(bad("a lock of rows".to_owned())),
                 }
             }
-            state.bytes += entry.bytes - before;
+            state.bytes = state.bytes + entry.bytes - before;
         }
         Kind::Discard(subs) => {
             // The transaction may have nothing else in the log: all that it tried was refused.

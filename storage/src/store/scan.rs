@@ -2,7 +2,7 @@
 
 use super::state::State;
 use super::{Core, Store};
-use crate::deletes::{ChunkDeletes, Part, PartView, Removal};
+use crate::deletes::{ChunkDeletes, Part, PartView, RowSet};
 use crate::delta::{DeltaRows, DeltaView, KeyLookup};
 use crate::error::{Result, StorageError};
 use crate::projection::{Projection, ScanColumn};
@@ -106,15 +106,17 @@ impl Store {
             SegmentPart { segment, view, selection: None, last_only }
         });
         let mut delta = VecDeque::from(delta);
-        delta.retain_mut(|view| {
+        delta.retain(|view| {
             let (rows, may_match) = (view.block.len() as usize, view.block.rows.may_match(&request.predicates));
             tally.memory_rows.add(rows);
             tally.memory_rows_skipped.add(if may_match { 0 } else { rows });
-            view.hide(&hidden.removed);
             may_match
         });
         if let Some(mut key) = key {
             delta = by_key(delta, &mut key, &tally)?;
+        }
+        if let Some(own) = &hidden.own {
+            delta.retain_mut(|view| view.hide(own));
         }
         tally.chunk(request.chunk, !delta.is_empty());
         Ok(ChunkScan {
@@ -178,9 +180,8 @@ impl Store {
         let mut also =
             |more: Option<(i64, i64)>| more.map(|(min, max)| bounds = (bounds.0.min(min), bounds.1.max(max)));
         let of_rows = |rows: &DeltaRows| rows.time.filter(|_| rows.time_column == Some(time));
-        let own = txn.and_then(|txn| state.txns.get(&txn)).into_iter().flat_map(|txn| &txn.writes);
-        for write in own.filter(|write| write.chunk == chunk) {
-            also(of_rows(&write.rows))?;
+        for block in txn.and_then(|txn| state.staged(txn, chunk)).into_iter().flat_map(|own| own.blocks()) {
+            also(of_rows(&block.rows))?;
         }
         if let Some(chunk) = state.chunks.get(&chunk) {
             if chunk.layout.time != Some(time) || snapshot < chunk.horizon {
@@ -204,14 +205,14 @@ struct Hidden {
     chunk: ReplicaId,
     snapshot: CommitSeq,
     deletes: Arc<ChunkDeletes>,
-    /// By the reader's own transaction, there or in the delta.
-    removed: Vec<Arc<Removal>>,
+    /// What the reader's own transaction hides, there or in the delta.
+    own: Option<Arc<RowSet>>,
 }
 
 impl Hidden {
     fn view(&self, part: Part) -> PartView {
         let committed = self.deletes.get(&part).map(|deletes| deletes.hidden(self.snapshot));
-        let own = self.removed.iter().filter_map(|removal| removal.of(part));
+        let own = self.own.iter().filter_map(|own| own.get(&part));
         let hidden = own.fold(committed, |hidden, rows| {
             let mut hidden = hidden.unwrap_or_default();
             *Arc::make_mut(&mut hidden) |= rows;
@@ -256,22 +257,20 @@ impl Store {
             return Err(StorageError::Conflict(request.chunk));
         }
         state.check_readable(request.chunk, request.txn.map(|own| own.txn))?;
-        let own = request.txn.and_then(|own| state.txns.get(&own.txn));
-        let is_seen = |chunk, sub| chunk == request.chunk && request.txn.is_some_and(|own| sub < own.until);
-        let staged = own.into_iter().flat_map(|txn| &txn.writes).filter(|write| is_seen(write.chunk, write.sub));
-        let staged = staged.filter_map(|write| DeltaView::at(&write.block()?, request.snapshot));
-        let removed = own.into_iter().flat_map(|txn| &txn.removals).filter(|staged| is_seen(staged.chunk, staged.sub));
-        let removed = removed.map(|staged| Arc::clone(&staged.removal)).collect::<Vec<_>>();
+        let staged = request.txn.and_then(|own| state.staged(own.txn, request.chunk));
+        let own = staged.zip(request.txn).map(|(staged, own)| staged.hidden(own.until));
         let chunk = state.chunks.get(&request.chunk);
         if chunk.is_some_and(|chunk| request.snapshot < chunk.horizon) {
             return Err(StorageError::SnapshotTooOld { chunk: request.chunk, snapshot: request.snapshot });
         }
         let blocks = chunk.into_iter().flat_map(|chunk| chunk.delta.blocks());
-        let delta = blocks.filter_map(|block| DeltaView::at(block, request.snapshot)).chain(staged).collect::<Vec<_>>();
+        let blocks = blocks.chain(staged.into_iter().flat_map(|staged| staged.blocks()));
+        let delta = blocks.filter_map(|block| DeltaView::at(block, request.snapshot)).collect::<Vec<_>>();
         let segments = chunk.map(|chunk| Arc::clone(&chunk.segments)).unwrap_or_default();
         let deletes = chunk.map(|chunk| Arc::clone(&chunk.deletes)).unwrap_or_default();
-        let key = chunk.and_then(|chunk| KeyLookup::of(&chunk.layout.keys, &request.predicates));
-        Ok((segments, delta, Hidden { chunk: request.chunk, snapshot: request.snapshot, deletes, removed }, key))
+        let layout = chunk.map(|chunk| &chunk.layout).or_else(|| staged?.layout());
+        let key = layout.and_then(|layout| KeyLookup::of(&layout.keys, &request.predicates));
+        Ok((segments, delta, Hidden { chunk: request.chunk, snapshot: request.snapshot, deletes, own }, key))
     }
 }
 

@@ -223,13 +223,12 @@ fn break_removers(state: &mut State, id: ReplicaId) {
         let claims_them =
             entry.claims(id).flat_map(|rows| &rows.parts).any(|(part, _)| chunk.delta.find(*part).is_some());
         if claims_them {
-            let removed = entry.removals.iter().map(|staged| staged.sub);
-            let since = removed.chain(entry.locks.iter().map(|lock| lock.sub)).min().expect("it claims rows");
+            let removed = entry.staged.values_mut().flat_map(|staged| staged.take_removals()).map(|staged| staged.sub);
+            let since = removed.chain(entry.locks.drain(..).map(|lock| lock.sub)).min().expect("it claims rows");
             entry.break_at(since, "removes or locks rows that were moved because memory ran short");
-            let freed = entry.removals.drain(..).map(|staged| staged.removal.bytes).sum::<usize>()
-                + entry.locks.drain(..).map(|lock| lock.rows.bytes).sum::<usize>();
-            entry.bytes -= freed;
-            *bytes -= freed;
+            *bytes -= entry.bytes;
+            entry.recount();
+            *bytes += entry.bytes;
         }
     }
 }

@@ -1,15 +1,16 @@
 //! The store's memory: chunks, open transactions, and the outcomes of recent ones. No disk access in here.
 
 use super::record::{Kind, Record, encode};
+use super::staged::StagedChunk;
 use crate::deletes::{ChunkDeletes, DeletesRecord, DeltaRemoval, Part, Removal};
-use crate::delta::{Delta, DeltaBlock, DeltaRows, DeltaWrite};
+use crate::delta::{Delta, DeltaRows};
 use crate::error::{Result, StorageError};
 use crate::log::Lsn;
 use crate::manifest::ChunkSet;
 use crate::segment::Segment;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, QueryId, ReplicaId, SubTxn, TxnId};
 use roaring::RoaringBitmap;
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -98,8 +99,8 @@ pub(super) struct Txn {
     pub(super) first_lsn: Lsn,
     /// Calls of `stage` that are writing.
     pub(super) staging: u32,
-    pub(super) writes: Vec<StagedWrite>,
-    pub(super) removals: Vec<StagedRemoval>,
+    /// Its rows and removals. No entry is empty.
+    pub(super) staged: BTreeMap<ReplicaId, StagedChunk>,
     /// Only in memory: they end with the transaction.
     pub(super) locks: Vec<RowLock>,
     pub(super) bytes: usize,
@@ -134,14 +135,11 @@ pub(super) struct StagedWrite {
     pub(super) chunk: ReplicaId,
     pub(super) layout: ChunkLayout,
     pub(super) rows: Arc<DeltaRows>,
-    /// `None` until it is in the log: till then nobody reads it.
-    pub(super) part: Option<Part>,
 }
 
 #[derive(Clone)]
 pub(super) struct StagedRemoval {
     pub(super) sub: SubTxn,
-    pub(super) chunk: ReplicaId,
     pub(super) removal: Arc<Removal>,
 }
 
@@ -153,14 +151,6 @@ pub(super) struct RowLock {
     pub(super) rows: Arc<Removal>,
     /// Others may have such a lock too.
     pub(super) shared: bool,
-}
-
-impl StagedWrite {
-    /// As its own transaction reads it: with commit sequence 0. `None` until it is in the log.
-    pub(super) fn block(&self) -> Option<DeltaBlock> {
-        let write = DeltaWrite { part: self.part?, seq: CommitSeq::ZERO, first_lsn: Lsn(0), commit_lsn: Lsn(0) };
-        Some(DeltaBlock::new(Arc::clone(&self.rows), write))
-    }
 }
 
 impl Chunk {
@@ -274,8 +264,7 @@ impl Txn {
             phase: Phase::Staged,
             first_lsn,
             staging: 0,
-            writes: Vec::new(),
-            removals: Vec::new(),
+            staged: BTreeMap::new(),
             locks: Vec::new(),
             bytes: 0,
             sub_min: SubTxn::FIRST,
@@ -298,13 +287,32 @@ impl Txn {
 
     /// Rows of a chunk that must stay where they are: it removes or locks them.
     pub(super) fn claims(&self, chunk: ReplicaId) -> impl Iterator<Item = &Arc<Removal>> {
-        let removals = self.removals.iter().filter(move |staged| staged.chunk == chunk).map(|staged| &staged.removal);
+        let removals = self.removals(chunk).iter().map(|staged| &staged.removal);
         removals.chain(self.locks.iter().filter(move |lock| lock.chunk == chunk).map(|lock| &lock.rows))
     }
 
-    /// The chunks it changes; one may come several times.
+    pub(super) fn removals(&self, chunk: ReplicaId) -> &[StagedRemoval] {
+        self.staged.get(&chunk).map(StagedChunk::removals).unwrap_or_default()
+    }
+
+    /// The chunks it changes.
     pub(super) fn chunks(&self) -> impl Iterator<Item = ReplicaId> {
-        self.writes.iter().map(|write| write.chunk).chain(self.removals.iter().map(|removal| removal.chunk))
+        self.staged.keys().copied()
+    }
+
+    /// As `StagedChunk::set_logged`. It changes `bytes`, because blocks may be merged.
+    pub(super) fn set_logged(&mut self, chunk: ReplicaId, rows: &Arc<DeltaRows>, part: Part) {
+        let staged = self.staged.get_mut(&chunk).expect("the rows were added");
+        self.bytes -= staged.rows_bytes();
+        staged.set_logged(rows, part);
+        self.bytes += staged.rows_bytes();
+    }
+
+    /// After something was taken out of it.
+    pub(super) fn recount(&mut self) {
+        self.staged.retain(|_, staged| !staged.is_empty());
+        let locks = self.locks.iter().map(|lock| lock.rows.bytes);
+        self.bytes = self.staged.values().map(StagedChunk::bytes).chain(locks).sum();
     }
 
     /// The head of a log record of this transaction.
@@ -314,6 +322,10 @@ impl Txn {
 }
 
 impl State {
+    pub(super) fn staged(&self, txn: TxnId, chunk: ReplicaId) -> Option<&StagedChunk> {
+        self.txns.get(&txn)?.staged.get(&chunk)
+    }
+
     /// # Errors
     /// `Fenced` when a newer coordinator was here.
     pub(super) fn check_epoch(&self, epoch: u64) -> Result<(), StorageError> {
@@ -376,16 +388,13 @@ impl State {
     /// A part of which a transaction removes rows that are neither in the delta nor in a listed segment. There is none,
     /// but in a directory whose files do not belong together.
     pub(super) fn lacking(&self, txn: TxnId, commit_lsn: Lsn) -> Option<i64> {
-        let removals = &self.txns.get(&txn)?.removals;
-        let own = &self.txns.get(&txn)?.writes;
-        removals.iter().find_map(|StagedRemoval { chunk: id, removal, .. }| {
+        self.txns.get(&txn)?.staged.iter().find_map(|(id, own)| {
             let chunk = self.chunks.get(id);
             if chunk.is_some_and(|chunk| commit_lsn < chunk.sealed_before) || self.dropped.contains(*id) {
                 return None;
             }
-            let mut parts = removal.parts.iter().map(|(part, _)| *part);
-            let staged = |part| own.iter().any(|write| write.chunk == *id && write.part == Some(part));
-            let lacking = parts.find(|part| !staged(*part) && chunk.and_then(|chunk| chunk.rows_of(*part)).is_none());
+            let mut parts = own.removed().keys().copied();
+            let lacking = parts.find(|part| own.rows_of(*part).or_else(|| chunk?.rows_of(*part)).is_none());
             lacking.map(|part| part.0)
         })
     }
@@ -394,36 +403,34 @@ impl State {
     /// deletes files already, go nowhere.
     pub(super) fn apply(&mut self, txn: TxnId, seq: CommitSeq, commit_lsn: Lsn, now: Duration) {
         let Some(ended) = self.txns.remove(&txn) else { return };
-        self.bytes -= ended.locks.iter().map(|lock| lock.rows.bytes).sum::<usize>();
+        self.bytes -= ended.bytes;
         let first_lsn = ended.first_lsn;
-        for write in ended.writes {
-            let bytes = write.rows.bytes;
-            let part = write.part.expect("a transaction whose rows are not in the log cannot commit");
-            let chunk = self.chunks.entry(write.chunk);
-            let known = !self.dropped.contains(write.chunk);
-            let new = || Chunk { horizon: self.vacuumed_at_start, ..Chunk::new(write.layout.clone()) };
-            let chunk = known.then(|| chunk.or_insert_with(new));
-            if let Some(chunk) = chunk.filter(|chunk| commit_lsn >= chunk.sealed_before) {
-                chunk.layout = write.layout;
-                chunk.note_growth(now);
-                let before = chunk.delta.bytes();
-                chunk.delta.push(DeltaBlock::new(write.rows, DeltaWrite { part, seq, first_lsn, commit_lsn }));
-                self.bytes = self.bytes + chunk.delta.bytes() - before;
+        for (id, mut staged) in ended.staged {
+            assert!(staged.arriving().next().is_none(), "a transaction whose rows are not in the log cannot commit");
+            if self.dropped.contains(id) {
+                continue;
             }
-            self.bytes -= bytes;
-        }
-        for StagedRemoval { chunk: id, removal, .. } in ended.removals {
-            let chunk = self.chunks.get_mut(&id).filter(|chunk| commit_lsn >= chunk.sealed_before);
-            let Some(chunk) = chunk else {
-                self.bytes -= removal.bytes;
+            if let Some(layout) = staged.layout() {
+                let horizon = self.vacuumed_at_start;
+                self.chunks.entry(id).or_insert_with(|| Chunk { horizon, ..Chunk::new(layout.clone()) });
+            }
+            let Some(chunk) = self.chunks.get_mut(&id).filter(|chunk| commit_lsn >= chunk.sealed_before) else {
                 continue;
             };
+            let before = chunk.delta_bytes();
             chunk.note_growth(now);
-            if chunk.remove(&removal, seq) {
-                self.vacuumable.insert(id);
+            if let Some(layout) = staged.layout().filter(|layout| **layout != chunk.layout) {
+                chunk.layout = layout.clone();
             }
-            chunk.removals_bytes += removal.bytes;
-            chunk.removals.push(DeltaRemoval { removal, seq, first_lsn, commit_lsn });
+            staged.blocks().iter().for_each(|block| chunk.delta.push(block.committed(seq, first_lsn, commit_lsn)));
+            for StagedRemoval { removal, .. } in staged.take_removals() {
+                if chunk.remove(&removal, seq) {
+                    self.vacuumable.insert(id);
+                }
+                chunk.removals_bytes += removal.bytes;
+                chunk.removals.push(DeltaRemoval { removal, seq, first_lsn, commit_lsn });
+            }
+            self.bytes = self.bytes + chunk.delta_bytes() - before;
         }
         self.commit_seq_max = self.commit_seq_max.max(seq);
         self.ended.insert(txn, Some(seq));

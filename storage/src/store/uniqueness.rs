@@ -183,11 +183,14 @@ impl Look<'_> {
     /// Against rows that open transactions add.
     fn staged(&self) -> Result<Option<Busy>> {
         for (id, entry) in &self.state.txns {
-            for other in entry.writes.iter().filter(|other| other.chunk == self.write.chunk) {
-                for (row, old) in self.same_as(&other.rows)? {
-                    let gone = other.part.is_some_and(|part| self.removed_by(entry, part, old));
+            let Some(staged) = entry.staged.get(&self.write.chunk) else { continue };
+            let logged = staged.blocks().iter().map(|block| (&block.rows, Some(block)));
+            for (rows, block) in logged.chain(staged.arriving().map(|rows| (rows, None))) {
+                for (row, old) in self.same_as(rows)? {
+                    let address = block.map(|block| block.address(old));
+                    let gone = address.is_some_and(|(part, old)| staged.removes(part, old));
                     match *id == self.txn {
-                        true if gone || self.removed_now(other.part, old) => {}
+                        true if gone || address.is_some_and(|(part, old)| self.removed_now(part, old)) => {}
                         true => return Err(self.violation(row)),
                         false if gone => {}
                         false => return Ok(Some(self.busy(*id))),
@@ -225,7 +228,7 @@ impl Look<'_> {
 
     /// A committed row with the key of a new one, which no committed transaction removed.
     fn standing(&self, row: u32, part: Part, old: u32) -> Result<Option<Busy>> {
-        if self.removed_now(Some(part), old) {
+        if self.removed_now(part, old) {
             return Ok(None);
         }
         let mut removers = self.state.txns.iter().filter(|(_, entry)| self.removed_by(entry, part, old));
@@ -249,14 +252,13 @@ impl Look<'_> {
     }
 
     fn removed_by(&self, entry: &Txn, part: Part, row: u32) -> bool {
-        let mut here = entry.removals.iter().filter(|staged| staged.chunk == self.write.chunk);
-        here.any(|staged| staged.removal.contains(part, row))
+        entry.staged.get(&self.write.chunk).is_some_and(|staged| staged.removes(part, row))
     }
 
     /// By the same `stage` call.
-    fn removed_now(&self, part: Option<Part>, row: u32) -> bool {
+    fn removed_now(&self, part: Part, row: u32) -> bool {
         let mut here = self.staging.removals.iter().filter(|(chunk, _)| *chunk == self.write.chunk);
-        part.is_some_and(|part| here.any(|(_, removal)| removal.contains(part, row)))
+        here.any(|(_, removal)| removal.contains(part, row))
     }
 
     fn busy(&self, holder: TxnId) -> Busy {

@@ -47,16 +47,17 @@ impl State {
     /// beginning or before what was sealed of their chunk, had been vacuumed by then.
     pub(super) fn pass_over_vacuumed(&mut self, txn: TxnId, log_needed: Lsn) {
         let Some(entry) = self.txns.get_mut(&txn) else { return };
-        let own = entry.writes.iter().filter_map(|write| write.part).collect::<BTreeSet<_>>();
-        for staged in &mut entry.removals {
-            let chunk = self.chunks.get(&staged.chunk);
+        for (id, own) in &mut entry.staged {
+            let chunk = self.chunks.get(id);
             let kept_from = chunk.map_or(log_needed, |chunk| chunk.sealed_before.max(log_needed));
-            let is_there =
-                |part: &Part| own.contains(part) || chunk.is_some_and(|chunk| chunk.delta.find(*part).is_some());
-            let gone = |part: &Part| part.is_before(kept_from) && !is_there(part);
-            if staged.removal.parts.iter().any(|(part, _)| gone(part)) {
-                let parts = staged.removal.parts.iter().filter(|(part, _)| !gone(part)).cloned().collect();
-                staged.removal = Arc::new(Removal { parts, bytes: staged.removal.bytes });
+            for mut staged in own.take_removals() {
+                let is_there = |part: &Part| own.rows_of(*part).or_else(|| chunk?.rows_of(*part)).is_some();
+                let gone = |part: &Part| part.is_before(kept_from) && !is_there(part);
+                if staged.removal.parts.iter().any(|(part, _)| gone(part)) {
+                    let parts = staged.removal.parts.iter().filter(|(part, _)| !gone(part)).cloned().collect();
+                    staged.removal = Arc::new(Removal { parts, bytes: staged.removal.bytes });
+                }
+                own.add_removal(staged);
             }
         }
     }

@@ -53,7 +53,7 @@ impl Store {
     /// Whether something of the open transaction is here: not of one all of which was taken back, or failed.
     pub fn holds_rows_of(&self, txn: TxnId) -> bool {
         let state = self.core.state.lock();
-        let holds = |entry: &Txn| !entry.writes.is_empty() || !entry.removals.is_empty() || !entry.locks.is_empty();
+        let holds = |entry: &Txn| !entry.staged.is_empty() || !entry.locks.is_empty();
         state.txns.get(&txn).is_some_and(holds)
     }
 
@@ -100,7 +100,9 @@ impl Store {
         core.reserve(&mut core.state.lock(), bytes)?;
         // Locks end with the process. That the transaction was here must be known, or its commit would lack something.
         let writes = if staging.locks.is_empty() { writes } else { Vec::new() };
-        let (first_lsn, written) = core.admit(txn, staging).inspect_err(|_| core.state.lock().bytes -= bytes)?;
+        let written = staging.writes.iter().map(|(index, write)| (*index, write.chunk, Arc::clone(&write.rows)));
+        let written = written.collect::<Vec<_>>();
+        let first_lsn = core.admit(txn, staging).inspect_err(|_| core.state.lock().bytes -= bytes)?;
         let record = Record { txn, first: first_lsn, kind: Kind::Stage(sub, writes) };
         let head = encode(&record);
         let Kind::Stage(_, writes) = &record.kind else { unreachable!("it was made a stage record above") };
@@ -111,9 +113,12 @@ impl Store {
         };
         entry.staging -= 1;
         let lsn = appended?;
-        for (at, index) in written {
-            entry.writes[at].part = Some(Part::batch(lsn, index));
+        let before = entry.bytes;
+        for (index, chunk, rows) in written {
+            entry.set_logged(chunk, &rows, Part::batch(lsn, index));
         }
+        let after = entry.bytes;
+        state.bytes = state.bytes + after - before;
         Ok(())
     }
 
@@ -215,7 +220,7 @@ impl Core {
 
     /// Waits until the changes stand in nobody's way, and registers them: before their record is appended, so that the
     /// log is not cut in between, and nobody else removes the same rows or adds the same keys.
-    fn admit(&self, txn: TxnId, staging: Staging) -> Result<(Lsn, Vec<(usize, usize)>)> {
+    fn admit(&self, txn: TxnId, staging: Staging) -> Result<Lsn> {
         let since = self.clock.elapsed();
         loop {
             let probes = self.probe(&staging)?;
@@ -264,21 +269,20 @@ impl Core {
         }
     }
 
-    /// The transaction's first position in the log, and where its new rows are: in `writes`, and in the log record.
-    fn register(&self, state: &mut State, txn: TxnId, staging: Staging) -> (Lsn, Vec<(usize, usize)>) {
+    /// Returns the transaction's first position in the log.
+    fn register(&self, state: &mut State, txn: TxnId, staging: Staging) -> Lsn {
         let entry = state.txns.entry(txn).or_insert_with(|| Txn::new(self.log.end()));
         entry.staging += 1;
         entry.bytes += staging.bytes;
         let sub = staging.sub;
-        let removals = staging.removals.into_iter().map(|(chunk, removal)| StagedRemoval { sub, chunk, removal });
-        entry.removals.extend(removals);
-        entry.locks.extend(staging.locks);
-        let mut written = Vec::with_capacity(staging.writes.len());
-        for (index, write) in staging.writes {
-            written.push((entry.writes.len(), index));
-            entry.writes.push(write);
+        for (chunk, removal) in staging.removals {
+            entry.staged.entry(chunk).or_default().add_removal(StagedRemoval { sub, removal });
         }
-        (entry.first_lsn, written)
+        entry.locks.extend(staging.locks);
+        for (_, write) in staging.writes {
+            entry.staged.entry(write.chunk).or_default().add_write(write);
+        }
+        entry.first_lsn
     }
 
     /// Notes that a transaction could not be given changes.
@@ -337,7 +341,7 @@ fn decode(sub: SubTxn, writes: &[ChunkWrite]) -> Result<Staging> {
                 let rows = Arc::new(DeltaRows::decode(&write.body, &write.layout)?);
                 staging.bytes += rows.bytes;
                 let (chunk, layout) = (write.chunk, write.layout.clone());
-                let staged = StagedWrite { sub, chunk, layout, rows, part: None };
+                let staged = StagedWrite { sub, chunk, layout, rows };
                 staging.writes.push((index, staged));
             }
             WriteKind::Delete => {

@@ -3,13 +3,12 @@
 
 use super::history::{History, overlaps, taken};
 use super::identity::{self, Group, Identity};
-use crate::deletes::{Part, Removal};
+use crate::deletes::Removal;
 use crate::error::{Result, StorageError};
-use crate::store::state::StagedWrite;
+use crate::store::staged::RemainingRows;
 use crate::store::{Core, Store, refused};
 use bytes::Bytes;
-use proto::{ChunkWrite, ReplicaId, TxnId, WriteKind};
-use roaring::RoaringBitmap;
+use proto::{ChunkLayout, ChunkWrite, ReplicaId, TxnId, WriteKind};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -48,13 +47,12 @@ impl Store {
         if let Some(broken) = entry.broken {
             return Err(refused(txn, broken.reason));
         }
-        let removals = entry.removals.iter().filter(|staged| staged.chunk == id);
-        let removals = removals.map(|staged| Arc::clone(&staged.removal)).collect::<Vec<_>>();
+        let removals = entry.removals(id).iter().map(|staged| (WriteKind::Delete, Arc::clone(&staged.removal)));
         let locks = entry.locks.iter().filter(|lock| lock.chunk == id);
         let locks =
             locks.map(|lock| (if lock.shared { WriteKind::Share } else { WriteKind::Lock }, Arc::clone(&lock.rows)));
-        let claims = locks.chain(removals.iter().map(|rows| (WriteKind::Delete, Arc::clone(rows)))).collect::<Vec<_>>();
-        let writes = entry.writes.iter().filter(|write| write.chunk == id).cloned().collect::<Vec<_>>();
+        let claims = locks.chain(removals).collect::<Vec<_>>();
+        let writes = entry.staged.get(&id).map(|staged| staged.remaining()).unwrap_or_default();
         drop(state);
         let claims = claims.into_iter().filter_map(move |(kind, rows)| {
             let layout = history.layout.clone()?;
@@ -65,28 +63,14 @@ impl Store {
                 }
             }
         });
-        let mut removed = HashMap::<Part, RoaringBitmap>::new();
-        removals
-            .iter()
-            .flat_map(|removal| &removal.parts)
-            .for_each(|(part, rows)| *removed.entry(*part).or_default() |= rows);
-        Ok(claims.chain(writes.into_iter().filter_map(move |write| remaining(write, &removed).transpose())))
+        Ok(claims.chain(writes.into_iter().map(move |rows| insertion(id, &rows))))
     }
 }
 
-/// The write without the rows that its transaction has removed again; `None` when none is left.
-fn remaining(write: StagedWrite, removed: &HashMap<Part, RoaringBitmap>) -> Result<Option<ChunkWrite>> {
-    let removed = write.part.and_then(|part| removed.get(&part));
-    let rows =
-        (0..write.rows.batch.num_rows() as u32).filter(|row| removed.is_none_or(|removed| !removed.contains(*row)));
-    let batch = taken(&write.rows.batch, &rows.collect::<Vec<_>>())?;
+fn insertion(chunk: ReplicaId, remaining: &RemainingRows) -> Result<ChunkWrite> {
+    let batch = taken(&remaining.rows.batch, &remaining.positions)?;
     let body = proto::ipc::encode_body(&batch).map_err(|error| StorageError::BadWrite(error.message))?;
-    Ok((batch.num_rows() > 0).then_some(ChunkWrite {
-        chunk: write.chunk,
-        layout: write.layout,
-        kind: WriteKind::Insert,
-        body,
-    }))
+    Ok(ChunkWrite { chunk, layout: ChunkLayout::clone(&remaining.layout), kind: WriteKind::Insert, body })
 }
 
 impl History {
@@ -146,7 +130,7 @@ impl Core {
         let mut claims = Vec::new();
         for (holder, entry) in &self.state.lock().txns {
             let claim = |own| if *holder == txn { own } else { Claim::Others };
-            let removals = entry.removals.iter().filter(|staged| staged.chunk == write.chunk);
+            let removals = entry.removals(write.chunk).iter();
             claims.extend(removals.map(|staged| (claim(Claim::OwnRemoval), Arc::clone(&staged.removal))));
             let locks = entry.locks.iter().filter(|lock| lock.chunk == write.chunk);
             let locks = locks.filter(|lock| !(lock.shared && write.kind == WriteKind::Share));

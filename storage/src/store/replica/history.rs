@@ -1,16 +1,15 @@
 //! All versions of a replica's rows at one moment, removed ones too, with all the columns that they were written with.
 
 use crate::deletes::{Part, PartDeletes, PartView, Removal};
-use crate::delta::{DeltaBlock, compact};
+use crate::delta::{DeltaBlock, KeyLookup, compact};
 use crate::error::{Result, StorageError};
 use crate::projection::{Projection, ScanColumn};
 use crate::segment::{OpenSegment, PAGE_ROWS, SEQ, SegmentRecord, SegmentScan, Selection, matches, selected};
 use crate::store::Core;
-use crate::store::state::StagedWrite;
 use arrow::array::{AsArray, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Field, Int64Type};
-use proto::{ChunkLayout, ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally, TxnId};
+use proto::{ChunkLayout, ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally, TxnId, UniqueKey};
 use roaring::RoaringBitmap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -20,6 +19,8 @@ pub(super) struct History {
     replica: ReplicaId,
     /// `None`: nothing committed is here.
     pub(super) layout: Option<ChunkLayout>,
+    /// The unique keys of the committed rows, or else of the staged ones.
+    pub(super) keys: Vec<UniqueKey>,
     /// Rows removed up to here may be gone for good.
     pub(super) horizon: CommitSeq,
     pub(super) runs: Vec<Run>,
@@ -56,14 +57,14 @@ impl Core {
         loop {
             let state = self.state.lock();
             state.check_readable(replica, txn)?;
-            let own = txn.and_then(|txn| state.txns.get(&txn)).into_iter().flat_map(|txn| &txn.writes);
-            let own = own.filter(|write| write.chunk == replica).filter_map(StagedWrite::block);
-            let mut runs = own.map(Run::Block).collect::<Vec<_>>();
+            let own = txn.and_then(|txn| state.staged(txn, replica));
+            let mut runs = own.into_iter().flat_map(|own| own.blocks()).cloned().map(Run::Block).collect::<Vec<_>>();
             let Some(chunk) = state.chunks.get(&replica) else {
-                return Ok(History { replica, layout: None, horizon: state.vacuumed_at_start, runs });
+                let keys = own.and_then(|own| own.layout()).map(|layout| layout.keys.clone()).unwrap_or_default();
+                return Ok(History { replica, layout: None, keys, horizon: state.vacuumed_at_start, runs });
             };
             runs.extend(chunk.delta.blocks().iter().cloned().map(Run::Block));
-            let (layout, horizon) = (Some(chunk.layout.clone()), chunk.horizon);
+            let (layout, keys, horizon) = (Some(chunk.layout.clone()), chunk.layout.keys.clone(), chunk.horizon);
             let (segments, deletes) = (Arc::clone(&chunk.segments), Arc::clone(&chunk.deletes));
             drop(state);
             let deletes_of =
@@ -74,7 +75,7 @@ impl Core {
                 runs.extend(
                     opened.iter().map(|open| Run::Segment(replica, Arc::clone(open), deletes_of(&open.record))),
                 );
-                return Ok(History { replica, layout, horizon, runs });
+                return Ok(History { replica, layout, keys, horizon, runs });
             }
         }
     }
@@ -133,6 +134,12 @@ impl Run {
             Run::Segment(replica, segment, _) => of_segment(*replica, segment, &[], Selection::at(positions.iter())),
             Run::Block(block) => Ok(of_block(block, positions.iter().collect())),
         }
+    }
+
+    /// The rows that have the key; `None` if only a search can find them.
+    pub(super) fn with_key(&self, key: Option<&mut KeyLookup>) -> Result<Option<Batches>> {
+        let (Run::Block(block), Some(key)) = (self, key) else { return Ok(None) };
+        Ok(key.positions(&block.rows)?.map(|positions| of_block(block, positions)))
     }
 
     /// At least the rows that satisfy the predicates.

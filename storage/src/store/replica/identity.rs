@@ -12,6 +12,7 @@
 
 use super::history::{History, Versions};
 use crate::deletes::Part;
+use crate::delta::KeyLookup;
 use crate::error::{Result, StorageError};
 use crate::keys::bounds;
 use arrow::array::{Array, ArrayRef, AsArray};
@@ -97,8 +98,9 @@ impl History {
         let all = groups.iter().flat_map(|group| &group.rows);
         let mut found = all.map(|row| (*row, Vec::new())).collect::<HashMap<_, _>>();
         for Bounds { seqs, predicates } in groups.iter().map(|group| &group.bounds) {
+            let mut key = KeyLookup::of(&self.keys, predicates);
             for run in self.runs.iter().filter(|run| run.may_have(seqs)) {
-                for versions in run.matching(predicates)? {
+                for versions in run.with_key(key.as_mut())?.map_or_else(|| run.matching(predicates), Ok)? {
                     let removed = run.deletes().all();
                     let versions =
                         versions?.filtered(|seq, position| seqs.contains(&seq) && !removed.contains(position))?;

@@ -39,8 +39,7 @@ fn check_memory(store: &Store) {
     let chunks = state.chunks.values().map(|chunk| chunk.delta_bytes()).sum::<usize>();
     assert_eq!(state.bytes, chunks + state.txns.values().map(|txn| txn.bytes).sum::<usize>());
     for txn in state.txns.values() {
-        let rows = txn.writes.iter().map(|write| write.rows.bytes).sum::<usize>();
-        assert_eq!(txn.bytes, rows + txn.removals.iter().map(|staged| staged.removal.bytes).sum::<usize>());
+        assert_eq!(txn.bytes, txn.staged.values().map(|staged| staged.bytes()).sum::<usize>());
     }
 }
 
