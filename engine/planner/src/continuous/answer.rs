@@ -4,8 +4,11 @@
 //! GROUP BY, merging states ← joins ← UNION ALL ← partials
 //!                                              ← GROUP BY, making states ← the source's rows in dirty spans
 //! ```
-//! Where each group is one partial, nothing is merged: its states become results one by one.
+//! Where each group is one partial, nothing is merged: its states become results one by one. Collected rows are unnested
+//! after the joins.
 
+use super::calls::StoredCall;
+use super::collected::unnested;
 use super::grouping::{Grouping, SOURCE, Step, replaced};
 use super::layout::Layout;
 use super::matching::Match;
@@ -46,12 +49,13 @@ pub(super) struct Answer<'a> {
 impl Answer<'_> {
     pub fn plan(&self, rewriter: &Rewriter<'_>) -> Result<LogicalPlan> {
         let Answer { grouping, found, .. } = self;
-        if !(found.has_same_groups && self.layout.bucket.is_uncut()) {
+        let states = found.calls.iter().map(StoredCall::as_states).collect::<Option<Vec<_>>>();
+        let Some(states) = states.filter(|_| found.has_same_groups && self.layout.bucket.is_uncut()) else {
             return self.named(self.merged(rewriter, &TimeRanges::all())?);
-        }
+        };
         let split = self.history.intersection(&self.raw.union(&self.aggregate.coverage.split));
         let keys = grouping.keys.iter().map(|key| replaced(key.clone(), |part| paired(&found.keys, part)));
-        let results = found.states.iter().map(|states| {
+        let results = states.iter().map(|states| {
             states.finished(states.calls.iter().filter_map(|call| paired(&found.stored, call)).collect())
         });
         let mut arms =
@@ -75,9 +79,10 @@ impl Answer<'_> {
             arms.push(grouped(self.rows(rewriter)?, "partial", keys.to_vec(), calls.to_vec())?);
         }
         let mut plan = united(arms)?;
-        let columns =
+        let mut keys =
             of_rows.into_iter().zip(plan.schema().columns().into_iter().map(Expr::Column)).collect::<Vec<_>>();
-        let above = |expr: &Expr| replaced(expr.clone(), |part| paired(&columns, part));
+        let mut stored = keys.split_off(found.keys.len());
+        let above = |expr: &Expr| replaced(expr.clone(), |part| paired(&keys, part));
         for step in &grouping.steps {
             plan = match step {
                 Step::Filter(condition) => filtered(plan, vec![above(condition)])?,
@@ -86,10 +91,15 @@ impl Answer<'_> {
                     .build()?,
             };
         }
-        let calls = found
-            .states
-            .iter()
-            .map(|states| states.merged(states.calls.iter().map(above).collect(), found.has_same_groups));
+        let plan = unnested(plan, &found.calls, &mut stored, &grouping.schema)?;
+        let read = |expr: Expr| replaced(expr, |part| paired(&stored, part));
+        let calls = found.calls.iter().enumerate().map(|(position, call)| match call {
+            StoredCall::States(states) => {
+                states.merged(states.calls.iter().cloned().map(read).collect(), found.has_same_groups)
+            }
+            StoredCall::Nested(call) => read(Expr::AggregateFunction(call.as_ref().clone())),
+            StoredCall::Collected(collected) => collected.over_rows(position, &stored),
+        });
         grouped(plan, "result", grouping.keys.iter().map(above).collect(), calls.collect())
     }
 
@@ -194,7 +204,7 @@ fn table(relation: Option<Relation>) -> Result<Table> {
     }
 }
 
-fn paired(pairs: &[(Expr, Expr)], first: &Expr) -> Option<Expr> {
+pub(super) fn paired(pairs: &[(Expr, Expr)], first: &Expr) -> Option<Expr> {
     pairs.iter().find(|(own, _)| own == first).map(|(_, second)| second.clone())
 }
 

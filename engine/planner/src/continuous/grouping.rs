@@ -4,7 +4,7 @@
 //! Only operators that treat each row of the source by itself are looked through. The rows may therefore be grouped before them.
 
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
-use datafusion::common::{Column, DFSchema, DFSchemaRef, JoinType, NullEquality, TableReference};
+use datafusion::common::{Column, DFSchema, DFSchemaRef, JoinType, NullEquality, Result, TableReference};
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::simplify::SimplifyContext;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
@@ -81,6 +81,14 @@ impl Grouping {
             keys: normal(&groups.group_expr)?,
             calls: normal(&groups.aggr_expr)?,
             output: Arc::clone(&groups.schema),
+        })
+    }
+
+    /// The columns of the source and of all that is joined to it.
+    pub fn joined_schema(&self) -> Result<DFSchema> {
+        self.steps.iter().try_fold(self.schema.clone(), |schema, step| match step {
+            Step::Join { other, .. } => schema.join(other.schema()),
+            Step::Filter(_) => Ok(schema),
         })
     }
 
@@ -187,6 +195,10 @@ pub(super) fn is_of_source(expr: &Expr) -> bool {
             Expr::ScalarSubquery(_) | Expr::Exists(_) | Expr::InSubquery(_) | Expr::OuterReferenceColumn(..)
         ),
     })
+}
+
+pub(super) fn reads_source(expr: &Expr) -> bool {
+    any_part(expr, |part| matches!(part, Expr::Column(column) if column.relation.is_some()))
 }
 
 pub(super) fn any_part(expr: &Expr, mut is: impl FnMut(&Expr) -> bool) -> bool {

@@ -5,6 +5,7 @@
 //! bucket | late | keys, in the order of GROUP BY and then of the joins | count(*) | states, in the order of the calls
 //! ```
 
+use super::calls::StoredCall;
 use super::grouping::{Grouping, Rows, any_part, is_of_source, source_column};
 use super::immutable::is_immutable;
 use super::{Aggregates, Rewriter, unsealed};
@@ -22,7 +23,7 @@ use definitions::continuous::{Bucket, ContinuousDef};
 use functions::error::{from_datafusion, to_datafusion};
 use functions::options::QueryMemory;
 use proto::{Error, SqlState, TableId, TimeRanges};
-use semantics::continuous::{States, bucket_of, rows_count};
+use semantics::continuous::{bucket_of, rows_count};
 use std::sync::Arc;
 use tree::RelationName;
 use tree::stack::with_large_stack;
@@ -40,6 +41,8 @@ pub struct Layout {
     pub(super) filters: Vec<Expr>,
     pub(super) keys: Vec<Expr>,
     pub(super) states: Vec<Expr>,
+    /// The calls that read nothing but the source.
+    own_calls: Vec<Expr>,
     /// The source's columns, by whose names the expressions go.
     source: Fields,
 }
@@ -63,7 +66,7 @@ impl Layout {
         // Constants are folded by now. Those that were none show in another session.
         let (time_zone, now_us) = ("ODD-13:47".to_owned(), context.settings.now_us - 47_123_456_789_012);
         let (other, _) = derived(Settings { time_zone, now_us, user: String::new(), ..context.settings.clone() })?;
-        if !layout.stores_as(&other) {
+        if !layout.stores_as(&other) || layout.own_calls != other.own_calls {
             return Err(from_datafusion(mutable()));
         }
         Ok(layout)
@@ -127,19 +130,16 @@ impl Layout {
             return Err(to_datafusion(error.hint("Group by time_bucket() of the time column, with constant arguments. An offset of days needs a time zone; one of months is an origin.")));
         };
         keys.retain(|key| *key != bucket_key);
-        if !grouping.calls.iter().all(is_of_source) {
-            return Err(invalid("Arguments of aggregate functions must come from the hypertable alone."));
-        }
-        if !keys.iter().chain(&grouping.filters).chain(&grouping.calls).all(|expr| is_immutable(expr, schema)) {
-            return Err(mutable());
-        }
         let mut states = vec![rows_count()];
-        for call in &grouping.calls {
-            for state in States::of(call, schema)?.calls {
-                if !states.contains(&state) {
-                    states.push(state);
-                }
+        for state in StoredCall::all_of(grouping)?.iter().flat_map(StoredCall::stored) {
+            if !states.contains(&state) {
+                states.push(state);
             }
+        }
+        let own_calls = grouping.calls.iter().filter(|call| is_of_source(call)).cloned().collect::<Vec<_>>();
+        if ![&keys, &grouping.filters, &own_calls, &states].into_iter().flatten().all(|expr| is_immutable(expr, schema))
+        {
+            return Err(mutable());
         }
         let mut columns = vec![
             ("bucket".to_owned(), stored_type(&time, schema)?.unlimited().clone()),
@@ -154,7 +154,7 @@ impl Layout {
             columns.push((name, stored_type(expr, schema)?));
         }
         let (filters, source) = (grouping.filters.clone(), schema.fields().clone());
-        Ok(Layout { bucket, bucket_column: None, columns, time, bucket_key, filters, keys, states, source })
+        Ok(Layout { bucket, bucket_column: None, columns, time, bucket_key, filters, keys, states, own_calls, source })
     }
 }
 
@@ -246,13 +246,12 @@ fn bucket_column(view: &LogicalPlan, grouping: &Grouping, bucket_key: &Expr) -> 
     let is_local =
         rows.columns.iter().chain(&rows.filters).all(|expr| is_of_source(expr) && is_immutable(expr, &schema));
     let bucket = source_column(schema.field(grouping.keys.iter().position(|key| key == bucket_key)?).name());
-    rows.columns
-        .iter()
-        .position(|column| *column == bucket)
-        .filter(|_| is_local && rows.steps.is_empty() && grouping.steps.is_empty())
+    rows.columns.iter().position(|column| *column == bucket).filter(|_| {
+        is_local && rows.steps.is_empty() && grouping.steps.is_empty() && grouping.calls.iter().all(is_of_source)
+    })
 }
 
-fn stored_type(expr: &Expr, schema: &DFSchema) -> Result<PgType> {
+pub(super) fn stored_type(expr: &Expr, schema: &DFSchema) -> Result<PgType> {
     let (_, field) = expr.to_field(schema)?;
     let is_storable = |ty: &PgType| match ty {
         PgType::Array(element) if matches!(element.unlimited(), PgType::Array(_) | PgType::Interval) => false,

@@ -1,5 +1,6 @@
 //! Whether a GROUP BY can be computed from an aggregate's partials, and from which of their columns.
 
+use super::calls::StoredCall;
 use super::grouping::{Grouping, is_of_source, replaced};
 use super::layout::Layout;
 use crate::plan_cache::with_values;
@@ -7,7 +8,7 @@ use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{BinaryExpr, Expr, ExprSchemable, ident};
 use functions::scalar::cast_to;
 use proto::TimeRanges;
-use semantics::continuous::{States, bucket_of, bucket_of_truncation, compared_times, time_in_bucket};
+use semantics::continuous::{bucket_of, bucket_of_truncation, compared_times, time_in_bucket};
 
 pub(super) struct Match {
     /// The grouping's `source_keys`, each with the same over the partials.
@@ -15,7 +16,7 @@ pub(super) struct Match {
     /// Likewise the states that its calls need.
     pub stored: Vec<(Expr, Expr)>,
     /// One for each call.
-    pub states: Vec<States>,
+    pub calls: Vec<StoredCall>,
     /// Its conditions on keys, over the partials.
     pub filters: Vec<Expr>,
     /// Its conditions on the time itself.
@@ -53,11 +54,10 @@ impl Match {
             return Err("the groups do not depend on the hypertable");
         }
         const NOT_STORED: &str = "it does not store an aggregate function of the query";
-        let states =
-            grouping.calls.iter().map(|call| States::of(call, &grouping.schema).ok().filter(|_| is_of_source(call)));
-        let states = states.collect::<Option<Vec<_>>>().ok_or(NOT_STORED)?;
+        let calls = StoredCall::all_of(grouping).map_err(|_| NOT_STORED)?;
         let mut stored = Vec::<(Expr, Expr)>::new();
-        for call in states.iter().flat_map(|states| &states.calls) {
+        let needed = calls.iter().flat_map(StoredCall::stored).collect::<Vec<_>>();
+        for call in &needed {
             let at = layout.states.iter().position(|state| state == call).ok_or(NOT_STORED)?;
             if stored.iter().all(|(known, _)| known != call) {
                 stored.push((call.clone(), columns.column(layout.first_state() + at, call).ok_or(NOT_STORED)?));
@@ -65,7 +65,7 @@ impl Match {
         }
         let has_all_keys = layout.keys.iter().chain([&layout.bucket_key]).all(|key| grouping.keys.contains(key));
         let has_same_groups = has_all_keys && grouping.steps.is_empty() && grouping.keys.iter().all(is_of_source);
-        Ok(Match { keys, stored, states, filters, time_filters, has_same_groups })
+        Ok(Match { keys, stored, calls, filters, time_filters, has_same_groups })
     }
 }
 

@@ -5,12 +5,17 @@
 //! from the other, and `answer` makes the plan: partials, and the source's rows where those are dirty. The GROUP BY in an
 //! aggregate's view must be answered so; any other over its hypertable may be.
 //!
+//! `calls` says what is stored for each aggregate function, with `joined` and `collected` for those that have no states of their own.
+//!
 //! `basis` says how long such a plan is right · `immutable` says what may be stored · `maintenance` has the plans of a refresh · `unions` keeps aggregation on the nodes.
 
 mod answer;
 mod basis;
+mod calls;
+mod collected;
 mod grouping;
 mod immutable;
+mod joined;
 mod layout;
 mod maintenance;
 mod matching;
@@ -252,7 +257,7 @@ impl<'a> Rewriter<'a> {
         let found = Match::of(grouping, &layout, times, &self.scope.context.settings.time_zone)?;
         let exact = matching::window(&found.time_filters, &layout.time, self.values)
             .ok_or("a condition is not about its keys")?;
-        if found.states.iter().any(|states| states.accuracy > accuracy) {
+        if found.calls.iter().any(|call| call.accuracy() > accuracy) {
             return Err("merged states would give another result, or save nothing");
         }
 

@@ -2,10 +2,10 @@
 
 use super::state_functions::Aggregation;
 use super::times::column_of;
-use arrow::array::{ArrayRef, BooleanArray, Int64Array};
-use arrow::buffer::BooleanBuffer;
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, ListArray};
+use arrow::buffer::{BooleanBuffer, OffsetBuffer};
 use arrow::compute::{max, min};
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field};
 use datafusion::common::Result;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, lit,
@@ -27,6 +27,10 @@ pub enum PartialsScalar {
     TimeInBucket(Bucket),
     /// The result of an aggregate, from the states of one partial.
     Finish(Aggregation),
+    /// A list of just its argument.
+    Singleton,
+    /// For lists of one length, a list of as many `true`. If one of them is NULL it is `{false}`, so that unnesting keeps the row.
+    Presence,
 }
 
 /// A condition on a time that is never NULL.
@@ -70,6 +74,8 @@ impl ScalarUDFImpl for PartialsScalar {
             PartialsScalar::SpanStart(_) => "span_start",
             PartialsScalar::TimeInBucket(_) => "time_in_bucket",
             PartialsScalar::Finish(_) => "finish_states",
+            PartialsScalar::Singleton => "singleton",
+            PartialsScalar::Presence => "presence",
         }
     }
 
@@ -82,6 +88,8 @@ impl ScalarUDFImpl for PartialsScalar {
             PartialsScalar::InRanges(_) => Ok(DataType::Boolean),
             PartialsScalar::SpanStart(_) | PartialsScalar::TimeInBucket(_) => Ok(arguments[0].clone()),
             PartialsScalar::Finish(aggregation) => Ok(aggregation.result.arrow()),
+            PartialsScalar::Singleton => Ok(DataType::new_list(arguments[0].clone(), true)),
+            PartialsScalar::Presence => Ok(DataType::new_list(DataType::Boolean, true)),
         }
     }
 
@@ -97,8 +105,25 @@ impl ScalarUDFImpl for PartialsScalar {
                 column_of(&moved, arguments[0].data_type())?
             }
             PartialsScalar::Finish(aggregation) => aggregation.finish_each(&arguments)?,
+            PartialsScalar::Singleton => lists_of(Arc::clone(&arguments[0]), vec![1; call.number_rows])?,
+            PartialsScalar::Presence => presence(&arguments)?,
         }))
     }
+}
+
+fn lists_of(values: ArrayRef, lengths: Vec<usize>) -> Result<ArrayRef> {
+    let item = Arc::new(Field::new_list_field(values.data_type().clone(), true));
+    Ok(Arc::new(ListArray::try_new(item, OffsetBuffer::from_lengths(lengths), values, None)?))
+}
+
+fn presence(lists: &[ArrayRef]) -> Result<ArrayRef> {
+    let (mut values, mut lengths) = (Vec::new(), Vec::new());
+    for (row, length) in lists[0].as_list::<i32>().offsets().lengths().enumerate() {
+        let is_present = length > 0 && lists.iter().all(|list| list.is_valid(row));
+        lengths.push(if is_present { length } else { 1 });
+        values.resize(values.len() + lengths[row], is_present);
+    }
+    lists_of(Arc::new(BooleanArray::from(values)), lengths)
 }
 
 fn contained(times: &Int64Array, ranges: &TimeRanges) -> ArrayRef {

@@ -192,6 +192,5 @@ fn stored(ty: Option<PgType>, name: &str) -> Result<PgType> {
 }
 
 fn unstorable(name: &str) -> datafusion::error::DataFusionError {
-    let hint = "Its states cannot be stored. Leave ORDER BY out of the call, or use first() and last().";
-    to_datafusion(Error::unsupported(format!("this call of {name} in a continuous aggregate")).hint(hint))
+    to_datafusion(Error::unsupported(format!("storing the states of this call of {name}")))
 }

@@ -1,0 +1,111 @@
+//! What partials store for one call of an aggregate function, and how its result is computed from that. The first way that fits is
+//! taken:
+//!
+//! | call | stored |
+//! |---|---|
+//! | one over the source alone that has mergeable states | its `States` |
+//! | the first value in some order, which is also `min` and `max` of an enum | that value and its sort keys |
+//! | one with joined values that `joined` can take apart | counts, sums and extremes of the source |
+//! | any other | all values of the source's columns that it reads (`collected`) |
+//!
+//! This is a format on disk: a call must keep its way in every later version.
+
+use super::collected::Collected;
+use super::grouping::{Grouping, is_of_source, replaced};
+use super::joined;
+use super::layout::stored_type;
+use datafusion::common::{Result, internal_err};
+use datafusion::logical_expr::expr::AggregateFunction;
+use datafusion::logical_expr::{Expr, lit};
+use functions::canonical::CANONICAL;
+use functions::hyperfunctions::Accuracy;
+use functions::nested_keys::NESTED_KEY;
+use semantics::continuous::States;
+use semantics::rules::equality::orders_only;
+
+pub(super) enum StoredCall {
+    States(Box<States>),
+    /// A call over joined partials. The calls within it are over the source's rows, and stand for columns of the partials.
+    Nested(Box<AggregateFunction>),
+    Collected(Box<Collected>),
+}
+
+impl StoredCall {
+    /// One for each call of the grouping.
+    pub fn all_of(grouping: &Grouping) -> Result<Vec<StoredCall>> {
+        let schema = grouping.joined_schema()?;
+        let is_storable = |way: &StoredCall| way.stored().iter().all(|state| stored_type(state, &schema).is_ok());
+        let nested = |call| StoredCall::Nested(Box::new(call));
+        let of = |expr: &Expr| -> Result<StoredCall> {
+            let Expr::AggregateFunction(call) = expr else { return internal_err!("{expr} is not an aggregate") };
+            let compact = if is_of_source(expr) {
+                let states = States::of(expr, &schema).ok().map(|states| StoredCall::States(Box::new(states)));
+                states.or_else(|| first_of_firsts(call).map(nested))
+            } else {
+                joined::over_partials(call, &schema).map(nested)
+            };
+            Ok(compact.filter(is_storable).unwrap_or_else(|| StoredCall::Collected(Box::new(Collected::of(call)))))
+        };
+        grouping.calls.iter().map(of).collect()
+    }
+
+    /// The calls over the source's rows whose results it needs. They may repeat.
+    pub fn stored(&self) -> Vec<Expr> {
+        match self {
+            StoredCall::States(states) => states.calls.clone(),
+            StoredCall::Collected(collected) => collected.lists.clone(),
+            StoredCall::Nested(call) => {
+                let mut found = Vec::new();
+                for input in inputs(call).chain(call.params.filter.as_deref()) {
+                    replaced(input.clone(), |part| {
+                        matches!(part, Expr::AggregateFunction(_)).then(|| {
+                            found.push(part.clone());
+                            Expr::default()
+                        })
+                    });
+                }
+                found
+            }
+        }
+    }
+
+    pub fn as_states(&self) -> Option<&States> {
+        if let StoredCall::States(states) = self { Some(states.as_ref()) } else { None }
+    }
+
+    pub fn accuracy(&self) -> Accuracy {
+        self.as_states().map_or(Accuracy::ViewsOnly, |states| states.accuracy)
+    }
+}
+
+/// The arguments and the sort keys.
+pub(super) fn inputs(call: &AggregateFunction) -> impl Iterator<Item = &Expr> {
+    call.params.args.iter().chain(call.params.order_by.iter().map(|key| &key.expr))
+}
+
+/// The first row of a group is the first among the first rows of its partials.
+fn first_of_firsts(call: &AggregateFunction) -> Option<AggregateFunction> {
+    if call.func.name() != "first_value" || call.params.null_treatment.is_some() {
+        return None;
+    }
+    let of_first_row = |value: &Expr| {
+        let mut stored = call.clone();
+        stored.params.args = vec![value.clone()];
+        Expr::AggregateFunction(stored)
+    };
+    let mut merging = call.clone();
+    merging.params.args = call.params.args.iter().map(of_first_row).collect();
+    for key in &mut merging.params.order_by {
+        match &mut key.expr {
+            // The value is stored in the place of its sort key, which changes when an enum gets another label.
+            Expr::ScalarFunction(keyed) if is_sort_key(keyed.name()) => keyed.args[0] = of_first_row(&keyed.args[0]),
+            value => *value = of_first_row(value),
+        }
+    }
+    merging.params.filter = Some(Box::new(of_first_row(&lit(true))));
+    Some(merging)
+}
+
+fn is_sort_key(function: &str) -> bool {
+    orders_only(function) || [CANONICAL, NESTED_KEY].contains(&function)
+}
