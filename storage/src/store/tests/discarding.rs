@@ -265,3 +265,21 @@ fn removals_that_lost_their_rows_go_with_their_part() {
     store.commit(txn(2), CommitSeq(2), CommitMode::OnePhase).unwrap();
     assert_eq!(seen_by(&store, 99), [2, 3, 10, 11, 12]);
 }
+
+#[test]
+fn many_small_writes_stay_few_blocks_and_can_still_be_taken_back_one_by_one() {
+    let store = open(&SimVfs::new(1));
+    let one = |number: u32| vec![keyed(&[row(number.into(), "a", 1.0, number.into())])];
+    (0..200).for_each(|number| store.stage(txn(2), SubTxn(number), one(number)).unwrap());
+    assert!(store.core.state.lock().staged(txn(2), ReplicaId(1)).unwrap().blocks().len() < 20);
+    store.stage(txn(2), SubTxn(200), vec![removal(1, &[address(&store, 2, 7)])]).unwrap();
+    store.stage(txn(2), SubTxn(201), one(7)).unwrap();
+    assert_eq!(seen_by(&store, 2), (0..200).collect::<Vec<_>>());
+    assert_eq!(code(store.stage(txn(2), SubTxn(202), one(8))), SqlState::UNIQUE_VIOLATION);
+    store.discard(txn(2), SubTxn(50)..SubTxn(203)).unwrap();
+    store.stage(txn(2), SubTxn(203), one(50)).unwrap();
+    check_memory(&store);
+    store.commit(txn(2), CommitSeq(1), CommitMode::OnePhase).unwrap();
+    assert_eq!(seen_by(&store, 99), (0..51).collect::<Vec<_>>());
+    check_memory(&store);
+}
