@@ -13,6 +13,8 @@ use std::sync::Arc;
 /// Three columns of one length without NULLs: chunk, part, row.
 #[derive(Debug, Clone)]
 pub struct Addresses {
+    /// The rows get successors with the same values in all unique keys, so the key cache stays valid.
+    pub keeps_keys: bool,
     chunks: Int64Array,
     parts: Int64Array,
     rows: Int64Array,
@@ -28,7 +30,7 @@ impl Addresses {
             let column = column.filter(|column| column.null_count() == 0);
             column.cloned().ok_or_else(|| Error::internal("rows to be changed came without their addresses"))
         };
-        Ok(Addresses { chunks: column(0)?, parts: column(1)?, rows: column(2)?, times: None })
+        Ok(Addresses { keeps_keys: false, chunks: column(0)?, parts: column(1)?, rows: column(2)?, times: None })
     }
 
     /// With the time column of their rows, so that continuous aggregates need not take the whole chunk for changed.
@@ -55,7 +57,7 @@ impl Addresses {
             rows.extend_from_slice(part.rows.values());
         }
         let times = (times.len() == chunks.len()).then(|| times.into());
-        Addresses { times, chunks: chunks.into(), parts: places.into(), rows: rows.into() }
+        Addresses { keeps_keys: false, times, chunks: chunks.into(), parts: places.into(), rows: rows.into() }
     }
 
     #[expect(clippy::len_without_is_empty, reason = "no caller asks")]
@@ -74,6 +76,7 @@ impl Addresses {
             Ok(taken.as_primitive::<Int64Type>().clone())
         };
         Ok(Addresses {
+            keeps_keys: false,
             chunks: taken(&self.chunks)?,
             parts: taken(&self.parts)?,
             rows: taken(&self.rows)?,
@@ -140,7 +143,13 @@ mod tests {
 
     fn addresses(of: &[(i64, i64, i64)]) -> Addresses {
         let column = |pick: fn(&(i64, i64, i64)) -> i64| of.iter().map(pick).collect::<Vec<_>>().into();
-        Addresses { chunks: column(|a| a.0), parts: column(|a| a.1), rows: column(|a| a.2), times: None }
+        Addresses {
+            keeps_keys: false,
+            chunks: column(|a| a.0),
+            parts: column(|a| a.1),
+            rows: column(|a| a.2),
+            times: None,
+        }
     }
 
     #[test]

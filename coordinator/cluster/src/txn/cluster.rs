@@ -4,6 +4,7 @@ use super::change_map::ChangeMaps;
 use super::clocks::Clocks;
 use super::coordinator::{Coordinator, Met, Seat};
 use super::history::History;
+use super::key_cache::KeyCache;
 use super::listing::Progress;
 use super::locks::{Locks, Owner};
 use super::log::{DecisionLog, Position};
@@ -90,6 +91,7 @@ pub struct Cluster {
     /// Noted and looked at under the commit lock.
     pub(super) changes: Mutex<Changes>,
     pub(super) change_maps: RwLock<ChangeMaps>,
+    pub(super) key_cache: RwLock<KeyCache>,
     pub(super) running: Mutex<Running>,
     pub(super) locks: Arc<Locks>,
     pub(super) progress: Mutex<Progress>,
@@ -205,6 +207,7 @@ impl Cluster {
             newest: RwLock::new(Arc::clone(&catalog)),
             sequence,
             changes: Mutex::default(),
+            key_cache: RwLock::default(),
             change_maps: RwLock::new(ChangeMaps::new(epoch, &catalog)),
             running: Mutex::default(),
             locks: Arc::default(),

@@ -13,6 +13,7 @@
 //! `clocks` compares the wall clocks of the group's members.
 //!
 //! `sequence_cache` holds the numbers that sequences give, which no transaction takes back. `change_map` notes which times each commit has changed.
+//! `key_cache` remembers keys that tables have, for the checks of foreign keys.
 //!
 //! Whoever meets rows that another transaction changes waits for its end in `locks`, where table and advisory locks are,
 //! too.
@@ -42,6 +43,7 @@ mod golden;
 mod handshake;
 mod history;
 mod injected;
+mod key_cache;
 mod link;
 mod listing;
 pub mod locks;

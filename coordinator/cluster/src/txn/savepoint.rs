@@ -62,6 +62,7 @@ impl Transaction {
     /// # Errors
     /// A node was lost, or lost the transaction. It is then neither here nor there: abort it, or try again.
     pub async fn rollback_to(&mut self, savepoint: Savepoint) -> Result<()> {
+        drop(self.own_keys.take_known());
         let changes = self.changes.get(..savepoint.changes_count).unwrap_or(&self.changes);
         let view = match changes.len() == self.changes.len() {
             true => Arc::clone(&self.view),

@@ -2,6 +2,7 @@
 
 use super::cluster::Cluster;
 use super::history::Moment;
+use super::key_cache::OwnKeys;
 use super::listing::Phase;
 use super::locks::{Owner, RowName, RowTurn, Waiter};
 use super::log::unknown_outcome;
@@ -54,6 +55,8 @@ pub struct Transaction {
     pub(super) entry: Option<Entry>,
     /// The keys that rows were checked against, of tables that others know.
     pub(super) keys: BTreeMap<TableId, Vec<KeyDef>>,
+    /// Its part of the key cache.
+    pub(super) own_keys: OwnKeys,
     /// Chunks of `touched` that only this transaction knows.
     pub(super) private: BTreeSet<ChunkId>,
     /// New chunks that concurrent transactions may write to as well.
@@ -109,6 +112,7 @@ impl Transaction {
             as_of_us: None,
             keys: BTreeMap::new(),
             private: BTreeSet::new(),
+            own_keys: OwnKeys::default(),
             shared: BTreeSet::new(),
             journal: Journal::default(),
             staging: Staging::new(id, waiter),
@@ -195,6 +199,17 @@ impl Transaction {
         }
         self.snapshot = snapshot;
         Ok(())
+    }
+
+    /// As `refresh`, at any isolation level, for the checks that come just before the commit.
+    ///
+    /// # Errors
+    /// Also `40001` if what it has read has changed, which the commit could not tell from the new snapshot.
+    pub fn refresh_for_commit(&mut self) -> Result<()> {
+        let (snapshot, base) = (Arc::clone(&self.snapshot), Arc::clone(&self.base));
+        self.refresh()?;
+        let Some(reads) = &self.reads else { return Ok(()) };
+        self.cluster.changes.lock().check(reads, snapshot.seq(), &base, &self.base)
     }
 
     /// The table as this transaction found it and as it is now, if another has changed it since.
@@ -404,6 +419,7 @@ impl Drop for Transaction {
             as_of_us: None,
             keys: BTreeMap::new(),
             private: BTreeSet::new(),
+            own_keys: OwnKeys::default(),
             shared: std::mem::take(&mut self.shared),
             journal: Journal::default(),
             staging,

@@ -35,7 +35,11 @@ impl Transaction {
     async fn routed(&mut self, table: &TableDef, batch: RecordBatch, ranked: bool) -> Result<Vec<Block>> {
         METRICS.rows_written.add(batch.num_rows() as u64);
         let batch = self.cluster.with_computed_keys(table, ingest::check(table, batch)?).await?;
+        let referenced = (!table.referenced_by.is_empty()).then(|| batch.clone());
         let routed = ingest::route(table, batch, &mut |time, slot| self.chunk_for(table, time, slot))?;
+        if let Some(rows) = referenced {
+            self.cache_written_keys(table, &rows);
+        }
         if let Some((at, _)) = table.time_column() {
             for (chunk, rows) in &routed {
                 let times = self
@@ -127,6 +131,9 @@ impl Transaction {
         for write in rows.writes(&table.layout(), kind)? {
             let (chunk, read_at) = self.chunk_of(table, write.chunk).ok_or_else(replica_gone)?;
             let held = self.touch(&chunk)?;
+            if kind == WriteKind::Delete && table.hypertable.is_none() && !rows.keeps_keys {
+                self.own_keys.note_removal(chunk.table);
+            }
             if kind == WriteKind::Delete
                 && table.hypertable.is_some()
                 && !storage::failpoint::has_bug("removals-unmarked")

@@ -288,7 +288,9 @@ async fn stage(transaction: &mut Transaction, plan: &ChangePlan, changed: &[Chan
     if changed.is_empty() {
         return Ok(());
     }
-    let addresses = Addresses::all(changed.iter().map(|changed| &changed.addresses));
+    let mut addresses = Addresses::all(changed.iter().map(|changed| &changed.addresses));
+    let is_computed = |column: &ColumnDef| matches!(column.source, ColumnSource::Computed(_));
+    addresses.keeps_keys = plan.writing == Writing::Update && !plan.sets_key && !table.columns.iter().any(is_computed);
     let rows = changed.iter().filter_map(|changed| changed.rows.clone()).collect::<Vec<_>>();
     match rows.is_empty() {
         true => transaction.remove(table, &addresses).await,

@@ -3,7 +3,9 @@
 
 use super::assign::RowCoercion;
 use super::expressions::RowExpressions;
-use super::foreign_keys::PendingKeys;
+use super::foreign_keys::columns_of;
+use super::pending_keys::{KeyEvent, PendingKeys};
+use super::target::Writing;
 use super::triggers::{Event, Fired, Left, Triggers};
 use crate::Session;
 use crate::server::Shared;
@@ -11,7 +13,7 @@ use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use catalog::FunctionDef;
 use definitions::{ColumnDef, ColumnSource, TableDef, TriggerDef};
 use parking_lot::Mutex;
-use proto::{Error, Result, SqlState};
+use proto::{ColumnId, Error, Result, SqlState};
 use std::sync::Arc;
 use types::TimeContext;
 
@@ -48,7 +50,7 @@ impl RowRules {
     ) -> Result<Option<Arc<RowRules>>> {
         let is_replica = || session.variables.raw("session_replication_role") == "replica";
         let event = event.filter(|_| table.triggers.is_empty() || !is_replica());
-        if !RowRules::exist(table, event) {
+        if table.foreign_keys.is_empty() && !RowRules::exist(table, event) {
             return Ok(None);
         }
         let fired = table.triggers.iter().filter(|trigger| event.is_some_and(|event| event.fires(trigger)));
@@ -66,11 +68,14 @@ impl RowRules {
         let role = session.current_user();
         let is_same = |known: &Arc<RowRules>| {
             let functions_are_same = known.functions.iter().eq(functions.iter());
-            known.table == *table && known.event.as_ref() == event && functions_are_same && known.role == role
+            (Arc::ptr_eq(&known.table, table) || known.table == *table)
+                && known.event.as_ref() == event
+                && functions_are_same
+                && known.role == role
         };
         let known = session.rules.iter().find(|known| is_same(known)).cloned();
         let rules = match known {
-            Some(known) if known.context == context && known.has_only_keys() => return Ok(Some(known)),
+            Some(known) if known.has_only_keys() => return Ok(Some(known)),
             Some(known) => Box::pin(known.again(session, context)).await?,
             None => {
                 let fired = fired.into_iter().cloned().zip(functions).collect();
@@ -84,11 +89,11 @@ impl RowRules {
         Ok(Some(rules))
     }
 
-    /// Whether anything is to be done with the table's rows besides storing them.
+    /// Whether anything is to be done with the table's rows besides storing them and checking their foreign keys.
     pub(super) fn exist(table: &TableDef, event: Option<&Event>) -> bool {
         let is_computed = |column: &ColumnDef| matches!(column.source, ColumnSource::Computed(_));
         let fires = |trigger: &TriggerDef| event.is_some_and(|event| event.fires(trigger));
-        let has_constraints = !table.checks.is_empty() || !table.foreign_keys.is_empty();
+        let has_constraints = !table.checks.is_empty();
         has_constraints || table.triggers.iter().any(fires) || table.columns.iter().any(is_computed)
     }
 
@@ -269,13 +274,24 @@ impl RowRules {
         at_commit: bool,
     ) -> Result<()> {
         if let Some(new) = new {
-            super::foreign_keys::refer(&self.pending, &self.table, new, at_commit)?;
+            for key in self.table.foreign_keys.iter().filter(|key| self.may_set(&key.columns)) {
+                let columns = columns_of(&self.table, new, &key.columns)?;
+                self.pending.lock().note(self.table.id, key, KeyEvent::Referred, columns, at_commit)?;
+            }
         }
         if self.triggers.has_after() {
             let memory = self.server.engine.memory("rows of triggers");
             self.fired.lock().note_rows(self, old, new, memory)?;
         }
         Ok(())
+    }
+
+    /// Whether a row that is written may have a new value in one of these columns.
+    fn may_set(&self, columns: &[ColumnId]) -> bool {
+        let Some(update) = self.event.as_ref().filter(|event| event.writing == Writing::Update) else { return true };
+        columns.iter().any(|column| update.set.contains(column))
+            || self.computed.is_some()
+            || self.table.triggers.iter().any(|trigger| !trigger.after && update.fires(trigger))
     }
 
     fn check(&self, outcomes: &[ArrayRef]) -> Result<()> {

@@ -1,167 +1,28 @@
 //! Foreign keys at work. While a statement writes it is noted which keys its rows refer to, and which keys of its table went;
-//! at its end, or at the commit, each is looked for with one query (`key_lookups`).
+//! at its end, or at the commit, each is looked for in the cluster's key cache, and else with one query (`key_lookups`).
 //!
 //! Who writes to a table holds a lock on it till the transaction ends. Who takes keys away waits for all of them, and both
 //! look at what is committed by then: so neither misses the other. A transaction whose snapshot is older looks again when
 //! it commits.
 
 use super::expressions::internal;
-use super::key_lookups::{KeyRows, Lookups};
+use super::key_lookups::KeyRows;
+use super::pending_keys::{KeyEvent, Keys};
 use super::referring_rows::{Change, change_referring};
-use super::timing::Timing;
 use crate::Session;
 use crate::block::Isolation;
 use crate::privileges::may_see_values;
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::kernels::cmp::distinct;
-use arrow::compute::{cast, concat_batches, filter, filter_record_batch, or};
-use arrow::datatypes::{Field, Schema};
+use arrow::compute::{cast, filter, filter_record_batch, or};
 use arrow::error::ArrowError;
-use arrow::row::{OwnedRow, RowConverter, SortField};
 use catalog::CatalogState;
 use cluster::txn::locks::Mode;
 use definitions::{ForeignKeyDef, ReferenceAction, TableDef};
-use parking_lot::Mutex;
-use proto::{ColumnId, Error, Result, SqlState, TableId};
-use std::collections::HashSet;
+use proto::{ColumnId, Error, Result, SqlState};
+use std::collections::VecDeque;
 use std::sync::Arc;
-
-/// Different keys that one statement may refer to, of one foreign key.
-const KEYS_MAX: usize = 1_000_000;
-
-/// What happened to a key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeyEvent {
-    /// Rows refer to it now.
-    Referred,
-    Deleted,
-    Updated,
-}
-
-impl KeyEvent {
-    /// Whether rows are changed or refused at once, even if another row has the key by the end of the statement. All other
-    /// events are checks, which can be deferred.
-    fn acts(self, key: &ForeignKeyDef) -> bool {
-        match self {
-            KeyEvent::Referred => false,
-            KeyEvent::Deleted => key.on_delete != ReferenceAction::NoAction,
-            KeyEvent::Updated => key.on_update != ReferenceAction::NoAction,
-        }
-    }
-}
-
-/// The keys that are still to be looked for.
-#[derive(Default)]
-pub(crate) struct PendingKeys {
-    keys: Vec<Keys>,
-    pub(super) timing: Timing,
-    /// They outlast transactions.
-    pub(super) lookups: Lookups,
-}
-
-/// Different keys of one foreign key.
-struct Keys {
-    /// The table that refers.
-    table: TableId,
-    key: ForeignKeyDef,
-    event: KeyEvent,
-    /// At the commit only.
-    deferred: bool,
-    converter: RowConverter,
-    seen: HashSet<OwnedRow>,
-    /// With columns `c0 …`.
-    batches: Vec<RecordBatch>,
-}
-
-impl PendingKeys {
-    fn note(
-        &mut self,
-        table: TableId,
-        key: &ForeignKeyDef,
-        event: KeyEvent,
-        columns: Vec<ArrayRef>,
-        at_commit: bool,
-    ) -> Result<()> {
-        let deferred = at_commit || self.timing.defers(key) && !event.acts(key);
-        let same =
-            |keys: &Keys| (keys.table, keys.key.oid, keys.event, keys.deferred) == (table, key.oid, event, deferred);
-        let at = match self.keys.iter().position(same) {
-            Some(at) => at,
-            None => {
-                let fields = columns.iter().map(|column| SortField::new(column.data_type().clone())).collect();
-                let converter = RowConverter::new(fields).map_err(internal)?;
-                let (seen, batches) = (HashSet::new(), Vec::new());
-                self.keys.push(Keys { table, key: key.clone(), event, deferred, converter, seen, batches });
-                self.keys.len() - 1
-            }
-        };
-        self.keys[at].add(columns)
-    }
-
-    /// Those of a statement that is taken back, or runs again.
-    pub fn forget_statement(&mut self) {
-        self.keys.retain(|keys| keys.deferred);
-    }
-
-    /// Those that are due at the end of the statement.
-    pub(super) fn take_noted(&mut self) -> PendingKeys {
-        PendingKeys { keys: self.take(false), ..PendingKeys::default() }
-    }
-
-    pub(super) fn put_back(&mut self, keys: PendingKeys) {
-        self.keys.extend(keys.keys);
-    }
-
-    /// Those that are not deferred any more become due. They are looked for at the commit again: what they find now may be
-    /// taken back to a savepoint.
-    pub(super) fn hasten(&mut self) -> Result<()> {
-        let due = self.keys.iter().filter(|keys| keys.deferred && !self.timing.defers(&keys.key));
-        let due = due.filter(|keys| !keys.event.acts(&keys.key));
-        let due = due.map(|keys| Ok((keys.table, keys.key.clone(), keys.event, keys.rows()?)));
-        for (table, key, event, rows) in due.collect::<Result<Vec<_>>>()? {
-            rows.map_or(Ok(()), |rows| self.note(table, &key, event, rows.columns().to_vec(), false))?;
-        }
-        Ok(())
-    }
-
-    pub fn clear(&mut self) {
-        (self.keys, self.timing) = Default::default();
-    }
-
-    fn take(&mut self, at_commit: bool) -> Vec<Keys> {
-        let (due, later) = std::mem::take(&mut self.keys).into_iter().partition(|keys| at_commit || !keys.deferred);
-        self.keys = later;
-        due
-    }
-}
-
-impl Keys {
-    /// Keys with a NULL refer to nothing.
-    fn add(&mut self, columns: Vec<ArrayRef>) -> Result<()> {
-        let rows = self.converter.convert_columns(&columns).map_err(internal)?;
-        let is_new = (0..rows.num_rows()).map(|row| {
-            let has_null = columns.iter().any(|column| column.is_null(row));
-            Some(!has_null && self.seen.insert(rows.row(row).owned()))
-        });
-        let is_new = is_new.collect::<BooleanArray>();
-        if self.seen.len() > KEYS_MAX {
-            let text = format!("a statement cannot refer to more than {KEYS_MAX} keys by \"{}\"", self.key.name);
-            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
-        }
-        if is_new.true_count() > 0 {
-            let field = |(n, column): (usize, &ArrayRef)| Field::new(format!("c{n}"), column.data_type().clone(), true);
-            let schema = Schema::new(columns.iter().enumerate().map(field).collect::<Vec<_>>());
-            let batch = RecordBatch::try_new(Arc::new(schema), columns).map_err(internal)?;
-            self.batches.push(filter_record_batch(&batch, &is_new).map_err(internal)?);
-        }
-        Ok(())
-    }
-
-    fn rows(&self) -> Result<Option<RecordBatch>> {
-        let Some(first) = self.batches.first() else { return Ok(None) };
-        concat_batches(&first.schema(), &self.batches).map(Some).map_err(internal)
-    }
-}
+use types::PgType;
 
 pub(super) fn columns_of(table: &TableDef, rows: &RecordBatch, wanted: &[ColumnId]) -> Result<Vec<ArrayRef>> {
     let column = |id: &ColumnId| {
@@ -169,18 +30,6 @@ pub(super) fn columns_of(table: &TableDef, rows: &RecordBatch, wanted: &[ColumnI
         place.map(|place| Arc::clone(rows.column(place))).ok_or_else(|| Error::internal("a key has its columns"))
     };
     wanted.iter().map(column).collect()
-}
-
-/// Notes what rows of the table refer to, which are about to be stored.
-///
-/// # Errors
-/// `54000` for too many different keys.
-pub(super) fn refer(pending: &Mutex<PendingKeys>, table: &TableDef, rows: &RecordBatch, at_commit: bool) -> Result<()> {
-    for key in &table.foreign_keys {
-        let columns = columns_of(table, rows, &key.columns)?;
-        pending.lock().note(table.id, key, KeyEvent::Referred, columns, at_commit)?;
-    }
-    Ok(())
 }
 
 /// The columns of the table that others refer to.
@@ -212,7 +61,11 @@ pub(super) async fn take_away(
         let (event, taken) = match new {
             None => (KeyEvent::Deleted, old),
             Some(new) => {
-                (KeyEvent::Updated, changed(&old, &columns_of(table, new, &key.referenced)?).map_err(internal)?)
+                let mut both = changed(&old, &columns_of(table, new, &key.referenced)?).map_err(internal)?;
+                if key.on_update != ReferenceAction::Cascade {
+                    both.truncate(old.len());
+                }
+                (KeyEvent::Updated, both)
             }
         };
         session.pending_keys.lock().note(other.id, &key, event, taken, false)?;
@@ -220,42 +73,47 @@ pub(super) async fn take_away(
     Ok(())
 }
 
-/// The old keys of those rows whose new key is another.
+/// The columns of the old key and then those of the new one, for the rows where they differ.
 fn changed(old: &[ArrayRef], new: &[ArrayRef]) -> std::result::Result<Vec<ArrayRef>, ArrowError> {
     let mut differs = BooleanArray::from(vec![false; old.first().map_or(0, |column| column.len())]);
     for (old, new) in old.iter().zip(new) {
         differs = or(&differs, &distinct(&cast(old, new.data_type())?, new)?)?;
     }
-    old.iter().map(|column| filter(column, &differs)).collect()
+    old.iter().chain(new).map(|column| filter(column, &differs)).collect()
 }
 
 /// Looks for all keys that are due.
 ///
 /// # Errors
-/// `23503`; of what ON DELETE does to the rows that refer.
+/// `23503`; of what ON DELETE and ON UPDATE do to the rows that refer.
 pub(crate) async fn check_pending(session: &mut Session, at_commit: bool) -> Result<()> {
+    let isolated = session.block.characteristics.isolation != Isolation::ReadCommitted;
+    let (mut queue, mut checks) = (VecDeque::new(), VecDeque::new());
     loop {
-        let due = session.pending_keys.lock().take(at_commit);
-        if due.is_empty() {
-            return Ok(());
-        }
-        let isolated = session.block.characteristics.isolation != Isolation::ReadCommitted;
-        let transaction = session.transaction();
-        if at_commit {
+        // Each action's keys are queued by themselves, because two actions may change one key in turn.
+        let mut due = session.pending_keys.lock().take(at_commit);
+        if at_commit && !due.is_empty() {
             // Nothing is read in it any more.
-            transaction.lock().await.refresh()?;
+            session.transaction().lock().await.refresh_for_commit()?;
+            // The transaction's own faults come before those of concurrent ones.
+            due.sort_by_key(|keys| keys.deferred && keys.event.acts(&keys.key));
         }
         for keys in due {
-            let Some(rows) = keys.rows()? else { continue };
-            match keys.event {
-                KeyEvent::Referred => check_referred(session, &keys, &rows).await?,
-                KeyEvent::Deleted | KeyEvent::Updated => react(session, &keys, &rows).await?,
-            }
-            if isolated && !at_commit {
-                session.pending_keys.lock().keys.push(Keys { deferred: true, ..keys });
+            // A row may refer to a key that an action has yet to write, or be changed by one.
+            match keys.event == KeyEvent::Referred && !keys.deferred {
+                true => checks.push_back(keys),
+                false => queue.push_back(keys),
             }
         }
-        transaction.lock().await.flush().await?;
+        let Some(keys) = queue.pop_front().or_else(|| checks.pop_front()) else { return Ok(()) };
+        let Some(rows) = keys.rows()? else { continue };
+        match keys.event {
+            KeyEvent::Referred => check_referred(session, &keys, rows).await?,
+            KeyEvent::Deleted | KeyEvent::Updated => Box::pin(react(session, &keys, &rows)).await?,
+        }
+        if isolated && !at_commit {
+            session.pending_keys.lock().repeat_at_commit(keys)?;
+        }
     }
 }
 
@@ -268,17 +126,52 @@ async fn tables(session: &mut Session, keys: &Keys) -> Option<(Arc<TableDef>, Ar
     is_there.then_some((referring, referenced))
 }
 
-async fn check_referred(session: &mut Session, keys: &Keys, rows: &RecordBatch) -> Result<()> {
+async fn check_referred(session: &mut Session, keys: &Keys, mut rows: RecordBatch) -> Result<()> {
     session.refresh().await?;
     let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
-    let (key, name) = (&keys.key, &referring.name);
-    let referred = KeyRows::of(session, &referring, &key.columns, rows)?;
-    let Some(missing) = referred.missing_in(session, &referenced, &key.referenced).await? else { return Ok(()) };
-    // The rows may be others by now.
-    let Some(missing) = missing.present_in(session, &referring, &key.columns).await? else { return Ok(()) };
+    let (key, transaction) = (&keys.key, session.transaction());
+    let is_cached = compares_stored_values(key, &referring, &referenced);
+    if is_cached {
+        let uncached = transaction.lock().await.uncached_keys(&referenced, &key.referenced, rows.columns());
+        if uncached.true_count() == 0 {
+            return Ok(());
+        }
+        rows = filter_record_batch(&rows, &uncached).map_err(internal)?;
+    }
+    let referred = KeyRows::of(session, &referring, &key.columns, &rows)?;
+    if let Some(missing) = Box::pin(referred.missing_in(session, &referenced, &key.referenced)).await? {
+        return Box::pin(check_unused(session, key, (&referring, &referenced), &missing)).await;
+    }
+    if is_cached {
+        transaction.lock().await.cache_keys(&referenced, &key.referenced, referred.rows.columns());
+    }
+    Ok(())
+}
+
+/// Whether values of the two tables are equal if they are stored alike. The key cache relies on that.
+fn compares_stored_values(key: &ForeignKeyDef, referring: &TableDef, referenced: &TableDef) -> bool {
+    use PgType::{Int2, Int4, Int8, Text, Varchar};
+    key.columns.iter().zip(&key.referenced).all(|(own, other)| {
+        referring.column_by_id(*own).zip(referenced.column_by_id(*other)).is_some_and(|(own, other)| {
+            let pair = (&own.ty, &other.ty);
+            own.ty.same_as(&other.ty)
+                || matches!(pair, (Int2 | Int4 | Int8, Int2 | Int4 | Int8) | (Text | Varchar(_), Text | Varchar(_)))
+        })
+    })
+}
+
+/// Fails if rows still refer to these missing keys. Those that did may have changed since.
+async fn check_unused(
+    session: &mut Session,
+    key: &ForeignKeyDef,
+    (referring, referenced): (&Arc<TableDef>, &Arc<TableDef>),
+    missing: &KeyRows,
+) -> Result<()> {
+    let Some(missing) = missing.present_in(session, referring, &key.columns).await? else { return Ok(()) };
+    let name = &referring.name;
     let text = format!("insert or update on table \"{name}\" violates foreign key constraint \"{}\"", key.name);
     let key_name = key.name.clone();
-    let key = shown_key(session, &referring, &missing).await?;
+    let key = shown_key(session, referring, &missing).await?;
     let detail = format!("{key} is not present in table \"{}\".", referenced.name);
     let error = Error::new(SqlState::FOREIGN_KEY_VIOLATION, text).detail(detail).constraint(&key_name);
     Err(error.of_table(&referring.schema, name, None))
@@ -304,9 +197,13 @@ async fn shown_key(session: &mut Session, table: &TableDef, keys: &KeyRows) -> R
 async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch) -> Result<()> {
     let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
     session.lock_table(&referring, Mode::ShareRowExclusive, true).await?;
-    session.refresh().await?;
+    match keys.deferred {
+        true => session.transaction().lock().await.refresh_for_commit()?,
+        false => session.refresh().await?,
+    }
     let key = &keys.key;
-    let taken = KeyRows::of(session, &referenced, &key.referenced, rows)?;
+    let columns = key.referenced.iter().copied().cycle().take(rows.num_columns()).collect::<Vec<_>>();
+    let taken = KeyRows::of(session, &referenced, &columns, rows)?;
     // An action is due whoever has the key now. A check, and the second look at the commit, are content with another row.
     let gone = match keys.event.acts(key) && !keys.deferred {
         true => Some(taken.clone()),
@@ -319,16 +216,17 @@ async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch) -> Result
         ReferenceAction::Cascade if keys.event == KeyEvent::Deleted => {
             return change_referring(session, &referring, key, &gone, Change::Remove).await;
         }
-        ReferenceAction::Cascade => {
+        // The rows were added after the transaction's snapshot, and the key may have changed several times since.
+        ReferenceAction::Cascade if keys.deferred => {
             let left = gone.present_in(session, &referring, &key.columns).await?;
-            let refusal = || Error::unsupported("ON UPDATE CASCADE of a key that rows refer to");
-            return left.map_or(Ok(()), |_| Err(refusal()));
+            let text = "could not serialize access due to concurrent update";
+            return left.map_or(Ok(()), |_| Err(Error::new(SqlState::SERIALIZATION_FAILURE, text)));
         }
+        ReferenceAction::Cascade => return change_referring(session, &referring, key, &gone, Change::SetNewKey).await,
         ReferenceAction::SetNull => return change_referring(session, &referring, key, &gone, Change::SetNull).await,
         ReferenceAction::SetDefault => {
             change_referring(session, &referring, key, &gone, Change::SetDefault).await?;
             // The default may be one of the keys that went.
-            session.transaction().lock().await.flush().await?;
             session.refresh().await?;
             match taken.missing_in(session, &referenced, &key.referenced).await? {
                 Some(missing) => gone = missing,

@@ -5,8 +5,9 @@
 //! is found when the rows are written, before any of their statements is answered.
 
 use super::assign::RowCoercion;
-use super::computed::RowRules;
+use super::computed::{RowRules, refer};
 use super::constants::Rows;
+use super::foreign_keys::check_pending;
 use super::rerun::Start;
 use super::triggers::Event;
 use super::{Action, inserted, is_current};
@@ -51,9 +52,10 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
     let parsed = parsed_of(&prepared.statement);
     let Some(Command::Sql(statement)) = parsed.as_ref().map(|parsed| &parsed.command) else { return Ok(None) };
     let Some(insert) = inserted(statement) else { return Ok(None) };
-    // What is computed of rows is computed for each statement.
+    // What is computed of rows is computed for each statement. A row must not refer to that of a later statement.
     if super::constants::rows_count(insert) != 1
         || plan.target.table.security.is_enabled
+        || plan.target.table.foreign_keys.iter().any(|key| key.references == plan.target.table.id)
         || RowRules::exist(&plan.target.table, Some(&Event::INSERT))
     {
         return Ok(None);
@@ -107,7 +109,9 @@ pub async fn write(session: &mut Session) -> Result<()> {
     loop {
         match super::insert::store(session, &group.table, batch.clone()).await {
             Err(error) => start.again(session, error, false).await?,
-            Ok(_) => return Ok(()),
+            Ok(_) => break,
         }
     }
+    refer(RowRules::of(session, &group.table, Some(&Event::INSERT)).await?.as_ref(), &batch)?;
+    Box::pin(check_pending(session, false)).await
 }

@@ -29,7 +29,7 @@ use types::PgType;
 /// How many prepared queries a session keeps.
 const KEPT_MAX: usize = 32;
 
-/// Different keys without NULLs.
+/// Different keys without NULLs. For ON UPDATE CASCADE, the columns of each one's new key follow.
 #[derive(Clone)]
 pub(super) struct KeyRows {
     /// The columns that they were taken from.
@@ -55,7 +55,7 @@ struct Lookup {
 enum Wanted {
     PresentKeys,
     MissingKeys,
-    /// The address of each row that has one of the keys, and then its columns.
+    /// The address of each row that has one of the keys, then its columns, and then its new key if there is one.
     Rows,
 }
 
@@ -89,7 +89,7 @@ impl KeyRows {
         self.chosen(session, self.lookup(table, columns, Wanted::MissingKeys)).await
     }
 
-    /// The rows that have them, each after its address.
+    /// The rows that have them, each after its address and before its new key.
     pub async fn rows_in(
         &self,
         session: &mut Session,
@@ -167,17 +167,24 @@ impl Lookup {
         let mut builder = Builder::default();
         let (row, keys) = (row_of(&self.table, &mut builder), self.keys(&mut builder));
         let address = ADDRESS.map(|(name, _)| builder.column(name, PgType::Int8));
-        let equality = |(at, (id, key)): (usize, (&ColumnId, &Column))| {
+        let column = |id: &ColumnId| {
             let place = self.table.columns.iter().position(|column| column.id == *id);
-            let column = row[place.ok_or_else(|| Error::internal("a key has its columns"))?].read();
-            equal(column, if self.is_single { Expr::new(key.ty.clone(), ExprKind::Parameter(at)) } else { key.read() })
+            place.map(|place| row[place].read()).ok_or_else(|| Error::internal("a key has its columns"))
         };
-        let condition =
-            Some(Expr::all(self.columns.iter().zip(&keys).enumerate().map(equality).collect::<Result<_>>()?));
+        let columns = self.columns.iter().map(column).collect::<Result<Vec<_>>>()?;
+        let value = |(at, key): (usize, &Column)| match self.is_single {
+            true => Expr::new(key.ty.clone(), ExprKind::Parameter(at)),
+            false => key.read(),
+        };
+        let mut old = keys.iter().enumerate().map(value).collect::<Vec<_>>();
+        let new = old.split_off(columns.len()).into_iter().zip(&columns);
+        let new = new.map(|(value, column)| converted(value, &column.ty, Coercion::Assignment));
+        let equalities = columns.iter().cloned().zip(old).map(|(column, value)| equal(column, value));
+        let condition = Some(Expr::all(equalities.collect::<Result<_>>()?));
         let (table, values) = match self.wanted {
             Wanted::Rows => (
                 FromItem::relation("r", RelationName::Target(self.table.id), [&row[..], &address].concat()),
-                address.iter().chain(&row).map(Column::read).collect(),
+                address.iter().chain(&row).map(Column::read).chain(new).collect(),
             ),
             _ => (FromItem::relation("r", RelationName::unchecked(self.table.id), row), vec![Expr::boolean(true)]),
         };
@@ -203,9 +210,13 @@ impl Lookup {
 pub(super) fn equal(left: Expr, right: Expr) -> Result<Expr> {
     let ty = common_type(&[&left.ty, &right.ty])
         .map_err(|(a, b)| Error::internal(format!("a key compares {a} with {b}")))?;
-    let converted = |value: Expr| match value.ty.same_as(&ty) {
-        true => Box::new(value),
-        false => Box::new(Expr::new(ty.without_modifiers(), ExprKind::Cast(Box::new(value), Coercion::Implicit))),
-    };
-    Ok(Expr::condition(ExprKind::Compare { left: converted(left), op: Comparison::Eq, right: converted(right) }))
+    let [left, right] = [left, right].map(|value| Box::new(converted(value, &ty, Coercion::Implicit)));
+    Ok(Expr::condition(ExprKind::Compare { left, op: Comparison::Eq, right }))
+}
+
+fn converted(value: Expr, ty: &PgType, coercion: Coercion) -> Expr {
+    match value.ty.same_as(ty) {
+        true => value,
+        false => Expr::new(ty.without_modifiers(), ExprKind::Cast(Box::new(value), coercion)),
+    }
 }

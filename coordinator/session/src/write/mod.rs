@@ -11,7 +11,7 @@
 //! | `returning` | RETURNING |
 //! | `assign`, `expressions` | bring values to their stored form; compute expressions over rows |
 //! | `computed`, `triggers`, `row_checks` | generated columns and checks; triggers; policies |
-//! | `foreign_keys`, `key_lookups`, `referring_rows`, `timing` | foreign keys, their queries and actions, SET CONSTRAINTS |
+//! | `foreign_keys`, `pending_keys`, `key_lookups`, `referring_rows`, `timing` | foreign keys, their queries and actions, SET CONSTRAINTS |
 //! | `rerun`, `row_key`, `autocommit` | repeat what lost a race; avoid most races; the only statement of a transaction |
 //!
 //! Invariants
@@ -40,6 +40,7 @@ pub(super) mod insert_batching;
 mod key_lookups;
 mod merge;
 mod new_row;
+mod pending_keys;
 mod plan;
 mod referring_rows;
 mod renewal;
@@ -59,7 +60,7 @@ pub(super) use assign::{RowCoercion, fitted, target_columns};
 pub(super) use autocommit::Autocommit;
 pub(super) use computed::RowRules;
 pub(super) use expressions::RowExpressions;
-pub(super) use foreign_keys::PendingKeys;
+pub(super) use pending_keys::PendingKeys;
 pub(super) use plan::{WritePlan, plan_of, prepare, prepare_in};
 pub(super) use renewal::{Basis, bound, is_current, is_unchanged};
 pub(super) use rerun::Start;

@@ -197,10 +197,11 @@ impl WritePlan {
         matches!(&self.action, Action::Insert(plan) if plan.target.table.keys.is_empty() && plan.target.table.triggers.is_empty())
     }
 
-    /// Foreign keys and triggers are looked after when it is done.
+    /// Actions of foreign keys, or triggers, may write when it is done.
     pub(super) fn has_followers(&self) -> bool {
         let table = self.table();
-        !table.foreign_keys.is_empty() || !table.referenced_by.is_empty() || !table.triggers.is_empty()
+        let only_adds = self.writing() == Writing::Insert && !self.upserts();
+        !only_adds && !table.referenced_by.is_empty() || !table.triggers.is_empty()
     }
 
     pub(super) fn upserts(&self) -> bool {

@@ -21,6 +21,7 @@ pub(super) enum Change {
     Remove,
     SetNull,
     SetDefault,
+    SetNewKey,
 }
 
 /// Removes the rows that refer to these keys, or gives them other values there. The table's defaults, checks and BEFORE
@@ -47,18 +48,26 @@ async fn change_rows(
 ) -> Result<()> {
     let event = match change {
         Change::Remove => Event::DELETE,
-        Change::SetNull | Change::SetDefault => Event { writing: Writing::Update, set: key.columns.clone() },
+        Change::SetNull | Change::SetDefault | Change::SetNewKey => {
+            Event { writing: Writing::Update, set: key.columns.clone() }
+        }
     };
     let referred = referred_columns(&*session.catalog().await, table);
     let rules = RowRules::of(session, table, Some(&event)).await?;
     begin(session, rules.as_ref()).await?;
     let coercion = RowCoercion::new(table, session.times()?);
     let places = (ADDRESS.len()..ADDRESS.len() + table.columns.len()).collect::<Vec<_>>();
+    let key_places = key.columns.iter().filter_map(|id| table.columns.iter().position(|column| column.id == *id));
+    let key_places = key_places.collect::<Vec<_>>();
+    let (mut removed, mut successors) = (Vec::new(), Vec::new());
     for batch in gone.rows_in(session, table, &key.columns).await? {
         let mut addresses = Addresses::of(&batch)?;
         let mut old = coercion.fit(&batch.project(&places).map_err(internal)?)?;
         let mut new = match change {
             Change::Remove => None,
+            Change::SetNewKey => {
+                Some(coercion.replaced(&old, &key_places, &batch.columns()[ADDRESS.len() + places.len()..])?)
+            }
             _ => Some(without_key(session, table, &key.columns, &old, change).await?),
         };
         if let Some(rules) = &rules {
@@ -70,15 +79,22 @@ async fn change_rows(
             }
             rules.written(Some(&old), new.as_ref(), false)?;
         }
-        let transaction = session.transaction();
-        match &new {
-            None => transaction.lock().await.remove(table, &addresses).await?,
-            Some(new) => transaction.lock().await.replace(table, &addresses, vec![new.clone()]).await?,
-        };
         let taken = referred.iter().copied().zip(columns_of(table, &old, &referred)?).collect::<Vec<_>>();
         take_away(session, table, &taken, new.as_ref()).await?;
+        removed.push(addresses);
+        successors.extend(new);
     }
-    Ok(())
+    if removed.is_empty() {
+        return Ok(());
+    }
+    // All at once, because a row may get the unique key that another one gives up.
+    let (transaction, removed) = (session.transaction(), Addresses::all(&removed));
+    let mut transaction = transaction.lock().await;
+    match successors.is_empty() {
+        true => transaction.remove(table, &removed).await?,
+        false => transaction.replace(table, &removed, successors).await?,
+    }
+    transaction.flush().await
 }
 
 /// The rows with NULL or the default in these columns.

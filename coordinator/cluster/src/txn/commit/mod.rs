@@ -47,6 +47,9 @@ pub(super) async fn run(mut txn: Transaction) -> Result<CommitSeq> {
     let cluster = Arc::clone(&ending.cluster);
     let ended = ending.carry_out(outputs).await;
     cluster.note_moment();
+    if let (Ok(seq), Some(known)) = (&ended, txn.own_keys.take_known()) {
+        cluster.key_cache.write().share(known, *seq);
+    }
     match repeated.get() {
         Some(former) => cluster.happened_before(*former).await,
         None => ended,
@@ -448,6 +451,7 @@ impl Cluster {
     /// Takes the transaction's place in the order of commits, under the commit lock.
     fn place(&self, txn: &Transaction) -> CommitSeq {
         let seq = self.sequence.open();
+        self.key_cache.write().note_removals(&txn.own_keys, seq);
         self.change_maps.write().note(&txn.written, seq);
         self.changes.lock().note(txn.touched.keys().copied(), seq, self.sequence.oldest());
         seq

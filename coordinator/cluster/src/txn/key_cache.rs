@@ -1,0 +1,211 @@
+//! The key cache: values of unique keys that plain tables are known to have. A foreign key that hits it needs no query.
+//!
+//! A transaction remembers the keys that it has written or found, and shares them when it has committed. Every write passes the
+//! leader, so the cache knows when a key may have gone. It does not know which one, and forgets all keys of that table.
+//!
+//! Invariants
+//! - A key that the cache has is visible to the transaction that asks, and no commit has removed it since. A miss means nothing.
+//! - A removal is noted when its commit takes its place in the order, so before it is visible and before its locks are released.
+//! - Rows that go without a removal (TRUNCATE, a restore, an asynchronous commit lost in a crash) change the table's `Basis`.
+
+use super::Transaction;
+use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
+use arrow::compute::cast;
+use arrow::row::{RowConverter, SortField};
+use definitions::TableDef;
+use proto::{ColumnId, CommitSeq, ReplicaId, TableId};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+/// About 500,000 integer keys. A full cache starts again empty.
+const SHARED_BYTES_MAX: usize = 32 << 20;
+const OWN_BYTES_MAX: usize = 8 << 20;
+/// What a key costs beyond its bytes.
+const ENTRY_BYTES: usize = 48;
+/// Larger batches bypass the cache: one query for all their rows costs little for each.
+const BATCH_ROWS_MAX: usize = 8192;
+/// Tables whose last removal is remembered. Dropped ones are among them.
+const REMOVALS_MAX: usize = 4096;
+
+/// The ids of its columns in ascending order, and then their values.
+type Key = Box<[u8]>;
+
+/// What all transactions share.
+#[derive(Default)]
+pub(super) struct KeyCache {
+    known: KnownKeys,
+    /// The last commit that may have removed keys of each table.
+    removals: HashMap<TableId, CommitSeq>,
+    /// The same for all other tables.
+    removals_floor: CommitSeq,
+}
+
+/// One transaction's part.
+#[derive(Default)]
+pub(super) struct OwnKeys {
+    known: KnownKeys,
+    /// Tables of which it may have removed keys. A rollback to a savepoint leaves them here.
+    removals: BTreeSet<TableId>,
+}
+
+#[derive(Default)]
+pub(super) struct KnownKeys {
+    tables: HashMap<TableId, TableKeys>,
+    bytes: usize,
+}
+
+struct TableKeys {
+    basis: Basis,
+    /// A removal after this commit makes all of them unknown.
+    since: CommitSeq,
+    /// Each with the first snapshot that is known to show it.
+    keys: HashMap<Key, CommitSeq>,
+    bytes: usize,
+}
+
+/// Where a table's rows are, and which unique keys it has.
+#[derive(PartialEq)]
+struct Basis {
+    /// Each with the generation of its node's link.
+    replicas: Vec<(ReplicaId, Option<u64>)>,
+    key_oids: Vec<u32>,
+    rewound: CommitSeq,
+}
+
+impl Transaction {
+    /// For each row of `values`, whether the cache lacks it. `columns` are those of a unique key of the table. The values
+    /// have the types of these columns, or are integers of another width.
+    pub fn uncached_keys(&self, table: &TableDef, columns: &[ColumnId], values: &[ArrayRef]) -> BooleanArray {
+        let Some((basis, keys)) = self.basis_of(table).zip(encoded(table, columns, values)) else {
+            return BooleanArray::from(vec![true; values.first().map_or(0, |column| column.len())]);
+        };
+        let (cache, snapshot) = (self.cluster.key_cache.read(), self.snapshot().seq());
+        let removed = cache.last_removal(table.id);
+        let own = self.own_keys.known.valid(table.id, &basis, removed);
+        let shared =
+            cache.known.valid(table.id, &basis, removed).filter(|_| !self.own_keys.removals.contains(&table.id));
+        let is_known = |key: &Key| {
+            own.iter().chain(&shared).any(|known| known.keys.get(key).is_some_and(|seen| *seen <= snapshot))
+        };
+        keys.iter().map(|key| Some(!key.as_ref().is_some_and(is_known))).collect()
+    }
+
+    /// Remembers keys that the transaction sees at its current snapshot. The arguments are those of `uncached_keys`.
+    pub fn cache_keys(&mut self, table: &TableDef, columns: &[ColumnId], values: &[ArrayRef]) {
+        let Some((basis, keys)) = self.basis_of(table).zip(encoded(table, columns, values)) else { return };
+        let (removed, since) = (self.cluster.key_cache.read().last_removal(table.id), self.snapshot().seq());
+        let keys = keys.into_iter().flatten().map(|key| (key, since)).collect();
+        self.own_keys.known.add(table.id, TableKeys { basis, since, keys, bytes: 0 }, removed, OWN_BYTES_MAX);
+    }
+
+    /// Remembers the keys of rows that it writes. If a node refuses them, the transaction or its savepoint is rolled back.
+    pub(super) fn cache_written_keys(&mut self, table: &TableDef, rows: &RecordBatch) {
+        let column = |id: &ColumnId| {
+            table.columns.iter().position(|column| column.id == *id).map(|at| Arc::clone(rows.column(at)))
+        };
+        for key in table.keys.iter().filter(|key| key.computed.is_none()) {
+            if let Some(values) = key.columns.iter().map(column).collect::<Option<Vec<_>>>() {
+                self.cache_keys(table, &key.columns, &values);
+            }
+        }
+    }
+
+    /// `None` for a table that has no rows of its own.
+    fn basis_of(&self, table: &TableDef) -> Option<Basis> {
+        let replicas = self.view.chunks(table.id).iter().flat_map(|chunk| &chunk.replicas).map(|replica| {
+            (replica.id, self.cluster.nodes.link(&replica.node).ok().and_then(|link| link.generation()))
+        });
+        let (replicas, key_oids) = (replicas.collect::<Vec<_>>(), table.keys.iter().map(|key| key.oid).collect());
+        (!replicas.is_empty()).then_some(Basis { replicas, key_oids, rewound: self.view.rewound() })
+    }
+}
+
+impl OwnKeys {
+    pub(super) fn note_removal(&mut self, table: TableId) {
+        self.known.forget(table);
+        self.removals.insert(table);
+    }
+
+    /// `None` if it knows none.
+    pub(super) fn take_known(&mut self) -> Option<KnownKeys> {
+        (!self.known.tables.is_empty()).then(|| std::mem::take(&mut self.known))
+    }
+}
+
+impl KeyCache {
+    /// Under the commit lock, as the commit takes its place.
+    pub(super) fn note_removals(&mut self, own: &OwnKeys, seq: CommitSeq) {
+        self.removals.extend(own.removals.iter().map(|table| (*table, seq)));
+        if self.removals.len() > REMOVALS_MAX {
+            (self.removals, self.removals_floor) = (HashMap::new(), seq);
+        }
+    }
+
+    /// Takes over what a transaction knew that has committed at `seq`.
+    pub(super) fn share(&mut self, known: KnownKeys, seq: CommitSeq) {
+        for (table, mut more) in known.tables {
+            more.keys.values_mut().for_each(|seen| *seen = seq);
+            let removed = self.last_removal(table);
+            self.known.add(table, more, removed, SHARED_BYTES_MAX);
+        }
+    }
+
+    fn last_removal(&self, table: TableId) -> CommitSeq {
+        self.removals.get(&table).copied().unwrap_or(self.removals_floor)
+    }
+}
+
+impl KnownKeys {
+    /// `removed` is the table's last removal.
+    fn valid(&self, table: TableId, basis: &Basis, removed: CommitSeq) -> Option<&TableKeys> {
+        self.tables.get(&table).filter(|known| removed <= known.since && known.basis == *basis)
+    }
+
+    fn add(&mut self, table: TableId, more: TableKeys, removed: CommitSeq, bytes_max: usize) {
+        let TableKeys { basis, since, keys, .. } = more;
+        if removed > since || keys.is_empty() {
+            return;
+        }
+        if self.bytes >= bytes_max {
+            *self = KnownKeys::default();
+        } else if self.valid(table, &basis, removed).is_none() {
+            self.forget(table);
+        }
+        let known =
+            self.tables.entry(table).or_insert_with(|| TableKeys { basis, since, keys: HashMap::new(), bytes: 0 });
+        for (key, seen) in keys {
+            let bytes = key.len() + ENTRY_BYTES;
+            if self.bytes < bytes_max && known.keys.insert(key, seen).is_none() {
+                known.bytes += bytes;
+                self.bytes += bytes;
+            }
+        }
+    }
+
+    fn forget(&mut self, table: TableId) {
+        self.bytes -= self.tables.remove(&table).map_or(0, |known| known.bytes);
+    }
+}
+
+/// A row has no key if it has a NULL, or an integer that its column cannot hold. `None`: the values bypass the cache.
+fn encoded(table: &TableDef, columns: &[ColumnId], values: &[ArrayRef]) -> Option<Vec<Option<Key>>> {
+    if values.first()?.len() > BATCH_ROWS_MAX {
+        return None;
+    }
+    let mut pairs = columns.iter().copied().zip(values).collect::<Vec<_>>();
+    pairs.sort_unstable_by_key(|(id, _)| *id);
+    let ids = pairs.iter().map(|(id, _)| id.0).chain([u32::MAX]).flat_map(u32::to_le_bytes).collect::<Vec<_>>();
+    let values = pairs.into_iter().map(|(id, values)| match table.column_by_id(id)?.ty.arrow() {
+        wanted if wanted == *values.data_type() => Some(Arc::clone(values)),
+        wanted if wanted.is_integer() && values.data_type().is_integer() => cast(values, &wanted).ok(),
+        _ => None,
+    });
+    let values = values.collect::<Option<Vec<ArrayRef>>>()?;
+    let fields = values.iter().map(|column| SortField::new(column.data_type().clone())).collect();
+    let rows = RowConverter::new(fields).ok()?.convert_columns(&values).ok()?;
+    let key = |at: usize| {
+        let is_whole = values.iter().all(|column| column.is_valid(at));
+        is_whole.then(|| [&ids[..], rows.row(at).data()].concat().into_boxed_slice())
+    };
+    Some((0..rows.num_rows()).map(key).collect())
+}

@@ -1,0 +1,177 @@
+//! The keys that a statement has referred to or taken away, until `foreign_keys` checks them or acts on them.
+
+use super::expressions::internal;
+use super::key_lookups::Lookups;
+use super::timing::Timing;
+use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
+use arrow::compute::{concat_batches, filter_record_batch};
+use arrow::datatypes::DataType;
+use arrow::row::{OwnedRow, RowConverter, SortField};
+use definitions::{ForeignKeyDef, ReferenceAction};
+use proto::{Error, Result, SqlState, TableId};
+use std::collections::HashSet;
+
+/// Different keys that one statement may refer to, of one foreign key.
+const KEYS_MAX: usize = 1_000_000;
+
+/// What happened to a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyEvent {
+    /// Rows refer to it now.
+    Referred,
+    Deleted,
+    Updated,
+}
+
+impl KeyEvent {
+    /// Whether rows are changed or refused at once, even if another row has the key by the end of the statement. All other
+    /// events are checks, which can be deferred.
+    pub(super) fn acts(self, key: &ForeignKeyDef) -> bool {
+        match self {
+            KeyEvent::Referred => false,
+            KeyEvent::Deleted => key.on_delete != ReferenceAction::NoAction,
+            KeyEvent::Updated => key.on_update != ReferenceAction::NoAction,
+        }
+    }
+}
+
+/// The keys that are still to be looked for.
+#[derive(Default)]
+pub(crate) struct PendingKeys {
+    keys: Vec<Keys>,
+    pub(super) timing: Timing,
+    /// They outlast transactions.
+    pub(super) lookups: Lookups,
+}
+
+/// Different keys of one foreign key.
+pub(super) struct Keys {
+    /// The table that refers.
+    pub table: TableId,
+    pub key: ForeignKeyDef,
+    pub event: KeyEvent,
+    /// At the commit only.
+    pub deferred: bool,
+    types: Vec<DataType>,
+    converter: RowConverter,
+    seen: HashSet<OwnedRow>,
+    /// The columns of the key. For ON UPDATE CASCADE, those of the new key follow.
+    batches: Vec<RecordBatch>,
+}
+
+impl PendingKeys {
+    /// # Errors
+    /// `54000` for too many different keys.
+    pub(super) fn note(
+        &mut self,
+        table: TableId,
+        key: &ForeignKeyDef,
+        event: KeyEvent,
+        columns: Vec<ArrayRef>,
+        at_commit: bool,
+    ) -> Result<()> {
+        let own = &columns[..key.columns.len()];
+        if own.iter().any(|column| column.null_count() == column.len()) {
+            return Ok(());
+        }
+        let deferred = at_commit || self.timing.defers(key) && !event.acts(key);
+        let types = own.iter().map(|column| column.data_type().clone()).collect::<Vec<_>>();
+        let wanted = (table, key.oid, event, deferred);
+        let at = match self.keys.iter().rposition(|keys| keys.kind() == wanted && keys.types == types) {
+            Some(at) => at,
+            None => {
+                let converter =
+                    RowConverter::new(types.iter().cloned().map(SortField::new).collect()).map_err(internal)?;
+                let (seen, batches) = (HashSet::new(), Vec::new());
+                self.keys.push(Keys { table, key: key.clone(), event, deferred, types, converter, seen, batches });
+                self.keys.len() - 1
+            }
+        };
+        self.keys[at].add(columns)
+    }
+
+    /// Keys that were looked for on an old snapshot, and are to be looked for again at the commit.
+    pub(super) fn repeat_at_commit(&mut self, mut keys: Keys) -> Result<()> {
+        let own = (0..keys.types.len()).collect::<Vec<_>>();
+        keys.deferred = true;
+        for batch in &mut keys.batches {
+            *batch = batch.project(&own).map_err(internal)?;
+        }
+        let has_room = |other: &Keys| {
+            other.kind() == keys.kind() && other.types == keys.types && other.seen.len() + keys.seen.len() <= KEYS_MAX
+        };
+        match self.keys.iter().rposition(has_room) {
+            Some(at) => keys.batches.iter().try_for_each(|batch| self.keys[at].add(batch.columns().to_vec()))?,
+            None => self.keys.push(keys),
+        }
+        Ok(())
+    }
+
+    /// Those of a statement that is taken back, or runs again.
+    pub fn forget_statement(&mut self) {
+        self.keys.retain(|keys| keys.deferred);
+    }
+
+    /// Those that are due at the end of the statement.
+    pub(super) fn take_noted(&mut self) -> PendingKeys {
+        PendingKeys { keys: self.take(false), ..PendingKeys::default() }
+    }
+
+    pub(super) fn put_back(&mut self, keys: PendingKeys) {
+        self.keys.extend(keys.keys);
+    }
+
+    /// Those that are not deferred any more become due. They are looked for at the commit again: what they find now may be
+    /// taken back to a savepoint.
+    pub(super) fn hasten(&mut self) -> Result<()> {
+        let due = self.keys.iter().filter(|keys| keys.deferred && !self.timing.defers(&keys.key));
+        let due = due.filter(|keys| !keys.event.acts(&keys.key));
+        let due = due.map(|keys| Ok((keys.table, keys.key.clone(), keys.event, keys.rows()?)));
+        for (table, key, event, rows) in due.collect::<Result<Vec<_>>>()? {
+            rows.map_or(Ok(()), |rows| self.note(table, &key, event, rows.columns().to_vec(), false))?;
+        }
+        Ok(())
+    }
+
+    pub fn clear(&mut self) {
+        (self.keys, self.timing) = Default::default();
+    }
+
+    pub(super) fn take(&mut self, at_commit: bool) -> Vec<Keys> {
+        let (due, later) = std::mem::take(&mut self.keys).into_iter().partition(|keys| at_commit || !keys.deferred);
+        self.keys = later;
+        due
+    }
+}
+
+impl Keys {
+    fn kind(&self) -> (TableId, u32, KeyEvent, bool) {
+        (self.table, self.key.oid, self.event, self.deferred)
+    }
+
+    /// Keys with a NULL refer to nothing.
+    fn add(&mut self, columns: Vec<ArrayRef>) -> Result<()> {
+        let own = &columns[..self.types.len()];
+        let rows = self.converter.convert_columns(own).map_err(internal)?;
+        let is_new = (0..rows.num_rows()).map(|row| {
+            let has_null = own.iter().any(|column| column.is_null(row));
+            Some(!has_null && self.seen.insert(rows.row(row).owned()))
+        });
+        let is_new = is_new.collect::<BooleanArray>();
+        if self.seen.len() > KEYS_MAX {
+            let text = format!("a statement cannot refer to more than {KEYS_MAX} keys by \"{}\"", self.key.name);
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
+        }
+        if is_new.true_count() > 0 {
+            let batch = RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|column| ("", column, true)));
+            let batch = batch.map_err(internal)?;
+            self.batches.push(filter_record_batch(&batch, &is_new).map_err(internal)?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn rows(&self) -> Result<Option<RecordBatch>> {
+        let Some(first) = self.batches.first() else { return Ok(None) };
+        concat_batches(&first.schema(), &self.batches).map(Some).map_err(internal)
+    }
+}
