@@ -13,6 +13,7 @@ use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{ColumnDef as ColumnAst, ColumnOption, Expr, IndexColumn, NullsDistinctOption, TableConstraint};
 use syntax::parse::fold;
 use types::PgType;
+use types::range::RangeType;
 
 /// PostgreSQL's limit on the columns of an index.
 pub const COLUMNS_MAX: usize = 32;
@@ -208,7 +209,9 @@ pub fn check_type(ty: &PgType) -> Result<()> {
         .hint(
             "You must specify an operator class for the index or define a default operator class for the data type.",
         )),
-        PgType::Jsonb | PgType::Array(_) | PgType::Interval => Err(unserved(&format!("a key over type {ty}"))),
+        PgType::Jsonb | PgType::Array(_) | PgType::Interval | PgType::Range(RangeType::Numeric) => {
+            Err(unserved(&format!("a key over type {ty}")))
+        }
         _ => Ok(()),
     }
 }

@@ -181,7 +181,9 @@ impl Binder<'_> {
 
     fn note_constant(&mut self, text: &str, ty: &PgType) {
         use PgType::{Date, Interval, Time, Timestamp, Timestamptz, Timetz};
-        if matches!(ty.innermost().0.unlimited(), Date | Time | Timetz | Timestamp | Timestamptz | Interval) {
+        if matches!(ty.innermost().0.unlimited(), Date | Time | Timetz | Timestamp | Timestamptz | Interval)
+            || ty.has_time_ranges()
+        {
             let text = text.to_ascii_lowercase();
             self.reads_zone = true;
             self.reads_clock |= CLOCK_WORDS.iter().any(|word| text.contains(word));

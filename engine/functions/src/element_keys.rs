@@ -16,6 +16,7 @@ use datafusion::logical_expr::{ColumnarValue, ReturnFieldArgs, ScalarFunctionArg
 use proto::Error;
 use std::sync::Arc;
 use types::numeric::{Numbers, NumericBuilder};
+use types::range::RangeType;
 use types::{PgType, jsonb_key};
 
 /// Takes integers and decimals too.
@@ -38,6 +39,9 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 pub(super) fn keys(values: &ArrayRef, list: &Field) -> Result<ArrayRef> {
     match PgType::from_field(list).as_ref().map(|ty| ty.innermost().0) {
         Some(PgType::Jsonb) => mapped(values, documents),
+        Some(PgType::Range(RangeType::Numeric)) => {
+            mapped(values, |ranges| super::ranges::keys(ranges, RangeType::Numeric))
+        }
         Some(PgType::Numeric(_)) => mapped(values, numerics),
         _ => Ok(canonical(values)),
     }

@@ -79,6 +79,7 @@ pub mod quantified;
 mod raise_error;
 pub mod range_frame;
 pub mod ranged;
+pub mod ranges;
 mod regexp;
 mod registry;
 mod regression;

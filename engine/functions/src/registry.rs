@@ -113,6 +113,7 @@ impl Registry {
             overlaps::functions(),
             quantified::functions(),
             raise_error::functions(),
+            super::ranges::functions(),
             regexp::functions(),
             row_text::functions(),
             sequences::functions(),

@@ -15,7 +15,7 @@ use super::plain::{
     bpchar, name, one_char, parse_bool, parse_bytea, parse_integer, parse_oid, parse_uuid, utf8, uuid_text, varchar,
 };
 use super::values::element_type;
-use super::{PgType, TimeContext, TimeWithZone, money_text, network, parse_money};
+use super::{Formatter, PgType, TimeContext, TimeWithZone, money_text, network, parse_money};
 use arrow::array::{
     Array, ArrayRef, BinaryBuilder, BooleanBuilder, Date32Builder, Decimal128Builder, Float32Builder, Float64Builder,
     Int16Builder, Int32Builder, Int64Builder, IntervalMonthDayNanoBuilder, ListArray, NullBufferBuilder, StringBuilder,
@@ -124,6 +124,7 @@ impl ColumnBuilder {
             | PgType::Macaddr
             | PgType::Money
             | PgType::Timetz
+            | PgType::Range(_)
             | PgType::Json
             | PgType::Jsonb
             | PgType::Record
@@ -221,6 +222,9 @@ impl ColumnBuilder {
             Values::Numeric(builder) => builder.append(&Numeric::parse(text)?.within(&self.ty)?),
             Values::Text(builder) if self.ty == PgType::Timetz => {
                 builder.append_value(TimeWithZone::parse(text, &self.context)?.to_string())
+            }
+            Values::Text(builder) if let PgType::Range(ty) = self.ty => {
+                builder.append_value(ty.text(&ty.parse(text, &self.context)?, &Formatter::UTC));
             }
             Values::Text(builder) => append_string(&self.ty, text, builder)?,
             Values::Bytes(builder) => builder.append_value(parse_bytea(text)?),

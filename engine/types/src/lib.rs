@@ -4,7 +4,7 @@
 //! Out: `ColumnText` and `ColumnBinary` (`text`, `binary`), over a column that `values` has brought into one of few
 //! layouts. In: `ColumnBuilder` (`builder`). Below them, one file per family of
 //! types: `plain`, `float`, `decimal` and `numeric`, `datetime` (with `calendar` and `zone`), `interval`, `limits` (of the
-//! precision of times), `json` (with `json_access`, `json_edit` and `json_value`) and `jsonb`, `money`, `network`, `array_text`.
+//! precision of times), `json` (with `json_access`, `json_edit` and `json_value`) and `jsonb`, `money`, `network`, `range`, `array_text`.
 //! `session_zone` is a zone together with the styles of a session, and `bucket` has the arithmetic of `time_bucket`.
 //!
 //! It knows no expressions, no DataFusion and no catalog: names behind `regclass` and the like are resolved elsewhere.
@@ -36,6 +36,7 @@ mod network;
 pub mod numeric;
 mod pg_type;
 mod plain;
+pub mod range;
 mod record;
 mod session_zone;
 mod text;

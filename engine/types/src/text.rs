@@ -9,7 +9,7 @@ use super::float::{FLOAT4_DIGITS, FLOAT8_DIGITS, write_float4, write_float8, wri
 use super::interval::write_interval;
 use super::plain::{write_bytea, write_escaped};
 use super::values::{Column, Values};
-use super::{PgType, Styles, TimeZone};
+use super::{PgType, Styles, TimeContext, TimeZone};
 use arrow::array::Array;
 use proto::Result;
 
@@ -82,6 +82,14 @@ fn write(column: &Column, row: usize, formatter: &Formatter, out: &mut Vec<u8>) 
         Values::Numeric(values) => values[row].write(out),
         Values::Text(values) => {
             let text = values.value(row);
+            if let PgType::Range(ty) = column.ty
+                && ty.has_times()
+                && *formatter != Formatter::UTC
+                && let Ok(range) = ty.parse(text, &TimeContext::UTC)
+            {
+                out.extend_from_slice(ty.text(&range, formatter).as_bytes());
+                return;
+            }
             out.extend_from_slice(text.as_bytes());
             if let PgType::Bpchar(Some(n)) = column.ty {
                 let padding = (n as usize).saturating_sub(text.chars().count());

@@ -97,7 +97,7 @@ impl Binder<'_> {
             }
             _ => {}
         }
-        let arguments = self.arguments(&name, written_arguments(&function.args))?;
+        let arguments = self.arguments(written_arguments(&function.args))?;
         if super::aggregates::has_aggregate_syntax(function) {
             let may_be_routine =
                 (function.within_group.is_empty() && function.over.is_none()) || functions(&name).is_empty();
@@ -120,7 +120,7 @@ impl Binder<'_> {
     }
 
     /// The `*` of `count(*)` is no argument.
-    pub(crate) fn arguments(&mut self, function: &str, written: &[FunctionArg]) -> Result<Vec<Given>> {
+    pub(crate) fn arguments(&mut self, written: &[FunctionArg]) -> Result<Vec<Given>> {
         let mut given: Vec<Given> = Vec::with_capacity(written.len());
         for argument in written {
             let (name, value) = match argument {
@@ -138,13 +138,6 @@ impl Binder<'_> {
                 return Err(errors::syntax(format!("argument name \"{name}\" used more than once")));
             }
             match value {
-                // There are no range types, so the bounds of a counter are two arguments.
-                FunctionArgExpr::Expr(Written::Function(range))
-                    if matches!(function, "counter_agg" | "gauge_agg" | "with_bounds")
-                        && parts(&range.name) == ["tstzrange"] =>
-                {
-                    given.extend(self.arguments("tstzrange", written_arguments(&range.args))?);
-                }
                 FunctionArgExpr::Expr(value) => given.push(Given { name, value: self.expression(value)? }),
                 FunctionArgExpr::QualifiedWildcard(relation) => {
                     given.push(Given { name, value: self.row_of(relation)? })

@@ -109,7 +109,7 @@ impl Binder<'_> {
     /// `state -> accessor(x)` is `accessor(state, x)`, or `accessor(x, state)` for those that take the state last.
     fn accessor(&mut self, state: Expr, accessor: &ast::Function) -> Result<Expr> {
         let name = self.function_name(&accessor.name)?;
-        let mut arguments = self.arguments(&name, super::calls::written_arguments(&accessor.args))?;
+        let mut arguments = self.arguments(super::calls::written_arguments(&accessor.args))?;
         arguments.insert(0, Given::unnamed(state));
         if arguments.len() > 1 && !super::calls::is_callable(&name, &arguments) {
             arguments.swap(0, 1);

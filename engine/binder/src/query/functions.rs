@@ -58,7 +58,7 @@ impl Binder<'_> {
         let own = alias.filter(|_| calls.len() == 1).map_or_else(|| bare.clone(), |alias| folded(&alias.name));
         let (mut sets, mut is_scalar) = (Vec::new(), calls.len() == 1 && !ordinality);
         for arguments in calls {
-            let arguments = self.arguments(name, arguments)?;
+            let arguments = self.arguments(arguments)?;
             let bound = match self.written_call(written, name, arguments)? {
                 Called::Function(bound) if matches!(bound.call.function.kind, Kind::Rows | Kind::Scalar) => bound,
                 other => {

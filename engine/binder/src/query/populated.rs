@@ -38,7 +38,7 @@ impl Binder<'_> {
             (name, if matches!(ty, PgType::Varchar(_) | PgType::Bpchar(_)) { PgType::Varchar(None) } else { ty })
         };
         let defined = self.row_type(ty)?.into_iter().map(uncut).collect();
-        let given = self.arguments(&function, json)?;
+        let given = self.arguments(json)?;
         let Called::Function(bound) = self.call(&function, given)? else { unreachable!("it is no form of SQL") };
         let set = self.set_call(bound.call, &bound.ty, defined, Role::Output);
         let mut columns = set.columns.clone();

@@ -32,7 +32,7 @@ pub fn bind_procedure_call(
     let mut binder = Binder::new(environment, parameters);
     let bound = binder.in_level(Level { clause: Clause::Function, ..Level::default() }, |binder| {
         let name = binder.function_name(&call.name)?;
-        let given = binder.arguments(&name, written_arguments(&call.args))?;
+        let given = binder.arguments(written_arguments(&call.args))?;
         match binder.chosen_routine(&call.name, &given)? {
             Some((routine, passed)) if routine.kind == RoutineKind::Procedure => {
                 Ok(Some((routine.oid, binder.selected_values(&routine, &passed, given)?)))

@@ -112,6 +112,10 @@ pub(super) fn accumulation(
             }
             (name, result_of(ty))
         }
+        name @ ("counter_agg" | "gauge_agg") => {
+            args = super::ranges::with_bounds_apart(&call.args, args, context)?;
+            (name, result_of(ty))
+        }
         "array_agg" if sorts_distinct_values(call) => ("array_agg", sorted_elements(call, ty)),
         name => (name, result_of(ty)),
     };
@@ -186,7 +190,9 @@ fn order(call: &tree::Aggregate, function: &str, value: &Value, context: &Contex
 
 /// The key of a value whose text does not sort as the value does.
 fn order_key(value: &Value, ty: &PgType) -> Result<Option<Value>> {
-    match key_function(ty).is_some_and(|key| orders_only(key) || key == NESTED_KEY || *ty == PgType::Jsonb) {
+    match key_function(ty)
+        .is_some_and(|key| orders_only(key) || key == NESTED_KEY || matches!(ty, PgType::Jsonb | PgType::Range(_)))
+    {
         true => Ok(comparable(vec![value.clone()], ty, true)?.pop()),
         false => Ok(None),
     }

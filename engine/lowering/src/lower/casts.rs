@@ -4,7 +4,7 @@
 //! becomes a literal, except from a text to a time: the text may be `'now'`, and plans are cached.
 
 use super::value::{Value, is_plain_text};
-use super::{Context, objects, rows};
+use super::{Context, objects, ranges, rows};
 use arrow::datatypes::{DataType, Field};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, Expr, ScalarFunctionArgs};
@@ -91,6 +91,10 @@ fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, conte
             }
         }
         (PgType::Time | PgType::Timestamptz, PgType::Timetz) => Value::call("timetz_of", vec![value]),
+        (PgType::Range(range), _) if range.has_times() => {
+            through_text(ranges::called("range_out", vec![value], *range)?)
+        }
+        (_, PgType::Range(range)) if range.has_times() => ranges::called("range_in", vec![value], *range),
         // A network loses the host. A cast to text adds the length of the network, unless it is the implicit one that
         // PostgreSQL lacks.
         (PgType::Inet, PgType::Cidr) => computed("network", vec![value], context),
@@ -147,6 +151,10 @@ fn to_array(value: Value, from: &PgType, to: &PgType, coercion: Coercion, contex
     if is_list && has_own_cast(given, leaf) {
         let message = format!("a cast of an array from {given} to {leaf}");
         return Err(raise(Error::unsupported(message)));
+    }
+    // The text of the whole array shows its ranges as the session does.
+    if from.has_time_ranges() && given != leaf {
+        return to_array(convert(value, &DataType::Utf8, context)?, &PgType::Text, to, coercion, context);
     }
     let is_text = leaf.arrow() == DataType::Utf8;
     if is_list && (!is_text || keeps_text(given, leaf)) {

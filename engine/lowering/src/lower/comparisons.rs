@@ -20,6 +20,7 @@ use semantics::rules::equality::orders_only;
 use semantics::rules::numerics::{NUMERIC_KEY, common_decimal};
 use tree::{Comparison, ExprKind};
 use types::numeric::Numbers;
+use types::range::RangeType;
 use types::{PgType, Zone};
 
 pub(super) fn compare(left: &tree::Expr, op: Comparison, right: &tree::Expr, context: &Context) -> Result<Value> {
@@ -113,8 +114,11 @@ pub(super) fn comparable(values: Vec<Value>, ty: &PgType, ordered: bool) -> Resu
 
 /// Whether values of the type, or the elements of such arrays, can be equal although Arrow tells them apart.
 pub(super) fn has_equality_key(ty: &PgType) -> bool {
-    use PgType::{Composite, Float4, Float8, Interval, Jsonb, Numeric};
-    matches!(ty.innermost().0.unlimited(), Composite(_) | Numeric(_) | Jsonb | Interval | Float4 | Float8)
+    use PgType::{Composite, Float4, Float8, Interval, Jsonb, Numeric, Range};
+    matches!(
+        ty.innermost().0.unlimited(),
+        Composite(_) | Numeric(_) | Jsonb | Interval | Float4 | Float8 | Range(RangeType::Numeric)
+    )
 }
 
 /// The numbers with their literals in the one type of all the others, if no literal changes its value by that.

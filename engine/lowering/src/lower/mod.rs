@@ -35,6 +35,7 @@ mod nodes;
 mod objects;
 mod operators;
 mod query;
+mod ranges;
 mod routines;
 mod rows;
 mod scalar;

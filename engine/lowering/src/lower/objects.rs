@@ -46,13 +46,22 @@ pub(super) fn named_type(ty: &PgType) -> Option<PgType> {
     }
 }
 
-/// The arguments of `function`, with names for the objects that it would print.
+/// As [`named_type`], but ranges of times become texts too, because a function would print them as they are stored.
+fn printed_type(ty: &PgType) -> Option<PgType> {
+    match ty {
+        PgType::Array(element) => Some(PgType::Array(Box::new(printed_type(element)?))),
+        ty if ty.has_time_ranges() => Some(PgType::Text),
+        ty => named_type(ty),
+    }
+}
+
+/// The arguments of `function`, with texts for the objects and ranges that it would print.
 pub(super) fn printed_arguments<'a>(function: &Signature, args: &'a [tree::Expr]) -> Cow<'a, [tree::Expr]> {
     let is_printer = || PRINTERS.contains(&function.name) || PRINTERS.contains(&function.implementation);
-    if args.iter().all(|arg| named_type(&arg.ty).is_none()) || !is_printer() {
+    if args.iter().all(|arg| printed_type(&arg.ty).is_none()) || !is_printer() {
         return Cow::Borrowed(args);
     }
-    let named = |arg: &tree::Expr| match named_type(&arg.ty) {
+    let named = |arg: &tree::Expr| match printed_type(&arg.ty) {
         Some(ty) => tree::Expr::new(ty, ExprKind::Cast(Box::new(arg.clone()), Coercion::Explicit)),
         None => arg.clone(),
     };

@@ -1,7 +1,7 @@
 //! Lowers scalar expressions: the dispatch by kind, boolean logic and CASE.
 
 use super::value::{Value, holds};
-use super::{Context, arrays, calls, casts, comparisons, constants, objects, operators, rows, vectors};
+use super::{Context, arrays, calls, casts, comparisons, constants, objects, operators, ranges, rows, vectors};
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::expr::Case;
@@ -76,6 +76,7 @@ fn lowered(expr: &tree::Expr, context: &Context) -> Result<Value> {
 /// A call of a function or an operator, whose arguments are lowered already.
 pub(super) fn called(call: &tree::Call, args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
     let value = match call.function.kind {
+        _ if let Some(range) = ranges::type_of(call, ty) => ranges::function(call, args, range)?,
         Kind::Operator => operators::operator(call, args, ty, context)?,
         _ => calls::function(call, args, ty, context)?,
     };

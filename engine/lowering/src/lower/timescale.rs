@@ -24,6 +24,7 @@ pub(super) fn function(call: &tree::Call, args: &[Value], ty: &PgType, context: 
             return Err(raise(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)));
         }
         INTERPOLATE => args[..1].to_vec(),
+        "with_bounds" => super::ranges::with_bounds_apart(&call.args, args.to_vec(), context)?,
         // The NULL tells the type of the values in the state.
         "into_array" => vec![args[0].clone(), Value::null(ty.innermost().0)?],
         _ => return Ok(None),

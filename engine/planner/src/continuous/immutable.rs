@@ -35,6 +35,7 @@ pub(super) fn is_immutable(expr: &Expr, schema: &DFSchema) -> bool {
 fn ignores_session(call: &Expr, name: &str, arguments: &[Expr], classes: &[Class]) -> bool {
     match (name, arguments) {
         ("", _) => classes.first() == classes.last(),
+        _ if name.starts_with(functions::ranges::PREFIX) => true,
         ("date_trunc", [_, _, _]) | ("to_timestamp", [_]) => true,
         ("extract" | "date_part", [Expr::Literal(ScalarValue::Utf8(Some(unit)), _), _]) => {
             unit.eq_ignore_ascii_case("epoch")

@@ -1,4 +1,4 @@
-//! `interval`, `jsonb`, addresses, enums, `money`, `timetz` and computed `numeric`: their equal values may be written differently (`1 day` and `24:00:00`, `1`
+//! `interval`, `jsonb`, addresses, enums, ranges, `money`, `timetz` and computed `numeric`: their equal values may be written differently (`1 day` and `24:00:00`, `1`
 //! and `1.0`), and Arrow sorts neither as PostgreSQL does. Where values are compared, sorted or grouped, a key takes their
 //! place that Arrow compares rightly; a group shows the first of its values. Arrays and rows of them get keys too.
 //!
@@ -27,14 +27,16 @@ use functions::network::INET_KEY;
 use functions::row_text::described;
 use functions::time_with_zone::TIMETZ_KEY;
 use functions::types::{NUMERIC, is_exact};
-use functions::{FUNCTIONS, call, raise};
+use functions::{FUNCTIONS, call, raise, ranges};
 use proto::Error;
 use std::sync::Arc;
 use types::PgType;
+use types::range::RangeType;
 
 /// Whether equal values are written alike, so that a key is needed only where they are sorted.
 pub fn orders_only(key: &str) -> bool {
     [INET_KEY, ENUM_KEY, CENTS, TIMETZ_KEY].contains(&key)
+        || [RangeType::Int8, RangeType::Date, RangeType::Timestamp].map(ranges::key_name).contains(&key)
 }
 
 /// The call of a type's `key_function`.
@@ -248,7 +250,7 @@ fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
                     .iter()
                     .any(|arg| equality_key_of(arg, schema).is_some_and(|key| key != NUMERIC_KEY)) =>
         {
-            let error = Error::unsupported("array_agg(DISTINCT …) of interval or jsonb values");
+            let error = Error::unsupported("array_agg(DISTINCT …) of interval, jsonb or numrange values");
             return Err(raise(error.hint("Remove the duplicates with SELECT DISTINCT in a subquery.")));
         }
         // The first in the order of keys.

@@ -49,6 +49,7 @@ pub(super) enum Category {
     Network,
     Number,
     Pseudo,
+    Range,
     String,
     Timespan,
     User,
@@ -200,6 +201,7 @@ pub(super) fn category(ty: &PgType) -> Category {
         Oid | Regclass | Regtype | Regproc | Regprocedure | Regnamespace | Regrole => Category::Number,
         Record | Composite(_) | Void | Unknown => Category::Pseudo,
         Text | Varchar(_) | Bpchar(_) | Name => Category::String,
+        Range(_) => Category::Range,
         Interval => Category::Timespan,
         Bytea | State(_) | Uuid | Macaddr | Json | Jsonb | Xid => Category::User,
     }

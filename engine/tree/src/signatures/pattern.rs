@@ -1,6 +1,7 @@
 //! The type of a parameter or result as the table declares it: which arguments it takes, and what it stands for in one call.
 
 use super::casts::{self, Category, Leniency, array_of};
+use types::range::RangeType;
 use types::{AggregateState, PgType};
 
 #[derive(Debug, Clone, PartialEq)]
@@ -11,6 +12,8 @@ pub(super) enum Pattern {
     Array(Family),
     /// `anyarray[]`, for results.
     DeeperArray(Family),
+    /// `anyrange`, whose subtype is `anyelement`.
+    Range,
     /// The state of one of these aggregates, or of any if none is named.
     State(Vec<&'static str>),
 }
@@ -66,6 +69,7 @@ impl Pattern {
             "anyenum" => Pattern::Element(Family::Same, Shape::Enum),
             "anyarray" => Pattern::Array(Family::Same),
             "anyarray[]" => Pattern::DeeperArray(Family::Same),
+            "anyrange" => Pattern::Range,
             "anycompatible" => Pattern::Element(Family::Compatible, Shape::Any),
             "anycompatiblenonarray" => Pattern::Element(Family::Compatible, Shape::NonArray),
             "anycompatiblearray" => Pattern::Array(Family::Compatible),
@@ -85,7 +89,7 @@ impl Pattern {
             Pattern::Any => (Pattern::Any, Pattern::Any),
             Pattern::Element(family, _) => (self.clone(), Pattern::Array(*family)),
             Pattern::Array(family) => (Pattern::Element(*family, Shape::NonArray), self.clone()),
-            Pattern::DeeperArray(_) | Pattern::State(_) => return None,
+            Pattern::DeeperArray(_) | Pattern::Range | Pattern::State(_) => return None,
         })
     }
 
@@ -123,7 +127,7 @@ impl Pattern {
             (Pattern::Element(..), _) | (Pattern::Array(_), PgType::Array(_)) => true,
             (Pattern::Array(_), _) => argument.vector_element().is_some(),
             (Pattern::State(aggregates), PgType::State(_)) => aggregates.is_empty() || self.is_exact(argument),
-            (Pattern::State(_), PgType::Bytea) => true,
+            (Pattern::State(_), PgType::Bytea) | (Pattern::Range, PgType::Range(_)) => true,
             _ => false,
         }
     }
@@ -143,6 +147,13 @@ impl Bindings {
     /// Returns `None` if the arguments of a family do not agree. A lenient match treats both families as `anycompatible`. A family
     /// whose arguments are all unknown stands for `text`.
     pub fn of(passed: &[(&Pattern, &PgType)], level: Leniency) -> Option<Bindings> {
+        // An untyped literal does not tell its range type, and no range type converts to another.
+        let mut ranges = passed.iter().filter(|(pattern, _)| **pattern == Pattern::Range).peekable();
+        let level = if ranges.peek().is_some() {
+            ranges.find_map(|(_, ty)| ty.as_range()).map(|_| Leniency::None)?
+        } else {
+            level
+        };
         let state = passed.iter().find(|(pattern, _)| matches!(pattern, Pattern::State(_)));
         let mut bindings = Bindings { first_state: state.map(|(_, ty)| as_state(ty)), ..Bindings::default() };
         for (family, bound) in [(Family::Same, &mut bindings.same), (Family::Compatible, &mut bindings.compatible)] {
@@ -157,6 +168,7 @@ impl Bindings {
                         elements.push(argument.vector_element().unwrap_or(argument.innermost().0));
                         dimensions = dimensions.max(argument.innermost().1);
                     }
+                    (Pattern::Range, PgType::Range(range)) if family == Family::Same => elements.push(range.subtype()),
                     (Pattern::State(_), _) if family == Family::Same => elements.push(match argument {
                         PgType::State(state) => state.value.as_ref().unwrap_or(&PgType::Unknown),
                         _ => &PgType::Unknown,
@@ -213,6 +225,7 @@ impl Bindings {
             Pattern::Element(family, _) => self.bound(*family).map(|bound| bound.element.clone()),
             Pattern::Array(family) => self.bound(*family).map(|bound| array(bound, 0)),
             Pattern::DeeperArray(family) => self.bound(*family).map(|bound| array(bound, 1)),
+            Pattern::Range => RangeType::over(&self.same.as_ref()?.element).map(PgType::Range),
             Pattern::State(aggregates) => match aggregates.first() {
                 None => self.first_state.clone(),
                 Some(aggregate) => {

@@ -9,12 +9,13 @@ type Index = HashMap<&'static str, Vec<Signature>>;
 
 pub(super) const OPERATOR_FILE: &str = include_str!("operators.txt");
 
-pub(super) const FUNCTION_FILES: [&str; 14] = [
+pub(super) const FUNCTION_FILES: [&str; 15] = [
     include_str!("math.txt"),
     include_str!("text.txt"),
     include_str!("times.txt"),
     include_str!("json.txt"),
     include_str!("arrays.txt"),
+    include_str!("ranges.txt"),
     include_str!("other.txt"),
     include_str!("aggregates.txt"),
     include_str!("windows.txt"),

@@ -9,6 +9,7 @@ mod spelling;
 use super::enumeration::Enumeration;
 use super::limits::TimeLimits;
 use super::numeric;
+use super::range::RangeType;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, IntervalUnit, TimeUnit};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -69,6 +70,7 @@ pub enum PgType {
     /// The state of a two-step aggregate. Clients and tables see a `bytea`.
     State(Box<AggregateState>),
     Regprocedure,
+    Range(RangeType),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -118,6 +120,12 @@ const TYPES: &[(PgType, u32, u32, &str, &str, i16)] = &[
     (PgType::Void, 2278, 0, "void", "void", 4),
     (PgType::Uuid, 2950, 2951, "uuid", "uuid", 16),
     (PgType::Jsonb, 3802, 3807, "jsonb", "jsonb", -1),
+    (PgType::Range(RangeType::Int4), 3904, 3905, "int4range", "int4range", -1),
+    (PgType::Range(RangeType::Numeric), 3906, 3907, "numrange", "numrange", -1),
+    (PgType::Range(RangeType::Timestamp), 3908, 3909, "tsrange", "tsrange", -1),
+    (PgType::Range(RangeType::Timestamptz), 3910, 3911, "tstzrange", "tstzrange", -1),
+    (PgType::Range(RangeType::Date), 3912, 3913, "daterange", "daterange", -1),
+    (PgType::Range(RangeType::Int8), 3926, 3927, "int8range", "int8range", -1),
     (PgType::Regnamespace, 4089, 4090, "regnamespace", "regnamespace", 4),
     (PgType::Regrole, 4096, 4097, "regrole", "regrole", 4),
 ];
@@ -182,10 +190,19 @@ impl PgType {
         }
     }
 
+    pub fn as_range(&self) -> Option<RangeType> {
+        if let PgType::Range(range) = self { Some(*range) } else { None }
+    }
+
+    /// Whether it is a range of dates or timestamps, or an array of them. A session may show other texts than the column holds.
+    pub fn has_time_ranges(&self) -> bool {
+        self.innermost().0.as_range().is_some_and(RangeType::has_times)
+    }
+
     /// Types that are text in Arrow only: each has texts of its own, and checks what it is given.
     pub fn has_own_text(&self) -> bool {
-        use PgType::{Cidr, Enum, Inet, Json, Jsonb, Macaddr, Money, Timetz, Uuid};
-        matches!(self, Enum(_) | Uuid | Inet | Cidr | Macaddr | Money | Timetz | Json | Jsonb)
+        use PgType::{Cidr, Enum, Inet, Json, Jsonb, Macaddr, Money, Range, Timetz, Uuid};
+        matches!(self, Enum(_) | Uuid | Inet | Cidr | Macaddr | Money | Timetz | Json | Jsonb | Range(_))
     }
 
     /// The name that `parse` reads whoever asks: of a user's own type, all there is to it.
@@ -261,6 +278,7 @@ impl PgType {
         match (self.unlimited(), other.unlimited()) {
             (PgType::Array(left), PgType::Array(right)) => left.same_as(right),
             (PgType::Enum(left), PgType::Enum(right)) => left.oid == right.oid,
+            (PgType::Range(left), PgType::Range(right)) => left == right,
             (PgType::Composite(left), PgType::Composite(right)) => {
                 left.len() == right.len() && left.iter().zip(right).all(|((_, left), (_, right))| left.same_as(right))
             }
@@ -371,6 +389,7 @@ impl PgType {
             | PgType::Macaddr
             | PgType::Money
             | PgType::Timetz
+            | PgType::Range(_)
             | PgType::Json
             | PgType::Jsonb
             | PgType::Record

@@ -32,6 +32,7 @@ fn example(function: &str, parameter: &str) -> PgType {
             name: "e".to_owned(),
             labels: vec!["a".to_owned()],
         })),
+        "anyrange" => PgType::Range(types::range::RangeType::Timestamptz),
         "char" => PgType::Char,
         "record" => PgType::Composite(vec![("a".to_owned(), PgType::Int4)]),
         name if name.starts_with("state") => PgType::Bytea,

@@ -1,0 +1,145 @@
+//! Functions and operators of the range types, which `types::range` computes. All range types are text in Arrow, so each
+//! function but the keys has a further, last argument: a NULL of the subtype.
+
+use super::output::Output;
+use super::scalar::{Call, Function, Overload, raise, session_now};
+use super::{literal, text_form};
+use arrow::array::{ArrayRef, AsArray, BinaryArray, BooleanArray};
+use arrow::datatypes::DataType;
+use datafusion::common::Result;
+use datafusion::logical_expr::ScalarUDF;
+use proto::Error;
+use std::sync::Arc;
+use types::range::{Point, Range, RangeType};
+use types::{Formatter, PgType};
+
+/// The names of these functions, and no others, begin with it. The keys are an exception.
+pub const PREFIX: &str = "range_";
+/// `(lower, upper, brackets)`.
+pub const CONSTRUCTOR: &str = "range_of";
+
+/// The function that gives bytes in the order of the ranges.
+pub fn key_name(ty: RangeType) -> &'static str {
+    match ty {
+        RangeType::Int4 | RangeType::Int8 => "intrange_key",
+        RangeType::Numeric => "numrange_key",
+        RangeType::Date => "daterange_key",
+        RangeType::Timestamp | RangeType::Timestamptz => "tsrange_key",
+    }
+}
+
+pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
+    let bytes = |types: &[DataType]| Some(Overload::new(types, DataType::Binary));
+    let text = |types: &[DataType]| Some(Overload::new(types, DataType::Utf8));
+    let truth = |types: &[DataType]| Some(Overload::new(types, DataType::Boolean));
+    let point = |types: &[DataType]| Some(Overload::new(types, types.last()?.clone()));
+    let of_text = |types: &[DataType]| Some(Overload::new([DataType::Utf8, types.last()?.clone()], DataType::Utf8));
+    let functions = [
+        Function::new(key_name(RangeType::Int8), bytes, |call| keys(&call.array(0)?, RangeType::Int8)),
+        Function::new(key_name(RangeType::Numeric), bytes, |call| keys(&call.array(0)?, RangeType::Numeric)),
+        Function::new(key_name(RangeType::Date), bytes, |call| keys(&call.array(0)?, RangeType::Date)),
+        Function::new(key_name(RangeType::Timestamp), bytes, |call| keys(&call.array(0)?, RangeType::Timestamptz)),
+        Function::new(CONSTRUCTOR, text, constructed),
+        Function::new("range_in", of_text, read).stable(),
+        Function::new("range_out", text, shown).stable(),
+        Function::new("range_lower", point, |call| points(call, |_, range| range.lower().cloned())),
+        Function::new("range_upper", point, |call| points(call, |_, range| range.upper().cloned())),
+        Function::new("range_least", point, |call| points(call, least)),
+        Function::new("range_greatest", point, |call| points(call, greatest)),
+        Function::new("range_start", point, |call| points(call, |ty, range| range.lower().and(least(ty, range)))),
+        Function::new("range_end", point, |call| points(call, end)),
+        Function::new("range_empty", truth, |call| tested(call, Range::is_empty)),
+        Function::new("range_lower_inc", truth, |call| tested(call, Range::includes_lower)),
+        Function::new("range_upper_inc", truth, |call| tested(call, Range::includes_upper)),
+        Function::new("range_lower_inf", truth, |call| tested(call, Range::is_unbounded_below)),
+        Function::new("range_upper_inf", truth, |call| tested(call, Range::is_unbounded_above)),
+        Function::new("range_contains_elem", truth, contains_element),
+        Function::new("range_contains", truth, |call| compared(call, Range::contains)),
+        Function::new("range_overlaps", truth, |call| compared(call, Range::overlaps)),
+        Function::new("range_before", truth, |call| compared(call, Range::is_before)),
+        Function::new("range_overleft", truth, |call| compared(call, Range::ends_no_later)),
+        Function::new("range_overright", truth, |call| compared(call, Range::starts_no_earlier)),
+        Function::new("range_adjacent", truth, |call| compared(call, Range::is_adjacent)),
+        Function::new("range_union", text, |call| combined(call, Range::union)),
+        Function::new("range_minus", text, |call| combined(call, Range::difference)),
+        Function::new("range_intersect", text, |call| combined(call, |a, b| Ok(a.intersection(b)))),
+        Function::new("range_merge", text, |call| combined(call, |a, b| Ok(a.merge(b)))),
+    ];
+    functions.into_iter().map(Function::udf).collect()
+}
+
+fn range_type(call: &Call) -> Result<RangeType> {
+    let subtype = call.args.last().and_then(|null| PgType::from_arrow(&null.data_type()));
+    subtype.as_ref().and_then(RangeType::over).ok_or_else(|| raise(Error::internal("a range has no subtype")))
+}
+
+/// The value of an argument in each row. A constant is parsed once.
+fn ranges(call: &Call, argument: usize) -> Result<impl Iterator<Item = Option<Range>>> {
+    let ranges =
+        range_type(call)?.ranges(&call.scalar(argument).map_or_else(|| call.array(argument), |one| one.to_array())?);
+    let ranges = ranges.map_err(raise)?;
+    Ok((0..call.rows).map(move |row| ranges[row % ranges.len()].clone()))
+}
+
+fn column(call: &Call, ranges: impl Iterator<Item = Option<proto::Result<Range>>>) -> Result<ArrayRef> {
+    let (ty, mut output) = (range_type(call)?, Output::new(call));
+    for range in ranges {
+        output.append_option(range.transpose().map_err(raise)?.map(|range| ty.text(&range, &Formatter::UTC)))?;
+    }
+    output.texts()
+}
+
+pub(super) fn keys(column: &ArrayRef, ty: RangeType) -> Result<ArrayRef> {
+    let ranges = ty.ranges(column).map_err(raise)?;
+    Ok(Arc::new(ranges.iter().map(|range| range.as_ref().map(Range::sort_key)).collect::<BinaryArray>()))
+}
+
+fn constructed(call: &Call) -> Result<ArrayRef> {
+    let ranges = range_type(call)?.constructed(&call.array(0)?, &call.array(1)?, &call.array(2)?).map_err(raise)?;
+    column(call, ranges.into_iter().map(|range| Some(Ok(range))))
+}
+
+fn read(call: &Call) -> Result<ArrayRef> {
+    let (texts, ty) = (call.array(0)?, PgType::Range(range_type(call)?));
+    literal::parse_array(texts.as_string(), &ty, call.zone()?, session_now(call.config)).map_err(raise)
+}
+
+fn shown(call: &Call) -> Result<ArrayRef> {
+    text_form::to_text_as(&call.array(0)?, &PgType::Range(range_type(call)?), call.zone()?)
+}
+
+fn points(call: &Call, point: fn(RangeType, &Range) -> Option<Point>) -> Result<ArrayRef> {
+    let ty = range_type(call)?;
+    Ok(ty.point_column(&ranges(call, 0)?.map(|range| point(ty, &range?)).collect::<Vec<_>>()))
+}
+
+fn least(ty: RangeType, range: &Range) -> Option<Point> {
+    Some(Point::Integer(ty.least_and_greatest(range).0))
+}
+
+fn greatest(ty: RangeType, range: &Range) -> Option<Point> {
+    Some(Point::Integer(ty.least_and_greatest(range).1))
+}
+
+/// The first value after a range that has an upper bound.
+fn end(ty: RangeType, range: &Range) -> Option<Point> {
+    range.upper().map(|_| Point::Integer(ty.least_and_greatest(range).1.saturating_add(1)))
+}
+
+fn tested(call: &Call, holds: fn(&Range) -> bool) -> Result<ArrayRef> {
+    Ok(Arc::new(ranges(call, 0)?.map(|range| range.as_ref().map(holds)).collect::<BooleanArray>()))
+}
+
+fn contains_element(call: &Call) -> Result<ArrayRef> {
+    let pairs = ranges(call, 0)?.zip(range_type(call)?.points(&call.array(1)?).map_err(raise)?);
+    Ok(Arc::new(pairs.map(|(range, point)| Some(range?.contains_point(point?))).collect::<BooleanArray>()))
+}
+
+fn compared(call: &Call, holds: fn(&Range, &Range) -> bool) -> Result<ArrayRef> {
+    let pairs = ranges(call, 0)?.zip(ranges(call, 1)?);
+    Ok(Arc::new(pairs.map(|(left, right)| Some(holds(&left?, &right?))).collect::<BooleanArray>()))
+}
+
+fn combined(call: &Call, combine: fn(&Range, &Range) -> proto::Result<Range>) -> Result<ArrayRef> {
+    column(call, ranges(call, 0)?.zip(ranges(call, 1)?).map(|(left, right)| Some(combine(&left?, &right?))))
+}
