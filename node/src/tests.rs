@@ -102,6 +102,7 @@ fn table() -> TableDef {
         query: None,
         comment: None,
         security: Default::default(),
+        partition: Default::default(),
         known_schema: Default::default(),
     }
 }

@@ -27,7 +27,9 @@ impl CatalogState {
     /// PostgreSQL's error for what the change runs into; the state is then as it was.
     pub fn apply(&mut self, change: &CatalogChange) -> Result<()> {
         self.check_expressions(change)?;
+        self.check_in_tree(change)?;
         self.apply_alone(change)?;
+        self.follow_in_tree(change)?;
         self.follow_in_partials(change)
     }
 
@@ -143,6 +145,7 @@ impl CatalogState {
                 Ok(())
             }
             C::DropSequence(id) => self.drop_sequence(*id),
+            C::Partition(table, change) => self.change_partition(*table, change),
             C::CreateEnum(def) => self.create_enum(def),
             C::AlterEnum(def) => self.alter_enum(def),
             C::DropEnum(oid) => self.drop_enum(*oid),

@@ -217,6 +217,7 @@ impl CatalogState {
     }
 
     pub(super) fn forget_table(&mut self, id: TableId) {
+        self.forget_partitions(id);
         self.discard_chunks(id);
         self.forget_foreign_keys(id, |_| true);
         Arc::make_mut(&mut self.grants).remove(&id);
@@ -285,7 +286,7 @@ impl CatalogState {
     }
 
     fn alter_column(&mut self, table: TableId, column: ColumnId, alteration: &ColumnAlteration) -> Result<()> {
-        let has_rows = !self.chunks(table).is_empty();
+        let has_rows = alteration.ty.is_some() && self.has_chunks(self.root_of(table));
         let column = self.edit_column(table, column)?;
         column.nullable = alteration.nullable.unwrap_or(column.nullable);
         if let Some(default) = &alteration.default {

@@ -395,6 +395,7 @@ pub enum CatalogChange {
         table: TableId,
         query: ViewQuery,
     },
+    Partition(TableId, super::PartitionChange),
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

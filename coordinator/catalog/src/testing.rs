@@ -55,6 +55,7 @@ pub fn conditions(oid: u32, nodes: &[&str]) -> TableDef {
         query: None,
         comment: None,
         security: Default::default(),
+        partition: Default::default(),
         known_schema: Default::default(),
     }
 }

@@ -202,6 +202,7 @@ pub fn new_table(session: &dyn Context, schema: String, name: String) -> TableDe
         query: None,
         comment: None,
         security: Default::default(),
+        partition: Default::default(),
         known_schema: Default::default(),
     }
 }

@@ -1,23 +1,36 @@
-//! Rows get the columns of their table's computed keys (`definitions::computed_key`), whoever writes them.
+//! Rows get the columns of their table's computed keys (`definitions::computed_key`), whoever writes them. The
+//! expressions of partition keys are computed here too.
 
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::Schema;
 use async_trait::async_trait;
 use cluster::ingest::ComputedKeys;
 use definitions::computed_key::ComputedKey;
-use definitions::{ColumnDef, TableDef};
-use lowering::KeyPlan;
+use definitions::partition::KeyItem;
+use definitions::{ColumnDef, Settings, TableDef};
+use lowering::{Evaluator, KeyPlan, Surroundings};
 use parking_lot::Mutex;
-use proto::{Error, Result};
+use proto::{ColumnId, Error, Result};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tree::{Column, ColumnRef, Stored};
 
 const PLANS_MAX: usize = 1024;
+/// They are searched one by one.
+const EXPRESSIONS_MAX: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct KeyValues {
     /// By the oid of the key.
     plans: Mutex<BTreeMap<u32, Arc<Known>>>,
+    expressions: Mutex<Vec<Arc<PartitionExpression>>>,
+}
+
+/// Its inputs are the columns that it reads.
+struct PartitionExpression {
+    stored: Stored,
+    evaluator: Evaluator,
+    surroundings: Surroundings,
 }
 
 /// A plan, and what it was made for.
@@ -28,6 +41,28 @@ struct Known {
 }
 
 impl KeyValues {
+    fn expression(&self, table: &TableDef, stored: &Stored) -> Result<Arc<PartitionExpression>> {
+        if let Some(known) = self.expressions.lock().iter().find(|known| known.stored == *stored) {
+            return Ok(Arc::clone(known));
+        }
+        let input = |id: ColumnId| {
+            let column = table.column_by_id(id).expect("a column of a partition key is never dropped");
+            Column { id: ColumnRef(id.0), name: column.name.clone(), ty: column.ty.clone() }
+        };
+        let (inputs, settings) =
+            (stored.columns().iter().map(|read| input(read.id)).collect::<Vec<_>>(), Settings::default());
+        let evaluator = Evaluator::new(&[stored.over(&|read| input(read.id).read())?], &inputs, &settings)?;
+        let known = Arc::new(PartitionExpression {
+            stored: stored.clone(),
+            evaluator,
+            surroundings: Surroundings::alone(&settings),
+        });
+        let mut all = self.expressions.lock();
+        all.truncate(EXPRESSIONS_MAX - 1);
+        all.insert(0, Arc::clone(&known));
+        Ok(known)
+    }
+
     fn known(&self, table: &TableDef, oid: u32, key: &ComputedKey) -> Result<Arc<Known>> {
         let known = self.plans.lock().get(&oid).cloned();
         if let Some(known) = known.filter(|known| known.columns == table.columns && known.key == *key) {
@@ -46,6 +81,21 @@ impl KeyValues {
 
 #[async_trait]
 impl ComputedKeys for KeyValues {
+    fn partition_values(&self, table: &TableDef, item: &KeyItem, rows: &RecordBatch) -> Result<ArrayRef> {
+        let column = |id: ColumnId| {
+            let at = table.columns.iter().position(|column| column.id == id);
+            at.map(|at| Arc::clone(rows.column(at))).ok_or_else(|| cluster::txn::redefined(&table.name))
+        };
+        let stored = match item {
+            KeyItem::Column(id) => return column(*id),
+            KeyItem::Expression(stored) => stored,
+        };
+        let inputs = stored.columns().iter().map(|read| column(read.id)).collect::<Result<Vec<_>>>()?;
+        let known = self.expression(table, stored)?;
+        let ready = known.evaluator.ready(&known.surroundings)?;
+        Ok(ready.evaluate(|at| Ok(Arc::clone(&inputs[at])), rows.num_rows())?.remove(0))
+    }
+
     async fn appended(&self, table: &TableDef, rows: RecordBatch) -> Result<RecordBatch> {
         let (mut fields, mut columns) = (rows.schema().fields().to_vec(), rows.columns().to_vec());
         for (oid, key) in table.computed_keys() {

@@ -1,6 +1,7 @@
 //! What the catalog keeps of a relation, and what a statement inherits from its session.
 //!
 //! `table` has columns, keys and partitioning, and `computed_key` the unique indexes that are partial or over expressions.
+//! `partition` has declarative partitioning.
 //! `chunk` has chunks and their replicas, and `placement` says which hash slot a row belongs to. `view`, `policy` and
 //! `continuous` describe views, row-level policies and continuous aggregates. `settings` are those of a statement.
 //!
@@ -14,6 +15,7 @@ pub mod chunk;
 pub mod computed_key;
 pub mod continuous;
 mod date_parsing;
+pub mod partition;
 pub mod placement;
 pub mod policy;
 mod settings;

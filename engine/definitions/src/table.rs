@@ -333,6 +333,8 @@ pub struct TableDef {
     pub query: Option<crate::view::Materialized>,
     #[serde(default)]
     pub security: crate::policy::RowSecurity,
+    #[serde(default, skip_serializing_if = "crate::partition::PartitionDef::is_empty")]
+    pub partition: crate::partition::PartitionDef,
     pub comment: Option<String>,
     #[serde(skip)]
     pub known_schema: KnownSchema,
@@ -360,6 +362,7 @@ impl TableDef {
     pub fn has_rules_of(&self, other: &TableDef) -> bool {
         (&self.checks, &self.triggers, &self.security) == (&other.checks, &other.triggers, &other.security)
             && (&self.foreign_keys, &self.referenced_by) == (&other.foreign_keys, &other.referenced_by)
+            && self.partition == other.partition
     }
 
     pub fn column(&self, name: &str) -> Option<&ColumnDef> {

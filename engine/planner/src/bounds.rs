@@ -214,6 +214,10 @@ pub(crate) fn surviving(
     chunks: &[Arc<ChunkDef>],
     predicates: &[ColumnPredicate],
 ) -> Vec<Arc<ChunkDef>> {
+    if let Some(scheme) = table.partition.scheme.as_ref().filter(|_| !predicates.is_empty()) {
+        let partitions = scheme.surviving(table, predicates);
+        return chunks.iter().filter(|chunk| partitions.contains(&chunk.table)).cloned().collect();
+    }
     let Some(hypertable) = &table.hypertable else { return chunks.to_vec() };
     let times = time_bounds(table, hypertable, predicates);
     let slots = slot_bounds(hypertable, predicates);

@@ -208,7 +208,7 @@ pub(crate) fn unique_keys(scan: &TableScan) -> Vec<Vec<String>> {
         return Vec::new();
     };
     let name = |id: &ColumnId| table.column_by_id(*id).map(|column| column.name.clone());
-    let keys = table.keys.iter().map(|key| key.columns.iter().map(name).collect::<Option<Vec<_>>>());
+    let keys = table.valid_keys().map(|key| key.columns.iter().map(name).collect::<Option<Vec<_>>>());
     keys.flatten().collect()
 }
 

@@ -42,6 +42,33 @@ impl Blocks {
         blocks.push((block, bytes));
     }
 
+    /// Rows for all replicas that the chunks list; `ranked` in their order, else all of rank 0.
+    ///
+    /// # Errors
+    /// 54000 for a single row that no message can carry.
+    pub(crate) fn add_rows(
+        &mut self,
+        layout: &ChunkLayout,
+        routed: Vec<(Arc<ChunkDef>, RecordBatch)>,
+        ranked: bool,
+    ) -> Result<()> {
+        for (chunk, rows) in routed {
+            for piece in pieces(&rows) {
+                let body = checked_body(encode_body(&piece)?)?;
+                for (rank, replica) in chunk.replicas.iter().enumerate() {
+                    let write = ChunkWrite {
+                        chunk: replica.id,
+                        layout: layout.clone(),
+                        kind: WriteKind::Insert,
+                        body: body.clone(),
+                    };
+                    self.add(&chunk, if ranked { rank } else { 0 }, &replica.node, write);
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// By rank, then by node.
     pub(crate) fn finish(self) -> Vec<Block> {
         self.0.into_values().flatten().map(|(block, _)| block).collect()
@@ -53,33 +80,6 @@ impl Block {
     pub(crate) fn has_room_for(&self, writes: &[ChunkWrite]) -> bool {
         self.writes.iter().chain(writes).map(|write| write.body.len()).sum::<usize>() <= BLOCK_BYTES
     }
-}
-
-/// For all replicas that the chunks list; `ranked` in their order, else all of rank 0.
-///
-/// # Errors
-/// 54000 for a single row that no message can carry.
-pub(crate) fn blocks(
-    layout: &ChunkLayout,
-    routed: Vec<(Arc<ChunkDef>, RecordBatch)>,
-    ranked: bool,
-) -> Result<Vec<Block>> {
-    let mut blocks = Blocks::default();
-    for (chunk, rows) in routed {
-        for piece in pieces(&rows) {
-            let body = checked_body(encode_body(&piece)?)?;
-            for (rank, replica) in chunk.replicas.iter().enumerate() {
-                let write = ChunkWrite {
-                    chunk: replica.id,
-                    layout: layout.clone(),
-                    kind: WriteKind::Insert,
-                    body: body.clone(),
-                };
-                blocks.add(&chunk, if ranked { rank } else { 0 }, &replica.node, write);
-            }
-        }
-    }
-    Ok(blocks.finish())
 }
 
 /// # Errors

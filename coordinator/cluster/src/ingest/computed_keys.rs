@@ -1,8 +1,9 @@
 //! Unique indexes that are partial or over expressions are stored as extra columns. SQL computes their values.
 
-use arrow::array::RecordBatch;
+use arrow::array::{ArrayRef, RecordBatch};
 use async_trait::async_trait;
 use definitions::TableDef;
+use definitions::partition::KeyItem;
 use proto::Result;
 
 /// Supplied by the SQL layer: see `Cluster::compute_keys_with`.
@@ -13,4 +14,10 @@ pub trait ComputedKeys: Send + Sync + 'static {
     /// # Errors
     /// Of evaluating the expressions.
     async fn appended(&self, table: &TableDef, rows: RecordBatch) -> Result<RecordBatch>;
+
+    /// The values of one item of a partition key, for rows that have the table's columns.
+    ///
+    /// # Errors
+    /// Of evaluating its expression.
+    fn partition_values(&self, table: &TableDef, item: &KeyItem, rows: &RecordBatch) -> Result<ArrayRef>;
 }

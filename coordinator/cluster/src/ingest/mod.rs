@@ -13,14 +13,16 @@ mod check;
 mod computed_keys;
 pub mod copy;
 mod new_chunks;
+mod partitions;
 mod removal;
 mod route;
 mod staging;
 
-pub(crate) use blocks::{Block, Blocks, blocks};
+pub(crate) use blocks::{Block, Blocks};
 pub use check::{check, check_nulls};
 pub use computed_keys::ComputedKeys;
 pub(crate) use new_chunks::{NewChunks, Site};
+pub use partitions::{Router, reordered};
 pub use removal::{Addresses, Met};
 pub use route::route;
 pub use staging::is_node_failure;

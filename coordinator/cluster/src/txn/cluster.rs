@@ -180,6 +180,12 @@ impl Cluster {
         keys.appended(table, rows).await
     }
 
+    /// Finds the partitions for rows of `table`.
+    pub fn router<'a>(&'a self, catalog: &'a CatalogState, table: &'a TableDef) -> Result<crate::ingest::Router<'a>> {
+        let keys = self.computed_keys.get().ok_or_else(|| Error::internal("this cluster cannot compute keys"))?;
+        Ok(crate::ingest::Router { catalog, table, keys: &**keys })
+    }
+
     fn new(
         clock: Arc<dyn Clock>,
         options: ClusterOptions,

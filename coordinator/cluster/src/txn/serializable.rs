@@ -80,7 +80,7 @@ impl Changes {
     ) -> Result<()> {
         let reads = reads.0.lock();
         let changed = |chunk: &ChunkId| self.youngest.get(chunk).is_some_and(|seq| *seq > snapshot);
-        let chunks = |catalog: &CatalogState, table| catalog.chunks(table).iter().map(|chunk| chunk.id).collect();
+        let chunks = |catalog: &CatalogState, table| catalog.chunks_in(table).map(|chunk| chunk.id).collect();
         let other_chunks = |table: &TableId| {
             let (before, now): (BTreeSet<_>, BTreeSet<_>) = (chunks(base, *table), chunks(newest, *table));
             before != now

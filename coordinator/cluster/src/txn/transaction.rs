@@ -219,6 +219,18 @@ impl Transaction {
         (!Arc::ptr_eq(known, newest) && known != newest).then(|| (Arc::clone(known), Arc::clone(newest)))
     }
 
+    /// Whether another transaction has changed the tree of partitions that the table is part of, or is now.
+    pub fn has_outdated_tree(&self, table: TableId) -> bool {
+        let newest = self.cluster.catalog.current();
+        let is_in_tree = |catalog: &CatalogState| catalog.table_by_id(table).is_some_and(|it| !it.partition.is_empty());
+        if Arc::ptr_eq(&newest, &self.base) || !(is_in_tree(&newest) || is_in_tree(&self.base)) {
+            return false;
+        }
+        let (known, now) = (self.base.tree(self.base.root_of(table)), newest.tree(newest.root_of(table)));
+        known.len() != now.len()
+            || known.into_iter().zip(now).any(|(known, now)| !Arc::ptr_eq(known, now) && known != now)
+    }
+
     /// Before it reads rows. A commit shows in the catalog a moment before it does in snapshots: in between, a table that it has filled
     /// anew would seem empty, and partials older than they are said to be.
     ///

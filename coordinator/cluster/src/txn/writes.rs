@@ -27,13 +27,32 @@ impl Transaction {
     pub async fn write(&mut self, table: &TableDef, batch: RecordBatch) -> Result<u64> {
         self.follow_replicas().await?;
         let rows = batch.num_rows() as u64;
-        let blocks = self.routed(table, batch, !table.keys.is_empty()).await?;
+        let blocks = self.routed(table, batch, table.checks_keys()).await?;
         self.send(blocks).await?;
         Ok(rows)
     }
 
     async fn routed(&mut self, table: &TableDef, batch: RecordBatch, ranked: bool) -> Result<Vec<Block>> {
         METRICS.rows_written.add(batch.num_rows() as u64);
+        let mut blocks = Blocks::default();
+        if table.partition.is_empty() {
+            self.route_to_chunks(table, batch, ranked, &mut blocks).await?;
+        } else {
+            let parts = self.cluster.router(&self.view, table)?.split(&batch)?;
+            for (partition, rows) in parts {
+                self.route_to_chunks(&partition, rows, ranked, &mut blocks).await?;
+            }
+        }
+        Ok(blocks.finish())
+    }
+
+    async fn route_to_chunks(
+        &mut self,
+        table: &TableDef,
+        batch: RecordBatch,
+        ranked: bool,
+        blocks: &mut Blocks,
+    ) -> Result<()> {
         let batch = self.cluster.with_computed_keys(table, ingest::check(table, batch)?).await?;
         let referenced = (!table.referenced_by.is_empty()).then(|| batch.clone());
         let routed = ingest::route(table, batch, &mut |time, slot| self.chunk_for(table, time, slot))?;
@@ -49,7 +68,7 @@ impl Transaction {
                 self.note_written(chunk, times.as_ref().map(|times| &times.values()[..]));
             }
         }
-        ingest::blocks(&table.layout(), routed, ranked)
+        blocks.add_rows(&table.layout(), routed, ranked)
     }
 
     /// Only then is it worth knowing at which times rows change.
@@ -128,8 +147,13 @@ impl Transaction {
         let mut blocks = Blocks::default();
         let mut to_identify = BTreeMap::<NodeName, (Vec<Arc<ChunkDef>>, Vec<ChunkWrite>)>::new();
         let times = if self.has_aggregates(table) { rows.times_by_replica() } else { BTreeMap::new() };
-        for write in rows.writes(&table.layout(), kind)? {
-            let (chunk, read_at) = self.chunk_of(table, write.chunk).ok_or_else(replica_gone)?;
+        let writes = rows.writes(&table.layout(), kind)?;
+        let mut read = self.chunks_of(table, &writes);
+        for mut write in writes {
+            let (chunk, read_at) = read.remove(&write.chunk).ok_or_else(replica_gone)?;
+            if chunk.table != table.id {
+                write.layout = self.view.table_by_id(chunk.table).ok_or_else(replica_gone)?.layout();
+            }
             let held = self.touch(&chunk)?;
             if kind == WriteKind::Delete && table.hypertable.is_none() && !rows.keeps_keys {
                 self.own_keys.note_removal(chunk.table);
@@ -159,10 +183,21 @@ impl Transaction {
         Ok(blocks.finish())
     }
 
-    /// The chunk that a replica belongs to, or did when the statement began, and the replica's node.
-    fn chunk_of(&self, table: &TableDef, replica: ReplicaId) -> Option<(Arc<ChunkDef>, NodeName)> {
-        let mut chunks = self.view.chunks(table.id).iter().chain(self.followed.chunks(table.id).iter());
-        chunks.find_map(|chunk| chunk.replica(replica).map(|replica| (Arc::clone(chunk), replica.node.clone())))
+    /// The chunk that each write's replica belongs to, or did when the statement began, and the replica's node. The writes are
+    /// sorted by replica.
+    fn chunks_of(&self, table: &TableDef, writes: &[ChunkWrite]) -> BTreeMap<ReplicaId, (Arc<ChunkDef>, NodeName)> {
+        let mut found = BTreeMap::new();
+        for chunk in [&self.view, &self.followed].into_iter().flat_map(|catalog| catalog.chunks_in(table.id)) {
+            for replica in &chunk.replicas {
+                if writes.binary_search_by_key(&replica.id, |write| write.chunk).is_ok() {
+                    found.entry(replica.id).or_insert_with(|| (Arc::clone(chunk), replica.node.clone()));
+                }
+            }
+            if found.len() == writes.len() {
+                break;
+            }
+        }
+        found
     }
 
     async fn send_claims(&mut self, claims: Vec<Block>) -> Result<()> {

@@ -175,6 +175,7 @@ mod tests {
             query: None,
             comment: None,
             security: Default::default(),
+            partition: Default::default(),
             known_schema: Default::default(),
         }
     }

@@ -72,6 +72,7 @@ fn table(id: u32, name: &str, columns: Vec<ColumnDef>) -> TableDef {
         query: None,
         comment: None,
         security: Default::default(),
+        partition: Default::default(),
         known_schema: Default::default(),
     }
 }

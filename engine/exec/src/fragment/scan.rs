@@ -55,7 +55,8 @@ pub struct ScanSource {
 
 impl ScanSource {
     pub fn estimated_rows(&self) -> usize {
-        self.chunks.len() * self.table.hypertable.as_ref().map_or(ROWS_PER_TABLE, |_| ROWS_PER_CHUNK)
+        let is_large = self.table.hypertable.is_some() || self.table.is_partitioned();
+        self.chunks.len() * if is_large { ROWS_PER_CHUNK } else { ROWS_PER_TABLE }
     }
 }
 

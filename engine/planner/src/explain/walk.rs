@@ -227,7 +227,7 @@ impl Walk<'_> {
         let Some((source, hypertable)) =
             scan.source.as_ref().and_then(|source| Some((source, source.table.hypertable.as_ref()?)))
         else {
-            return;
+            return excluded(scan, node);
         };
         let own = chunks_of(scan, part);
         let mine = source.chunks.iter().filter(|chunk| own.is_some_and(|own| own.contains(&chunk.preferred().id)));

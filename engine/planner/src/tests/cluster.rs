@@ -297,6 +297,7 @@ pub fn hypertable(id: u32, name: &str, nodes: &[&str], days: i64) -> TableDef {
         query: None,
         comment: None,
         security: Default::default(),
+        partition: Default::default(),
         known_schema: Default::default(),
     }
 }

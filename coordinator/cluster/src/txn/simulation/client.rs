@@ -8,7 +8,7 @@ use super::leader::LeaderSteps;
 use super::ledger::{PARTITIONS, Row, SLICE_US, TABLE, account, batch, chunks_on};
 use super::node::{Reply, Request};
 use super::waits::Waits;
-use crate::ingest::{Site, blocks, route};
+use crate::ingest::{Blocks, Site, route};
 use crate::txn::commit::Claims;
 use crate::txn::commit::core::{Commit, Input};
 use crate::txn::injected::InSimulation;
@@ -273,7 +273,9 @@ impl ClientSteps for World<Transactions> {
                 Ok(chunk)
             };
             let routed = route(&table, rows, &mut chunk_at).expect("there are nodes");
-            for block in blocks(&table.layout(), routed, false).expect("rows are small") {
+            let mut blocks = Blocks::default();
+            blocks.add_rows(&table.layout(), routed, false).expect("rows are small");
+            for block in blocks.finish() {
                 open.lanes.entry(block.node).or_default().push_back(block.writes);
             }
         }

@@ -109,6 +109,7 @@ pub(super) fn table(nodes: &[NodeName]) -> TableDef {
         query: None,
         comment: None,
         security: Default::default(),
+        partition: Default::default(),
         known_schema: Default::default(),
     }
 }
