@@ -421,7 +421,12 @@ impl TableDef {
             Some(_) => self.series(hypertable).chain([hypertable.time_column]).collect(),
             None => hypertable.dimensions().collect(),
         };
-        ChunkLayout { table: self.id, sort, time: Some(hypertable.time_column), keys }
+        ChunkLayout { table: self.id, sort, time: self.stored_time(), keys }
+    }
+
+    /// The time column, if nodes keep it as numbers. To them a UUID is a text like any other.
+    pub fn stored_time(&self) -> Option<ColumnId> {
+        self.time_column().filter(|(_, time)| time.ty != PgType::Uuid).map(|(_, time)| time.id)
     }
 
     /// The columns that tell series apart, as far as the definition gives them away: the space column, else those of the

@@ -103,7 +103,7 @@ mod to_char_number;
 mod to_number;
 pub mod typed_text;
 pub mod types;
-mod uuid_v7;
+pub mod uuid_v7;
 pub mod variadic;
 mod variance;
 mod width_bucket;

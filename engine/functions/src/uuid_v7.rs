@@ -6,11 +6,15 @@ use super::types::{Class, class, timestamptz};
 use arrow::array::{ArrayRef, AsArray, Int32Array, StringArray, TimestampMicrosecondArray};
 use arrow::datatypes::{DataType, TimestampMicrosecondType};
 use datafusion::common::Result;
-use datafusion::logical_expr::ScalarUDF;
+use datafusion::logical_expr::{Expr, ScalarUDF};
 use proto::{Error, SqlState};
 use std::sync::Arc;
-use types::{PgType, parse_uuid, uuid_text};
+use types::{PgType, parse_uuid, uuid_text, uuid_time};
 
+/// `uuid_timestamp` that fails for other versions. It is the time that `time_bucket` takes from a UUID.
+pub const TIME: &str = "uuid_time";
+/// The UUID of a time. Its second argument is a random UUID, whose lower half it keeps.
+pub const RANDOM: &str = "to_uuidv7";
 const BOUNDARY: &str = "to_uuidv7_boundary";
 /// Steps of the fraction in one millisecond.
 const FRACTIONS: u128 = 1 << 12;
@@ -23,13 +27,30 @@ const RFC_VARIANT: u128 = 0b10;
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
-        Function::new(BOUNDARY, of_time, boundaries)
+        Function::new(BOUNDARY, of_time, of_times)
             .field(|_| Ok(Some(Arc::new(PgType::Uuid.field(BOUNDARY, true)))))
             .udf(),
+        Function::new(RANDOM, |_| Some(Overload::new([timestamptz(), DataType::Utf8], DataType::Utf8)), of_times)
+            .field(|_| Ok(Some(Arc::new(PgType::Uuid.field(RANDOM, true)))))
+            .udf(),
+        Function::new(TIME, |types| of_uuid(types, timestamptz()), checked_times).udf(),
         Function::new("uuid_timestamp", |types| of_uuid(types, timestamptz()), |call| times(call, false)).udf(),
         Function::new("uuid_timestamp_micros", |types| of_uuid(types, timestamptz()), |call| times(call, true)).udf(),
         Function::new("uuid_version", |types| of_uuid(types, DataType::Int32), versions).udf(),
     ]
+}
+
+/// A call of [`TIME`].
+pub fn time_of(uuid: Expr) -> Expr {
+    crate::FUNCTIONS.scalar(TIME).expect("it is registered").call(vec![uuid])
+}
+
+/// The UUID of which `time` is the time in whole milliseconds.
+pub fn source_of(time: &Expr) -> Option<&Expr> {
+    match time {
+        Expr::ScalarFunction(call) if matches!(call.name(), TIME | "uuid_timestamp") => call.args.first(),
+        _ => None,
+    }
 }
 
 fn of_time(types: &[DataType]) -> Option<Overload> {
@@ -43,18 +64,20 @@ fn of_uuid(types: &[DataType], result: DataType) -> Option<Overload> {
     matches!(class(uuid), Class::Text | Class::Unknown).then(|| Overload::new([DataType::Utf8], result))
 }
 
-/// The lowest UUID of each time: its random bits are zero.
-fn boundaries(call: &Call) -> Result<ArrayRef> {
-    let boundary = |us: i64| -> Result<String> {
+/// Without a second argument the random bits are zero, which gives the lowest UUID of each time.
+fn of_times(call: &Call) -> Result<ArrayRef> {
+    let random = if call.args.len() > 1 { uuids(call, 1)? } else { vec![None; call.rows] };
+    let uuid = |us: i64, random: u128| -> Result<String> {
         let Some(us) = u128::try_from(us).ok().filter(|us| *us / 1000 < (1 << 48)) else {
             return Err(raise(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, "timestamp out of range for a UUID")));
         };
         let time = ((us / 1000) << MILLISECONDS_SHIFT) | ((us % 1000 * FRACTIONS / 1000) << FRACTION_SHIFT);
-        let uuid: u128 = time | (7 << VERSION_SHIFT) | (RFC_VARIANT << VARIANT_SHIFT);
+        let uuid: u128 = time | (7 << VERSION_SHIFT) | (RFC_VARIANT << VARIANT_SHIFT) | (random % (1 << VARIANT_SHIFT));
         Ok(uuid_text(&uuid.to_be_bytes()))
     };
     let times = call.array(0)?;
-    let uuids = times.as_primitive::<TimestampMicrosecondType>().iter().map(|us| us.map(boundary).transpose());
+    let pairs = times.as_primitive::<TimestampMicrosecondType>().iter().zip(random);
+    let uuids = pairs.map(|(us, random)| us.map(|us| uuid(us, random.unwrap_or(0))).transpose());
     Ok(Arc::new(uuids.collect::<Result<StringArray>>()?))
 }
 
@@ -64,12 +87,22 @@ fn times(call: &Call, with_fraction: bool) -> Result<ArrayRef> {
         let fraction_us = ((uuid >> FRACTION_SHIFT) % FRACTIONS + 1) * 1000 / FRACTIONS;
         ((uuid >> MILLISECONDS_SHIFT) * 1000 + if with_fraction { fraction_us } else { 0 }) as i64
     };
-    let times = uuids(call)?.into_iter().map(|uuid| uuid.filter(|uuid| version(*uuid) == Some(7)).map(time));
+    let times = uuids(call, 0)?.into_iter().map(|uuid| uuid.filter(|uuid| version(*uuid) == Some(7)).map(time));
     Ok(Arc::new(times.collect::<TimestampMicrosecondArray>().with_data_type(call.result.clone())))
 }
 
+fn checked_times(call: &Call) -> Result<ArrayRef> {
+    let time = |uuid: &str| {
+        let invalid = || Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("not a version 7 UUID: {uuid}"));
+        uuid_time::time_us(uuid).ok_or_else(|| raise(invalid()))
+    };
+    let texts = call.array(0)?;
+    let times = texts.as_string::<i32>().iter().map(|uuid| uuid.map(time).transpose());
+    Ok(Arc::new(times.collect::<Result<TimestampMicrosecondArray>>()?.with_data_type(call.result.clone())))
+}
+
 fn versions(call: &Call) -> Result<ArrayRef> {
-    Ok(Arc::new(uuids(call)?.into_iter().map(|uuid| uuid.and_then(version)).collect::<Int32Array>()))
+    Ok(Arc::new(uuids(call, 0)?.into_iter().map(|uuid| uuid.and_then(version)).collect::<Int32Array>()))
 }
 
 /// `None` for a variant that has no versions.
@@ -77,8 +110,8 @@ fn version(uuid: u128) -> Option<i32> {
     (((uuid >> VARIANT_SHIFT) & 0b11) == RFC_VARIANT).then_some(((uuid >> VERSION_SHIFT) & 0xf) as i32)
 }
 
-fn uuids(call: &Call) -> Result<Vec<Option<u128>>> {
-    let texts = call.array(0)?;
+fn uuids(call: &Call, position: usize) -> Result<Vec<Option<u128>>> {
+    let texts = call.array(position)?;
     let read = |text: &str| parse_uuid(text).map(u128::from_be_bytes).map_err(raise);
     texts.as_string::<i32>().iter().map(|text| text.map(read).transpose()).collect()
 }

@@ -8,10 +8,11 @@ use datafusion::logical_expr::{Between, BinaryExpr, Expr, Operator, expr::InList
 use definitions::placement::slot_of_value;
 use definitions::{ChunkDef, Hypertable, TableDef};
 use exec::fragment::parameter;
-use functions::in_set;
+use functions::{in_set, uuid_v7};
 use proto::{ColumnPredicate, PredicateKind, Scalar, SlotSet, TimeRange, TimeRanges};
 use semantics::continuous::{bucket_of, compared_times, ranges_of};
 use std::sync::Arc;
+use types::{PgType, uuid_time};
 
 const DAY_US: i64 = 86_400_000_000;
 /// Longer lists say nothing: deciding would cost more than it saves.
@@ -53,7 +54,14 @@ fn within(table: &TableDef, expr: &Expr, ranges: &TimeRanges) -> Option<ColumnPr
     if let Some((bucket, time)) = bucket_of(expr) {
         // Of a bucket's bucket it is the same column.
         let column = table.column(&time.column_refs().into_iter().next()?.name)?;
-        return bucket.suits(&column.ty.arrow()).then(|| within(table, time, &bucket.times_of(ranges)))?;
+        let ty = if column.ty == PgType::Uuid { &PgType::Timestamptz } else { &column.ty };
+        return bucket.suits(&ty.arrow()).then(|| within(table, time, &bucket.times_of(ranges)))?;
+    }
+    if let Some(uuid) = uuid_v7::source_of(expr) {
+        let column = table.column(&uuid.try_as_col()?.name).filter(|column| column.ty == PgType::Uuid)?;
+        let min = Some(Scalar::Text(uuid_time::lowest(ranges.iter().next()?.start())));
+        let max = Some(Scalar::Text(uuid_time::highest(ranges.iter().next_back()?.end() - 1)));
+        return Some(ColumnPredicate { column: column.id, kind: PredicateKind::Range { min, max } });
     }
     let column = table.column(&expr.try_as_col()?.name)?;
     let stored = |us: i64| match column.ty.arrow() {
@@ -99,7 +107,7 @@ enum Exactness {
 }
 
 fn comparison(table: &TableDef, expr: &Expr, op: Operator, value: &ScalarValue) -> Option<ColumnPredicate> {
-    if bucket_of(expr).is_some() {
+    if bucket_of(expr).is_some() || uuid_v7::source_of(expr).is_some() {
         return within(table, expr, &compared_times(op, value)?);
     }
     let (column, exactness) = column(table, expr)?;
@@ -235,6 +243,7 @@ fn time_bounds(table: &TableDef, hypertable: &Hypertable, predicates: &[ColumnPr
     let units = |value: &Scalar| match value {
         Scalar::Int(v) if days => Some(v.saturating_mul(DAY_US)),
         Scalar::Int(v) => Some(*v),
+        Scalar::Text(uuid) => uuid_time::prefix_us(uuid),
         _ => None,
     };
     let bound = |predicate: &ColumnPredicate| match &predicate.kind {

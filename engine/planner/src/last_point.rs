@@ -164,7 +164,7 @@ fn with_last_point(input: &Plan, aggregate: &AggregateExec) -> Option<Plan> {
     let scan = below(input, |node| node.is::<ChunkScan>())?.downcast_ref::<ChunkScan>()?;
     let path = std::iter::successors(Some(input), |node| node.children().first().copied());
     let path = path.take_while(|node| !node.is::<ChunkScan>()).collect::<Vec<_>>();
-    let time = scan.source.as_ref()?.table.hypertable.as_ref()?.time_column;
+    let time = scan.source.as_ref()?.table.stored_time()?;
     // Operators on the path pass columns on under their names.
     let column = |expr: &Arc<dyn PhysicalExpr>| column_of(scan, expr.downcast_ref::<Column>()?);
     let mut of = aggregate.group_expr().input_exprs().iter().map(column).collect::<Option<BTreeSet<_>>>()?;

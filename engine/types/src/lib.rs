@@ -40,6 +40,7 @@ pub mod range;
 mod record;
 mod session_zone;
 mod text;
+pub mod uuid_time;
 mod values;
 mod zone;
 

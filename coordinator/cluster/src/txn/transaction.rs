@@ -363,7 +363,7 @@ impl Transaction {
             let Some(table) = self.base.table_by_id(id) else { continue };
             let Some(hypertable) = &table.hypertable else { continue };
             let is_time = table.column_by_id(hypertable.time_column).is_some_and(|column| {
-                matches!(column.ty.unlimited(), PgType::Timestamptz | PgType::Timestamp | PgType::Date)
+                matches!(column.ty.unlimited(), PgType::Timestamptz | PgType::Timestamp | PgType::Date | PgType::Uuid)
             });
             let shown = |bound: i64| match DateTime::from_timestamp_micros(bound) {
                 Some(time) if is_time => time.to_rfc3339(),

@@ -64,7 +64,7 @@ pub(super) fn column<'a>(table: &'a TableDef, name: &str) -> Result<&'a ColumnDe
 
 pub(super) fn check_time_type(host: &mut Host<'_>, time: &ColumnDef) -> Result<()> {
     match time.ty.unlimited() {
-        PgType::Timestamptz | PgType::Date | PgType::Int2 | PgType::Int4 | PgType::Int8 => Ok(()),
+        PgType::Timestamptz | PgType::Date | PgType::Int2 | PgType::Int4 | PgType::Int8 | PgType::Uuid => Ok(()),
         PgType::Timestamp => {
             let message = format!(
                 "column type \"{}\" used for \"{}\" does not follow best practices",
@@ -75,7 +75,7 @@ pub(super) fn check_time_type(host: &mut Host<'_>, time: &ColumnDef) -> Result<(
             Ok(())
         }
         _ => Err(Error::new(SqlState::new("42P16"), format!("invalid type for dimension \"{}\"", time.name))
-            .hint("Use an integer, timestamp, or date type.")),
+            .hint("Use an integer, timestamp, date, or uuid type.")),
     }
 }
 

@@ -183,7 +183,7 @@ fn time_column<'t>(table: &'t TableDef, hypertable: &Hypertable) -> Option<&'t C
 }
 
 fn is_time(ty: &PgType) -> bool {
-    matches!(ty.unlimited(), PgType::Timestamptz | PgType::Timestamp | PgType::Date)
+    matches!(ty.unlimited(), PgType::Timestamptz | PgType::Timestamp | PgType::Date | PgType::Uuid)
 }
 
 fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {

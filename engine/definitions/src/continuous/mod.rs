@@ -106,10 +106,10 @@ impl Coverage {
     }
 }
 
-/// Values of a time column in the units of chunks: microseconds, for dates too, or what an integer column counts.
+/// Values of a time column in the units of chunks: microseconds, for dates and UUIDs too, or what an integer column counts.
 ///
 /// # Errors
-/// `0A000` for a type that no time column can have.
+/// `0A000` for a type that no time column can have, and for a UUID that is not of version 7.
 pub fn times_of(column: &dyn Array) -> Result<Int64Array> {
     match column.data_type() {
         DataType::Date32 => {
@@ -119,8 +119,19 @@ pub fn times_of(column: &dyn Array) -> Result<Int64Array> {
             let integers = cast(column, &DataType::Int64).map_err(|error| Error::internal(error.to_string()))?;
             Ok(integers.as_primitive::<Int64Type>().clone())
         }
+        DataType::Utf8 | DataType::Utf8View | DataType::Dictionary(..) => {
+            let uuids = cast(column, &DataType::Utf8).map_err(|error| Error::internal(error.to_string()))?;
+            uuids.as_string::<i32>().iter().map(|uuid| uuid.map(time_of_uuid).transpose()).collect()
+        }
         other => Err(Error::unsupported(format!("a time column of type {other}"))),
     }
+}
+
+fn time_of_uuid(uuid: &str) -> Result<i64> {
+    types::uuid_time::time_us(uuid).ok_or_else(|| {
+        Error::new(proto::SqlState::FEATURE_NOT_SUPPORTED, format!("{uuid} is not a version 7 UUID"))
+            .detail("A hypertable is partitioned by the time in its UUIDs, and only version 7 has one.")
+    })
 }
 
 #[cfg(test)]

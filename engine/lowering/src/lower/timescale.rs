@@ -1,12 +1,13 @@
 //! The scalar functions of TimescaleDB and its toolkit whose arguments differ from those of their signatures.
 
 use super::Context;
-use super::calls::registered;
+use super::calls::{called, registered};
 use super::scalar::alike;
 use super::value::Value;
 use datafusion::common::{Result, ScalarValue};
 use functions::gapfill::{BUCKET, INTERPOLATE, LOCF};
 use functions::raise;
+use functions::uuid_v7;
 use proto::{Error, SqlState};
 use tree::Constant;
 use types::PgType;
@@ -16,6 +17,15 @@ pub(super) fn function(call: &tree::Call, args: &[Value], ty: &PgType, context: 
     let name = call.function.implementation;
     let has_zone = call.args.get(2).is_some_and(|third| third.ty.same_as(&PgType::Text));
     let args = match name {
+        "time_bucket" if call.args[1].ty == PgType::Uuid => {
+            let mut args = args[..given_count(call, args.len().min(3))].to_vec();
+            args[1] = called(uuid_v7::TIME, vec![args[1].clone()], context)?;
+            args
+        }
+        uuid_v7::RANDOM => {
+            let time = args.first().cloned().map_or_else(|| called("now", Vec::new(), context), Ok)?;
+            vec![time, called("uuid", Vec::new(), context)?]
+        }
         "time_bucket" | BUCKET if has_zone => args[..given_count(call, 3)].to_vec(),
         BUCKET => args[..given_count(call, 2)].to_vec(),
         LOCF => carried(call, args, ty)?,

@@ -9,8 +9,21 @@ use functions::types::{Class, class};
 use semantics::continuous::bucket_of;
 
 /// They take or give a `timestamptz`, and do not ask the session.
-const OF_ANY_ZONE: &[&str] =
-    &["coalesce", "date_bin", "greatest", "isfinite", "least", "make_array", "nullif", "time_diff", "timezone"];
+const OF_ANY_ZONE: &[&str] = &[
+    "coalesce",
+    "date_bin",
+    "greatest",
+    "isfinite",
+    "least",
+    "make_array",
+    "nullif",
+    "time_diff",
+    "timezone",
+    "to_uuidv7_boundary",
+    "uuid_time",
+    "uuid_timestamp",
+    "uuid_timestamp_micros",
+];
 /// Their texts are names of units or patterns, and no times in the session's style.
 const OF_ANY_STYLE: &[&str] = &["date_part", "date_trunc", "extract", "limited_time", "to_char", "to_date"];
 

@@ -232,9 +232,15 @@ fn derive(view: TableId, source: TableId, context: &QueryContext) -> Result<(Lay
         (_, lower) => lower.and_then(|lower| lower.bucket_column),
     };
     let time = time.ok_or_else(|| invalid("The continuous aggregate that it reads must show its bucket, and have no joins, windows, gap filling or functions that are not immutable."))?;
-    let mut layout = Layout::of(&grouping, source_column(grouping.schema.field(time).name()))?;
+    let mut layout = Layout::of(&grouping, time_in(grouping.schema.field(time)))?;
     layout.bucket_column = bucket_column(&plan, &grouping, &layout.bucket_key);
     Ok((layout, grouping.source))
+}
+
+/// The time that a column of the source holds.
+fn time_in(field: &arrow::datatypes::Field) -> Expr {
+    let column = source_column(field.name());
+    if PgType::from_field(field) == Some(PgType::Uuid) { functions::uuid_v7::time_of(column) } else { column }
 }
 
 fn bucket_column(view: &LogicalPlan, grouping: &Grouping, bucket_key: &Expr) -> Option<usize> {
