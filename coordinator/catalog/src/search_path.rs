@@ -1,6 +1,7 @@
 //! What the name of a relation or a type means along a search path.
 
 use crate::{CatalogState, EnumDef, Relation, temporary};
+use definitions::{ChunkDef, TableDef};
 use proto::{Error, Result};
 use std::sync::Arc;
 use types::{Enumeration, PgType};
@@ -44,6 +45,30 @@ pub fn find_type(
         None => catalog.find_enum(database, schema, name).map(of_enum).map(Ok),
     });
     found.transpose()
+}
+
+/// The chunk that a name means, with its hypertable. Any other relation of that name hides it. The chunks of a continuous aggregate
+/// hold partials, and are not found.
+pub fn find_chunk<'a>(
+    catalog: &'a CatalogState,
+    database: &str,
+    search_path: &[String],
+    schema: Option<&str>,
+    name: &str,
+) -> Option<(&'a Arc<TableDef>, &'a Arc<ChunkDef>)> {
+    let (prefix, number) = name.strip_suffix("_chunk")?.rsplit_once('_')?;
+    let id = proto::ChunkId(number.parse().ok()?);
+    if find(catalog, database, search_path, schema, name).is_some() {
+        return None;
+    }
+    in_schemas(search_path, schema, |schema| {
+        catalog.tables().filter(|table| table.database == database).find_map(|table| {
+            let own =
+                table.hypertable.as_ref().filter(|own| own.chunk_prefix == prefix && own.chunk_schema == schema)?;
+            let chunk = catalog.chunks(table.id).get(id).filter(|chunk| chunk.name(own) == name)?;
+            catalog.aggregate_in(table.id).is_none().then_some((table, chunk))
+        })
+    })
 }
 
 /// What `find` finds in the named schema, or else in the first schema of the path that has it.

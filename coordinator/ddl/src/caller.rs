@@ -1,8 +1,9 @@
 //! Who issues a statement, and what names mean to them.
 
-use catalog::search_path::{find, in_schemas};
+use catalog::search_path::{find, find_chunk, in_schemas};
 use catalog::temporary::with_own;
 use catalog::{CatalogState, DomainDef, EnumDef, Relation};
+use definitions::{ChunkDef, TableDef};
 use proto::{Error, Result, SqlState};
 use settings::Variables;
 use std::sync::Arc;
@@ -37,6 +38,14 @@ impl Caller<'_> {
     /// The table, view or sequence that a name means.
     pub fn find<'c>(&self, catalog: &'c CatalogState, (schema, name): &Name) -> Option<Relation<'c>> {
         find(catalog, self.database, &self.usable_path(catalog), schema.as_deref(), name)
+    }
+
+    pub(crate) fn find_chunk<'c>(
+        &self,
+        catalog: &'c CatalogState,
+        (schema, name): &Name,
+    ) -> Option<(&'c Arc<TableDef>, &'c Arc<ChunkDef>)> {
+        find_chunk(catalog, self.database, &self.usable_path(catalog), schema.as_deref(), name)
     }
 
     pub(crate) fn find_enum<'c>(&self, catalog: &'c CatalogState, (schema, name): &Name) -> Option<&'c Arc<EnumDef>> {

@@ -1,7 +1,7 @@
 //! DROP TABLE, DROP VIEW and DROP MATERIALIZED VIEW, and the views that go with what is dropped.
 
 use super::{foreign_keys, skip_or};
-use crate::Context;
+use crate::{Commits, Context, Upkeep};
 use catalog::{CatalogChange, CatalogState, Object, Relation};
 use proto::{Error, Result, SqlState, TableId};
 use service::Notice;
@@ -36,6 +36,11 @@ pub async fn relation(
 ) -> Result<()> {
     session.check_writable(&format!("DROP {}", kind.name().to_uppercase()))?;
     let catalog = session.catalog().await;
+    let chunk = session.caller().find_chunk(&catalog, name).filter(|_| kind == Kind::Table);
+    if let Some((table, chunk)) = chunk {
+        session.check_owner(table).await?;
+        return session.keep_up(Upkeep::DropChunks(table.id, vec![chunk.clone()]), Commits::Never).await;
+    }
     let (found, owner, change) = match session.find(&catalog, name) {
         Some(Relation::Table(table)) => {
             let kind = if table.query.is_some() { Kind::MaterializedView } else { Kind::Table };

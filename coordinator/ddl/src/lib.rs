@@ -168,7 +168,7 @@ pub async fn check_exist(session: &mut dyn Context, names: &[(Option<String>, St
         return Ok(());
     }
     let catalog = session.catalog().await;
-    // Chunks are relations that no query finds yet.
+    // Chunks, and the tables of partials, are in TimescaleDB's schemas.
     let is_system = |(schema, name): &(Option<String>, String)| {
         schema.as_ref().is_some_and(|schema| schema.starts_with("_timescaledb_"))
             || pgcatalog::relation_exists(schema.as_deref(), name)

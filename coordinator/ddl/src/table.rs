@@ -281,6 +281,9 @@ pub async fn owned(
             Ok(Some(table))
         }
         Some(_) => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", name.1))),
+        None if let Some((table, _)) = session.caller().find_chunk(&catalog, name) => {
+            Err(crate::timescale::unchangeable_chunk(table))
+        }
         None => skip_or(session, if_exists, not_changeable(name)).map(|()| None),
     }
 }

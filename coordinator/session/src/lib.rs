@@ -22,6 +22,7 @@
 mod audited;
 mod backup;
 mod block;
+mod chunk_relations;
 mod continuous;
 mod control;
 mod copy;

@@ -46,6 +46,10 @@ impl binder::Catalog for StatementRelations {
         routines::body(&self.catalog, oid, environment)
     }
 
+    fn is_chunk(&self, name: &RelationName) -> bool {
+        self.find_chunk(name).is_some()
+    }
+
     fn stored_relation(&self, name: &RelationName) -> Option<StoredRelation> {
         let found = self.find(name)?;
         let columns = match found {
@@ -71,6 +75,9 @@ impl binder::Catalog for StatementRelations {
     }
 
     fn writable(&self, name: &RelationName) -> Result<Option<binder::Writable>> {
+        if let Some((table, _)) = self.find_chunk(name) {
+            return Err(ddl::timescale::unchangeable_chunk(table));
+        }
         super::write::writable(&self.catalog, &self.database, &self.search_path, name)
     }
 }

@@ -138,7 +138,7 @@ impl StatementRelations {
     }
 
     /// As much of it as the reader may see.
-    fn found(&self, found: Found<'_>, name: &RelationName) -> Option<Relation> {
+    pub(super) fn found(&self, found: Found<'_>, name: &RelationName) -> Option<Relation> {
         let reader = name.reader();
         let (owner, sees_all_rows) = match reader {
             Reader::Session => (None, false),
@@ -155,7 +155,7 @@ impl StatementRelations {
         Some(self.restricted(found, reader, &role, sees_all_rows).unwrap_or_else(|| self.opened(found)))
     }
 
-    fn opened(&self, found: Found<'_>) -> Relation {
+    pub(super) fn opened(&self, found: Found<'_>) -> Relation {
         match found {
             Found::Table(def) => {
                 self.reads.iter().for_each(|reads| reads.note_table(def.id));
@@ -232,6 +232,9 @@ impl Relations for StatementRelations {
     fn relation(&self, name: &RelationName) -> Option<Relation> {
         if let Some((_, own)) = self.own.iter().find(|(own, _)| own == name) {
             return Some(self.at_replicas(own.clone(), None));
+        }
+        if let Some(chunks) = self.chunk_relation(name) {
+            return Some(chunks);
         }
         match (self.find(name), name) {
             (Some(found), _) => self.found(found, name),

@@ -24,6 +24,11 @@ pub trait Catalog {
         None
     }
 
+    /// Whether the relation is a chunk of a hypertable, which can only be read.
+    fn is_chunk(&self, _: &RelationName) -> bool {
+        false
+    }
+
     /// An enum with the name and the labels that it has now.
     fn enumeration(&self, _oid: u32) -> Option<types::Enumeration> {
         None

@@ -167,6 +167,9 @@ fn close(source: &mut Source, read: &HashSet<ColumnRef>, catalog: &dyn Catalog) 
     if let RelationName::WithCtid(_) = name {
         return Err(Error::unsupported("ctid in a definition"));
     }
+    if catalog.is_chunk(name) {
+        return Err(Error::unsupported("a chunk in a definition").hint("Read its hypertable with a range of time."));
+    }
     let has_alias = !matches!(name, RelationName::Written { name, .. } if *name == source.name);
     let (relation, mut stored) = look_up(name, catalog)?;
     let is_read = source.columns.iter().map(|column| read.contains(&column.id)).collect::<Vec<_>>();

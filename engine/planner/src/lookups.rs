@@ -97,6 +97,10 @@ impl Catalog for Planner<'_> {
         self.session().routine_body(oid, environment)
     }
 
+    fn is_chunk(&self, name: &RelationName) -> bool {
+        self.session().is_chunk(name)
+    }
+
     fn stored_relation(&self, name: &RelationName) -> Option<StoredRelation> {
         self.session().stored_relation(name)
     }

@@ -2,7 +2,7 @@
 //! aggregates must find theirs. A relation that the statement has not named has three parts, which no written name keeps.
 
 use datafusion::common::TableReference;
-use proto::TableId;
+use proto::{ChunkId, TableId};
 use tree::{Reader, RelationName};
 
 pub(crate) fn reference(name: &RelationName) -> TableReference {
@@ -18,6 +18,10 @@ pub(crate) fn reference(name: &RelationName) -> TableReference {
         RelationName::Target(id) => ("target", 0, id.0),
         RelationName::WholeTarget(id) => ("whole target", 0, id.0),
         RelationName::Chunks(id) => ("chunks", 0, id.0),
+        RelationName::ListedChunks(id, chunks) => {
+            let chunks = chunks.iter().map(ChunkId::to_string).collect::<Vec<_>>();
+            return TableReference::full("listed chunks", chunks.join(" "), id.to_string());
+        }
         RelationName::Rows(number) => ("rows", 0, *number),
     };
     TableReference::full(kind, view.to_string(), number.to_string())
@@ -26,15 +30,17 @@ pub(crate) fn reference(name: &RelationName) -> TableReference {
 /// The inverse of [`reference()`].
 pub(crate) fn name_of(reference: &TableReference) -> RelationName {
     let unnamed = || {
-        let (view, number) = (reference.schema()?.parse().ok()?, reference.table().parse().ok()?);
+        let mut others = reference.schema()?.split(' ').filter_map(|number| number.parse::<u32>().ok());
+        let number = reference.table().parse().ok()?;
         let id = TableId(number);
         Some(match reference.catalog()? {
             "session" => RelationName::Id { id, reader: Reader::Session },
-            "view" => RelationName::Id { id, reader: Reader::OwnerOf(TableId(view)) },
+            "view" => RelationName::Id { id, reader: Reader::OwnerOf(TableId(others.next()?)) },
             "system" => RelationName::unchecked(id),
             "target" => RelationName::Target(id),
             "whole target" => RelationName::WholeTarget(id),
             "chunks" => RelationName::Chunks(id),
+            "listed chunks" => RelationName::ListedChunks(id, others.map(ChunkId).collect()),
             _ => RelationName::Rows(number),
         })
     };

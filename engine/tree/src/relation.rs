@@ -1,6 +1,6 @@
 //! How a statement names a relation, and how a stored definition does.
 
-use proto::{ColumnId, TableId};
+use proto::{ChunkId, ColumnId, TableId};
 use serde::{Deserialize, Serialize};
 
 /// A relation as the catalog is asked for it.
@@ -20,6 +20,8 @@ pub enum RelationName {
     Rows(u32),
     /// The chunks of a table that the planner has chosen for an answer from a continuous aggregate.
     Chunks(TableId),
+    /// All rows of these chunks of a table. No privilege or policy applies.
+    ListedChunks(TableId, Vec<ChunkId>),
     /// A table with one more column, the `ctid` of its rows.
     WithCtid(Box<RelationName>),
 }
@@ -62,7 +64,7 @@ impl RelationName {
     pub fn reader(&self) -> Reader {
         match self {
             RelationName::Id { reader, .. } | RelationName::System { reader, .. } => *reader,
-            RelationName::Chunks(_) => Reader::System,
+            RelationName::Chunks(_) | RelationName::ListedChunks(..) => Reader::System,
             RelationName::WithCtid(table) => table.reader(),
             RelationName::Written { .. }
             | RelationName::Target(_)

@@ -69,6 +69,12 @@ pub(super) fn object(chunk: &ChunkDef) -> Value {
     Value::Int(chunk_oid(chunk.id).into())
 }
 
+/// For a statement that would write to a chunk of the table, lock its rows or alter it.
+pub fn unchangeable_chunk(table: &TableDef) -> Error {
+    Error::unsupported("changing or locking a single chunk")
+        .hint(format!("A chunk can be read and dropped. For anything else, use its hypertable \"{}\".", table.name))
+}
+
 fn qualified(hypertable: &Hypertable, chunk: &ChunkDef) -> String {
     format!("{}.{}", hypertable.chunk_schema, chunk.name(hypertable))
 }

@@ -36,6 +36,7 @@ mod statistics;
 mod value;
 
 pub use arguments::{Argument, Arguments, void};
+pub use chunks::unchangeable_chunk;
 pub(crate) use compression::CompressionOptions;
 pub use host::{Afterwards, call};
 pub(crate) use host::{Host, with_host};

@@ -106,7 +106,9 @@ impl Binder<'_> {
                 Rows::Relation(RelationName::WithCtid(_)) => {
                     return Err(Error::unsupported("ctid in a query that locks rows"));
                 }
-                Rows::Relation(name) if catalog.stored_relation(name).is_some() => catalog.writable(name)?,
+                Rows::Relation(name) if catalog.stored_relation(name).is_some() || catalog.is_chunk(name) => {
+                    catalog.writable(name)?
+                }
                 _ => None,
             };
             let Some(found) = found else { continue };

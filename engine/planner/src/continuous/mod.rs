@@ -234,7 +234,8 @@ impl<'a> Rewriter<'a> {
     /// Those over the table that this node scans, if it has any, and the times of its chunks.
     fn aggregates_of(&self, node: &LogicalPlan) -> Option<(Vec<&'a ContinuousDef>, TimeRanges)> {
         let LogicalPlan::TableScan(scan) = node else { return None };
-        let name = Some(name_of(&scan.table_name)).filter(|name| !matches!(name, RelationName::Chunks(_)))?;
+        let name = Some(name_of(&scan.table_name))
+            .filter(|name| !matches!(name, RelationName::Chunks(_) | RelationName::ListedChunks(..)))?;
         let Relation::Table { def, chunks } = self.scope.relation(&name)? else { return None };
         let aggregates = self
             .aggregates
