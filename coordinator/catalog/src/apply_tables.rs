@@ -128,6 +128,11 @@ impl CatalogState {
             C::SetComment { target, text } => self.set_comment(target, text),
             C::AddChunk(chunk) => self.add_chunk(chunk),
             C::DropChunk { table, chunk } => self.drop_chunk(*table, *chunk),
+            C::RetireChunk { table, chunk } => {
+                self.drop_chunk(*table, *chunk)?;
+                self.rewritten = self.seq;
+                Ok(())
+            }
             C::MarkChunk { table, chunk, compressed } => self.mark_chunk(*table, *chunk, *compressed),
             _ => self.apply_to_constraints(change),
         }

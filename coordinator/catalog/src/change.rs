@@ -297,6 +297,11 @@ pub enum CatalogChange {
         table: TableId,
         chunk: ChunkId,
     },
+    /// Drops a chunk whose rows the same commit writes into other chunks.
+    RetireChunk {
+        table: TableId,
+        chunk: ChunkId,
+    },
     MarkChunk {
         table: TableId,
         chunk: ChunkId,

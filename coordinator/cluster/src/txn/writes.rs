@@ -222,6 +222,24 @@ impl Transaction {
         Ok(held)
     }
 
+    /// Adds a chunk for this range of time, with the age and the mark of the `former` one. The hypertable has no space dimension,
+    /// the caller has excluded its other writers, and rows must follow.
+    ///
+    /// # Errors
+    /// `40001` if the range is not free; as `write` if no node can take the chunk.
+    pub async fn add_successor(&mut self, table: &TableDef, time: proto::TimeRange, former: &ChunkDef) -> Result<()> {
+        self.follow_replicas().await?;
+        let (now_us, is_up) = (former.created_us, &|node: &NodeName| self.can_write_to(node));
+        let slot = proto::slots::NULL_SLOT;
+        let site = ingest::Site { table, catalog: &self.view, time: time.start(), slot, now_us, is_up };
+        let placed = self.cluster.new_chunks.private(&site)?;
+        let chunk = Arc::new(ChunkDef { time, compressed: former.compressed, ..ChunkDef::clone(&placed) });
+        self.private.insert(chunk.id);
+        self.journal.push(self.staging.sub(), Noted::Private(chunk.id));
+        self.touch(&chunk)?;
+        self.change(CatalogChange::AddChunk(chunk))
+    }
+
     /// Notes that the chunk is written to, and against which keys its rows are checked. Gives it with the replicas to write to.
     fn touch(&mut self, chunk: &Arc<ChunkDef>) -> Result<Arc<ChunkDef>> {
         let sub = self.staging.sub();

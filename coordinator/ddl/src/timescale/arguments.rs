@@ -33,6 +33,11 @@ impl Arguments {
         Arguments { function, given: given.collect() }
     }
 
+    /// Whether this signature of the function has the parameter.
+    pub fn takes(&self, name: &str) -> bool {
+        self.function.parameters().iter().any(|own| own.names().any(|own| own == name))
+    }
+
     /// `None` for NULL.
     pub fn argument(&self, name: &str) -> Option<&Argument> {
         let position = self.function.parameters().iter().position(|own| own.names().any(|own| own == name));

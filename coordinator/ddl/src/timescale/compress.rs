@@ -22,7 +22,7 @@ pub fn compress(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     host.check_owner(&table)?;
     check_enabled(&table, &hypertable)?;
     let name = chunk.name(&hypertable);
-    if chunk.compressed && !args.bool("recompress", false) {
+    if chunk.compressed && args.takes("recompress") && !args.bool("recompress", false) {
         let message = format!("chunk \"{name}\" is already compressed");
         if !args.bool("if_not_compressed", true) {
             return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));

@@ -3,7 +3,9 @@
 use super::Statistics;
 use super::arguments::{Arguments, void};
 use super::policies::{self, Kind};
-use super::{attachment, chunks, compress, dimensions, hypertable, jobs, nodes, replicas, sizes, skipping};
+use super::{
+    attachment, chunks, compress, dimensions, hypertable, jobs, nodes, rechunk, reorder, replicas, sizes, skipping,
+};
 use crate::{Commits, Context, Upkeep};
 use catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef, Relation};
 use cluster::txn::ReplicaGoal;
@@ -36,6 +38,7 @@ pub(crate) struct Host<'a> {
 #[derive(Default)]
 pub struct Afterwards {
     pub(super) upkeep: Vec<Upkeep>,
+    pub(super) rechunkings: Vec<rechunk::Rechunking>,
     pub(super) goals: Vec<ReplicaGoal>,
 }
 
@@ -48,6 +51,9 @@ impl Afterwards {
         for work in self.upkeep {
             let commits = if may_commit { session.commits().await } else { Commits::Never };
             session.keep_up(work, commits).await?;
+        }
+        for rechunking in self.rechunkings {
+            Box::pin(rechunking.run(session)).await?;
         }
         replicas::wait_for(session, self.goals).await
     }
@@ -119,6 +125,11 @@ impl Host<'_> {
             "set_replication_factor" => replicas::set_factor(self, args),
             "show_chunks" => chunks::show(self, args),
             "drop_chunks" => chunks::drop(self, args),
+            "merge_chunks" => rechunk::merge(self, args),
+            "split_chunk" => rechunk::split(self, args),
+            "reorder_chunk" => reorder::chunk(self, args),
+            "add_reorder_policy" => reorder::add_policy(self, args),
+            "remove_reorder_policy" => reorder::remove_policy(self, args),
             "compress_chunk" => compress::compress(self, args),
             "decompress_chunk" => compress::decompress(self, args),
             "hypertable_compression_stats" => compress::hypertable_stats(self, args),

@@ -28,6 +28,10 @@ const PROCEDURES: &[&str] = &[
     "remove_columnstore_policy",
     "convert_to_columnstore",
     "convert_to_rowstore",
+    "recompress_chunk",
+    "merge_chunks",
+    "merge_chunks_concurrently",
+    "split_chunk",
 ];
 
 /// `(name, result, kind, arguments as name, type and default)` of what the engine computes.

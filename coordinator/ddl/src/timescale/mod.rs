@@ -7,6 +7,7 @@
 //! `hypertable` making and changing hypertables · `chunks` showing and dropping chunks · `sizes` what they weigh · `compression`
 //! its table options · `compress` compressing chunks · `policies` adding and removing them · `jobs` changing and running jobs ·
 //! `continuous` refreshing continuous aggregates · `options` the names of options · `new_table` a hypertable from CREATE TABLE ·
+//! `rechunk` merging and splitting chunks · `reorder` sorting them ·
 //! `skipping` chunk skipping · `label` hypertables from dumps · `statistics` what the nodes say of chunks.
 //!
 //! Invariants
@@ -29,6 +30,8 @@ mod new_table;
 mod nodes;
 mod options;
 mod policies;
+mod rechunk;
+mod reorder;
 mod replicas;
 mod sizes;
 mod skipping;
