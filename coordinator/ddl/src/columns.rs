@@ -205,7 +205,7 @@ fn type_of(ast: &DataType, user_type: &impl Fn(Option<&str>, &str) -> Result<Opt
         Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist"))
     })?;
     match ty {
-        PgType::Void | PgType::Record | PgType::Unknown => {
+        PgType::Void | PgType::Record | PgType::Polymorphic(_) | PgType::Unknown => {
             Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, format!("column has pseudo-type {ty}")))
         }
         ty => Ok(ty),

@@ -60,7 +60,10 @@ impl SqlSession for Session {
             }
             let started_here = self.block.state == State::Idle;
             self.enter();
-            let declared = param_types.iter().map(|oid| PgType::from_oid(*oid)).collect::<Vec<_>>();
+            let declared = param_types
+                .iter()
+                .map(|oid| PgType::from_oid(*oid).filter(|ty| !ty.is_polymorphic()))
+                .collect::<Vec<_>>();
             // What may write has not written yet.
             let wrote = self.wrote.load(Ordering::Relaxed);
             let prepared = match self.shared(statement, &parsed, &declared).await {

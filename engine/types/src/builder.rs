@@ -113,6 +113,8 @@ impl ColumnBuilder {
             PgType::Composite(_) | PgType::State(_) => return ColumnBuilder::new(&ty.external(), context, capacity),
             PgType::Text
             | PgType::Void
+            | PgType::Refcursor
+            | PgType::Polymorphic(_)
             | PgType::Varchar(_)
             | PgType::Bpchar(_)
             | PgType::Name

@@ -64,7 +64,7 @@ pub use jsonb::{jsonb_concat, jsonb_delete, jsonb_key};
 pub use limits::{IntervalFields, TimeLimits, limited_column};
 pub use money::{money_text, parse_money};
 pub use network::Network;
-pub use pg_type::{AggregateState, PG_TYPE, PgType};
+pub use pg_type::{AggregateState, PG_TYPE, PgType, Polymorphic};
 pub use plain::{parse_bool, parse_bytea, parse_uuid, utf8, uuid_text, write_bytea};
 pub use record::{record_fields, set_record_fields, write_record_binary};
 pub use session_zone::{Zone, is_finite};

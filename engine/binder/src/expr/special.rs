@@ -31,7 +31,7 @@ pub(crate) fn is_special(name: &str, arguments: &[Given]) -> bool {
 
 /// `float8(x)` is a cast.
 pub(crate) fn type_called(name: &str) -> Option<PgType> {
-    PgType::parse(name).filter(|ty| ty.internal_name() == name)
+    PgType::parse(name).filter(|ty| ty.internal_name() == name && !ty.is_polymorphic())
 }
 
 impl Binder<'_> {

@@ -199,11 +199,11 @@ pub(super) fn category(ty: &PgType) -> Category {
         Inet | Cidr => Category::Network,
         Int2 | Int4 | Int8 | Float4 | Float8 | Numeric(_) | Money => Category::Number,
         Oid | Regclass | Regtype | Regproc | Regprocedure | Regnamespace | Regrole => Category::Number,
-        Record | Composite(_) | Void | Unknown => Category::Pseudo,
+        Record | Composite(_) | Void | Unknown | Polymorphic(_) => Category::Pseudo,
         Text | Varchar(_) | Bpchar(_) | Name => Category::String,
         Range(_) => Category::Range,
         Interval => Category::Timespan,
-        Bytea | State(_) | Uuid | Macaddr | Json | Jsonb | Xid => Category::User,
+        Bytea | State(_) | Uuid | Macaddr | Json | Jsonb | Xid | Refcursor => Category::User,
     }
 }
 

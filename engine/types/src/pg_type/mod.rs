@@ -70,6 +70,10 @@ pub enum PgType {
     /// The state of a two-step aggregate. Clients and tables see a `bytea`.
     State(Box<AggregateState>),
     Regprocedure,
+    /// The name of a cursor.
+    Refcursor,
+    /// Only the arguments and results of functions are declared so. No value has this type.
+    Polymorphic(Polymorphic),
     Range(RangeType),
 }
 
@@ -79,6 +83,18 @@ pub struct AggregateState {
     pub aggregate: String,
     /// The type of the values that it summarises, where its accessors return them.
     pub value: Option<PgType>,
+}
+
+/// `anyelement` and its relatives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Polymorphic {
+    Element,
+    Array,
+    NonArray,
+    Enum,
+    Compatible,
+    CompatibleArray,
+    CompatibleNonArray,
 }
 
 /// `(type, oid, array oid, format_type name, pg_type.typname, typlen)`; array oid 0 where we serve none.
@@ -113,6 +129,7 @@ const TYPES: &[(PgType, u32, u32, &str, &str, i16)] = &[
     (PgType::Interval, 1186, 1187, "interval", "interval", 16),
     (PgType::Timetz, 1266, 1270, "time with time zone", "timetz", 12),
     (PgType::Numeric(None), 1700, 1231, "numeric", "numeric", -1),
+    (PgType::Refcursor, 1790, 2201, "refcursor", "refcursor", -1),
     (PgType::Regprocedure, 2202, 2207, "regprocedure", "regprocedure", 4),
     (PgType::Regclass, 2205, 2210, "regclass", "regclass", 4),
     (PgType::Regtype, 2206, 2211, "regtype", "regtype", 4),
@@ -128,6 +145,20 @@ const TYPES: &[(PgType, u32, u32, &str, &str, i16)] = &[
     (PgType::Range(RangeType::Int8), 3926, 3927, "int8range", "int8range", -1),
     (PgType::Regnamespace, 4089, 4090, "regnamespace", "regnamespace", 4),
     (PgType::Regrole, 4096, 4097, "regrole", "regrole", 4),
+    (PgType::Polymorphic(Polymorphic::Array), 2277, 0, "anyarray", "anyarray", -1),
+    (PgType::Polymorphic(Polymorphic::Element), 2283, 0, "anyelement", "anyelement", 4),
+    (PgType::Polymorphic(Polymorphic::NonArray), 2776, 0, "anynonarray", "anynonarray", 4),
+    (PgType::Polymorphic(Polymorphic::Enum), 3500, 0, "anyenum", "anyenum", 4),
+    (PgType::Polymorphic(Polymorphic::Compatible), 5077, 0, "anycompatible", "anycompatible", 4),
+    (PgType::Polymorphic(Polymorphic::CompatibleArray), 5078, 0, "anycompatiblearray", "anycompatiblearray", -1),
+    (
+        PgType::Polymorphic(Polymorphic::CompatibleNonArray),
+        5079,
+        0,
+        "anycompatiblenonarray",
+        "anycompatiblenonarray",
+        4,
+    ),
 ];
 
 impl PgType {
@@ -179,6 +210,10 @@ impl PgType {
     pub fn is_object(&self) -> bool {
         use PgType::{Regclass, Regnamespace, Regproc, Regprocedure, Regrole, Regtype};
         matches!(self, Regclass | Regtype | Regproc | Regprocedure | Regnamespace | Regrole)
+    }
+
+    pub fn is_polymorphic(&self) -> bool {
+        matches!(self, PgType::Polymorphic(_))
     }
 
     /// The type of the elements of `int2vector` or `oidvector`.
@@ -394,6 +429,8 @@ impl PgType {
             | PgType::Jsonb
             | PgType::Record
             | PgType::Void
+            | PgType::Refcursor
+            | PgType::Polymorphic(_)
             | PgType::Unknown => DataType::Utf8,
         }
     }
