@@ -86,21 +86,19 @@ pub fn declared(def: &FunctionDef) -> Routine {
 /// # Errors
 /// Of its syntax.
 pub fn query_of(def: &FunctionDef) -> Result<Option<Box<Query>>> {
-    Ok(plain_query(&def.body)?.filter(|_| !def.columns.is_empty()))
+    Ok(plain_query(parse(&def.body).map_err(Error::without_location)?).filter(|_| !def.columns.is_empty()))
 }
 
-/// The query, if the text is one that only reads.
-///
-/// # Errors
-/// Of its syntax.
-pub fn plain_query(text: &str) -> Result<Option<Box<Query>>> {
-    let parsed = <[Parsed; 1]>::try_from(parse(text).map_err(Error::without_location)?);
-    let Ok([Parsed { command: Command::Sql(statement), only, .. }]) = parsed else { return Ok(None) };
+/// The query, if the statements are one query that only reads.
+pub fn plain_query(statements: Vec<Parsed>) -> Option<Box<Query>> {
+    let Ok([Parsed { command: Command::Sql(statement), only, .. }]) = <[Parsed; 1]>::try_from(statements) else {
+        return None;
+    };
     let is_plain = only.is_empty() && only_reads(&statement);
-    Ok(match statement {
+    match statement {
         Statement::Query(query) if is_plain => Some(query),
         _ => None,
-    })
+    }
 }
 
 /// Whether it is a query that neither writes nor locks rows.

@@ -1,6 +1,7 @@
 //! SQL cursors: DECLARE keeps a running query, FETCH takes rows from it and MOVE passes them over, forward only but for SCROLL.
 //!
 //! A cursor WITH HOLD outlives its transaction: what is left of its rows is read into memory when that commits.
+//! PL/pgSQL keeps its cursors here too, so a routine and its client can pass them to each other.
 
 use super::Session;
 use super::block::State;
@@ -26,6 +27,8 @@ const CURSORS_COUNT_MAX: usize = 1000;
 #[derive(Default)]
 pub struct Cursors {
     open: BTreeMap<String, Cursor>,
+    /// How many names it has made up.
+    unnamed_count: u64,
 }
 
 /// What DECLARE says of a cursor.
@@ -41,6 +44,16 @@ pub struct Declared {
     pub holdable: bool,
     /// `None`: neither SCROLL nor NO SCROLL.
     pub scrollable: Option<bool>,
+    pub opener: Opener,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Opener {
+    Declare,
+    /// OPEN in PL/pgSQL. The values keep their types, where a client would get texts.
+    Routine,
+    /// The same for a FOR loop. The cursor stays open until that ends, even across transactions.
+    Loop,
 }
 
 struct Cursor {
@@ -104,6 +117,17 @@ impl Cursors {
         Ok(())
     }
 
+    /// A name that no cursor has.
+    pub fn unused_name(&mut self) -> String {
+        loop {
+            self.unnamed_count += 1;
+            let name = format!("<unnamed portal {}>", self.unnamed_count);
+            if !self.open.contains_key(&name) {
+                return name;
+            }
+        }
+    }
+
     pub fn columns(&self, name: &str) -> Option<Vec<OutputColumn>> {
         self.open.get(name).map(|cursor| cursor.declared.columns.to_vec())
     }
@@ -120,11 +144,30 @@ impl Cursors {
     pub async fn fetch(&mut self, name: &str, direction: Direction) -> Result<Outcome> {
         let cursor = self.usable(name)?;
         let columns = cursor.declared.columns.clone();
+        let needs_text = |column: &&OutputColumn| column.ty.has_fields() || column.ty.innermost().0.is_object();
+        if let Some(column) = columns.iter().find(needs_text).filter(|_| cursor.declared.opener != Opener::Declare) {
+            let what = format!("fetching a value of type {} from a cursor that PL/pgSQL has opened", column.ty);
+            return Err(Error::unsupported(what).hint("Cast the column to text in the cursor's query."));
+        }
         let stream = match direction {
             Direction::Forward(u64::MAX) if cursor.scroll.is_none() => cursor.all(),
             direction => futures::stream::iter(cursor.reach(direction).await?.into_iter().map(Ok)).boxed(),
         };
         Ok(Outcome::Rows { columns, stream, tag: Tag::Counted("FETCH".into()) })
+    }
+
+    /// The row that the direction leads to, for PL/pgSQL.
+    ///
+    /// # Errors
+    /// As [`Cursors::fetch`].
+    pub async fn row(
+        &mut self,
+        name: &str,
+        direction: Direction,
+    ) -> Result<(Arc<[OutputColumn]>, Option<RecordBatch>)> {
+        let cursor = self.usable(name)?;
+        let row = cursor.reach(direction).await?.into_iter().find(|batch| batch.num_rows() > 0);
+        Ok((Arc::clone(&cursor.declared.columns), row))
     }
 
     /// How many rows a FETCH would have given.
@@ -153,7 +196,19 @@ impl Cursors {
     /// # Errors
     /// `34000` for an unknown cursor.
     pub fn close(&mut self, name: &str) -> Result<()> {
+        if self.open.get(name).is_some_and(|cursor| cursor.declared.opener == Opener::Loop) {
+            return Err(Error::new(SqlState::new("24000"), format!("cannot drop pinned portal \"{name}\"")));
+        }
         self.open.remove(name).map(|_| ()).ok_or_else(|| no_cursor(name))
+    }
+
+    pub fn end_loop(&mut self, name: &str) {
+        self.open.remove(name);
+    }
+
+    /// A statement that was cancelled has not ended its loops.
+    pub fn end_loops(&mut self) {
+        self.open.retain(|_, cursor| cursor.declared.opener != Opener::Loop);
     }
 
     /// Closes those declared in other generations.
@@ -161,12 +216,12 @@ impl Cursors {
         self.open.retain(|_, cursor| cursor.held || is_alive(cursor.declared.generation));
     }
 
-    /// The transaction is about to commit: those that outlive it read the rest of their rows.
+    /// The transaction is about to end: those that outlive it read the rest of their rows.
     ///
     /// # Errors
     /// `53200` when there is no memory for them; the query's own.
-    pub async fn hold(&mut self, memory: impl Fn() -> Memory) -> Result<()> {
-        let holdable = |cursor: &&mut Cursor| cursor.declared.holdable && !cursor.held && !cursor.failed;
+    pub async fn hold(&mut self, outlives: fn(&Declared) -> bool, memory: impl Fn() -> Memory) -> Result<()> {
+        let holdable = |cursor: &&mut Cursor| outlives(&cursor.declared) && !cursor.held && !cursor.failed;
         for cursor in self.open.values_mut().filter(holdable) {
             if let Some(scroll) = &mut cursor.scroll {
                 scroll.read_to(u64::MAX).await?;
@@ -215,7 +270,7 @@ impl Cursor {
                 self.skip(place.unsigned_abs() - 1 - self.position).await?;
                 self.take(1).await
             }
-            Direction::Absolute(place) if place.unsigned_abs() == self.position && self.current.is_some() => {
+            Direction::Absolute(place @ 1..) if place.unsigned_abs() == self.position && self.current.is_some() => {
                 Ok(self.current.iter().cloned().collect())
             }
             Direction::Absolute(0) if self.position == 0 => Ok(Vec::new()),
@@ -322,8 +377,16 @@ pub(super) async fn declare(
     let (columns, stream) = query::rows(session, plan, params).await?;
     let made_us = session.server.clock.now_us();
     let (generation, scrollable) = (session.block.savepoint_generation(), *scroll);
-    let declared =
-        Declared { name: fold(name), text: text.clone(), made_us, columns, generation, holdable, scrollable };
+    let declared = Declared {
+        name: fold(name),
+        text: text.clone(),
+        made_us,
+        columns,
+        generation,
+        holdable,
+        scrollable,
+        opener: Opener::Declare,
+    };
     let engine = &session.server.engine;
     session.cursors.declare(declared, stream, || engine.memory("rows of a cursor"))?;
     done("DECLARE CURSOR")

@@ -2,6 +2,7 @@
 
 use super::block::State;
 use super::dispatch::rows_of_any;
+use super::procedure::InRoutine;
 use super::{Session, SharedTransaction, query, temporary};
 use async_trait::async_trait;
 use catalog::CatalogChange;
@@ -93,13 +94,25 @@ impl Context for Session {
     }
 
     async fn select(&mut self, query: &Statement, with_data: bool) -> Result<(Arc<[OutputColumn]>, Option<RowStream>)> {
+        let passed = self.functions.passed.take();
+        let writes = binder::writes_in_with(query) || binder::writing_part(query).is_some();
+        if let (Some((variables, values)), Statement::Query(query), false) = (passed, query, writes) {
+            let query = Arc::new(InRoutine { query: (**query).clone(), variables });
+            let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
+            let rows = if with_data { Some(query::rows(self, &plan, &values).await?.1) } else { None };
+            let pairs = plan.columns().into_iter().zip(plan.prepared.columns());
+            return Ok((
+                pairs.map(|(column, bound)| OutputColumn { ty: bound.declared.external(), ..column }).collect(),
+                rows,
+            ));
+        }
         let (mut columns, rows): (Arc<[OutputColumn]>, _) = match with_data {
             true => rows_of_any(self, query).await.map(|(columns, rows)| (columns, Some(rows)))?,
             false => (query::prepare(self, query, &[]).await?.columns().into(), None),
         };
         // A computed `numeric` has no limits, even if its rows come as decimals.
         let has_decimals = columns.iter().any(|column| matches!(column.ty.innermost().0, PgType::Numeric(Some(_))));
-        if has_decimals && !binder::writes_in_with(query) && binder::writing_part(query).is_none() {
+        if has_decimals && !writes {
             let plan = query::prepare(self, query, &[]).await?;
             let pairs = columns.iter().zip(plan.prepared.columns());
             columns =

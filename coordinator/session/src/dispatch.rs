@@ -123,7 +123,7 @@ pub(super) async fn prepare(
                 let (params, columns) = (plan.params(), Some(plan.columns()));
                 return Ok(Typed { params, columns, plan: Plan::Locking(Arc::new(plan)) });
             }
-            let plan = match variables.all.is_empty() {
+            let plan = match variables.is_empty() {
                 true => query::prepare(session, statement, declared).await?,
                 false => {
                     let variables = Arc::clone(variables);

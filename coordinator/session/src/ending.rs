@@ -53,7 +53,7 @@ impl Session {
         Box::pin(write::run_deferred_checks(self, true)).await?;
         self.subscription.check_room()?;
         let engine = &self.server.engine;
-        self.cursors.hold(|| engine.memory("rows of a cursor")).await
+        self.cursors.hold(|cursor| cursor.holdable, || engine.memory("rows of a cursor")).await
     }
 
     async fn commit(&mut self, wrote: bool) -> Result<Ending> {

@@ -83,7 +83,7 @@ pub(super) async fn prepare(
     });
     let targets = targets.collect::<Result<Vec<_>>>()?;
     let shown_count = bound.query.columns.len() - ADDRESS.len() * targets.len();
-    let bound: Arc<dyn Bindable> = if variables.all.is_empty() { Arc::new(ForClient(bound)) } else { Arc::new(bound) };
+    let bound: Arc<dyn Bindable> = if variables.is_empty() { Arc::new(ForClient(bound)) } else { Arc::new(bound) };
     let own = relations(session, &targets).await?;
     let query = query::prepare_bindable(session, bound, &own).await?;
     Ok(Some(LockingPlan { query, shown_count, targets, waiting, basis, variables: Arc::clone(variables) }))

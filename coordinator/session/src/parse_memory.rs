@@ -30,9 +30,14 @@ const HEAD_WORDS: usize = 4;
 /// # Errors
 /// Also `53200` when there is not enough.
 pub fn parse_counted(engine: &Engine, sql: &str) -> Result<Vec<Parsed>> {
-    let Some(bytes) = memory_bytes(sql).filter(|_| sql.len() <= SQL_BYTES_MAX) else { return parse(sql) };
+    counted(engine, sql, || parse(sql))
+}
+
+/// As [`parse_counted`], where `read` parses the text.
+pub fn counted(engine: &Engine, sql: &str, read: impl FnOnce() -> Result<Vec<Parsed>>) -> Result<Vec<Parsed>> {
+    let Some(bytes) = memory_bytes(sql).filter(|_| sql.len() <= SQL_BYTES_MAX) else { return read() };
     let _memory = engine.statement_memory(bytes)?;
-    let mut statements = if bytes < BLOCKING_BYTES_MIN { parse(sql) } else { interrupt::blocking(|| parse(sql)) }?;
+    let mut statements = if bytes < BLOCKING_BYTES_MIN { parse(sql) } else { interrupt::blocking(read) }?;
     statements.iter_mut().for_each(|parsed| parsed.memory_bytes = Some(bytes));
     Ok(statements)
 }

@@ -152,7 +152,9 @@ pub(super) async fn context(
         chunks,
     );
     let reads = session.reads().await;
-    let relations = relations.with_sequences(session.sequences(catalog)).with_own(session.parts.beside(own));
+    let mut own = session.parts.beside(own);
+    own.extend_from_slice(&session.functions.transition);
+    let relations = relations.with_sequences(session.sequences(catalog)).with_own(own);
     let relations = Arc::new(relations.noting(reads.clone()).with_unstored(session.unstored.clone()));
     let context = QueryContext {
         settings,

@@ -440,6 +440,7 @@ impl Session {
         // The last statement may have been cancelled between two of its parts.
         self.parts = write::WithParts::default();
         self.functions.begin();
+        self.cursors.end_loops();
         self.unstored.clear();
         self.block.enter(&self.variables, self.server.clock.now_us());
     }

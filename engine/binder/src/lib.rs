@@ -115,6 +115,14 @@ pub fn bind_expression(expr: &ast::Expr, target: Option<&PgType>, environment: &
     binder.finish(query, 0)
 }
 
+/// The built-in or user-defined type of this name.
+///
+/// # Errors
+/// `42704` if there is none.
+pub fn bind_type(written: &ast::DataType, environment: &Environment) -> Result<PgType> {
+    Binder::new(environment, &[]).data_type(written)
+}
+
 impl BoundQuery {
     /// Its one expression, if it has no other clause and needs no query to compute that.
     pub fn as_expression(&self) -> Option<&Expr> {

@@ -2,7 +2,7 @@
 
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
-use tree::{Expr, ExprKind};
+use tree::{Expr, ExprKind, RelationName};
 use types::PgType;
 
 /// Names for the parameters of a statement: the variable at position `i` is `Parameter(i)`. A later one hides an earlier one.
@@ -14,6 +14,10 @@ pub struct Variables {
     pub zero_based: Option<usize>,
     /// How many of them `$1 …` may name, if not all.
     pub numbered_count: Option<usize>,
+    /// The position of each alias, and that of the variable which it stands for.
+    pub aliases: Vec<(usize, usize)>,
+    /// The transition tables of a trigger. They hide the catalog's relations of their names.
+    pub tables: Vec<(String, RelationName)>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -38,8 +42,23 @@ pub enum Conflict {
 }
 
 impl Variables {
-    pub const NONE: &'static Variables =
-        &Variables { all: Vec::new(), conflict: Conflict::UseColumn, zero_based: None, numbered_count: None };
+    pub const NONE: &'static Variables = &Variables {
+        all: Vec::new(),
+        conflict: Conflict::UseColumn,
+        zero_based: None,
+        numbered_count: None,
+        aliases: Vec::new(),
+        tables: Vec::new(),
+    };
+
+    /// Whether a statement with these is like one that a client has sent.
+    pub fn is_empty(&self) -> bool {
+        self.all.is_empty() && self.tables.is_empty()
+    }
+
+    pub(crate) fn table(&self, schema: Option<&str>, name: &str) -> Option<&RelationName> {
+        self.tables.iter().find(|(own, _)| schema.is_none() && own == name).map(|(_, rows)| rows)
+    }
 
     /// The variable that the name begins with, and the parts that are left: its fields.
     fn find<'a>(&self, parts: &'a [String]) -> Option<(Expr, &'a [String])> {
@@ -53,6 +72,8 @@ impl Variables {
                 [first, rest @ ..] if variable.name == *first => rest,
                 _ => return None,
             };
+            let at = self.aliases.iter().find(|(alias, _)| *alias == at).map_or(at, |(_, of)| *of);
+            let variable = &self.all[at];
             let has_fields = matches!(variable.ty, PgType::Composite(_));
             (fields.is_empty() || has_fields).then(|| (Expr::new(variable.ty.clone(), ExprKind::Parameter(at)), fields))
         })

@@ -5,7 +5,9 @@ use super::statement::Statement;
 use crate::block::Ending;
 use binder::{Conflict, Variable, Variables};
 use proto::Result;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
+use syntax::parse::{Direction, procedure};
+use tree::RelationName;
 use tree::program::{Raise, Step};
 use types::PgType;
 
@@ -27,6 +29,9 @@ pub(super) struct Body {
     pub found: usize,
     pub row_count: usize,
     pub trigger_arguments: Option<usize>,
+    pub conflict: Conflict,
+    /// The transition tables of its trigger.
+    pub tables: Vec<(String, RelationName)>,
 }
 
 pub(super) struct Slot {
@@ -39,6 +44,8 @@ pub(super) struct Slot {
     /// It is declared as `record`, and takes the type of each value.
     pub is_record: bool,
     pub not_null: bool,
+    /// The slot for which it is only another name.
+    pub alias_of: Option<usize>,
     /// The variables that are visible beside it.
     pub outer: Visible,
 }
@@ -60,22 +67,33 @@ impl Default for Output {
     }
 }
 
-/// What a [`Step::Session`] does. `row` is a slot that gets a row of the result as a record; other numbers named `open` or
-/// `guard` are operations.
+/// What a [`Step::Session`] does. `row` is a slot that gets a row of the result as a record; `cursor` is a slot that has the
+/// name of a cursor, and `guard` is an operation.
 pub(super) enum Operation {
     Run {
         sql: Sql,
         row: Option<usize>,
         strict: bool,
     },
-    /// Runs the query of a FOR loop.
-    Open(Sql),
-    /// The head of that loop. After the last row it jumps to `end`.
-    Fetch {
-        open: usize,
-        row: usize,
+    /// Begins a loop over rows or elements.
+    BeginLoop(Over),
+    /// The head of the innermost such loop. It puts the next value into the slot `item`, or jumps to `end`.
+    Next {
+        item: usize,
         has_run: usize,
         end: usize,
+    },
+    EndLoop,
+    Open(Opening),
+    /// MOVE has no `row`. The value in the slot `count` takes the place of the number in `direction`.
+    Fetch {
+        cursor: usize,
+        direction: Direction,
+        count: Option<usize>,
+        row: Option<usize>,
+    },
+    Close {
+        cursor: usize,
     },
     EndTransaction {
         ending: Ending,
@@ -102,6 +120,23 @@ pub(super) enum Operation {
     },
 }
 
+pub(super) enum Over {
+    Query(Sql),
+    Cursor(Opening),
+    /// The parts of the array in a slot that have `slice` dimensions.
+    Elements {
+        array: usize,
+        slice: usize,
+        must_be_rows: bool,
+    },
+}
+
+pub(super) struct Opening {
+    pub cursor: usize,
+    pub scrollable: Option<bool>,
+    pub sql: Sql,
+}
+
 #[derive(Default)]
 pub(super) struct Guard {
     /// Names of conditions, and the step at which their handler begins.
@@ -113,7 +148,7 @@ pub(super) struct Guard {
 
 pub(super) enum Sql {
     /// It is parsed when it is first reached.
-    Written { text: String, visible: Visible, statement: OnceLock<Result<Box<Statement>>> },
+    Written { sql: procedure::Sql, visible: Visible, statement: OnceLock<Result<Arc<[Statement]>>> },
     /// Of EXECUTE: the slots of its text and of its parameters.
     Computed { text: usize, using: Vec<usize> },
 }
@@ -127,7 +162,10 @@ impl Body {
     /// The variable `name`, or `qualifier.name`.
     pub fn find(&self, visible: Visible, qualifier: Option<&String>, name: &str) -> Option<usize> {
         let is_it = |slot: &Slot| slot.name == name && qualifier.is_none_or(|it| slot.qualifier.as_ref() == Some(it));
-        self.visible(visible).find(|slot| is_it(&self.slots[*slot]))
+        let numbered =
+            || name.strip_prefix('$')?.parse::<usize>().ok()?.checked_sub(1).filter(|slot| *slot < self.numbered_count);
+        let slot = self.visible(visible).find(|slot| is_it(&self.slots[*slot])).or_else(numbered)?;
+        Some(self.slots[slot].alias_of.unwrap_or(slot))
     }
 
     /// The slots as the binder sees them. `ty` gives the type of one that is visible; the others are nameless booleans.
@@ -140,7 +178,9 @@ impl Body {
         }
         Variables {
             all,
-            conflict: Conflict::Error,
+            conflict: self.conflict,
+            aliases: self.visible(visible).filter_map(|slot| Some((slot, self.slots[slot].alias_of?))).collect(),
+            tables: self.tables.clone(),
             zero_based: self.trigger_arguments,
             numbered_count: Some(self.numbered_count),
         }

@@ -1,13 +1,17 @@
 //! Compiles the statements of a block to steps. It resolves the names of targets, and needs no catalog.
 
-use super::body::{Body, Guard, Operation, Output, Slot, Sql};
-use super::compiler::{Around, Compiler, LATER, Returns};
+use super::body::{Body, Guard, Opening, Operation, Output, Slot, Sql};
+use super::compiler::{Around, BoundCursor, Compiler, LATER, Returns};
 use super::site::{Source, Wanted};
 use crate::block::Ending;
+use binder::Conflict;
 use catalog::FunctionDef;
 use proto::{Error, Result, SqlState};
+use std::collections::HashMap;
 use std::sync::OnceLock;
-use syntax::parse::procedure::{Block, Declaration, Query, Step as Written, parse_block};
+use syntax::parse::procedure::{
+    Block, Declaration, Expression, Preferred, Query, Step as Written, TypeName, parse_block,
+};
 use tree::Expr;
 use tree::program::{Raise, Range, Step, Target};
 use types::PgType;
@@ -61,8 +65,15 @@ pub(super) fn trigger(def: &FunctionDef, inputs: Vec<(&str, PgType)>, row: &PgTy
 impl Compiler {
     fn new<'a>(name: Option<&str>, inputs: impl IntoIterator<Item = (&'a str, PgType)>) -> Compiler {
         let (body, qualifier) = (Body::default(), name.map(str::to_owned));
-        let mut compiler =
-            Compiler { body, visible: None, qualifier, returns: Returns::Void, around: Vec::new(), handled: None };
+        let mut compiler = Compiler {
+            body,
+            visible: None,
+            qualifier,
+            returns: Returns::Void,
+            around: Vec::new(),
+            handled: None,
+            cursors: HashMap::new(),
+        };
         for (name, ty) in inputs {
             compiler.variable(name, ty);
         }
@@ -71,6 +82,11 @@ impl Compiler {
 
     /// `kind` names the routine in the error for a missing RETURN.
     fn finish(mut self, block: &Block, kind: &str) -> Body {
+        self.body.conflict = match block.preferred {
+            None => Conflict::Error,
+            Some(Preferred::Variable) => Conflict::UseVariable,
+            Some(Preferred::Column) => Conflict::UseColumn,
+        };
         let is_hidden = self.body.find(self.visible, None, "found").is_some();
         self.body.found = if is_hidden { self.slot(PgType::Bool) } else { self.variable("found", PgType::Bool) };
         self.body.row_count = self.slot(PgType::Int8);
@@ -88,34 +104,64 @@ impl Compiler {
 
     fn block(&mut self, block: &Block) {
         let outer = (self.visible, std::mem::replace(&mut self.qualifier, block.label.clone()));
-        block.declared.iter().for_each(|declared| self.declare(declared));
+        for declared in &block.declared {
+            self.declaration(declared).unwrap_or_else(|error| self.fail(error));
+        }
+        self.around.push(Around { label: block.label.clone(), ..Around::default() });
         match block.handlers.is_empty() {
             true => self.statements(&block.body),
             false => self.guarded(block),
         }
+        self.end_construct();
         (self.visible, self.qualifier) = outer;
     }
 
-    fn declare(&mut self, Declaration { name, ty, value, not_null }: &Declaration) {
-        let is_record = ty.eq_ignore_ascii_case("record");
+    fn declaration(&mut self, declared: &Declaration) -> Result<()> {
+        match declared {
+            Declaration::Variable { name, ty, value, not_null } => {
+                self.declare(name, ty, value.as_ref(), *not_null);
+            }
+            Declaration::Alias { of, .. } if of[0] == "$0" => return Err(Error::unsupported("the variable $0")),
+            Declaration::Alias { name, of } => {
+                let (of, slot) = (self.variable_named(of)?, self.variable(name, PgType::Bool));
+                self.body.slots[slot].alias_of = Some(of);
+            }
+            Declaration::Cursor { name, scrollable, arguments, query } => {
+                let outer = (self.visible, self.qualifier.replace(name.clone()));
+                let arguments = arguments.iter().map(|(name, ty)| self.declare(name, ty, None, false)).collect();
+                let cursor =
+                    BoundCursor { arguments, visible: self.visible, scrollable: *scrollable, query: query.clone() };
+                (self.visible, self.qualifier) = outer;
+                let slot = self.variable(name, PgType::Refcursor);
+                self.set(slot, Source::Constant(Expr::constant(PgType::Refcursor, name.as_str())));
+                self.cursors.insert(slot, cursor);
+            }
+        }
+        Ok(())
+    }
+
+    pub fn declare(&mut self, name: &str, ty: &TypeName, value: Option<&Expression>, not_null: bool) -> usize {
+        let is_record = matches!(ty, TypeName::Record);
         let slot = self.slot(PgType::Record);
-        self.body.slots[slot] = Slot { is_record, not_null: *not_null, ..self.named(name, PgType::Record) };
+        self.body.slots[slot] = Slot { is_record, not_null, ..self.named(name, PgType::Record) };
         let (source, wanted) = match value {
-            Some(text) if is_record || ty.is_empty() => (Source::Text(text.clone()), Wanted::Own),
+            Some(value) if is_record || matches!(ty, TypeName::Inferred) => {
+                (Source::Written(value.clone()), Wanted::Own)
+            }
             None if is_record => (Source::Constant(Expr::null(PgType::Record)), Wanted::Own),
-            value => (value.clone().map_or(Source::Null, Source::Text), Wanted::Declared(ty.clone())),
+            value => (value.cloned().map_or(Source::Null, Source::Written), Wanted::Declared(ty.clone())),
         };
         // In its own initial value the name still means what it meant before.
         self.assign_as(if value.is_some() { self.whole(slot) } else { Target::slot(slot) }, source, wanted);
         self.visible = Some(slot);
+        slot
     }
 
     fn guarded(&mut self, block: &Block) {
         let guard = self.operation(Operation::Guard(Guard::default()));
-        self.around.push(Around::Guard);
+        self.around.push(Around { ending: Some(|| Operation::Release), ..Around::default() });
         self.statements(&block.body);
-        self.around.pop();
-        self.operation(Operation::Release);
+        self.end_construct();
         let (mut ends, outer) = (vec![self.push(Step::Jump(LATER))], self.handled.replace(guard));
         let (code, message) = (self.variable("sqlstate", PgType::Text), self.variable("sqlerrm", PgType::Text));
         let mut handlers = Vec::new();
@@ -130,7 +176,7 @@ impl Compiler {
     }
 
     /// A statement that is wrong fails only if it is reached.
-    fn statements(&mut self, statements: &[Written]) {
+    pub fn statements(&mut self, statements: &[Written]) {
         for statement in statements {
             self.statement(statement).unwrap_or_else(|error| self.fail(error));
         }
@@ -139,35 +185,41 @@ impl Compiler {
     fn statement(&mut self, statement: &Written) -> Result<()> {
         match statement {
             Written::Block(block) => self.block(block),
-            Written::Assign { variable, value } => self.assign(self.target(variable)?, Source::Text(value.clone())),
+            Written::Assign { variable, value } => self.assign(self.target(variable)?, Source::Written(value.clone())),
             Written::If(branches) => {
                 let mut ends = Vec::new();
                 for (condition, statements) in branches {
-                    let skip = self.jump_unless(condition);
+                    let skip = self.jump_unless(condition.as_ref());
                     self.statements(statements);
                     ends.push(self.push(Step::Jump(LATER)));
                     self.land(skip);
                 }
                 self.land(ends);
             }
-            Written::While { condition, body } => {
-                let head = self.body.steps.len();
-                let exits = self.jump_unless(condition).into_iter().collect();
-                self.repeat(Around::Loop { head, exits, has_run: None }, body);
+            Written::Loop { label, head, body } => self.repetition(label.as_ref(), head, body)?,
+            Written::Leave { exits, label, when } => self.leave(*exits, label.as_ref(), when.as_ref())?,
+            Written::Open(call) => {
+                let opening = self.opening(call)?;
+                self.operation(Operation::Open(opening));
             }
-            Written::ForRange { variable, reverse, bounds, by, body } => {
-                self.count(variable, *reverse, bounds, by, body)
+            Written::OpenFor { cursor, scrollable, query } => {
+                let opening =
+                    Opening { cursor: self.variable_named(cursor)?, scrollable: *scrollable, sql: self.sql(query) };
+                self.operation(Operation::Open(opening));
             }
-            Written::ForRows { into, query, body } => {
-                let (targets, sql) = (self.targets(into)?, self.sql(query));
-                let (row, has_run, open) =
-                    (self.slot(PgType::Record), self.flag(), self.operation(Operation::Open(sql)));
-                let head = self.body.steps.len();
-                self.operation(Operation::Fetch { open, row, has_run, end: LATER });
-                self.store(row, targets);
-                self.repeat(Around::Loop { head, exits: vec![head], has_run: Some(has_run) }, body);
+            Written::Fetch { cursor, direction, count, into } => {
+                let (cursor, targets) = (self.variable_named(cursor)?, self.targets(into)?);
+                let if_null = "relative or absolute cursor position is null";
+                let count = count.as_ref().map(|count| self.integer(count, if_null.to_owned()));
+                let row = (!targets.is_empty()).then(|| self.slot(PgType::Record));
+                self.operation(Operation::Fetch { cursor, direction: *direction, count, row });
+                if let Some(row) = row {
+                    self.store(row, targets);
+                }
             }
-            Written::Leave { ends_loop, inner, when } => self.leave(*ends_loop, *inner, when)?,
+            Written::Close(cursor) => {
+                self.operation(Operation::Close { cursor: self.variable_named(cursor)? });
+            }
             Written::Return(value) => self.return_with(value.as_ref())?,
             Written::ReturnNext(value) => self.return_next(value.as_ref())?,
             Written::ReturnQuery(query) => {
@@ -210,59 +262,7 @@ impl Compiler {
         Ok(())
     }
 
-    fn count(&mut self, name: &str, reverse: bool, [first, last]: &[String; 2], by: &str, body: &[Written]) {
-        let bounds = [(first.as_str(), "lower bound"), (last.as_str(), "upper bound"), (by, "BY value")];
-        let [next, last, by] = bounds.map(|(text, what)| {
-            let slot = self.slot(PgType::Int4);
-            let if_null = Some(format!("{what} of FOR loop cannot be null"));
-            self.assign(Target { slot, field: None, if_null }, Source::Text(text.to_owned()));
-            slot
-        });
-        let (range, outer) = (Range { next, last, by, has_run: self.flag(), reverse }, self.visible);
-        let variable = self.variable(name, PgType::Int4);
-        self.body.slots[variable].qualifier = None;
-        let head = self.push(Step::Count { range, variable, end: LATER });
-        self.repeat(Around::Loop { head, exits: vec![head], has_run: Some(range.has_run) }, body);
-        self.visible = outer;
-    }
-
-    /// The body and the end of a loop whose head is compiled.
-    fn repeat(&mut self, this: Around, body: &[Written]) {
-        self.around.push(this);
-        self.statements(body);
-        if let Some(Around::Loop { head, exits, has_run }) = self.around.pop() {
-            self.push(Step::Jump(head));
-            self.land(exits);
-            has_run.into_iter().for_each(|has_run| self.set(self.body.found, Source::Slot(has_run)));
-        }
-    }
-
-    /// EXIT or CONTINUE of the loop that has `inner` others within it.
-    fn leave(&mut self, ends_loop: bool, inner: usize, when: &str) -> Result<()> {
-        let mut loops = (0..self.around.len()).rev().filter(|at| matches!(self.around[*at], Around::Loop { .. }));
-        let meant = loops.nth(inner).ok_or_else(|| Error::internal("EXIT has lost its loop"))?;
-        let skip = self.jump_unless(when);
-        self.unwind(meant + 1);
-        if let Around::Loop { head, exits, .. } = &mut self.around[meant] {
-            exits.extend(ends_loop.then_some(self.body.steps.len()));
-            self.body.steps.push(Step::Jump(*head));
-        }
-        self.land(skip);
-        Ok(())
-    }
-
-    /// Ends all constructs around the current place but the outermost `kept_count`.
-    fn unwind(&mut self, kept_count: usize) {
-        for at in (kept_count..self.around.len()).rev() {
-            match self.around[at] {
-                Around::Guard => drop(self.operation(Operation::Release)),
-                Around::Loop { has_run: Some(slot), .. } => self.set(self.body.found, Source::Slot(slot)),
-                Around::Loop { .. } => {}
-            }
-        }
-    }
-
-    fn return_with(&mut self, value: Option<&String>) -> Result<()> {
+    fn return_with(&mut self, value: Option<&Expression>) -> Result<()> {
         let refused = |kind| {
             Error::new(SqlState::DATATYPE_MISMATCH, format!("RETURN cannot have a parameter in function {kind}"))
         };
@@ -272,7 +272,7 @@ impl Compiler {
                     Output::Slots(slots) => slots.clone(),
                     Output::Row(slot) => vec![*slot],
                 };
-                slots.into_iter().for_each(|slot| self.set(slot, Source::Text(value.clone())));
+                slots.into_iter().for_each(|slot| self.set(slot, Source::Written(value.clone())));
             }
             (Returns::Value, None) => return Err(Error::new(SqlState::SYNTAX_ERROR, "missing expression at RETURN")),
             (_, None) => {}
@@ -285,7 +285,7 @@ impl Compiler {
         Ok(())
     }
 
-    fn return_next(&mut self, value: Option<&String>) -> Result<()> {
+    fn return_next(&mut self, value: Option<&Expression>) -> Result<()> {
         self.check_set("RETURN NEXT")?;
         let mut output = self.body.output.clone();
         if let Some(value) = value {
@@ -297,7 +297,7 @@ impl Compiler {
                     return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));
                 }
             };
-            self.set(slot, Source::Text(value.clone()));
+            self.set(slot, Source::Written(value.clone()));
             if let Output::Slots(slots) = &mut output {
                 *slots = vec![slot];
             }
@@ -320,9 +320,9 @@ impl Compiler {
     fn raise(
         &mut self,
         format: &str,
-        args: &[String],
+        args: &[Expression],
         code: Option<&str>,
-        options: &[(String, String)],
+        options: &[(String, Expression)],
     ) -> Result<Raise> {
         let (mut raise, mut part, mut rest) = (Raise::default(), String::new(), format.chars().peekable());
         while let Some(c) = rest.next() {
@@ -337,9 +337,9 @@ impl Compiler {
         }
         raise.parts.push(part);
         raise.code = code.map(|code| self.text(Source::Constant(Expr::constant(PgType::Text, code)), None));
-        raise.arguments = args.iter().map(|text| self.text(Source::Text(text.clone()), None)).collect();
+        raise.arguments = args.iter().map(|text| self.text(Source::Written(text.clone()), None)).collect();
         for (option, text) in options {
-            let slot = Some(self.text(Source::Text(text.clone()), Some("RAISE statement option cannot be null")));
+            let slot = Some(self.text(Source::Written(text.clone()), Some("RAISE statement option cannot be null")));
             match option.as_str() {
                 "detail" => raise.detail = slot,
                 "hint" => raise.hint = slot,
@@ -349,23 +349,18 @@ impl Compiler {
         Ok(raise)
     }
 
-    fn sql(&mut self, query: &Query) -> Sql {
+    pub fn sql(&mut self, query: &Query) -> Sql {
         match query {
-            Query::Sql(text) => Sql::Written { text: text.clone(), visible: self.visible, statement: OnceLock::new() },
+            Query::Sql(sql) => Sql::Written { sql: sql.clone(), visible: self.visible, statement: OnceLock::new() },
             Query::Text(text, using) => {
-                let text = self.text(Source::Text(text.clone()), Some("query string argument of EXECUTE is null"));
-                let using = using.iter().map(|value| {
-                    let slot = self.slot(PgType::Text);
-                    self.assign_as(Target::slot(slot), Source::Text(value.clone()), Wanted::Own);
-                    slot
-                });
-                Sql::Computed { text, using: using.collect() }
+                let text = self.text(Source::Written(text.clone()), Some("query string argument of EXECUTE is null"));
+                Sql::Computed { text, using: using.iter().map(|value| self.computed(value)).collect() }
             }
         }
     }
 
     /// Assigns the record in the slot `row` to the targets of INTO or FOR.
-    fn store(&mut self, row: usize, targets: Vec<Target>) {
+    pub fn store(&mut self, row: usize, targets: Vec<Target>) {
         let is_alone = targets.len() == 1;
         for (position, target) in targets.into_iter().enumerate() {
             self.assign(target, if is_alone { Source::Row(row) } else { Source::Column { row, position } });

@@ -3,7 +3,8 @@
 use super::body::{Body, Operation, Slot, Visible};
 use super::site::{Site, Source, Wanted};
 use proto::{Error, Result, SqlState};
-use syntax::parse::procedure::Name;
+use std::collections::HashMap;
+use syntax::parse::procedure::{self, Expression, Name};
 use tree::Expr;
 use tree::program::{Step, Target};
 use types::PgType;
@@ -21,6 +22,18 @@ pub(super) struct Compiler {
     pub around: Vec<Around>,
     /// The guard of the handler that the current place is in.
     pub handled: Option<usize>,
+    /// By the slots of their variables.
+    pub cursors: HashMap<usize, BoundCursor>,
+}
+
+/// A cursor that is declared with its query.
+#[derive(Clone)]
+pub(super) struct BoundCursor {
+    /// Slots that only the query sees.
+    pub arguments: Vec<usize>,
+    pub visible: Visible,
+    pub scrollable: Option<bool>,
+    pub query: procedure::Sql,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -32,15 +45,18 @@ pub(super) enum Returns {
     Set,
 }
 
-pub(super) enum Around {
-    Guard,
-    Loop {
-        head: usize,
-        /// The jumps of its EXITs.
-        exits: Vec<usize>,
-        /// The slot whose value FOUND gets at its end.
-        has_run: Option<usize>,
-    },
+/// A loop, a block, or the part of a block that EXCEPTION guards.
+#[derive(Default)]
+pub(super) struct Around {
+    pub label: Option<String>,
+    /// Where CONTINUE goes on. Only a loop has it.
+    pub head: Option<usize>,
+    /// The jumps of its EXITs.
+    pub exits: Vec<usize>,
+    /// The slot whose value FOUND gets at its end.
+    pub has_run: Option<usize>,
+    /// The operation that ends it, however it is left.
+    pub ending: Option<fn() -> Operation>,
 }
 
 impl Compiler {
@@ -65,6 +81,17 @@ impl Compiler {
         })
     }
 
+    /// The slot of a name that must not be a field.
+    pub fn variable_named(&self, name: &Name) -> Result<usize> {
+        let Target { slot, field: None, .. } = self.target(name)? else {
+            return Err(Error::new(
+                SqlState::DATATYPE_MISMATCH,
+                format!("\"{}\" must be a simple variable", name.join(".")),
+            ));
+        };
+        Ok(slot)
+    }
+
     pub fn whole(&self, slot: usize) -> Target {
         let Slot { name, not_null, .. } = &self.body.slots[slot];
         let if_null =
@@ -74,7 +101,7 @@ impl Compiler {
 
     pub fn named(&self, name: &str, ty: PgType) -> Slot {
         let (name, qualifier) = (name.to_owned(), self.qualifier.clone());
-        Slot { name, qualifier, ty, is_record: false, not_null: false, outer: self.visible }
+        Slot { name, qualifier, ty, is_record: false, not_null: false, alias_of: None, outer: self.visible }
     }
 
     /// A slot for an intermediate value.
@@ -102,6 +129,20 @@ impl Compiler {
         slot
     }
 
+    /// A slot that is set to an integer here.
+    pub fn integer(&mut self, value: &Expression, if_null: String) -> usize {
+        let slot = self.slot(PgType::Int4);
+        self.assign(Target { slot, field: None, if_null: Some(if_null) }, Source::Written(value.clone()));
+        slot
+    }
+
+    /// A slot that is set to a value here, and takes its type.
+    pub fn computed(&mut self, value: &Expression) -> usize {
+        let slot = self.slot(PgType::Text);
+        self.assign_as(Target::slot(slot), Source::Written(value.clone()), Wanted::Own);
+        slot
+    }
+
     pub fn set(&mut self, slot: usize, source: Source) {
         self.assign(Target::slot(slot), source);
     }
@@ -117,10 +158,9 @@ impl Compiler {
         self.push(Step::Assign { target, value });
     }
 
-    /// `None` if the condition is the `true` that the parser puts where none is written.
-    pub fn jump_unless(&mut self, condition: &str) -> Option<usize> {
-        let condition =
-            (condition != "true").then(|| self.site(Source::Text(condition.to_owned()), Wanted::Condition))?;
+    /// Without a condition there is no jump.
+    pub fn jump_unless(&mut self, condition: Option<&Expression>) -> Option<usize> {
+        let condition = self.site(Source::Written(condition?.clone()), Wanted::Condition);
         Some(self.push(Step::JumpUnless { condition, to: LATER }))
     }
 
@@ -130,7 +170,7 @@ impl Compiler {
         for jump in jumps {
             match &mut self.body.steps[jump] {
                 Step::Jump(to) | Step::JumpUnless { to, .. } | Step::Count { end: to, .. } => *to = here,
-                Step::Session(number) if let Operation::Fetch { end, .. } = &mut self.body.operations[*number] => {
+                Step::Session(number) if let Operation::Next { end, .. } = &mut self.body.operations[*number] => {
                     *end = here
                 }
                 step => unreachable!("{step:?} does not jump"),

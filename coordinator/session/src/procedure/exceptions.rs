@@ -13,7 +13,8 @@ impl Run<'_> {
     pub async fn catch(&mut self, session: &mut Session, mut error: Error) -> Result<()> {
         self.sites.forget_session();
         let body = self.body;
-        while let Some((number, place)) = self.guards.pop() {
+        while let Some((number, place, loops_count)) = self.guards.pop() {
+            self.end_loops(session, loops_count);
             let Operation::Guard(guard) = &body.operations[number] else { break };
             let handler = match handler(guard, &error) {
                 Ok(Some(at)) => savepoint::go_back(session, place).await.map(|()| Some(at)),

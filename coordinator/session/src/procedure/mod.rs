@@ -1,13 +1,13 @@
 //! PL/pgSQL: DO blocks, functions, procedures and the functions of triggers.
 //!
 //! The life of a body:
-//! 1. `parse::procedure` reads its statements. Their expressions and SQL stay text.
-//! 2. `compile` turns them into a [`Body`]: steps over slots (`tree::program`), a `site` for each expression, and an operation
+//! 1. `parse::procedure` reads its statements. An SQL statement among them is parsed when it is first reached.
+//! 2. `compile` and `compile_loops` turn them into a [`Body`]: steps over slots (`tree::program`), a `site` for each expression, and an operation
 //!    for each thing that only a session can do.
 //! 3. If it needs no session, `pure` binds all its expressions, and the engine runs it over whole batches, on any node.
 //! 4. Otherwise `run` executes it for one row, within the transaction of its caller. `values` binds each expression when it is
 //!    first reached, so a body may use a table that it creates. `operations` runs each SQL `statement`, `exceptions` catches
-//!    errors, and `rows` collects the result.
+//!    errors, `loops` and `cursors` read rows one by one, and `rows` collects the result.
 //!
 //! Invariants
 //! - The engine's `Frame` gives each step its meaning, however the body is run.
@@ -15,8 +15,11 @@
 
 mod body;
 mod compile;
+mod compile_loops;
 mod compiler;
+mod cursors;
 mod exceptions;
+mod loops;
 mod operations;
 mod pure;
 mod rows;
@@ -43,6 +46,7 @@ use service::Outcome;
 use std::collections::HashMap;
 use std::sync::Arc;
 use syntax::parse::procedure::parse_block;
+use tree::stack::with_large_stack_async;
 
 /// A session that has called more functions than this compiles them all anew.
 const BODIES_MAX: usize = 1000;
@@ -72,7 +76,15 @@ impl Bodies {
 pub(super) async fn run(session: &mut Session, block: &str) -> Result<Outcome> {
     let body = compile::anonymous(&parse_block(block)?);
     session.begin_procedure().await;
-    Run::new(&body, Vec::new())?.finish(session).await?;
+    let (run, is_nested) = (Run::new(&body, Vec::new())?, session.procedures_depth > 0);
+    if is_nested {
+        session.functions.descend()?;
+        let ran = with_large_stack_async(run.finish(session)).await;
+        session.functions.ascend();
+        ran?;
+    } else {
+        run.finish(session).await?;
+    }
     done("DO")
 }
 

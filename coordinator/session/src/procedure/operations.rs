@@ -1,65 +1,48 @@
-//! The steps that only a session can do: SQL statements, loops over their rows, and notices.
+//! The steps that only a session can do: SQL statements, savepoints and notices.
 
 use super::Scope;
 use super::body::{Operation, Sql};
 use super::exceptions::diagnostic;
 use super::run::Run;
 use super::site::parameter_type;
-use super::statement::{Answer, Statement, nameless};
-use crate::parse_memory::parse_counted;
+use super::statement::{Answer, Statement, held_type, nameless};
+use crate::cursor::Opener;
+use crate::parse_memory::{counted, parse_counted};
 use crate::{Session, savepoint};
-use arrow::array::{Array, ArrayRef, StructArray, new_null_array};
+use arrow::array::{Array, ArrayRef, RecordBatch, StructArray, new_null_array};
 use arrow::datatypes::DataType;
+use binder::Variables;
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use lowering::routine::held_as;
-use planner::{Engine, Memory};
 use proto::{Error, Result, SqlState};
-use service::{Notice, Severity};
-use std::collections::VecDeque;
+use service::{Notice, OutputColumn, Severity};
 use std::sync::Arc;
 use syntax::ast;
 use syntax::parse::{Command, Parsed};
 use types::PgType;
 
-/// Rows as records, to be read one by one.
-pub(super) struct Cursor {
-    ty: PgType,
-    batches: VecDeque<StructArray>,
-    /// The position in the first batch.
-    next: usize,
-    _memory: Memory,
+/// The statements of an [`Sql`], with their parameters. Only EXECUTE can have more or fewer than one.
+pub(super) struct Ready {
+    pub statements: Arc<[Statement]>,
+    pub variables: Arc<Variables>,
+    pub values: Vec<ScalarValue>,
 }
 
-impl Cursor {
-    fn new(answer: Answer) -> Result<Cursor> {
-        let types = (0..answer.columns.len()).map(|position| answer.ty(position)).collect::<Vec<_>>();
-        let ty =
-            PgType::Composite(answer.columns.iter().map(|column| column.name.clone()).zip(types.clone()).collect());
-        let batches = answer.batches.iter().map(|batch| {
-            let columns = batch.columns().iter().zip(&types).map(|(values, ty)| held_as(values, ty));
-            records(&ty, columns.collect::<Result<_>>()?, batch.num_rows())
+/// Rows as records, and the type of these. Without a batch there is one record of NULLs.
+pub(super) fn records_of(columns: &[OutputColumn], batch: Option<&RecordBatch>) -> Result<(PgType, ArrayRef)> {
+    let (mut fields, mut values) = (Vec::new(), Vec::new());
+    for (position, column) in columns.iter().enumerate() {
+        let ty = held_type(columns, batch, position);
+        values.push(match batch {
+            Some(batch) => held_as(batch.column(position), &ty)?,
+            None => new_null_array(&ty.arrow(), 1),
         });
-        let batches = batches.collect::<Result<_>>()?;
-        Ok(Cursor { ty, batches, next: 0, _memory: answer.memory })
+        fields.push((column.name.clone(), ty));
     }
-
-    fn fetch(&mut self) -> Option<StructArray> {
-        let batch = self.batches.front()?;
-        let row = batch.slice(self.next, 1);
-        self.next += 1;
-        if self.next == batch.len() {
-            self.batches.pop_front();
-            self.next = 0;
-        }
-        Some(row)
-    }
-
-    /// What INTO stores if there is no row.
-    fn nulls(&self) -> Result<StructArray> {
-        let fields = if let PgType::Composite(fields) = &self.ty { &fields[..] } else { &[] };
-        records(&self.ty, fields.iter().map(|(_, ty)| new_null_array(&ty.arrow(), 1)).collect(), 1)
-    }
+    let ty = PgType::Composite(fields);
+    let rows: ArrayRef = Arc::new(records(&ty, values, batch.map_or(1, RecordBatch::num_rows))?);
+    Ok((ty, rows))
 }
 
 /// `ty` is a row type, and the columns have the types of its fields.
@@ -75,31 +58,26 @@ impl Run<'_> {
         let body = self.body;
         match &body.operations[number] {
             Operation::Run { sql, row, strict } => self.run_into(session, sql, *row, *strict).await?,
-            Operation::Open(sql) => {
-                self.cursors.remove(&number);
-                let cursor = Cursor::new(self.answer(session, sql, usize::MAX).await?)?;
-                self.cursors.insert(number, cursor);
+            Operation::BeginLoop(over) => Box::pin(self.begin_loop(session, over)).await?,
+            Operation::Next { item, has_run, end } => match self.advance(session, *item).await? {
+                true => self.frame.set(*has_run, true.into()),
+                false => self.frame.at = *end,
+            },
+            Operation::EndLoop => self.end_loops(session, self.loops.len().saturating_sub(1)),
+            Operation::Open(opening) => {
+                Box::pin(self.open(session, opening, Opener::Routine)).await?;
             }
-            Operation::Fetch { open, row, has_run, end } => {
-                let fetched = self.cursors.get_mut(open).and_then(|cursor| {
-                    Some((cursor.fetch()?, (cursor.ty != self.types[*row]).then(|| cursor.ty.clone())))
-                });
-                let Some((record, ty)) = fetched else {
-                    self.cursors.remove(open);
-                    self.frame.at = *end;
-                    return Ok(());
-                };
-                ty.into_iter().for_each(|ty| self.retype(*row, ty));
-                self.frame.set(*row, ScalarValue::Struct(Arc::new(record)));
-                self.frame.set(*has_run, true.into());
+            Operation::Fetch { cursor, direction, count, row } => {
+                self.fetch(session, *cursor, *direction, *count, *row).await?
             }
+            Operation::Close { cursor } => session.cursors.close(&self.open_name(*cursor)?)?,
             Operation::EndTransaction { ending, chain } => {
                 self.sites.forget_session();
                 Box::pin(session.end_within_procedure(*ending, *chain)).await?;
             }
             Operation::ReturnNext(output) => self.return_next(session, output)?,
             Operation::ReturnQuery(sql) => {
-                let answer = self.answer(session, sql, usize::MAX).await?;
+                let (answer, _) = self.answer(session, sql, usize::MAX).await?;
                 self.return_query(session, &answer).await?;
                 self.frame.set(body.found, (answer.rows_count > 0).into());
                 self.frame.set(body.row_count, (answer.rows_count as i64).into());
@@ -107,10 +85,12 @@ impl Run<'_> {
             Operation::Notice { level, raise } => {
                 session.notice(notice(level, self.frame.report(raise)?, raise.code.is_some()))
             }
-            Operation::Guard(_) => self.guards.push((number, savepoint::open_unnamed(session).await?)),
+            Operation::Guard(_) => {
+                self.guards.push((number, savepoint::open_unnamed(session).await?, self.loops.len()))
+            }
             Operation::Release => {
                 // The guard stays until the rows have reached the nodes, so it catches their errors.
-                if let Some((_, savepoint)) = self.guards.last().copied() {
+                if let Some((_, savepoint, _)) = self.guards.last().copied() {
                     savepoint::flush_and_release(session, savepoint).await?;
                 }
                 self.guards.pop();
@@ -125,11 +105,8 @@ impl Run<'_> {
 
     async fn run_into(&mut self, session: &mut Session, sql: &Sql, row: Option<usize>, strict: bool) -> Result<()> {
         use ast::Statement::{Delete, Insert, Merge, Query, Update};
-        let answer = self.answer(session, sql, usize::from(row.is_some())).await?;
-        let command = match sql {
-            Sql::Written { statement, .. } => statement.get().and_then(|it| it.as_ref().ok()).map(|it| it.command()),
-            Sql::Computed { .. } => None,
-        };
+        let (answer, statements) = self.answer(session, sql, usize::from(row.is_some())).await?;
+        let command = statements.last().filter(|_| matches!(sql, Sql::Written { .. })).map(Statement::command);
         if command.is_some() && !answer.outputs.is_empty() {
             self.store_outputs(session, &answer).await?;
         }
@@ -147,11 +124,16 @@ impl Run<'_> {
             self.frame.set(self.body.found, (answer.touched > 0).into());
         }
         if let Some(row) = row {
-            let mut cursor = Cursor::new(answer)?;
-            let record = cursor.fetch().map_or_else(|| cursor.nulls(), Ok)?;
-            self.frame.set(row, ScalarValue::Struct(Arc::new(record)));
-            self.retype(row, cursor.ty);
+            self.store_first(row, &answer.columns, answer.batches.first())?;
         }
+        Ok(())
+    }
+
+    /// Puts the first row into a slot, or NULLs if there is none.
+    pub fn store_first(&mut self, slot: usize, columns: &[OutputColumn], rows: Option<&RecordBatch>) -> Result<()> {
+        let (ty, records) = records_of(columns, rows)?;
+        self.frame.set(slot, ScalarValue::try_from_array(&records, 0).map_err(to_error)?);
+        self.retype(slot, ty);
         Ok(())
     }
 
@@ -179,40 +161,54 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn answer(&mut self, session: &mut Session, sql: &Sql, kept_count: usize) -> Result<Answer> {
+    /// Runs the statements. It gives them, after the answer of the last one.
+    pub async fn answer(
+        &mut self,
+        session: &mut Session,
+        sql: &Sql,
+        kept_count: usize,
+    ) -> Result<(Answer, Arc<[Statement]>)> {
+        let Ready { statements, variables, values } = self.ready(session, sql)?;
+        let (may_commit, mut last) = (session.functions.may_commit, None);
+        for statement in statements.iter() {
+            // What EXECUTE calls cannot end the transaction.
+            session.functions.may_commit &= matches!(sql, Sql::Written { .. });
+            let answer = statement.run_keeping(session, &variables, values.clone(), kept_count).await;
+            session.functions.may_commit = may_commit;
+            last = Some(answer?);
+        }
+        Ok((last.unwrap_or_else(|| Answer::empty(session.server.engine.memory("rows of a DO block"))), statements))
+    }
+
+    pub fn ready(&mut self, session: &Session, sql: &Sql) -> Result<Ready> {
         self.sites.forget_session();
-        match sql {
-            Sql::Written { text, visible, statement } => {
-                let statement = statement
-                    .get_or_init(|| parsed(&session.server.engine, text).map(Box::new))
-                    .as_ref()
-                    .map_err(Error::clone)?;
-                let variables = Arc::new(self.body.variables(*visible, |slot| parameter_type(&self.types[slot])));
+        let engine = &session.server.engine;
+        let (statements, variables, values) = match sql {
+            Sql::Written { sql, visible, statement } => {
+                let statements =
+                    statement.get_or_init(|| statements_of(counted(engine, &sql.text, || sql.parse()))).clone()?;
+                let variables = self.body.variables(*visible, |slot| parameter_type(&self.types[slot]));
                 let values = self.parameters(&variables, *visible)?;
-                statement.run_keeping(session, &variables, values, kept_count).await
+                (statements, variables, values)
             }
             Sql::Computed { text, using } => {
                 let text = self.frame.value(*text)?;
                 // A table that an older release wrote may hold text with NUL, which no statement may contain.
-                let statement = parsed(
-                    &session.server.engine,
-                    types::utf8(text.try_as_str().flatten().unwrap_or_default().as_bytes())?,
-                )?;
-                let variables = nameless(using.iter().map(|slot| parameter_type(&self.types[*slot])).collect());
+                let text = types::utf8(text.try_as_str().flatten().unwrap_or_default().as_bytes())?;
+                let mut variables = nameless(using.iter().map(|slot| parameter_type(&self.types[*slot])).collect());
+                variables.tables.clone_from(&self.body.tables);
                 let values =
                     using.iter().zip(&variables.all).map(|(slot, variable)| self.parameter(*slot, &variable.ty));
                 let values = values.collect::<Result<_>>()?;
-                statement.run_keeping(session, &variables, values, kept_count).await
+                (statements_of(parse_counted(engine, text))?, variables, values)
             }
-        }
+        };
+        Ok(Ready { statements, variables: Arc::new(variables), values })
     }
 }
 
-fn parsed(engine: &Engine, sql: &str) -> Result<Statement> {
-    let statements = parse_counted(engine, sql).map_err(|error| Error { position: None, ..error })?;
-    let [parsed] =
-        <[Parsed; 1]>::try_from(statements).map_err(|_| Error::unsupported("EXECUTE of more than one statement"))?;
-    Ok(Statement::new(parsed))
+fn statements_of(parsed: Result<Vec<Parsed>>) -> Result<Arc<[Statement]>> {
+    Ok(parsed.map_err(|error| Error { position: None, ..error })?.into_iter().map(Statement::new).collect())
 }
 
 fn notice(level: &str, Error { code, message, detail, hint, .. }: Error, has_code: bool) -> Notice {

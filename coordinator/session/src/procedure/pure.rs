@@ -3,16 +3,16 @@
 use super::body::{Body, Operation, Output, Sql, Visible};
 use super::compile;
 use super::compiler::failure;
-use super::site::{Meaning, Site, Source, Wanted, named_type, parameter_type};
+use super::site::{Meaning, Site, Source, Wanted, parameter_type};
 use crate::routines::plain_query;
-use binder::{Environment, bind_query};
+use binder::{Environment, bind_query, bind_type};
 use catalog::FunctionDef;
 use functions::sequences::is_of_sequences;
 use proto::SqlState;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use syntax::ast;
-use syntax::parse::procedure::parse_expression;
+use syntax::parse::procedure::TypeName;
 use syntax::walk::visit_expressions;
 use tree::program::{Step, Target};
 use tree::{Column, Expr, ExprKind, Program, Query, Subquery, SubqueryKind};
@@ -112,12 +112,12 @@ fn queries(body: &Body) -> Option<Option<Vec<Lookup>>> {
     let (mut lookups, mut has_query, mut has_branched) = (Vec::new(), false, false);
     for (at, step) in body.steps.iter().enumerate() {
         if let Step::Session(operation) = step {
-            let Operation::Run { sql: Sql::Written { text, visible, .. }, row: Some(row), strict: false } =
+            let Operation::Run { sql: Sql::Written { sql, visible, .. }, row: Some(row), strict: false } =
                 &body.operations[*operation]
             else {
                 return None;
             };
-            lookups.push((at, (plain_query(text).ok()??, *visible, *row)));
+            lookups.push((at, (plain_query(sql.parse().ok()?)?, *visible, *row)));
         }
         if matches!(step, Step::Session(_)) || step.expression().is_some_and(|site| has_subquery(&body.sites[site])) {
             has_query = (!has_branched).then_some(true)?;
@@ -146,11 +146,13 @@ fn has_subquery(site: &Site) -> bool {
         ast::Expr::Subquery(_) | ast::Expr::Exists { .. } | ast::Expr::InSubquery { .. } => ControlFlow::Break(()),
         _ => ControlFlow::Continue(()),
     };
-    let has_query = |text: &str| parse_expression(text).is_ok_and(|expr| visit_expressions(&expr, is_query).is_break());
-    matches!(&site.source, Source::Text(text) if has_query(text))
+    matches!(&site.source, Source::Written(Ok(expr)) if visit_expressions(&**expr, is_query).is_break())
 }
 
 /// Binding such a declaration would count as a read of the table by the calling statement.
 fn names_table(site: &Site, environment: &Environment) -> bool {
-    matches!(&site.wanted, Wanted::Declared(ty) if ty.contains('%') || named_type(ty, environment).is_err())
+    match &site.wanted {
+        Wanted::Declared(TypeName::Named(Ok(ty))) => bind_type(ty, environment).is_err(),
+        wanted => matches!(wanted, Wanted::Declared(_)),
+    }
 }

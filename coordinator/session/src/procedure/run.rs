@@ -1,7 +1,7 @@
 //! Executes a body for one row, on its session.
 
 use super::body::Body;
-use super::operations::Cursor;
+use super::loops::Loop;
 use super::rows::Rows;
 use super::values::Sites;
 use crate::Session;
@@ -24,12 +24,12 @@ pub(super) struct Run<'a> {
     /// Those that the slots have now.
     pub types: Vec<PgType>,
     pub sites: Sites,
-    /// The guards that are open, each with its savepoint, the innermost last.
-    pub guards: Vec<(usize, usize)>,
+    /// The guards that are open, the innermost last. Each has its savepoint, and the number of `loops` around it.
+    pub guards: Vec<(usize, usize, usize)>,
     /// The error that each guard has caught most recently.
     pub caught: HashMap<usize, Error>,
-    /// The rows that are left for each FOR loop, by the operation that opened it.
-    pub cursors: HashMap<usize, Cursor>,
+    /// The loops over rows or elements that are under way, the innermost last.
+    pub loops: Vec<Loop>,
     /// What it has returned so far.
     pub rows: Rows,
 }
@@ -40,8 +40,8 @@ impl<'a> Run<'a> {
     pub fn new(body: &'a Body, inputs: Vec<ScalarValue>) -> Result<Run<'a>> {
         let types = body.slots.iter().map(|slot| slot.ty.clone()).collect::<Vec<_>>();
         let frame = Frame::new(inputs.into_iter().map(ColumnarValue::Scalar).collect(), &types, 1)?;
-        let (guards, caught, cursors, rows) = Default::default();
-        Ok(Run { body, frame, types, sites: Sites::new(body), guards, caught, cursors, rows })
+        let (guards, caught, loops, rows) = Default::default();
+        Ok(Run { body, frame, types, sites: Sites::new(body), guards, caught, loops, rows })
     }
 
     /// The future is boxed because a statement of the body may come here again.
@@ -60,6 +60,7 @@ impl<'a> Run<'a> {
             let ended = loop {
                 let Err(error) = self.steps(session).await else { break Ok(self) };
                 if let Err(error) = self.catch(session, error).await {
+                    self.end_loops(session, 0);
                     break Err(error);
                 }
                 tokio::task::yield_now().await;

@@ -2,12 +2,13 @@
 
 use super::body::{Body, Visible};
 use super::values::Bound;
-use binder::{BoundQuery, Environment, Variables, bind_expression};
+use binder::{BoundQuery, Environment, Variables, bind_expression, bind_type};
 use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
-use syntax::parse::procedure::{parse_expression, parse_typed_null};
-use syntax::parse::qualified_name;
+use syntax::ast;
+use syntax::parse::object_name;
+use syntax::parse::procedure::{Expression, TypeName};
 use tree::program::{assigned, field, output_text};
 use tree::{Expr, ExprKind, RelationName};
 use types::PgType;
@@ -22,7 +23,7 @@ pub(super) struct Site {
 
 pub(super) enum Source {
     /// As the body has it.
-    Text(String),
+    Written(Expression),
     Constant(Expr),
     Null,
     Slot(usize),
@@ -43,7 +44,7 @@ pub(super) enum Wanted {
     /// The text that its type's output function gives.
     Text,
     /// As a declaration writes it. The target gets this type.
-    Declared(String),
+    Declared(TypeName),
     /// The target gets the value's type.
     Own,
 }
@@ -88,7 +89,10 @@ impl Site {
         let slot = |slot: usize| Expr::new(types[slot].clone(), ExprKind::Parameter(slot));
         let null = || Expr::null(wanted.clone().unwrap_or(PgType::Text));
         let value = match &self.source {
-            Source::Text(text) => return self.bind_text(text, wanted.as_ref(), body, types, environment),
+            Source::Written(Err(error)) => return Err(error.clone()),
+            Source::Written(Ok(written)) => {
+                return self.bind_written(written, wanted.as_ref(), body, types, environment);
+            }
             Source::Constant(value) => value.clone(),
             Source::Null => null(),
             Source::Slot(own) => slot(*own),
@@ -99,17 +103,16 @@ impl Site {
         Ok(Meaning::Expression(wanted.iter().fold(value, assigned), false))
     }
 
-    fn bind_text(
+    fn bind_written(
         &self,
-        text: &str,
+        written: &ast::Expr,
         wanted: Option<&PgType>,
         body: &Body,
         types: &[PgType],
         environment: &Environment,
     ) -> Result<Meaning> {
-        let written = parse_expression(text)?;
         let bind = |variables: &Variables| {
-            let bound = bind_expression(&written, wanted, &Environment { variables, ..*environment });
+            let bound = bind_expression(written, wanted, &Environment { variables, ..*environment });
             let mut bound = bound.map_err(Error::without_location)?;
             if let (Wanted::Text, tree::Body::Select(select)) = (&self.wanted, &mut bound.query.body) {
                 select.outputs[0].value = output_text(select.outputs[0].value.clone());
@@ -125,40 +128,44 @@ impl Site {
         Ok(Meaning::Query(Box::new(bind(&variables)?), variables))
     }
 
-    /// A type's name, a table's name, `table%ROWTYPE`, `table.column%TYPE` or `variable%TYPE`.
-    fn declared_type(&self, written: &str, body: &Body, types: &[PgType], environment: &Environment) -> Result<PgType> {
-        let Some((source, attribute)) = written.rsplit_once('%').map(|(a, b)| (a.trim(), b.trim())) else {
-            return match named_type(written, environment) {
-                Err(error) if error.code == SqlState::UNDEFINED_OBJECT => row_type(written, environment).or(Err(error)),
-                found => found,
-            };
+    fn declared_type(
+        &self,
+        written: &TypeName,
+        body: &Body,
+        types: &[PgType],
+        environment: &Environment,
+    ) -> Result<PgType> {
+        let table = |parts: &[String]| {
+            row_type(parts.iter().nth_back(1).map(String::as_str), &parts[parts.len() - 1], environment)
         };
-        if attribute.eq_ignore_ascii_case("rowtype") {
-            return row_type(source, environment);
+        let variable = |parts: &[String]| {
+            body.find(self.visible, parts.iter().nth_back(1), parts.last()?).map(|slot| types[slot].clone())
+        };
+        match written {
+            TypeName::Named(Err(error)) => Err(error.clone()),
+            TypeName::Named(Ok(ty)) => match (bind_type(ty, environment).map_err(Error::without_location), &**ty) {
+                (Err(error), ast::DataType::Custom(name, _)) if error.code == SqlState::UNDEFINED_OBJECT => {
+                    let (schema, name) = object_name(name);
+                    row_type(schema.as_deref(), &name, environment).or(Err(error))
+                }
+                (found, _) => found,
+            },
+            TypeName::RowOf(name) => table(name),
+            TypeName::Like(name) => match (variable(name), name.split_last()) {
+                (Some(ty), _) => Ok(ty),
+                (None, Some((field, owner))) if !owner.is_empty() => {
+                    field_type(&owner.join("."), &variable(owner).map_or_else(|| table(owner), Ok)?, field)
+                }
+                _ => Err(Error::new(SqlState::SYNTAX_ERROR, format!("invalid type name \"{}%TYPE\"", name.join(".")))),
+            },
+            TypeName::Record | TypeName::Inferred => Ok(PgType::Record),
         }
-        let unknown = || Error::new(SqlState::SYNTAX_ERROR, format!("invalid type name \"{written}\""));
-        let (qualifier, name) =
-            qualified_name(source).ok().filter(|_| attribute.eq_ignore_ascii_case("type")).ok_or_else(unknown)?;
-        if let Some(slot) = body.find(self.visible, qualifier.as_ref(), &name) {
-            return Ok(types[slot].clone());
-        }
-        let (owner, _) = source.rsplit_once('.').ok_or_else(unknown)?;
-        let record = qualifier.and_then(|record| body.find(self.visible, None, &record));
-        field_type(owner, &record.map_or_else(|| row_type(owner, environment), |slot| Ok(types[slot].clone()))?, &name)
     }
 }
 
-/// The built-in or user-defined type of this name.
-pub(super) fn named_type(written: &str, environment: &Environment) -> Result<PgType> {
-    let null = bind_expression(&parse_typed_null(written)?, None, environment).map_err(Error::without_location)?;
-    Ok(null.query.columns[0].ty.clone())
-}
-
-fn row_type(written: &str, environment: &Environment) -> Result<PgType> {
-    let (schema, name) = qualified_name(written)?;
+fn row_type(schema: Option<&str>, name: &str, environment: &Environment) -> Result<PgType> {
     let missing = || Error::new(SqlState::UNDEFINED_TABLE, format!("relation \"{name}\" does not exist"));
-    let relation =
-        environment.catalog.relation(&RelationName::written(schema.as_deref(), &name))?.ok_or_else(missing)?;
+    let relation = environment.catalog.relation(&RelationName::written(schema, name))?.ok_or_else(missing)?;
     let shown = relation.columns.into_iter().filter(|column| !column.hidden);
     Ok(PgType::Composite(shown.map(|column| (column.name, column.ty)).collect()))
 }

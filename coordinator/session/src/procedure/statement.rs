@@ -7,7 +7,7 @@ use crate::parse_memory::reserve;
 use crate::routines::{self, Reading};
 use arrow::array::{ArrayRef, RecordBatch, new_empty_array};
 use arrow::compute::concat;
-use binder::{BoundQuery, Environment, Variables, bind_query};
+use binder::{BoundQuery, Conflict, Environment, Variables, bind_query};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
@@ -49,6 +49,9 @@ impl Bindable for InRoutine {
     }
 }
 
+/// For each column of a CALL, the variable that was passed for it.
+type Outputs = Vec<Option<usize>>;
+
 /// The rows of a statement.
 pub struct Answer {
     pub columns: Vec<OutputColumn>,
@@ -57,8 +60,7 @@ pub struct Answer {
     pub rows_count: usize,
     /// How many rows it returned or changed, as its command tag tells.
     pub touched: u64,
-    /// Of a CALL: for each column, the variable that was passed for it.
-    pub(super) outputs: Vec<Option<usize>>,
+    pub(super) outputs: Outputs,
     pub(super) memory: Memory,
 }
 
@@ -85,13 +87,32 @@ impl Statement {
     }
 
     /// It keeps the first `kept_count` rows, and the rest of their batches.
-    pub(super) fn run_keeping<'a>(
+    pub(super) async fn run_keeping(
+        &self,
+        session: &mut Session,
+        variables: &Arc<Variables>,
+        values: Vec<ScalarValue>,
+        kept_count: usize,
+    ) -> Result<Answer> {
+        let (outcome, outputs) = self.start(session, variables, values).await?;
+        answer(outcome, outputs, session.server.engine.memory("rows of a DO block"), kept_count).await
+    }
+
+    pub(super) fn text(&self) -> &str {
+        &self.parsed.text
+    }
+
+    pub(super) fn writes(&self) -> bool {
+        matches!(self.command(), Command::Sql(statement) if crate::write::writes(statement) || binder::writes_in_with(statement))
+    }
+
+    /// Its rows are still to be read.
+    pub(super) fn start<'a>(
         &'a self,
         session: &'a mut Session,
         variables: &'a Arc<Variables>,
         values: Vec<ScalarValue>,
-        kept_count: usize,
-    ) -> BoxFuture<'a, Result<Answer>> {
+    ) -> BoxFuture<'a, Result<(Outcome, Outputs)>> {
         Box::pin(async move {
             let _memory = reserve(&self.parsed, &session.server.engine)?;
             begin(session, &self.parsed).await?;
@@ -111,7 +132,8 @@ impl Statement {
                     known
                 }
             };
-            answer(session, &self.parsed, &known, values, kept_count).await
+            let outputs = if let Plan::Call(outputs) = &known.typed.plan { outputs.clone() } else { Vec::new() };
+            Ok((executed(session, &self.parsed, &known, values).await?, outputs))
         })
     }
 }
@@ -122,20 +144,19 @@ impl Statement {
 /// As [`Statement::run`].
 pub async fn execute(session: &mut Session, parsed: Parsed, params: Vec<(PgType, ScalarValue)>) -> Result<Answer> {
     let (types, values): (Vec<_>, Vec<_>) = params.into_iter().unzip();
-    Statement::new(parsed).run(session, &nameless(types), values).await
+    Statement::new(parsed).run(session, &Arc::new(nameless(types)), values).await
 }
 
 /// The parameters `$1 …` of these types.
-pub(super) fn nameless(types: Vec<PgType>) -> Arc<Variables> {
+pub(super) fn nameless(types: Vec<PgType>) -> Variables {
     let numbered_count = Some(types.len());
     let all = types.into_iter().map(|ty| binder::Variable { qualifier: None, name: String::new(), ty }).collect();
-    Arc::new(Variables { all, numbered_count, ..Variables::default() })
+    Variables { all, numbered_count, ..Variables::default() }
 }
 
 async fn begin(session: &mut Session, parsed: &Parsed) -> Result<()> {
     use ast::Statement::{Commit, ReleaseSavepoint, Rollback, Savepoint, StartTransaction};
-    if let Command::Do { .. }
-    | Command::Copy { .. }
+    if let Command::Copy { .. }
     | Command::Sql(
         StartTransaction { .. } | Commit { .. } | Rollback { .. } | Savepoint { .. } | ReleaseSavepoint { .. },
     ) = &parsed.command
@@ -151,13 +172,12 @@ async fn begin(session: &mut Session, parsed: &Parsed) -> Result<()> {
     session.refresh_within_routine().await
 }
 
-async fn answer(
+async fn executed(
     session: &mut Session,
     parsed: &Parsed,
     Known { variables, typed, .. }: &Known,
     values: Vec<ScalarValue>,
-    kept_count: usize,
-) -> Result<Answer> {
+) -> Result<Outcome> {
     let prepared = Prepared {
         statement: Text { text: parsed.text.as_str().into(), interruptible: true, body: None },
         params: typed.params.clone().into(),
@@ -165,15 +185,24 @@ async fn answer(
         made_us: session.server.clock.now_us(),
         body: None,
     };
+    if matches!(parsed.command, Command::Sql(ast::Statement::CreateTable(_))) && !variables.is_empty() {
+        // As an extension, a name that PostgreSQL finds ambiguous here means the column.
+        let conflict = if variables.conflict == Conflict::Error { Conflict::UseColumn } else { variables.conflict };
+        session.functions.passed =
+            Some((Arc::new(Variables { conflict, ..Variables::clone(variables) }), values.clone()));
+    }
     let depth = session.procedures_depth;
     session.procedures_depth += 1;
     let outcome = Box::pin(dispatch::execute(session, parsed, variables, Some(&typed.plan), &prepared, values)).await;
     session.procedures_depth = depth;
-    let memory = session.server.engine.memory("rows of a DO block");
-    let outputs = if let Plan::Call(outputs) = &typed.plan { outputs.clone() } else { Vec::new() };
+    session.functions.passed = None;
+    outcome.map_err(|error| session.block.hidden_keys.conceal(error).without_location())
+}
+
+async fn answer(outcome: Outcome, outputs: Outputs, memory: Memory, kept_count: usize) -> Result<Answer> {
     let kept_count = kept_count.max(outputs.len().min(1));
-    let mut answer = Answer { columns: Vec::new(), batches: Vec::new(), rows_count: 0, touched: 0, outputs, memory };
-    let tag = match outcome.map_err(|error| session.block.hidden_keys.conceal(error).without_location())? {
+    let mut answer = Answer { outputs, ..Answer::empty(memory) };
+    let tag = match outcome {
         Outcome::Rows { columns, mut stream, tag } => {
             answer.columns = columns.to_vec();
             while let Some(batch) = stream.next().await {
@@ -195,19 +224,23 @@ async fn answer(
 }
 
 fn refused() -> Error {
-    Error::unsupported("this statement in a DO block")
+    Error::unsupported("COPY or this transaction command within a routine")
+}
+
+/// The type of a column's values. A statement without variables gives objects by their names, as it would to a client.
+pub(super) fn held_type(columns: &[OutputColumn], rows: Option<&RecordBatch>, position: usize) -> PgType {
+    let ty = &columns[position].ty;
+    let held = rows.map(|batch| batch.column(position).data_type());
+    match held.filter(|held| ty.innermost().0.is_object() && **held != ty.arrow()) {
+        Some(held) => PgType::from_arrow(held).unwrap_or(PgType::Text),
+        None if *ty == PgType::Unknown => PgType::Text,
+        None => ty.clone(),
+    }
 }
 
 impl Answer {
-    /// The type of a column's values. A statement without variables gives objects by their names, as it would to a client.
-    pub(super) fn ty(&self, position: usize) -> PgType {
-        let ty = &self.columns[position].ty;
-        let held = self.batches.first().map(|batch| batch.column(position).data_type());
-        match held.filter(|held| ty.innermost().0.is_object() && **held != ty.arrow()) {
-            Some(held) => PgType::from_arrow(held).unwrap_or(PgType::Text),
-            None if *ty == PgType::Unknown => PgType::Text,
-            None => ty.clone(),
-        }
+    pub(super) fn empty(memory: Memory) -> Answer {
+        Answer { columns: Vec::new(), batches: Vec::new(), rows_count: 0, touched: 0, outputs: Vec::new(), memory }
     }
 
     /// A column of all rows, converted as by an assignment to a variable of the type `ty`.
@@ -215,7 +248,7 @@ impl Answer {
     /// # Errors
     /// For a value that does not fit.
     pub fn column(&self, position: usize, ty: &PgType, around: &Surroundings) -> Result<ArrayRef> {
-        let own = self.ty(position);
+        let own = held_type(&self.columns, self.batches.first(), position);
         let parts =
             self.batches.iter().map(|batch| held_as(batch.column(position), &own)).collect::<Result<Vec<_>>>()?;
         if parts.is_empty() {

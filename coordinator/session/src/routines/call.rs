@@ -92,7 +92,7 @@ async fn result_row(session: &mut Session, def: &FunctionDef, variables: &Variab
     let mut row = StoredQuery { query: Builder::default().select(values.collect(), None, None) };
     def.columns.iter().enumerate().for_each(|(at, (name, _))| row.rename_column(at, name));
     let row = BoundQuery { parameters, ..BoundQuery::of(row.query) };
-    let row: Arc<dyn Bindable> = if variables.all.is_empty() { Arc::new(ForClient(row)) } else { Arc::new(row) };
+    let row: Arc<dyn Bindable> = if variables.is_empty() { Arc::new(ForClient(row)) } else { Arc::new(row) };
     query::prepare_bindable(session, row, &LocalRelations::default()).await
 }
 

@@ -2,9 +2,10 @@
 //! Jobs and the queries of materialized views run as their owners in the same way.
 //! All are changes of the session's settings, so that a statement that is cancelled takes them back with its transaction.
 
-use super::{RUNNING_MAX, Reading};
+use super::Reading;
 use crate::Session;
 use crate::block::Ending;
+use crate::cursor::Opener;
 use catalog::FunctionDef;
 use ddl::Commits;
 use proto::{Error, Result, SqlState, TableId};
@@ -72,23 +73,20 @@ impl Session {
     /// # Errors
     /// `54001` for one function too many within each other; of a setting.
     pub(crate) fn enter_function(&mut self, def: &FunctionDef) -> Result<Caller> {
-        if self.functions.depth >= RUNNING_MAX {
-            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
-        }
         if !def.settings.is_empty() {
             let runs_as = if def.is_definer { def.owner.as_str() } else { self.current_user() };
             let is_superuser = self.server.cluster.catalog().is_superuser(runs_as);
             def.settings.iter().try_for_each(|(name, _)| check_settable(name, is_superuser))?;
         }
+        self.functions.descend()?;
         let role = def.is_definer.then(|| ("role".to_owned(), def.owner.clone()));
         let mut settings = Vec::new();
         for (name, value) in def.settings.iter().chain(&role) {
             settings.push((name.clone(), self.variables.own(name).cloned()));
-            self.variables.set(name, value)?;
+            self.variables.set(name, value).inspect_err(|_| self.functions.ascend())?;
         }
         let was_definer = self.functions.is_definer;
         self.functions.is_definer |= def.is_definer;
-        self.functions.depth += 1;
         let reading = self.functions.reading;
         if def.volatility == 'v' {
             self.functions.reading = Reading::Latest;
@@ -101,7 +99,7 @@ impl Session {
     /// # Errors
     /// None for values that the settings had.
     pub(crate) fn leave_function(&mut self, caller: Caller) -> Result<()> {
-        self.functions.depth = self.functions.depth.saturating_sub(1);
+        self.functions.ascend();
         (self.functions.is_definer, self.functions.may_commit) = (caller.was_definer, caller.may_commit);
         (self.functions.written, self.functions.reading) = (caller.written, caller.reading);
         caller.settings.into_iter().rev().try_for_each(|(name, value)| match value {
@@ -132,6 +130,12 @@ impl Session {
             (true, Ending::Rollback) => return refused("cannot roll back while a subtransaction is active"),
             (false, _) => {}
         }
+        if self.functions.writing_loops_count > 0 {
+            let text = "cannot perform transaction commands inside a cursor loop that is not read-only";
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
+        }
+        let engine = &self.server.engine;
+        self.cursors.hold(|cursor| cursor.opener == Opener::Loop, || engine.memory("rows of a cursor")).await?;
         let (depth, characteristics) = (self.procedures_depth, self.block.characteristics);
         // Deferred triggers run now.
         self.functions.may_commit = false;

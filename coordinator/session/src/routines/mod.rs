@@ -7,11 +7,13 @@ mod environment;
 mod run;
 
 use super::procedure::{self, Statement};
-use binder::{Environment, RoutineBody};
+use crate::relations::LocalRelations;
+use binder::{Environment, RoutineBody, Variables};
 use catalog::{CatalogState, FunctionDef};
+use datafusion::scalar::ScalarValue;
 use ddl::routines;
 use planner::Dependencies;
-use proto::{Error, OwnChanges, Result, TableId};
+use proto::{Error, OwnChanges, Result, SqlState, TableId};
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -42,6 +44,12 @@ pub(super) struct Running {
     pub writes_count: u64,
     /// Only procedures are running, and no transaction block, so they may end the transaction.
     pub may_commit: bool,
+    /// FOR loops over the rows of a statement that writes. The transaction cannot end within one.
+    pub writing_loops_count: usize,
+    /// The variables of a routine and their values, from the start of its CREATE TABLE AS until the query takes them.
+    pub passed: Option<(Arc<Variables>, Vec<ScalarValue>)>,
+    /// The transition tables of the innermost trigger.
+    pub transition: LocalRelations,
     /// How many are under way.
     depth: usize,
     /// One of them runs as its owner.
@@ -60,6 +68,22 @@ impl Running {
         (self.depth, self.is_definer, self.is_restricted) = (0, false, false);
         (self.written, self.reading, self.may_commit) = (None, Reading::Latest, false);
         self.incomplete.clear();
+        (self.writing_loops_count, self.passed) = (0, None);
+        self.transition.clear();
+    }
+
+    /// # Errors
+    /// `54001` for one routine too many within each other.
+    pub fn descend(&mut self) -> Result<()> {
+        if self.depth >= RUNNING_MAX {
+            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
+        }
+        self.depth += 1;
+        Ok(())
+    }
+
+    pub fn ascend(&mut self) {
+        self.depth = self.depth.saturating_sub(1);
     }
 
     /// In PostgreSQL a volatile function sees the rows that its caller has written so far. Here they are written afterwards.

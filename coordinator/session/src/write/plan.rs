@@ -66,7 +66,7 @@ pub(super) async fn prepare_by(
     variables: &Arc<Variables>,
     way: Way,
 ) -> Result<WritePlan> {
-    let (catalog, is_for_client) = (session.catalog().await, variables.all.is_empty());
+    let (catalog, is_for_client) = (session.catalog().await, variables.is_empty());
     let plain = inserted(statement).filter(|_| way == Way::Shortest && is_for_client);
     if let Some((target, constants)) =
         plain.and_then(|insert| Constants::of(session.caller(), &catalog, insert, declared))

@@ -114,7 +114,7 @@ pub(crate) async fn prepare(
     };
     let basis = basis.with_time(session, reads_zone, reads_clock);
     let outer = std::mem::replace(&mut session.parts, WithParts { is_running: true, ..WithParts::default() });
-    let parts = planned(session, &bound, variables.all.is_empty()).await;
+    let parts = planned(session, &bound, variables.is_empty()).await;
     session.parts = outer;
     check_apart(&bound)?;
     Ok(WithPlan { parts: parts?, basis, variables: Arc::clone(variables) })

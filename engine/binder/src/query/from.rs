@@ -232,6 +232,9 @@ impl Binder<'_> {
             let (rows, columns) = (Rows::Cte(named.id), named.columns.clone());
             return self.source_of_query(&name, rows, &columns, alias);
         }
+        if let Some(rows) = self.environment.variables.table(schema.as_deref(), &name).cloned() {
+            return self.relation_source(rows, &name, alias);
+        }
         self.relation_source(RelationName::Written { schema, name: name.clone() }, &name, alias)
     }
 

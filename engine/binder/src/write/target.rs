@@ -161,6 +161,11 @@ impl Binder<'_> {
         command: &'static str,
     ) -> Result<Target> {
         let (schema, name) = self.qualified(parts(written))?;
+        if self.environment.variables.table(schema.as_deref(), &name).is_some() {
+            return Err(errors::not_allowed(format!(
+                "relation \"{name}\" cannot be the target of a modifying statement"
+            )));
+        }
         let Some(found) = self.environment.catalog.writable(&RelationName::written(schema.as_deref(), &name))? else {
             let schema = schema.map(|schema| schema + ".").unwrap_or_default();
             let error = errors::undefined_table(format!("relation \"{schema}{name}\" does not exist"));

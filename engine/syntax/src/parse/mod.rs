@@ -3,7 +3,7 @@
 //! `CREATE TABLE AS` of `SELECT … INTO`. `sequence`, `database` and `like` read definitions whose options come in any order,
 //! `backup` what reads the past, `relation` what changes names and owners. `frames`, `merge`, `trigger`, `domain`, `comment` and `element` (`SET a[1] = x`) turn
 //! what sqlparser does not read into what it does, as do `clauses` and `grouping`. `table_action` reads the rest of ALTER TABLE.
-//! `plpgsql` and `plpgsql_errors` read the blocks of `procedure`. `position` points errors at their place, `unsupported` names what is not served.
+//! `plpgsql` reads the blocks of `procedure`. `position` points errors at their place, `unsupported` names what is not served.
 //! `copy` reads COPY's options, and `lists` the lists within options. The result is a `parsed` statement with its `command`;
 //! `kinds` classifies it, `names` folds its names, and `placeholders` replaces its constants.
 //! `secret` takes passwords out of texts that others may see. `values` reads long lists of
@@ -33,7 +33,6 @@ mod overriding;
 mod parsed;
 mod placeholders;
 mod plpgsql;
-mod plpgsql_errors;
 mod position;
 pub mod procedure;
 mod relation;
@@ -89,8 +88,14 @@ pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
 }
 
 fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
+    parse_edited(sql, |_| {})
+}
+
+/// `edit` may change the tokens first, where PL/pgSQL's grammar differs from SQL's.
+fn parse_edited(sql: &str, edit: impl FnOnce(&mut Vec<TokenWithSpan>)) -> Result<Vec<Parsed>> {
     crate::check_depth(sql)?;
-    let tokens = crate::tokens(sql).map_err(|e| syntax(e.message, position(sql, e.location)))?;
+    let mut tokens = crate::tokens(sql).map_err(|e| syntax(e.message, position(sql, e.location)))?;
+    edit(&mut tokens);
     check_numbers(sql, &tokens)?;
     check_unicode_escapes(sql, &tokens)?;
     let parts = tokens.split(|token| token.token == Token::SemiColon);

@@ -1,105 +1,90 @@
-//! A PL/pgSQL block as its statements, whose SQL stays text. `plpgsql` reads them.
+//! A PL/pgSQL block as a tree. `plpgsql` reads it.
 
-pub use super::plpgsql::parse_block;
+pub use super::plpgsql::{Sql, parse_block};
 
-use super::{Command, parse};
-use proto::{Error, Result, SqlState};
-use sqlparser::ast::{Expr, SelectItem, SetExpr, Statement};
+use super::Direction;
+use proto::Result;
+use sqlparser::ast::{DataType, Expr};
+use std::sync::Arc;
 
-/// A variable, with the label of its block before it or a field after it.
+/// A variable, with the label of its block before it or a field after it. `$1` names an argument.
 pub type Name = Vec<String>;
 
-/// Reads an expression of a block. As in PostgreSQL, it is whatever a query may select, and the rest of that query may
-/// follow: `max(n) FROM t`.
-///
-/// # Errors
-/// `42601` for anything else.
-pub fn parse_expression(text: &str) -> Result<Expr> {
-    let statements = parse(&format!("SELECT ({text})"))
-        .or_else(|error| parse(&format!("SELECT (SELECT {text})")).map_err(|_| Error { position: None, ..error }))?;
-    if let Some(Command::Sql(Statement::Query(query))) = statements.into_iter().next().map(|parsed| parsed.command)
-        && let SetExpr::Select(select) = *query.body
-        && let Ok([SelectItem::UnnamedExpr(expr)]) = <[SelectItem; 1]>::try_from(select.projection)
-        && select.from.is_empty()
-    {
-        return Ok(expr);
-    }
-    Err(Error::new(SqlState::SYNTAX_ERROR, format!("syntax error in the expression \"{text}\"")))
-}
+/// An expression that cannot be read fails only when it is reached.
+pub type Expression = Result<Arc<Expr>>;
 
-/// Reads the name of a type, as the NULL of that type.
-///
-/// # Errors
-/// `42601` for anything else.
-pub fn parse_typed_null(ty: &str) -> Result<Expr> {
-    parse_expression(&format!("CAST(NULL AS {ty})"))
-}
-
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default)]
 pub struct Block {
     pub label: Option<String>,
     pub declared: Vec<Declaration>,
     pub body: Vec<Step>,
     /// What EXCEPTION does: names of conditions, and the statements for them.
     pub handlers: Vec<(Vec<String>, Vec<Step>)>,
+    /// What `#variable_conflict` says before the outermost block.
+    pub preferred: Option<Preferred>,
 }
 
-#[derive(Debug, Clone, PartialEq)]
-pub struct Declaration {
-    pub name: String,
-    /// As it was written; `record` has the columns of what it is given. Empty: that of the value.
-    pub ty: String,
-    pub value: Option<String>,
-    pub not_null: bool,
+#[derive(Debug, Clone)]
+pub enum Preferred {
+    Variable,
+    Column,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
+pub enum Declaration {
+    Variable { name: String, ty: TypeName, value: Option<Expression>, not_null: bool },
+    Alias { name: String, of: Name },
+    Cursor { name: String, scrollable: Option<bool>, arguments: Vec<(String, TypeName)>, query: Sql },
+}
+
+#[derive(Debug, Clone)]
+pub enum TypeName {
+    /// A type, or a table that stands for the type of its rows.
+    Named(Result<Arc<DataType>>),
+    /// `table%ROWTYPE`.
+    RowOf(Name),
+    /// `variable%TYPE` or `table.column%TYPE`.
+    Like(Name),
+    /// The variable has the columns of whatever it is given.
+    Record,
+    /// The type of the initial value.
+    Inferred,
+}
+
+#[derive(Debug, Clone)]
 pub enum Step {
     Block(Block),
     Assign {
         variable: Name,
-        value: String,
+        value: Expression,
     },
-    /// Conditions with what they guard; the last may be `true`.
-    If(Vec<(String, Vec<Step>)>),
-    While {
-        condition: String,
+    /// Conditions with what they guard. ELSE has no condition.
+    If(Vec<(Option<Expression>, Vec<Step>)>),
+    Loop {
+        label: Option<String>,
+        head: Box<Head>,
         body: Vec<Step>,
     },
-    ForRange {
-        variable: String,
-        reverse: bool,
-        bounds: [String; 2],
-        by: String,
-        body: Vec<Step>,
-    },
-    /// Over the rows of a query, or of a text that is one.
-    ForRows {
-        into: Vec<Name>,
-        query: Query,
-        body: Vec<Step>,
-    },
-    /// EXIT or CONTINUE, when the condition is true.
+    /// EXIT or CONTINUE. Without a label it means the innermost loop.
     Leave {
-        ends_loop: bool,
-        /// How many loops lie within the one that is meant.
-        inner: usize,
-        when: String,
+        exits: bool,
+        label: Option<String>,
+        when: Option<Expression>,
     },
     /// With the value of a function.
-    Return(Option<String>),
+    Return(Option<Expression>),
     /// One more row of the function's: a value, or what its columns are now.
-    ReturnNext(Option<String>),
+    ReturnNext(Option<Expression>),
     ReturnQuery(Query),
     /// Variables, and what each is told of the error that was caught.
     Caught(Vec<(Name, String)>),
     Raise {
         level: String,
         format: String,
-        args: Vec<String>,
+        args: Vec<Expression>,
         code: Option<String>,
         /// Of USING: `detail`, `hint`, and an `errcode` that is no constant, with their expressions.
-        options: Vec<(String, String)>,
+        options: Vec<(String, Expression)>,
     },
     /// The error that was caught.
     RaiseAgain,
@@ -109,6 +94,21 @@ pub enum Step {
         strict: bool,
     },
     RowCount(Name),
+    /// OPEN of a cursor that was declared with its query.
+    Open(CursorCall),
+    OpenFor {
+        cursor: Name,
+        scrollable: Option<bool>,
+        query: Query,
+    },
+    /// MOVE has no targets. The value of `count` takes the place of the number in `direction`.
+    Fetch {
+        cursor: Name,
+        direction: Direction,
+        count: Option<Expression>,
+        into: Vec<Name>,
+    },
+    Close(Name),
     /// COMMIT or ROLLBACK, perhaps AND CHAIN.
     EndTransaction {
         commits: bool,
@@ -116,39 +116,63 @@ pub enum Step {
     },
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub enum Query {
-    Sql(String),
+    Sql(Sql),
     /// An expression whose value is the statement, and its parameters.
-    Text(String, Vec<String>),
+    Text(Expression, Vec<Expression>),
+}
+
+/// What stands before LOOP.
+#[derive(Debug, Clone)]
+pub enum Head {
+    While(Option<Expression>),
+    /// `bounds` are the first value, the last value and the step.
+    Range {
+        variable: String,
+        reverse: bool,
+        bounds: Box<[Expression; 3]>,
+    },
+    Rows {
+        into: Vec<Name>,
+        query: Query,
+    },
+    Cursor {
+        record: String,
+        call: CursorCall,
+    },
+    /// FOREACH over parts of an array that have `slice` dimensions.
+    Elements {
+        into: Vec<Name>,
+        slice: usize,
+        array: Expression,
+    },
+}
+
+/// A bound cursor with its arguments, which may have names.
+#[derive(Debug, Clone)]
+pub struct CursorCall {
+    pub cursor: Name,
+    pub arguments: Vec<(Option<String>, Expression)>,
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn head(text: &str) -> Head {
+        match parse_block(&format!("BEGIN FOR i IN {text} LOOP END LOOP; END")).unwrap().body.remove(0) {
+            Step::Loop { head, .. } => *head,
+            other => panic!("{other:?}"),
+        }
+    }
+
     #[test]
-    fn a_block_becomes_its_statements() {
-        let block = parse_block(
-            "DECLARE n int := 1; r record; BEGIN \
-             IF NOT EXISTS (SELECT 1 FROM t WHERE a = CASE WHEN true THEN 1 END) THEN CREATE TABLE t (a int); ELSE n := n + 1; END IF; \
-             FOR i IN 1..3 LOOP INSERT INTO t SELECT i; EXIT WHEN i > 1; END LOOP; \
-             SELECT count(*) INTO n FROM t; \
-             EXCEPTION WHEN duplicate_table OR unique_violation THEN RAISE NOTICE 'x %', n; END",
-        )
-        .unwrap();
-        assert_eq!(
-            block.declared[0],
-            Declaration { name: "n".into(), ty: "int".into(), value: Some("1".into()), not_null: false }
-        );
-        let Step::If(branches) = &block.body[0] else { panic!("{block:?}") };
-        assert_eq!(branches.len(), 2);
-        let Step::ForRange { bounds, body, .. } = &block.body[1] else { panic!("{block:?}") };
-        assert_eq!((bounds, body.len()), (&["1".to_owned(), "3".to_owned()], 2));
-        let query = Query::Sql("SELECT count(*) FROM t".into());
-        assert_eq!(block.body[2], Step::Run { query, into: vec![vec!["n".into()]], strict: false });
-        assert_eq!(block.handlers[0].0, ["duplicate_table", "unique_violation"]);
-        assert_eq!(parse_block("BEGIN OPEN c; END").unwrap_err().code, SqlState::FEATURE_NOT_SUPPORTED);
-        assert_eq!(parse_block("BEGIN IF true THEN").unwrap_err().code, SqlState::SYNTAX_ERROR);
+    fn only_two_points_outside_quotes_and_comments_make_a_range() {
+        for (text, expected) in [("1..3", "(1) (3) 1"), ("r.a..5 BY\n2", "(r.a) (5) (2)"), ("1.._n", "(1) (_n) 1")] {
+            let Head::Range { bounds, .. } = head(text) else { panic!("{text}") };
+            assert_eq!((*bounds).map(|bound| bound.unwrap().to_string()).join(" "), expected);
+        }
+        assert!(matches!(head("SELECT $$..$$ /* ... */, 1"), Head::Rows { .. }));
     }
 }

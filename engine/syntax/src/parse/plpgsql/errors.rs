@@ -1,22 +1,24 @@
 //! The statements of PL/pgSQL that report: RAISE in its forms, and ASSERT.
 
-use super::plpgsql::Parser;
-use super::procedure::Step;
+use super::Parser;
+use super::sql::constant;
+use crate::parse::procedure::{Expression, Step};
 use proto::{Error, Result};
+use sqlparser::ast::Value;
 use sqlparser::tokenizer::Token;
 
-/// An error with this code, whose message is the value of an expression.
-pub(super) fn failure(code: &str, message: String) -> Step {
+/// An error with this code. `text` is its message unless an expression gives one.
+pub(super) fn failure(code: &str, message: Option<Expression>, text: &str) -> Step {
     let (level, format, code) = ("EXCEPTION".to_owned(), "%".to_owned(), Some(code.to_owned()));
+    let message = message.unwrap_or_else(|| constant(Value::SingleQuotedString(text.to_owned())));
     Step::Raise { level, format, args: vec![message], code, options: Vec::new() }
 }
 
 impl Parser<'_> {
     pub(super) fn assertion(&mut self) -> Result<Step> {
-        let condition = format!("({}) IS NOT TRUE", self.part(&[])?);
-        let message =
-            if self.words.take_token(&Token::Comma) { self.part(&[])? } else { "'assertion failed'".to_owned() };
-        Ok(Step::If(vec![(condition, vec![failure("P0004", message)])]))
+        let condition = self.item(&[])?;
+        let message = if self.words.take_token(&Token::Comma) { Some(self.item(&[])?) } else { None };
+        Ok(Step::If(vec![(Some(condition), Vec::new()), (None, vec![failure("P0004", message, "assertion failed")])]))
     }
 
     pub(super) fn raise(&mut self) -> Result<Step> {
@@ -31,18 +33,18 @@ impl Parser<'_> {
             code = Some(condition.ok_or_else(|| self.unexpected())?);
         }
         while self.words.take_token(&Token::Comma) {
-            args.push(self.part(&["USING"])?);
+            args.push(self.item(&["USING"])?);
         }
         let mut has_option = self.words.take("USING");
         while has_option {
             let option = self.name()?;
-            if !(self.words.take_token(&Token::Eq) || self.words.take_token(&Token::Assignment)) {
+            if !self.take_assignment() {
                 return Err(self.unexpected());
             }
-            let (start, value) = (self.words.next, self.part(&[])?);
-            let is_constant = self.words.next == start + 1 && value.starts_with('\'');
+            let (start, value) = (self.words.next, self.item(&[])?);
+            let text = self.text_at(start).filter(|_| self.words.next == start + 1);
             match option.as_str() {
-                "errcode" if is_constant => code = Some(value.trim_matches('\'').to_owned()),
+                "errcode" if text.is_some() => code = text,
                 "message" if format.is_none() => (format, args) = (Some("%".to_owned()), vec![value]),
                 "errcode" | "detail" | "hint" => options.push((option, value)),
                 _ => return Err(Error::unsupported(format!("the option {} of this RAISE", option.to_uppercase()))),
@@ -53,11 +55,17 @@ impl Parser<'_> {
         Ok(Step::Raise { level, format, args, code, options })
     }
 
-    fn constant(&mut self) -> Option<String> {
-        let (Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text)) = self.words.peek()?.clone() else {
-            return None;
-        };
+    pub(super) fn constant(&mut self) -> Option<String> {
+        let text = self.text_at(self.words.next)?;
         self.words.next += 1;
         Some(text)
+    }
+
+    fn text_at(&self, at: usize) -> Option<String> {
+        match crate::bare_tokens(&self.written(at, at + 1)).ok()?.into_iter().next()? {
+            Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => Some(text),
+            Token::DollarQuotedString(text) => Some(text.value),
+            _ => None,
+        }
     }
 }
