@@ -4,7 +4,8 @@ use super::Statistics;
 use super::arguments::{Arguments, void};
 use super::policies::{self, Kind};
 use super::{
-    attachment, chunks, compress, dimensions, hypertable, jobs, nodes, rechunk, reorder, replicas, sizes, skipping,
+    attachment, chunks, compress, dimensions, distributed_exec, hypertable, jobs, nodes, rechunk, reorder, replicas,
+    sizes, skipping,
 };
 use crate::{Commits, Context, Upkeep};
 use catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef, Relation};
@@ -39,6 +40,8 @@ pub(crate) struct Host<'a> {
 pub struct Afterwards {
     pub(super) upkeep: Vec<Upkeep>,
     pub(super) rechunkings: Vec<rechunk::Rechunking>,
+    /// Those of `distributed_exec`.
+    pub(super) queries: Vec<sqlparser::ast::Statement>,
     pub(super) goals: Vec<ReplicaGoal>,
 }
 
@@ -54,6 +57,9 @@ impl Afterwards {
         }
         for rechunking in self.rechunkings {
             Box::pin(rechunking.run(session)).await?;
+        }
+        for query in &self.queries {
+            distributed_exec::run(session, query).await?;
         }
         replicas::wait_for(session, self.goals).await
     }
@@ -112,7 +118,7 @@ impl Host<'_> {
             "restore_stale_node" => replicas::restore_stale_node(self, args),
             "verify_replicas" => replicas::verify(self, args),
             "ping_data_node" => nodes::ping(self, args),
-            "distributed_exec" => nodes::distributed_exec(self, args),
+            "distributed_exec" => distributed_exec::call(self, args),
             "create_distributed_hypertable" => {
                 hypertable::create(self, args, hypertable::Function::CreateDistributedHypertable)
             }

@@ -3,7 +3,7 @@
 //! Their signatures are in `admin.txt` of `tree::signatures`, and plans call them through the session's `host`.
 //!
 //! `host` hands a call to its function, and `arguments` has what that is given · `listing` the functions for `\df` · `nodes` data
-//! nodes and distributed_exec · `attachment` which tables use which of them · `replicas` their factor, copies and moves ·
+//! nodes · `distributed_exec` · `attachment` which tables use which of them · `replicas` their factor, copies and moves ·
 //! `hypertable` making and changing hypertables · `chunks` showing and dropping chunks · `sizes` what they weigh · `compression`
 //! its table options · `compress` compressing chunks · `policies` adding and removing them · `jobs` changing and running jobs ·
 //! `continuous` refreshing continuous aggregates · `options` the names of options · `new_table` a hypertable from CREATE TABLE ·
@@ -21,6 +21,7 @@ mod compress;
 mod compression;
 mod continuous;
 mod dimensions;
+mod distributed_exec;
 mod host;
 mod hypertable;
 mod jobs;

@@ -1,13 +1,12 @@
-//! Data nodes: adding, changing, asking; and `distributed_exec`, which has little to do where nodes hold no definitions.
+//! Data nodes: adding, changing, asking.
 
-use super::arguments::{Arguments, void};
+use super::arguments::Arguments;
 use super::host::Host;
 use catalog::{CatalogChange, NodeAlteration};
 use cluster::txn::NewNode;
 use pgcatalog::{Row, Value};
 use proto::{Error, NodeName, Result, SqlState};
 use service::Notice;
-use syntax::parse::statement_kinds;
 
 pub fn add(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     host.session.caller().check_no_block("add_data_node()")?;
@@ -91,34 +90,4 @@ pub fn ping(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         Err(_) => false,
     };
     Ok(vec![vec![Value::Bool(answered)]])
-}
-
-/// Roles, databases and definitions belong to the whole cluster, so a statement that would make them alike on the nodes
-/// has nothing left to do. It is parsed all the same, and whatever would read or write rows is refused.
-pub fn distributed_exec(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
-    let query = args.text("query").unwrap_or_default();
-    if query.trim().is_empty() {
-        return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "empty command string"));
-    }
-    if !args.bool("transactional", true) {
-        host.session.caller().check_no_block("distributed_exec()")?;
-    }
-    let catalog = host.catalog();
-    if let Some(names) = args.names("node_list") {
-        if names.is_empty() {
-            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "invalid data nodes list")
-                .hint("Must specify a non-empty list of data nodes."));
-        }
-        for name in names {
-            catalog.node(&NodeName(name))?;
-        }
-    }
-    for kind in statement_kinds(query)? {
-        if kind.touches_rows {
-            return Err(Error::unsupported(format!("{} by distributed_exec()", kind.words))
-                .hint("Data nodes hold chunks only: run the statement here and it reaches all of them."));
-        }
-    }
-    host.notice(Notice::notice("nothing to do on the data nodes: definitions belong to the whole cluster"));
-    Ok(vec![void()])
 }

@@ -8,6 +8,8 @@ use sqlparser::ast::Statement;
 pub struct StatementKind {
     pub words: String,
     pub touches_rows: bool,
+    /// The statement itself, if it is a query.
+    pub query: Option<Statement>,
 }
 
 /// # Errors
@@ -25,6 +27,7 @@ pub fn statement_kinds(sql: &str) -> Result<Vec<StatementKind>> {
             ) | Command::Copy { .. }
         ),
         words: parsed.text.split_whitespace().next().unwrap_or_default().to_uppercase(),
+        query: if let Command::Sql(query @ Statement::Query(_)) = parsed.command { Some(query) } else { None },
     });
     Ok(kinds.collect())
 }
