@@ -127,6 +127,9 @@ fn text(name: &str, value: &str) -> Result<String> {
             "sqlascii" => Ok("SQL_ASCII".to_owned()),
             _ => Err(invalid(name, value).hint("Only UTF8 is served.")),
         },
+        "timescaledb.default_chunk_time_interval" if !value.is_empty() => {
+            types::parse_interval(value).map(|_| value.to_owned())
+        }
         _ => Ok(value.to_owned()),
     }
 }

@@ -47,8 +47,9 @@ pub fn create(host: &mut Host<'_>, args: &Arguments, function: Function) -> Resu
     }
     let time = column(&table, asked.column)?.clone();
     check_time_type(host, &time)?;
-    let slicing = asked.width(args, &time)?;
-    let slicing = TimeSlicing::new(slicing.unwrap_or(default_width(&time.ty))).expect("widths are positive");
+    let setting = host.session.caller().variables.raw("timescaledb.default_chunk_time_interval");
+    let width = asked.width(args, &time)?.map_or_else(|| default_width(&time.ty, setting), Ok)?;
+    let slicing = TimeSlicing::new(width).expect("widths are positive");
     let nodes = assigned_nodes(host, args, distributed, asks_for_nodes)?;
     let replication_factor = replicas::factor_of_new(host, args, &table, distributed.then_some(nodes.len()))?;
     let partitions = args.int("number_partitions")?;

@@ -13,14 +13,22 @@ const DAY_US: i64 = 86_400_000_000;
 /// TimescaleDB's month, where a fixed width is needed.
 const DAYS_PER_MONTH: i64 = 30;
 
-/// Default slice widths, in the units of the column.
-pub fn default_width(ty: &PgType) -> i64 {
-    match ty {
+/// The slice width, in the units of the column, of a hypertable that names none. `setting` is an interval, or empty.
+///
+/// # Errors
+/// As [`width`].
+pub fn default_width(ty: &PgType, setting: &str) -> Result<i64> {
+    Ok(match ty {
         PgType::Int2 => 10_000,
         PgType::Int4 => 100_000,
         PgType::Int8 => 1_000_000,
-        _ => 7 * DAY_US,
-    }
+        _ if setting.is_empty() => 7 * DAY_US,
+        _ => {
+            let (months, days, micros) = parse_interval(setting)?;
+            let argument = Argument { value: interval(Span { months, days, micros }), ty: PgType::Interval };
+            width(Some(&argument), ty)?.expect("an interval was given")
+        }
+    })
 }
 
 /// `chunk_time_interval`: an interval, or plain units (microseconds on a time column). `None` when not given.
