@@ -13,6 +13,9 @@ const FUNCTIONS: &str = "_timescaledb_functions";
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Job {
     pub id: u32,
+    /// What the user calls it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     pub table: Option<TableId>,
     pub action: Action,
     pub schedule_interval: Span,
@@ -57,6 +60,9 @@ impl Job {
     }
 
     pub fn application_name(&self) -> String {
+        if let Some(name) = &self.name {
+            return name.clone();
+        }
         match self.action {
             Action::Retention(_) => format!("Retention Policy [{}]", self.id),
             Action::Compression(_) => format!("Compression Policy [{}]", self.id),

@@ -91,6 +91,7 @@ fn by_temp() -> Compression {
 fn retention(id: u32) -> Job {
     Job {
         id,
+        name: None,
         table: Some(TableId(20_000)),
         action: Action::Retention(Age::OfRows(Span { months: 1, ..Span::default() })),
         schedule_interval: Span { days: 1, ..Span::default() },

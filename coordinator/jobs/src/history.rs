@@ -149,6 +149,7 @@ mod tests {
     fn job(schedule_interval: Span, retry_us: i64) -> Job {
         Job {
             id: 1000,
+            name: None,
             table: Some(TableId(20_000)),
             action: Action::Retention(Age::OfRows(Span { days: 30, ..Span::default() })),
             schedule_interval,

@@ -81,6 +81,7 @@ async fn world(seed: u64) -> (World, Scheduler, Arc<TestClock>, TableDef) {
 fn job(id: u32, table: &TableDef, action: Action) -> Job {
     Job {
         id,
+        name: None,
         table: Some(table.id),
         action,
         schedule_interval: Span { days: 1, ..Span::default() },

@@ -66,8 +66,10 @@ pub fn add(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let fixed_schedule = args.bool("fixed_schedule", true);
     let initial_start_us = instant(args.argument("initial_start"), &context)?.or(fixed_schedule.then_some(now_us));
     let (database, owner) = (host.session.database().to_owned(), host.session.current_user().to_owned());
+    let id = host.session.cluster().new_job_id();
     let job = Job {
-        id: host.session.cluster().new_job_id(),
+        id,
+        name: job_name(args).map(|name| format!("{name} [{id}]")),
         table: None,
         action: checked(host, args, Action::Call(Call { database, owner, schema, name, config, check: None }))?,
         schedule_interval: interval,
@@ -80,7 +82,6 @@ pub fn add(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         time_zone: time_zone(args)?,
         next_start_us: initial_start_us,
     };
-    let id = job.id;
     host.change(CatalogChange::AddJob(job))?;
     Ok(vec![vec![Value::Int(id.into())]])
 }
@@ -130,6 +131,10 @@ pub fn run(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let Found { job, .. } = owned(host, job_id(args)?, "run")?;
     host.afterwards.upkeep.push(Upkeep::Job(job));
     Ok(vec![void()])
+}
+
+fn job_name(args: &Arguments) -> Option<&str> {
+    args.takes("job_name").then(|| args.text("job_name"))?
 }
 
 fn job_id(args: &Arguments) -> Result<i64> {
@@ -189,6 +194,7 @@ fn altered(host: &mut Host<'_>, args: &Arguments, job: &Job, table: Option<&Tabl
     table.zip(job.action.age()).map_or(Ok(()), |(table, age)| super::policies::check_age(host, table, age))?;
     job.initial_start_us = instant(args.argument("initial_start"), &context)?.or(job.initial_start_us);
     job.fixed_schedule = args.bool("fixed_schedule", job.fixed_schedule);
+    job.name = job_name(args).map(str::to_owned).or(job.name);
     job.time_zone = time_zone(args)?.or(job.time_zone);
     job.next_start_us = instant(args.argument("next_start"), &context)?.or(job.next_start_us);
     Ok(job)

@@ -191,6 +191,7 @@ fn new_job(host: &Host<'_>, table: &TableDef, action: Action, schedule_interval:
     };
     Job {
         id: host.session.cluster().new_job_id(),
+        name: None,
         table: Some(table.id),
         action,
         schedule_interval,
