@@ -142,10 +142,10 @@ impl StatementRelations {
         let reader = name.reader();
         let (owner, sees_all_rows) = match reader {
             Reader::Session => (None, false),
-            // The partials of a continuous aggregate are of all rows.
+            // The partials of a continuous aggregate are of all rows of its source.
             Reader::OwnerOf(view) => {
                 let owner = self.catalog.relation_by_id(view)?.owner().to_owned();
-                (Some(owner), self.catalog.aggregates().contains_key(&view))
+                (Some(owner), self.catalog.aggregates().get(&view).is_some_and(|own| own.source == found.id()))
             }
             Reader::System => return Some(self.opened(found)),
         };
