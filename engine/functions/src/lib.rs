@@ -103,6 +103,7 @@ mod to_char_number;
 mod to_number;
 pub mod typed_text;
 pub mod types;
+mod unix_microseconds;
 pub mod uuid_v7;
 pub mod variadic;
 mod variance;

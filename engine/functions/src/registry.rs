@@ -6,7 +6,8 @@ use super::{
     escapes, excluded, extremes, first_of_group, floats, gapfill, histogram, identity, integers, interval_arithmetic,
     json, json_build, json_edit, json_path, json_rows, limited_time, math, money, nested_keys, network, numeric,
     ordered_set, overlaps, padding, quantified, raise_error, regexp, row_text, sequences, series, string_agg, subquery,
-    substring, sum, text, time_bucket, time_with_zone, to_char, to_number, typed_text, uuid_v7, variadic, variance,
+    substring, sum, text, time_bucket, time_with_zone, to_char, to_number, typed_text, unix_microseconds, uuid_v7,
+    variadic, variance,
 };
 use datafusion::execution::SessionStateDefaults;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -126,6 +127,7 @@ impl Registry {
             time_with_zone::functions(),
             to_char::functions(),
             typed_text::functions(),
+            unix_microseconds::functions(),
             uuid_v7::functions(),
             variadic::functions(),
         ];

@@ -65,6 +65,26 @@ pub(super) fn jobs(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows.collect()
 }
 
+/// The jobs of continuous aggregates.
+pub(super) fn policies(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let views = catalog.views();
+    let rows = entries(catalog).into_iter().filter_map(|(job, _, table)| {
+        let (table, every) = (table?, job.schedule_interval);
+        let view = views.iter().find(|view| view.continuous.iter().any(|(_, partials)| partials.id == table.id))?;
+        Some(fill.row([
+            ("relation_name", Value::text(&view.name)),
+            ("relation_schema", Value::text(&view.schema)),
+            ("schedule_interval", interval(every.months, every.days, every.micros)),
+            ("proc_schema", Value::text(job.procedure().0)),
+            ("proc_name", Value::text(job.procedure().1)),
+            ("config", Value::opt_text(job.config(table.hypertable.as_ref()?.id))),
+            ("hypertable_schema", Value::text(&table.schema)),
+            ("hypertable_name", Value::text(&table.name)),
+        ]))
+    });
+    rows.collect()
+}
+
 /// Jobs that ran or know when they will.
 pub(super) fn job_stats(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let known = |(job, history, _): &Entry| history.is_some() || job.next_start_us.is_some();

@@ -39,6 +39,7 @@ pub(super) fn maker(schema: &str, name: &str) -> Option<Maker> {
         ("seriatim_information", "replicas") => replicas,
         ("seriatim_information", "slow_queries") => slow_queries,
         ("seriatim_information", "transactions") => transactions,
+        ("timescaledb_experimental", "policies") => super::jobs::policies,
         ("timescaledb_experimental", "chunk_replication_status") => replication,
         _ => return None,
     })

@@ -1,4 +1,4 @@
-//! The tables in which TimescaleDB 2.13 keeps its hypertables, dimensions and chunks. Scripts read them, as in
+//! The tables in which TimescaleDB keeps its hypertables, dimensions and chunks. Scripts read them, as in
 //! `SELECT drop_chunks(…) FROM _timescaledb_catalog.hypertable`.
 
 use super::Maker;
@@ -14,7 +14,9 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
         "hypertable" => hypertables,
         "dimension" => dimensions,
+        "dimension_slice" => slices,
         "chunk" => chunks,
+        "chunk_constraint" => constraints,
         _ => return None,
     })
 }
@@ -63,6 +65,12 @@ fn dimensions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                     fill.set(&mut row, "partitioning_func", Value::text("get_partition_hash"));
                 }
             }
+            if let Some((schema, name)) =
+                hypertable.integer_now.as_ref().filter(|_| column.id == hypertable.time_column)
+            {
+                fill.set(&mut row, "integer_now_func_schema", Value::text(schema));
+                fill.set(&mut row, "integer_now_func", Value::text(name));
+            }
             rows.push(row);
         }
     }
@@ -84,4 +92,31 @@ fn chunks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         }));
     }
     rows
+}
+
+/// The range of time of each chunk, under the chunk's number. Hash slots are no ranges, so a space dimension has no slices.
+fn slices(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let (mut rows, mut dimension) = (Vec::new(), 1_i64);
+    for (table, hypertable) in hypertables_of(catalog) {
+        rows.extend(catalog.chunks(table.id).into_iter().map(|chunk| {
+            fill.row([
+                ("id", int(chunk.id.0)),
+                ("chunk_id", int(chunk.id.0)),
+                ("dimension_id", int(dimension)),
+                ("range_start", int(chunk.time.start())),
+                ("range_end", int(chunk.time.end())),
+            ])
+        }));
+        dimension += hypertable.declared().count() as i64;
+    }
+    rows
+}
+
+fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let chunks = hypertables_of(catalog).into_iter().flat_map(|(table, _)| catalog.chunks(table.id));
+    let rows = chunks.map(|chunk| {
+        let name = Value::text(format!("constraint_{}", chunk.id));
+        fill.row([("chunk_id", int(chunk.id.0)), ("dimension_slice_id", int(chunk.id.0)), ("constraint_name", name)])
+    });
+    rows.collect()
 }

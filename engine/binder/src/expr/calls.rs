@@ -115,6 +115,12 @@ impl Binder<'_> {
     pub(crate) fn function_name(&self, name: &ast::ObjectName) -> Result<String> {
         Ok(match self.qualified(parts(name))? {
             (Some(schema), name) if !FUNCTION_SCHEMAS.contains(&schema.as_str()) => format!("{schema}.{name}"),
+            // In other schemas these names mean PostgreSQL's function, or a user's.
+            (Some(schema), name) if schema.starts_with("_timescaledb_") => match name.as_str() {
+                "to_timestamp" => "from_unix_microseconds".to_owned(),
+                "to_interval" => "usec_to_interval".to_owned(),
+                _ => name,
+            },
             (_, name) => name,
         })
     }
