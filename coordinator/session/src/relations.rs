@@ -208,7 +208,11 @@ impl Aggregates for StatementRelations {
         if let Some(reads) = &self.reads {
             reads.note_chunks(self.catalog.chunks(aggregate.hypertable).iter().map(|chunk| chunk.id));
         }
-        self.changes.dirty(&self.catalog, aggregate)
+        let dirty = self.changes.dirty(&self.catalog, aggregate);
+        match aggregate.has_untracked_source(self.catalog.aggregates()) {
+            true => dirty.union(&self.catalog.extent(aggregate)),
+            false => dirty,
+        }
     }
 }
 

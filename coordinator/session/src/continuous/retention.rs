@@ -91,10 +91,11 @@ impl Session {
     }
 
     async fn archive(&mut self, partials: &mut Partials, going: &Rows, staying: &Rows) -> Result<()> {
+        let is_untracked = partials.aggregate.has_untracked_source(self.catalog().await.aggregates());
         let (bucket, coverage) = (&partials.aggregate.bucket, &mut partials.coverage);
         let spans = bucket.spans_around(&going.times).intersection(&coverage.kept());
         let split = spans.intersection(&bucket.spans_around(&staying.times.union(&coverage.archived)));
-        let anew = spans.intersection(&coverage.stale).union(&split);
+        let anew = if is_untracked { spans.clone() } else { spans.intersection(&coverage.stale).union(&split) };
         (coverage.archived, coverage.split) = (coverage.archived.union(&spans), coverage.split.union(&split));
         if anew.is_empty() {
             return Ok(());

@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use proto::{CommitSeq, Error, Result, TableId, TimeRanges};
 use serde::{Deserialize, Serialize};
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::calendar::US_PER_DAY;
 
@@ -38,8 +39,8 @@ pub struct ContinuousDef {
     pub bucket: Bucket,
     /// Those of the aggregates between the hypertable and this one, the lowest first.
     pub lower_buckets: Vec<Bucket>,
-    /// Which column of the view is the bucket. `None`: its rows depend on more than their bucket's, so that no aggregate can be
-    /// built on it.
+    /// Which column of the view is the bucket. `None`: its rows depend on more than their bucket's, such as on joined
+    /// tables, or it does not show the bucket.
     pub bucket_column: Option<usize>,
     pub materialized_only: bool,
     /// How the times in its view are read, where an earlier release stored that as text.
@@ -94,6 +95,12 @@ pub struct Coverage {
 }
 
 impl ContinuousDef {
+    /// Whether its source can change without a change of the hypertable, because a lower aggregate has a join. Real-time readers
+    /// then take all live partials as dirty. A refresh does not: it follows the hypertable alone.
+    pub fn has_untracked_source(&self, all: &BTreeMap<TableId, Arc<ContinuousDef>>) -> bool {
+        all.get(&self.source).is_some_and(|lower| lower.bucket_column.is_none() || lower.has_untracked_source(all))
+    }
+
     /// The spans that rows of the hypertable at these times count in.
     pub fn spans_of(&self, times: &TimeRanges) -> TimeRanges {
         self.bucket.spans_around(&self.lower_buckets.iter().fold(times.clone(), |times, lower| lower.starts_of(&times)))

@@ -17,6 +17,7 @@ use crate::{QueryContext, Relation, Relations};
 use arrow::datatypes::{DataType, Fields};
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::common::{DFSchema, DataFusionError, Result};
+use datafusion::execution::SessionState;
 use datafusion::logical_expr::{Expr, ExprSchemable, LogicalPlan};
 use definitions::Settings;
 use definitions::continuous::{Bucket, ContinuousDef};
@@ -34,6 +35,8 @@ pub struct Layout {
     pub bucket: Bucket,
     /// As `ContinuousDef::bucket_column`.
     pub bucket_column: Option<usize>,
+    /// The same, whatever else the rows of the view depend on. `None`: no aggregate can be built on it.
+    shown_bucket: Option<usize>,
     /// Of the partials. A key that is a column of the source has its name.
     pub columns: Vec<(String, PgType)>,
     pub(super) time: Expr,
@@ -154,7 +157,19 @@ impl Layout {
             columns.push((name, stored_type(expr, schema)?));
         }
         let (filters, source) = (grouping.filters.clone(), schema.fields().clone());
-        Ok(Layout { bucket, bucket_column: None, columns, time, bucket_key, filters, keys, states, own_calls, source })
+        Ok(Layout {
+            bucket,
+            bucket_column: None,
+            shown_bucket: None,
+            columns,
+            time,
+            bucket_key,
+            filters,
+            keys,
+            states,
+            own_calls,
+            source,
+        })
     }
 }
 
@@ -203,18 +218,27 @@ impl Rewriter<'_> {
 fn derive(view: TableId, source: TableId, context: &QueryContext) -> Result<(Layout, LogicalPlan)> {
     let scope =
         Scope::new(&QueryContext { relations: Arc::new(Unchecked(Arc::clone(&context.relations))), ..context.clone() });
-    let state = session_state(&context.settings, QueryMemory::default());
-    let rewriter = Rewriter::new(&state, &scope)?;
+    derive_in(view, source, &session_state(&context.settings, QueryMemory::default()), &scope)
+}
+
+/// As `derive`, with the privileges and policies of `scope`.
+pub(super) fn derive_in(
+    view: TableId,
+    source: TableId,
+    state: &SessionState,
+    scope: &Scope,
+) -> Result<(Layout, LogicalPlan)> {
+    let rewriter = Rewriter::new(state, scope)?;
     let Some(Relation::View { query, .. }) = scope.relation(&RelationName::unchecked(view)) else {
         return Err(invalid("Its view is gone."));
     };
-    let plan = Planner::new(&state, &scope).and_then(|planner| planner.view(view, &query));
-    let plan = unsealed(plan.map_err(to_datafusion)?, &state)?;
+    let plan = Planner::new(state, scope).and_then(|planner| planner.view(view, &query));
+    let plan = unsealed(plan.map_err(to_datafusion)?, state)?;
     let (mut found, mut has_groups) = (None, false);
     plan.apply_with_subqueries(|node| {
         if let LogicalPlan::Aggregate(groups) = node {
             has_groups = true;
-            found = Grouping::of(groups, &state, &|node| rewriter.reference(node) == Some((view, source)));
+            found = Grouping::of(groups, state, &|node| rewriter.reference(node) == Some((view, source)));
         }
         Ok(if found.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
@@ -229,11 +253,20 @@ fn derive(view: TableId, source: TableId, context: &QueryContext) -> Result<(Lay
         (LogicalPlan::TableScan(scan), _) => {
             scope.relation(&name_of(&scan.table_name)).and_then(|relation| Some(relation.table()?.time_column()?.0))
         }
+        (_, Some(lower)) if lower.bucket_column.is_none() => {
+            derive_in(lower.view, lower.source, state, scope)?.0.shown_bucket
+        }
         (_, lower) => lower.and_then(|lower| lower.bucket_column),
     };
-    let time = time.ok_or_else(|| invalid("The continuous aggregate that it reads must show its bucket, and have no joins, windows, gap filling or functions that are not immutable."))?;
+    let time = time.ok_or_else(|| {
+        invalid(
+            "The continuous aggregate that it reads must show its bucket, and have no windows, limits or gap filling.",
+        )
+    })?;
     let mut layout = Layout::of(&grouping, time_in(grouping.schema.field(time)))?;
-    layout.bucket_column = bucket_column(&plan, &grouping, &layout.bucket_key);
+    if let Some((at, is_tracked)) = bucket_column(&plan, &grouping, &layout.bucket_key) {
+        (layout.shown_bucket, layout.bucket_column) = (Some(at), is_tracked.then_some(at));
+    }
     Ok((layout, grouping.source))
 }
 
@@ -243,7 +276,8 @@ fn time_in(field: &arrow::datatypes::Field) -> Expr {
     if PgType::from_field(field) == Some(PgType::Uuid) { functions::uuid_v7::time_of(column) } else { column }
 }
 
-fn bucket_column(view: &LogicalPlan, grouping: &Grouping, bucket_key: &Expr) -> Option<usize> {
+/// With whether the rows of the view depend on nothing but the source's rows in their bucket.
+fn bucket_column(view: &LogicalPlan, grouping: &Grouping, bucket_key: &Expr) -> Option<(usize, bool)> {
     let rows = Rows::of(
         view,
         &|node| matches!(node, LogicalPlan::Aggregate(groups) if Arc::ptr_eq(&groups.schema, &grouping.output)),
@@ -252,9 +286,9 @@ fn bucket_column(view: &LogicalPlan, grouping: &Grouping, bucket_key: &Expr) -> 
     let is_local =
         rows.columns.iter().chain(&rows.filters).all(|expr| is_of_source(expr) && is_immutable(expr, &schema));
     let bucket = source_column(schema.field(grouping.keys.iter().position(|key| key == bucket_key)?).name());
-    rows.columns.iter().position(|column| *column == bucket).filter(|_| {
-        is_local && rows.steps.is_empty() && grouping.steps.is_empty() && grouping.calls.iter().all(is_of_source)
-    })
+    let has_no_joins = rows.steps.is_empty() && grouping.steps.is_empty();
+    let is_tracked = is_local && has_no_joins && grouping.keys.iter().chain(&grouping.calls).all(is_of_source);
+    Some((rows.columns.iter().position(|column| *column == bucket)?, is_tracked))
 }
 
 pub(super) fn stored_type(expr: &Expr, schema: &DFSchema) -> Result<PgType> {

@@ -2,13 +2,15 @@
 
 use super::Rewriter;
 use super::answer::{filtered, grouped, numbered, projected};
-use super::layout::Layout;
+use super::layout::{Layout, derive_in};
 use crate::context::Scope;
 use crate::provider::HypertableProvider;
+use crate::subquery::Seal;
 use crate::target::ADDRESS;
 use datafusion::common::Result;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::{LogicalPlan, ident};
+use datafusion::optimizer::AnalyzerRule;
 use definitions::continuous::ContinuousDef;
 use functions::scalar::cast_to;
 use proto::{ChunkId, TimeRanges};
@@ -39,7 +41,13 @@ impl Maintenance {
         match self {
             Maintenance::Compute { times, chunks, late } => {
                 let conditions = [vec![in_ranges(layout.time.clone(), times)], layout.filters.clone()].concat();
-                computed(filtered(rewriter.source(&source, chunks.as_ref())?, conditions)?, &layout, late)
+                // Joined tables are read as a query of the view would read them.
+                let source = match aggregate.has_untracked_source(rewriter.aggregates.all()) {
+                    true => derive_in(aggregate.view, aggregate.source, state, scope)?.1,
+                    false => source,
+                };
+                let rows = filtered(rewriter.source(&source, chunks.as_ref())?, conditions)?;
+                Seal.analyze(computed(rows, &layout, late)?, state.config_options())
             }
             Maintenance::Locate { live, history } => {
                 let partials =
