@@ -6,6 +6,7 @@ use arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::logical_expr::{Expr, ExprSchemable, Volatility};
 use functions::types::{Class, class};
+use lowering::routine::RoutineFunction;
 use semantics::continuous::bucket_of;
 
 /// They take or give a `timestamptz`, and do not ask the session.
@@ -30,6 +31,8 @@ const OF_ANY_STYLE: &[&str] = &["date_part", "date_trunc", "extract", "limited_t
 pub(super) fn is_immutable(expr: &Expr, schema: &DFSchema) -> bool {
     !any_part(expr, |part| {
         let (name, arguments) = match part {
+            // A definition may only call routines that are declared IMMUTABLE. A compiled body is taken at its word.
+            Expr::ScalarFunction(call) if RoutineFunction::program_of(&call.func).is_some() => return false,
             Expr::ScalarFunction(call) if call.func.signature().volatility != Volatility::Immutable => return true,
             Expr::ScalarFunction(call) => (call.name(), &call.args[..]),
             Expr::Cast(cast) => ("", std::slice::from_ref(cast.expr.as_ref())),

@@ -208,6 +208,10 @@ impl Rewriter<'_> {
         if let Some(known) = known.filter(|known| known.source == *source.schema().fields()) {
             return Ok(known);
         }
+        self.layout_anew(aggregate)
+    }
+
+    pub(super) fn layout_anew(&self, aggregate: &ContinuousDef) -> Result<Arc<Layout>> {
         let layout = Arc::new(self.stored_layout(aggregate)?.0);
         aggregate.layout.set(&layout);
         Ok(layout)
@@ -243,7 +247,7 @@ pub(super) fn derive_in(
         Ok(if found.is_some() { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
     })?;
     let grouping = found.ok_or_else(|| match has_groups {
-        true => invalid("Below its GROUP BY there may be conditions, inner joins and left joins with the hypertable on the left: no volatile functions, windows, limits or grouping sets."),
+        true => invalid("Below its GROUP BY there may be conditions, inner joins and left joins with the hypertable on the left: no windows, limits, grouping sets, set-returning or volatile functions, and no functions that need the session."),
         false => {
             let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "invalid continuous aggregate query");
             to_datafusion(error.hint("Include at least one aggregate function and a GROUP BY clause with time bucket."))

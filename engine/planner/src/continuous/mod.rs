@@ -185,9 +185,13 @@ impl<'a> Rewriter<'a> {
 
     fn of_view(&self, grouping: &Grouping, freshness: Freshness) -> Result<LogicalPlan> {
         let aggregate = self.reader_of(&grouping.source).expect("the grouping was found by it");
-        let layout = self.layout(aggregate, &grouping.source)?;
-        let found = Match::of(grouping, &layout, &TimeRanges::all(), &self.scope.context.settings.time_zone);
-        let found = found.map_err(|why| self.unanswerable(aggregate, why))?;
+        let matched = |layout: Arc<Layout>| {
+            let found = Match::of(grouping, &layout, &TimeRanges::all(), &self.scope.context.settings.time_zone);
+            found.map(|found| (found, layout)).map_err(|why| self.unanswerable(aggregate, why))
+        };
+        // The known layout may call a routine by a name that it no longer has.
+        let (found, layout) =
+            matched(self.layout(aggregate, &grouping.source)?).or_else(|_| matched(self.layout_anew(aggregate)?))?;
         if !found.time_filters.is_empty() {
             return Err(self.unanswerable(aggregate, "it reads its source with different conditions"));
         }
