@@ -79,6 +79,27 @@ async fn open_transactions_are_not_overlooked() {
     assert_eq!(reader.value(total).await, "14400");
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn late_rows_and_retention_do_not_fail_each_other() {
+    let (cluster, session) = filled(Shape::Embedded).await;
+    let (written, drops) = (Cell::new(0), Cell::new(0));
+    let writers = futures::future::join_all((0..3).map(async |device| {
+        let writer = cluster.connect().await;
+        while drops.get() < 5 {
+            writer.run(&format!("BEGIN; INSERT INTO raw VALUES ('2024-01-02', {device}, 1); COMMIT")).await;
+            written.set(written.get() + 1);
+        }
+    }));
+    let retention = async {
+        while drops.get() < 5 {
+            let dropped = session.lines("SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')").await;
+            drops.set(drops.get() + usize::from(!dropped.is_empty()));
+        }
+    };
+    tokio::join!(writers, retention);
+    assert_eq!(session.value("SELECT sum(n) - 14400 FROM hourly").await, written.get().to_string());
+}
+
 /// Writers count their rows in a plain table, in the same transaction.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
@@ -102,7 +123,6 @@ async fn every_snapshot_agrees_under_writes_refreshes_retention_and_deaths() {
     let reads = async {
         for victim in cluster.members().into_iter().map(Some).chain([None]) {
             let session = cluster.settled().await;
-            // Retention fails while late rows come into its chunks.
             let is_awaited = || victim.is_none() && statements.iter().any(|(_, successes)| successes.get() == 0);
             for _ in (0..20 * READS_PER_LIFE).take_while(|read| *read < READS_PER_LIFE || is_awaited()) {
                 let difference =

@@ -9,7 +9,7 @@ use catalog::{CatalogChange, CatalogState};
 use definitions::ChunkDef;
 use definitions::continuous::{ContinuousDef, RANGES_MAX};
 use futures::future::join_all;
-use proto::{ChunkId, CommitSeq, DataNode, Error, NodeName, Result, SqlState, TimeRange, TimeRanges};
+use proto::{ChunkId, CommitSeq, DataNode, Error, NodeName, Result, SqlState, TableId, TimeRange, TimeRanges};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use storage::failpoint::has_bug;
@@ -17,6 +17,8 @@ use storage::failpoint::has_bug;
 /// Five minutes each, in a chunk of seven days.
 const CELLS_COUNT: usize = 2016;
 const MINUTE_US: u64 = 60_000_000;
+/// For so long after a write, a chunk is expected to get another. A retention policy tries again within half of it.
+const ACTIVE_US: u64 = 10 * MINUTE_US;
 
 /// Whole minutes where that is fine enough, as buckets are.
 fn cell_width(chunk: TimeRange) -> u64 {
@@ -53,6 +55,8 @@ struct ChangeMap {
     /// Empty, or one for each.
     cells: Vec<CommitSeq>,
     newest: CommitSeq,
+    /// When that commit took its place.
+    newest_us: Option<i64>,
 }
 
 pub(super) struct ChangeMaps {
@@ -67,11 +71,11 @@ impl ChangeMaps {
     }
 
     /// Under the commit lock, as the commit takes its place.
-    pub(super) fn note(&mut self, written: &Written, seq: CommitSeq) {
+    pub(super) fn note(&mut self, written: &Written, seq: CommitSeq, now_us: i64) {
         for (chunk, cells) in written {
             let inherited = (*chunk >= self.leadership.1).then_some(CommitSeq::ZERO);
             let map = self.maps.entry(*chunk).or_insert_with(|| ChangeMap { inherited, ..ChangeMap::default() });
-            map.newest = seq;
+            (map.newest, map.newest_us) = (seq, Some(now_us));
             match cells {
                 Cells::All => (map.whole, map.cells) = (seq, Vec::new()),
                 Cells::Some(words) => {
@@ -200,6 +204,16 @@ impl Transaction {
         self.archived.extend(chunks.map(|chunk| (chunk, seen)));
     }
 
+    /// Whether another transaction has turned chunks of the table into history that this one still sees.
+    pub fn sees_archived_chunks(&self, table: TableId) -> bool {
+        if !self.base.is_aggregated(table) {
+            return false;
+        }
+        let newest = self.cluster.catalog();
+        newest.rewritten() > self.base.rewritten()
+            && self.base.chunks(table).iter().any(|chunk| !newest.chunks(table).contains(chunk))
+    }
+
     /// Before a refresh: its snapshot's commits become durable, for a crash must not take back rows that partials count.
     ///
     /// # Errors
@@ -216,6 +230,12 @@ impl Transaction {
 }
 
 impl Cluster {
+    /// Whether rows of the chunk have changed in the last minutes.
+    pub fn is_being_written(&self, chunk: ChunkId) -> bool {
+        let newest_us = self.change_maps.read().maps.get(&chunk).and_then(|map| map.newest_us);
+        newest_us.is_some_and(|then| self.clock.now_us().abs_diff(then) < ACTIVE_US) && !has_bug("late-rows-dropped")
+    }
+
     /// Of the replicas that the chunks prefer.
     async fn ask_last_commits(&self, chunks: &[Arc<ChunkDef>]) -> Result<()> {
         let mut by_node = BTreeMap::<&NodeName, Vec<&ChunkDef>>::new();

@@ -3,6 +3,7 @@
 
 use crate::Session;
 use catalog::CatalogChange;
+use cluster::txn::locks::Mode;
 use ddl::{Commits, Partials, Refresh};
 use definitions::ChunkDef;
 use planner::Maintenance;
@@ -55,7 +56,14 @@ impl Session {
             }
         }
         self.notices.truncate(notices_count);
-        let catalog = Partials::lock(self, &views).await?;
+        let mut catalog = Partials::lock(self, &views).await?;
+        // One more late row before the commit would fail it. The lock stops all ingest, so it is only taken where that is likely.
+        let is_contended =
+            source == table && !views.is_empty() && ids.iter().any(|id| self.cluster().is_being_written(*id));
+        if let Some(hypertable) = catalog.table_by_id(table).filter(|_| is_contended).cloned() {
+            self.lock_table(&hypertable, Mode::ShareRowExclusive, true).await?;
+            catalog = Partials::lock(self, &views).await?;
+        }
         let (dropped, others): (Vec<_>, Vec<_>) =
             catalog.chunks(table).iter().partition(|chunk| ids.contains(&chunk.id));
         let (going, staying) = match catalog.aggregate_in(table) {

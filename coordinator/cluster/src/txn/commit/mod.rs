@@ -452,7 +452,7 @@ impl Cluster {
     fn place(&self, txn: &Transaction) -> CommitSeq {
         let seq = self.sequence.open();
         self.key_cache.write().note_removals(&txn.own_keys, seq);
-        self.change_maps.write().note(&txn.written, seq);
+        self.change_maps.write().note(&txn.written, seq, self.clock.now_us());
         self.changes.lock().note(txn.touched.keys().copied(), seq, self.sequence.oldest());
         seq
     }
