@@ -16,7 +16,7 @@ impl CatalogState {
         }
         assert!(!self.jobs.contains_key(&job.id), "job number {} was given twice", job.id);
         let of_table = self.jobs.values().filter(|other| job.table.is_some() && other.table == job.table);
-        if of_table.into_iter().any(|other| other.action.same_kind(&job.action)) {
+        if of_table.into_iter().any(|other| other.action.conflicts_with(&job.action)) {
             return Err(errors::changed_meanwhile("the set of policies"));
         }
         Arc::make_mut(&mut self.jobs).insert(job.id, Arc::new(job.clone()));

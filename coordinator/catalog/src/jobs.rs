@@ -40,11 +40,15 @@ impl Job {
     pub fn config(&self, hypertable: u32) -> Option<String> {
         let (key, age) = match &self.action {
             Action::Call(call) => return call.config.clone(),
-            Action::Refresh { start, end } => {
+            Action::Refresh { start, end, options } => {
                 let [start, end] = [start, end].map(|age| age.map_or_else(|| "null".to_owned(), |age| age.json()));
-                return Some(format!(
-                    "{{\"end_offset\": {end}, \"start_offset\": {start}, \"mat_hypertable_id\": {hypertable}}}"
-                ));
+                let mut all =
+                    vec![("start_offset", start), ("end_offset", end), ("mat_hypertable_id", hypertable.to_string())];
+                all.extend(options.iter().map(|(key, value)| (key.as_str(), value.clone())));
+                // The order of `jsonb`.
+                all.sort_by_key(|(key, _)| (key.len(), *key));
+                let all = all.iter().map(|(key, value)| format!("\"{key}\": {value}")).collect::<Vec<_>>();
+                return Some(format!("{{{}}}", all.join(", ")));
             }
             Action::Retention(age @ Age::SinceMade(_)) => ("drop_created_before", age),
             Action::Retention(age) => ("drop_after", age),
@@ -153,6 +157,9 @@ pub enum Action {
     Refresh {
         start: Option<Age>,
         end: Option<Age>,
+        /// Further keys of its configuration, with their values in JSON. They are only shown.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        options: Vec<(String, String)>,
     },
 }
 
@@ -165,8 +172,17 @@ impl Action {
         }
     }
 
-    pub fn same_kind(&self, other: &Action) -> bool {
-        std::mem::discriminant(self) == std::mem::discriminant(other)
+    /// Whether one table cannot have both policies: they are of one kind, and are not refreshes of separate windows.
+    pub fn conflicts_with(&self, other: &Action) -> bool {
+        let is_before = |start: &Option<Age>, end: &Option<Age>| {
+            start.zip(*end).is_none_or(|(start, end)| start.length() > end.length())
+        };
+        match (self, other) {
+            (Action::Refresh { start, end, .. }, Action::Refresh { start: other_start, end: other_end, .. }) => {
+                is_before(start, other_end) && is_before(other_start, end)
+            }
+            _ => std::mem::discriminant(self) == std::mem::discriminant(other),
+        }
     }
 }
 
@@ -182,6 +198,14 @@ pub enum Age {
 }
 
 impl Age {
+    /// In the units of the time column.
+    pub fn length(&self) -> i64 {
+        match self {
+            Age::OfRows(span) | Age::SinceMade(span) => span.length_us(),
+            Age::Units(units) => *units,
+        }
+    }
+
     fn json(&self) -> String {
         match self {
             Age::OfRows(span) | Age::SinceMade(span) => {

@@ -101,7 +101,7 @@ impl Session {
                 self.functions.may_commit = outer;
                 called.map(drop)
             }
-            Action::Refresh { start, end } => {
+            Action::Refresh { start, end, .. } => {
                 let Some(aggregate) = job.table.and_then(|partials| catalog.aggregate_in(partials)) else {
                     return Ok(());
                 };

@@ -189,6 +189,7 @@ fn altered(host: &mut Host<'_>, args: &Arguments, job: &Job, table: Option<&Tabl
     job.scheduled = args.bool("scheduled", job.scheduled);
     if let Some(config) = args.text("config") {
         job.action = configured(&job, config, table)?;
+        table.map_or(Ok(()), |table| super::policies::check_window(host, table, &job))?;
     }
     job.action = checked(host, args, job.action)?;
     table.zip(job.action.age()).map_or(Ok(()), |(table, age)| super::policies::check_age(host, table, age))?;
@@ -209,7 +210,8 @@ fn configured(job: &Job, text: &str, table: Option<&TableDef>) -> Result<Action>
         Action::Refresh { .. } => ["start_offset", "end_offset", "mat_hypertable_id"],
         Action::Call(call) => return Ok(Action::Call(Call { config: Some(text.to_owned()), ..call.clone() })),
     };
-    if let Some(other) = config.keys().find(|key| !keys.contains(&key.as_str())) {
+    let is_option = |key: &str| matches!(job.action, Action::Refresh { .. }) && super::policies::is_refresh_option(key);
+    if let Some(other) = config.keys().find(|key| !keys.contains(&key.as_str()) && !is_option(key)) {
         return Err(Error::unsupported(format!("\"{other}\" in the config of a job")));
     }
     if config
@@ -236,7 +238,14 @@ fn configured(job: &Job, text: &str, table: Option<&TableDef>) -> Result<Action>
     let (start, end) = (age(first)?, age(second)?);
     let one = || end.or(start).ok_or_else(|| invalid(format!("could not find \"{first}\" in config for job")));
     Ok(match job.action {
-        Action::Refresh { .. } => Action::Refresh { start, end },
+        Action::Refresh { .. } => {
+            let options = config.iter().filter(|(key, _)| is_option(key));
+            Action::Refresh {
+                start,
+                end,
+                options: options.map(|(key, value)| (key.clone(), value.to_string())).collect(),
+            }
+        }
         Action::Retention(_) => Action::Retention(one()?),
         _ => Action::Compression(one()?),
     })

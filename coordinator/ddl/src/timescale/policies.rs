@@ -109,6 +109,30 @@ pub(super) fn check_age(host: &mut Host<'_>, table: &TableDef, age: Age) -> Resu
     }
 }
 
+/// Nothing is tiered and a refresh chooses its own steps, so a policy only shows these in its configuration.
+const REFRESH_ARGUMENTS: &[&str] =
+    &["include_tiered_data", "buckets_per_batch", "max_batches_per_execution", "refresh_newest_first"];
+
+/// Whether the configuration of a refresh policy may have the key beside its window. Segments are always compressed.
+pub(super) fn is_refresh_option(key: &str) -> bool {
+    REFRESH_ARGUMENTS.contains(&key) || key == "compress_after_refresh"
+}
+
+/// # Errors
+/// `22023` if a changed policy refreshes a part of another one's window.
+pub(super) fn check_window(host: &mut Host<'_>, table: &TableDef, job: &Job) -> Result<()> {
+    match existing(host, table, |other| other.id != job.id && other.action.conflicts_with(&job.action)) {
+        Some(_) => Err(overlap(host, table)),
+        None => Ok(()),
+    }
+}
+
+fn overlap(host: &mut Host<'_>, table: &TableDef) -> Error {
+    let name = host.name_of(table);
+    let text = format!("refresh interval overlaps with an existing continuous aggregate policy on \"{name}\"");
+    Error::new(SqlState::INVALID_PARAMETER_VALUE, text)
+}
+
 pub fn add_refresh(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let (aggregate, catalog) = (super::continuous::owned(host, args)?, host.catalog());
     let (table, invalid) =
@@ -121,13 +145,9 @@ pub fn add_refresh(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         _ => Err(invalid(format!("invalid parameter value for {name}"))),
     };
     let (start, end) = (offset("start_offset")?, offset("end_offset")?);
-    let length = |age| match age {
-        Age::OfRows(span) | Age::SinceMade(span) => Span::length_us(&span),
-        Age::Units(units) => units,
-    };
     if start
         .zip(end)
-        .is_some_and(|(start, end)| length(start).saturating_sub(length(end)) / 2 < aggregate.bucket.length())
+        .is_some_and(|(start, end)| start.length().saturating_sub(end.length()) / 2 < aggregate.bucket.length())
     {
         let detail = format!(
             "The start and end offsets must cover at least two buckets in the valid time range of type \"{}\".",
@@ -135,10 +155,21 @@ pub fn add_refresh(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
         );
         return Err(invalid("policy refresh window too small".to_owned()).detail(detail));
     }
-    let action = Action::Refresh { start, end };
-    if let Some(existing) = existing(host, table, is_refresh) {
-        let text = format!("continuous aggregate policy already exists for \"{}\"", host.name_of(table));
-        return already(host, args, text, existing.action == action);
+    let option = |key: &&str| match args.value(key) {
+        Value::Bool(flag) => Some((key.to_string(), flag.to_string())),
+        Value::Int(count) => Some((key.to_string(), count.to_string())),
+        _ => None,
+    };
+    let action = Action::Refresh { start, end, options: REFRESH_ARGUMENTS.iter().filter_map(option).collect() };
+    if let Some(existing) = existing(host, table, |job| job.action.conflicts_with(&action)) {
+        let is_same =
+            matches!(existing.action, Action::Refresh { start: from, end: to, .. } if (from, to) == (start, end));
+        let text = format!("continuous aggregate refresh policy already exists for \"{}\"", host.name_of(table));
+        return match (args.bool("if_not_exists", false), is_same) {
+            (true, _) => already(host, args, text, is_same),
+            (false, true) => Err(invalid(text)),
+            (false, false) => Err(overlap(host, table)),
+        };
     }
     let interval = span(args.argument("schedule_interval"))?
         .ok_or_else(|| invalid("cannot use NULL schedule interval".to_owned()))?;
@@ -327,6 +358,9 @@ pub fn remove_refresh(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>>
         format!("continuous aggregate policy not found for \"{}\"", host.name_of(table)),
     );
     removed(host, job, args.bool("if_exists", args.bool("if_not_exists", false)), message)?;
+    while let Some(further) = existing(host, table, is_refresh) {
+        host.change(CatalogChange::DropJob(further.id))?;
+    }
     Ok(vec![void()])
 }
 
