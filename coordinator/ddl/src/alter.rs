@@ -91,7 +91,7 @@ fn check_stored(table: &TableDef, operation: &AlterTableOperation) -> Result<()>
     Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text).detail(detail))
 }
 
-/// ALTER TABLE gives views and sequences another owner or name, too. `false`: it is something else.
+/// ALTER TABLE gives views and sequences another owner or name, too, and renames the columns of views. `false`: it is something else.
 async fn alter_other(
     session: &mut dyn Context,
     name: &(Option<String>, String),
@@ -99,6 +99,21 @@ async fn alter_other(
 ) -> Result<bool> {
     let catalog = session.catalog().await;
     let found = session.find(&catalog, name).filter(|found| !matches!(found, Relation::Table(_)));
+    if let (Some(Relation::View(view)), AlterTableOperation::RenameColumn { old_column_name, new_column_name }) =
+        (found, operation)
+    {
+        session.check_owner_of("view", &view.name, &view.owner).await?;
+        // ADD COLUMN of a continuous aggregate also replaces the view, and must not be undone.
+        let now = match catalog.aggregates().contains_key(&view.id) {
+            true => crate::Partials::lock(session, &[view.id]).await?,
+            false => session.catalog().await,
+        };
+        let Some(Relation::View(view)) = now.relation_by_id(view.id) else { return Ok(false) };
+        let mut view = catalog::ViewDef::clone(view);
+        super::view::rename_column(&mut view, &fold(old_column_name), &fold(new_column_name))?;
+        session.change(CatalogChange::ReplaceView(view)).await?;
+        return Ok(true);
+    }
     let Some((found, change)) = found.and_then(|found| Some((found, of_any_relation(session, &found, operation)?)))
     else {
         return Ok(false);

@@ -84,7 +84,14 @@ pub async fn create(session: &mut dyn Context, create: &CreateView, options: &Op
             session.notice(Notice::notice(format!("continuous aggregate \"{name}\" already exists, skipping")));
             return Ok(());
         }
-        Some(found) if create.or_replace => Some(Former::of(session, &catalog, found).await?),
+        Some(found) if create.or_replace => {
+            let former = Former::of(session, &catalog, found).await?;
+            if session.catalog().await.aggregates().values().any(|upper| upper.source == found.id()) {
+                let text = format!("cannot replace continuous aggregate \"{name}\" because others are built on it");
+                return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
+            }
+            Some(former)
+        }
         _ => None,
     };
     let view = view::define(session, create).await?;
@@ -134,20 +141,15 @@ fn has_times(view: &ViewDef) -> Result<bool> {
 }
 
 /// An aggregate before its view is replaced.
-struct Former {
+pub(super) struct Former {
     partials: Partials,
     layout: Layout,
     history: service::RowStream,
 }
 
 impl Former {
-    async fn of(session: &mut dyn Context, catalog: &CatalogState, found: Relation<'_>) -> Result<Former> {
-        let catalog = locked(session, catalog, found).await?;
-        if catalog.aggregates().values().any(|upper| upper.source == found.id()) {
-            let text =
-                format!("cannot replace continuous aggregate \"{}\" because others are built on it", found.name());
-            return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));
-        }
+    pub(super) async fn of(session: &mut dyn Context, catalog: &CatalogState, found: Relation<'_>) -> Result<Former> {
+        locked(session, catalog, found).await?;
         let partials = Partials::open(session, found.id()).await?;
         let (aggregate, context) = (&partials.aggregate, session.query_context().await?);
         let layout = Layout::of_view(aggregate.view, aggregate.source, &context)?;
@@ -177,6 +179,19 @@ impl Former {
             return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
                 .detail("Rows that it was made of have been dropped."));
         }
+        if columns.iter().flatten().any(Option::is_none) && !coverage.archived.is_empty() {
+            session.notice(Notice::notice("new aggregate functions do not count the rows that were dropped before"));
+        }
+        // Where states are only appended, the partials stay as they are, with NULL in the new columns.
+        let kept = &self.partials.table.columns;
+        if columns
+            .as_ref()
+            .is_some_and(|columns| columns.iter().take(kept.len()).copied().eq((0..kept.len()).map(Some)))
+        {
+            table.columns[..kept.len()].iter_mut().zip(kept).for_each(|(own, former)| own.ty.clone_from(&former.ty));
+            aggregate.coverage.refreshed = CommitSeq::ZERO;
+            return put(session, aggregate, table).await;
+        }
         let kept_from = coverage
             .kept_from
             .and_then(|_| layout.bucket.buckets_within(&coverage.kept()).iter().next().map(|kept| kept.start()));
@@ -186,9 +201,6 @@ impl Former {
         session.change(CatalogChange::Truncate(table.id)).await?;
         put(session, aggregate, table.clone()).await?;
         let Some(columns) = columns else { return Ok(()) };
-        if columns.contains(&None) && !coverage.archived.is_empty() {
-            session.notice(Notice::notice("new aggregate functions do not count the rows that were dropped before"));
-        }
         while let Some(batch) = self.history.try_next().await? {
             let column = |(at, own): (&Option<usize>, &ColumnDef)| {
                 at.map_or_else(|| new_null_array(&own.ty.arrow(), batch.num_rows()), |at| batch.column(at).clone())
@@ -212,7 +224,12 @@ async fn locked(session: &mut dyn Context, catalog: &CatalogState, found: Relati
     Partials::lock(session, &[found.id()]).await
 }
 
-async fn make(session: &mut dyn Context, view: TableId, options: &Options, former: Option<Former>) -> Result<()> {
+pub(super) async fn make(
+    session: &mut dyn Context,
+    view: TableId,
+    options: &Options,
+    former: Option<Former>,
+) -> Result<()> {
     let catalog = session.catalog().await;
     let (source, definition) = source_of(&catalog, view)?;
     check_functions(&catalog, definition)?;

@@ -45,6 +45,7 @@ mod index;
 mod keys;
 mod label;
 mod materialized;
+mod materialized_columns;
 mod names;
 mod partials;
 mod policy;
@@ -71,6 +72,7 @@ pub use database::{
 pub use domain::create as create_domain;
 pub use identity::alter as alter_identity;
 pub use materialized::refresh;
+pub use materialized_columns::alter as alter_materialized_columns;
 pub use relation::alter as alter_relation;
 pub use view::alter as alter_view;
 

@@ -136,21 +136,26 @@ pub async fn alter(
     session.check_owner_of("view", &view.name, &view.owner).await?;
     match change {
         ViewChange::Options(options) => set_options(&mut view, options)?,
-        ViewChange::RenameColumn(old, new) => {
-            let place = |name: &str| view.columns.iter().position(|column| column.name == name);
-            let missing = || Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist"));
-            let at = place(old).ok_or_else(missing)?;
-            if place(new).is_some() {
-                return Err(errors::column_exists(new, &view.name));
-            }
-            view.columns[at].name = checked_name(new.clone())?;
-            let mut stored = view.query.bound()?.clone();
-            stored.rename_column(at, &view.columns[at].name);
-            view.query = ViewQuery::new(stored);
-        }
+        ViewChange::RenameColumn(old, new) => rename_column(&mut view, old, new)?,
     }
     session.change(CatalogChange::ReplaceView(view)).await?;
     Ok("ALTER VIEW")
+}
+
+/// # Errors
+/// `42703` if the view has no such column, `42701` if it has one of the new name.
+pub fn rename_column(view: &mut ViewDef, old: &str, new: &str) -> Result<()> {
+    let place = |name: &str| view.columns.iter().position(|column| column.name == name);
+    let missing = || Error::new(SqlState::UNDEFINED_COLUMN, format!("column \"{old}\" does not exist"));
+    let at = place(old).ok_or_else(missing)?;
+    if place(new).is_some() {
+        return Err(errors::column_exists(new, &view.name));
+    }
+    view.columns[at].name = checked_name(new.to_owned())?;
+    let mut stored = view.query.bound()?.clone();
+    stored.rename_column(at, &view.columns[at].name);
+    view.query = ViewQuery::new(stored);
+    Ok(())
 }
 
 /// The query of a view or a materialized view, and its columns under the names that the statement gives them.

@@ -223,6 +223,10 @@ pub(super) async fn execute(
         (Command::MaterializedView { create, options, with_data }, _) => {
             Box::pin(ddl::materialized_view(session, create, options, *with_data)).await
         }
+        (Command::MaterializedColumns(statement), _) => {
+            Box::pin(ddl::alter_materialized_columns(session, statement)).await?;
+            done("ALTER MATERIALIZED VIEW")
+        }
         (Command::AggregateOptions { view, if_exists, options }, _) => {
             Box::pin(ddl::alter_aggregate(session, view, *if_exists, options)).await?;
             done("ALTER MATERIALIZED VIEW")

@@ -46,6 +46,7 @@ use types::{PgType, TimeContext};
 pub use catalog::{Catalog, Relation, RelationColumn};
 pub use definition::{DefinedTable, Definition, bind_definition};
 pub use policies::bind_policies;
+pub use query::add_grouped_column;
 pub use routines::{
     Routine, RoutineBody, RoutineKind, RoutineParameter, bind_body, bind_call_with, bind_default, bind_procedure_call,
     inline, inline_expression,

@@ -170,7 +170,7 @@ impl Binder<'_> {
     }
 
     /// Replaces each part of `expr` that is a key by the key's column.
-    fn read_groups(&mut self, expr: &mut Expr, grouping: &mut Grouping) -> Result<()> {
+    pub(super) fn read_groups(&mut self, expr: &mut Expr, grouping: &mut Grouping) -> Result<()> {
         let mut in_subqueries = Vec::new();
         expr.rewrite(&mut |part| {
             if let Some(key) = grouping.keys.iter().find(|key| key.value == *part && part.as_constant().is_none()) {

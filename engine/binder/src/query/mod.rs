@@ -2,6 +2,7 @@
 //! (in FROM), `grouping` and `ordering`; `sets` has set operations, and `with` the named queries, with SEARCH and
 //! CYCLE in `traversal`.
 
+mod added_column;
 mod from;
 mod functions;
 mod grouping;
@@ -21,6 +22,7 @@ use std::rc::Rc;
 use tree::{Body, Column, Constant, Expr, FromItem, Query, Rows, Select, Source};
 use types::PgType;
 
+pub use added_column::add_grouped_column;
 pub(crate) use from::Item;
 pub(crate) use with::{NamedQuery, mentions};
 

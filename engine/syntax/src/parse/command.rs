@@ -43,6 +43,8 @@ pub enum Command {
         options: Vec<TableOption>,
         with_data: bool,
     },
+    /// `ALTER MATERIALIZED VIEW v` with `ADD COLUMN` or `RENAME COLUMN`, whose statement is an ALTER TABLE.
+    MaterializedColumns(Box<Statement>),
     /// `ALTER MATERIALIZED VIEW v SET (…)`.
     AggregateOptions {
         view: (Option<String>, String),

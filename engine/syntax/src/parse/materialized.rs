@@ -41,6 +41,17 @@ pub(super) fn alter(mut words: Words<'_>) -> Option<Command> {
     })
 }
 
+/// A statement that adds or renames columns of a materialized view, as the ALTER TABLE that has the same grammar.
+pub(super) fn as_alter_table(significant: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
+    let mut words = Words { tokens: significant, next: 0 };
+    words.take_all(&["ALTER", "MATERIALIZED", "VIEW"]).then(|| words.take_all(&["IF", "EXISTS"]))?;
+    words.relation()?;
+    (words.take("ADD") || words.take("RENAME")).then(|| {
+        let table = TokenWithSpan::new(Token::make_keyword("TABLE"), significant[2].span);
+        [significant[0].clone(), table].into_iter().chain(significant[3..].iter().copied().cloned()).collect()
+    })
+}
+
 /// Behind REFRESH MATERIALIZED VIEW.
 pub(super) fn refresh(mut words: Words<'_>) -> Option<Command> {
     let concurrently = words.take("CONCURRENTLY");

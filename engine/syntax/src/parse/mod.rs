@@ -160,6 +160,10 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
             return Ok(Parsed::new(command, text, offset, Vec::new()));
         }
     }
+    if let Some(table) = materialized::as_alter_table(&significant) {
+        let (statement, only) = read(sql, &table, |parser| parser.parse_statement())?;
+        return Ok(Parsed::new(Command::MaterializedColumns(Box::new(statement)), text, offset, only));
+    }
     if let Some(table) = domain::as_table(&significant) {
         let (statement, only) = read(sql, &table, |parser| parser.parse_statement())?;
         let Statement::CreateTable(create) = statement else { return Err(syntax("this is no domain", offset)) };

@@ -1,0 +1,81 @@
+//! `ALTER MATERIALIZED VIEW … RENAME COLUMN`, and `ADD COLUMN` of a continuous aggregate, which replaces its query by a longer one.
+
+use super::columns::checked_name;
+use super::continuous::{Former, Options, make};
+use super::{definition, no_relation, skip_or, view};
+use crate::{Context, Refresh, Upkeep};
+use catalog::{CatalogChange, Relation, ViewDef, errors};
+use definitions::view::ViewQuery;
+use proto::{CommitSeq, Error, Result, SqlState, TimeRanges};
+use sqlparser::ast::{AlterTableOperation, ColumnDef, ColumnOption, ColumnOptionDef, Statement};
+use syntax::parse::{fold, object_name};
+use tree::Reader;
+
+/// # Errors
+/// `42809` for another kind of relation; those of the new columns' expressions.
+pub async fn alter(session: &mut dyn Context, statement: &Statement) -> Result<()> {
+    session.check_writable("ALTER MATERIALIZED VIEW")?;
+    let Statement::AlterTable(alter) = statement else {
+        return Err(Error::internal("ALTER MATERIALIZED VIEW is read as ALTER TABLE"));
+    };
+    let (name, catalog) = (object_name(&alter.name), session.catalog().await);
+    let Some(found) = session.find(&catalog, &name) else {
+        return skip_or(session, alter.if_exists, no_relation(&name));
+    };
+    let is_continuous = catalog.aggregates().contains_key(&found.id());
+    if !is_continuous && found.kind() != "materialized view" {
+        return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a materialized view", name.1)));
+    }
+    if !is_continuous || matches!(alter.operations[..], [AlterTableOperation::RenameColumn { .. }]) {
+        return super::alter::alter(session, alter).await.map(drop);
+    }
+    let commits = session.commits().await;
+    let former = Former::of(session, &catalog, found).await?;
+    let locked = session.catalog().await;
+    let Some(Relation::View(before)) = locked.relation_by_id(found.id()) else { return Err(no_relation(&name)) };
+    let mut view = ViewDef::clone(before);
+    for operation in &alter.operations {
+        let AlterTableOperation::AddColumn { column_def, if_not_exists, .. } = operation else {
+            return Err(Error::unsupported("this ALTER action on a continuous aggregate"));
+        };
+        add_column(session, &mut view, column_def, *if_not_exists).await?;
+    }
+    if view.columns.len() == before.columns.len() {
+        return Ok(());
+    }
+    session.change(CatalogChange::ReplaceView(view)).await?;
+    make(session, before.id, &Options::default(), Some(former)).await?;
+    // Otherwise the stored groups would lack the new states, and no policy might reach back far enough to compute them.
+    let is_outdated = session.catalog().await.aggregate(before.id)?.coverage.refreshed == CommitSeq::ZERO;
+    if is_outdated && locked.aggregate(before.id)?.coverage.partials_count > 0 {
+        let refresh = Refresh { view: before.id, window: TimeRanges::all(), force: false };
+        session.keep_up(Upkeep::Refresh(refresh), commits).await?;
+    }
+    Ok(())
+}
+
+async fn add_column(
+    session: &mut dyn Context,
+    view: &mut ViewDef,
+    column: &ColumnDef,
+    if_not_exists: bool,
+) -> Result<()> {
+    let [ColumnOptionDef { option: ColumnOption::Generated { generation_expr: Some(written), .. }, .. }] =
+        &column.options[..]
+    else {
+        let text = "ADD COLUMN on a continuous aggregate must use GENERATED ALWAYS AS (<aggregate>) STORED";
+        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint("The column can have no other constraints."));
+    };
+    let name = checked_name(fold(&column.name))?;
+    if view.columns.iter().any(|other| other.name == name) {
+        return skip_or(session, if_not_exists, errors::column_exists(&name, &view.name));
+    }
+    let (stored, reader) = (view.query.bound()?, Reader::OwnerOf(view.id));
+    let extended = definition::binding(session, |environment| {
+        binder::add_grouped_column(stored, reader, (&name, &column.data_type), written, environment)
+    })
+    .await?;
+    view.columns.extend(view::columns_of(&extended).pop());
+    view.query = ViewQuery::new(extended);
+    Ok(())
+}

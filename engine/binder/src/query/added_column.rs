@@ -1,0 +1,83 @@
+//! One more column in the select list of a stored query that groups: `ADD COLUMN` of a continuous aggregate.
+
+use crate::scope::{Clause, ColumnFacts, Level, NamedColumn, NamedRelation, Namespace, Role};
+use crate::{Binder, Environment, errors, store_query};
+use proto::{Error, Result};
+use sqlparser::ast;
+use std::rc::Rc;
+use tree::{Body, Query, Reader, Rows, Source, StoredQuery};
+use types::PgType;
+
+/// The query with `written` as its last column. The expression can read the relations of its FROM as the select list can.
+///
+/// # Errors
+/// Those of an expression in a select list; `42804` if it cannot be assigned to the type.
+pub fn add_grouped_column(
+    stored: &StoredQuery,
+    reader: Reader,
+    (name, ty): (&str, &ast::DataType),
+    written: &ast::Expr,
+    environment: &Environment,
+) -> Result<StoredQuery> {
+    let mut binder = Binder::new(environment, &[]);
+    let (mut query, ty) = (binder.instantiate_query(stored, reader)?, binder.data_type(ty)?);
+    let level = Level { clause: Clause::Select, ..Level::default() };
+    binder.in_level(level, |binder| binder.add_grouped_output(&mut query, name, &ty, written))?;
+    if !binder.parameters.is_empty() {
+        return Err(Error::new(proto::SqlState::UNDEFINED_PARAMETER, "there is no parameter $1"));
+    }
+    let mut extended = store_query(query, environment.catalog)?;
+    // A relation that is named by its id does not tell whether it was written with an alias.
+    for (source, former) in extended.query.sources_mut().into_iter().zip(stored.query.sources()) {
+        if let (Rows::Stored { has_alias, .. }, Rows::Stored { has_alias: had_alias, .. }) =
+            (&mut source.rows, &former.rows)
+        {
+            *has_alias = *had_alias;
+        }
+    }
+    Ok(extended)
+}
+
+impl Binder<'_> {
+    fn add_grouped_output(&mut self, query: &mut Query, name: &str, ty: &PgType, written: &ast::Expr) -> Result<()> {
+        let refused = |what: &str| Error::unsupported(what).hint("Use CREATE OR REPLACE MATERIALIZED VIEW.");
+        let ungrouped = || refused("adding a column to a view whose outermost query has no GROUP BY");
+        query.sources().into_iter().try_for_each(|source| self.make_visible(source))?;
+        let Body::Select(select) = &mut query.body else { return Err(ungrouped()) };
+        let grouping = select.grouping.as_mut().ok_or_else(ungrouped)?;
+        for aggregate in &grouping.aggregates {
+            let level = self.depth();
+            let facts = self.facts_mut(aggregate.column.id);
+            (facts.level, facts.role) = (level, Role::Aggregate);
+        }
+        self.level().aggregates = std::mem::take(&mut grouping.aggregates);
+        let value = self.expression(written)?;
+        let mut value = self.assign(value, ty, |given| {
+            let (ty, given) = (errors::type_name(ty), errors::type_name(given));
+            errors::mismatch(format!("column \"{name}\" is of type {ty} but its expression is of type {given}"))
+        })?;
+        let level = self.level();
+        if !(level.windows.is_empty() && level.sets.is_empty() && level.masks.is_empty()) {
+            return Err(refused("a window function, a set-returning function or GROUPING in an added column"));
+        }
+        grouping.aggregates = std::mem::take(&mut level.aggregates);
+        self.read_groups(&mut value, grouping)?;
+        let output = self.computed(name, value);
+        let column = output.column.clone();
+        select.outputs.insert(query.columns.len(), output);
+        query.columns.push(column);
+        Ok(())
+    }
+
+    /// Puts the names of a source that is bound already into the innermost level.
+    fn make_visible(&mut self, source: &Source) -> Result<()> {
+        let mut columns = Vec::with_capacity(source.columns.len());
+        for column in &source.columns {
+            let (level, label) = (self.depth(), format!("{}.{}", source.name, column.name));
+            *self.facts_mut(column.id) = ColumnFacts { level, role: Role::Input, label, origin: None };
+            columns.push(Rc::new(NamedColumn::new(column.name.clone(), column.read())));
+        }
+        let relation = NamedRelation { name: source.name.clone(), columns, ..NamedRelation::default() };
+        self.level().namespace.extend(Namespace::of(relation))
+    }
+}
