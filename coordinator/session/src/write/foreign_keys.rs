@@ -109,7 +109,7 @@ pub(crate) async fn check_pending(session: &mut Session, at_commit: bool) -> Res
         let Some(rows) = keys.rows()? else { continue };
         match keys.event {
             KeyEvent::Referred => check_referred(session, &keys, rows).await?,
-            KeyEvent::Deleted | KeyEvent::Updated => Box::pin(react(session, &keys, &rows)).await?,
+            KeyEvent::Deleted | KeyEvent::Updated => Box::pin(react(session, &keys, &rows, at_commit)).await?,
         }
         if isolated && !at_commit {
             session.pending_keys.lock().repeat_at_commit(keys)?;
@@ -194,10 +194,10 @@ async fn shown_key(session: &mut Session, table: &TableDef, keys: &KeyRows) -> R
 }
 
 /// What becomes of rows that refer to keys which are gone.
-async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch) -> Result<()> {
+async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch, at_commit: bool) -> Result<()> {
     let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
     session.lock_table(&referring, Mode::ShareRowExclusive, true).await?;
-    match keys.deferred {
+    match at_commit {
         true => session.transaction().lock().await.refresh_for_commit()?,
         false => session.refresh().await?,
     }
