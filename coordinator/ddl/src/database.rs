@@ -290,8 +290,8 @@ pub async fn create_extension(session: &mut dyn Context, create: &CreateExtensio
     if create.version.as_ref().is_some_and(|asked| asked.value != *version) {
         session.notice(Notice::notice(format!("extension \"{name}\" is installed in its only version, \"{version}\"")));
     }
-    if let Some(function) = served_part(&name) {
-        session.notice(Notice::notice(format!("of extension \"{name}\" only {function}() is served")));
+    if let Some(functions) = served_part(&name) {
+        session.notice(Notice::notice(format!("extension \"{name}\" has only the functions {functions}")));
     }
     let extension = Extension { oid: session.new_oid(), version: (*version).to_owned(), schema };
     session.change(CatalogChange::CreateExtension { database, name, extension }).await?;

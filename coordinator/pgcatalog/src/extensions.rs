@@ -8,6 +8,7 @@ pub const AVAILABLE: &[(&str, &str, &str)] = &[
     ("btree_gist", "1.7", "operator classes of plain types for GiST indexes"),
     ("pgcrypto", "1.3", "cryptographic functions"),
     ("plpgsql", "1.0", "PL/pgSQL procedural language"),
+    ("tablefunc", "1.0", "pivot tables with crosstab"),
     ("timescaledb", TIMESCALEDB_VERSION, TIMESCALEDB_COMMENT),
     ("timescaledb_toolkit", "1.18.0", "hyperfunctions"),
     ("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
@@ -21,8 +22,8 @@ pub fn extension_comment(name: &str) -> Option<&'static str> {
 /// Of these only a part is served.
 pub fn served_part(name: &str) -> Option<&'static str> {
     match name {
-        "pgcrypto" => Some("gen_random_uuid"),
-        "uuid-ossp" => Some("uuid_generate_v4"),
+        "pgcrypto" => Some("digest, hmac, gen_random_bytes and gen_random_uuid"),
+        "tablefunc" => Some("crosstab, crosstab2, crosstab3 and crosstab4"),
         _ => None,
     }
 }

@@ -151,10 +151,13 @@ fn answer<'a>(
 ) -> BoxFuture<'a, Result<Answer>> {
     Box::pin(async move {
         let function = match call.callee {
-            Callee::Builtin(function) => function,
-            Callee::Routine(oid) => {
+            Callee::Builtin(function) if function.implementation != "crosstab" => function,
+            runs_sql => {
                 let outer = std::mem::replace(&mut session.functions.reading, Reading::AsOf(host.own));
-                let answer = with_large_stack_async(Box::pin(routine(session, oid, &call, known))).await;
+                let answer = match runs_sql {
+                    Callee::Routine(oid) => with_large_stack_async(Box::pin(routine(session, oid, &call, known))).await,
+                    Callee::Builtin(_) => with_large_stack_async(Box::pin(routines::crosstab(session, &call))).await,
+                };
                 session.functions.reading = outer;
                 host.system.reread_settings(session);
                 return answer;

@@ -28,6 +28,7 @@ mod cast_array;
 pub mod catalog_forms;
 mod clock;
 pub mod column_type;
+mod crypto;
 pub mod date_arithmetic;
 mod date_makers;
 mod date_parts;

@@ -81,6 +81,7 @@ impl Registry {
             super::catalog_forms::functions(),
             clock::functions(),
             column_type::functions(),
+            super::crypto::functions(),
             date_arithmetic::functions(),
             date_makers::functions(),
             date_parts::functions(),

@@ -1,8 +1,9 @@
 //! Users' functions and procedures, on the session's side. The binder resolves their calls and inlines what it can, from what
 //! `ddl::routines` tells it. `run` runs all others, `call` is CALL and the entry of jobs, and `environment` gives a running routine
-//! its role and settings. Bodies in PL/pgSQL are the `procedure` module's.
+//! its role and settings. Bodies in PL/pgSQL are the `procedure` module's. `crosstab` is the one built-in function that runs SQL.
 
 mod call;
+mod crosstab;
 mod environment;
 mod run;
 
@@ -18,6 +19,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 pub(super) use call::{call, call_by_name, prepare as prepare_call};
+pub(super) use crosstab::crosstab;
 pub(super) use ddl::routines::{declared, executable, named, only_reads, plain_query};
 pub(super) use run::run;
 

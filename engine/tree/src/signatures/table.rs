@@ -9,7 +9,7 @@ type Index = HashMap<&'static str, Vec<Signature>>;
 
 pub(super) const OPERATOR_FILE: &str = include_str!("operators.txt");
 
-pub(super) const FUNCTION_FILES: [&str; 15] = [
+pub(super) const FUNCTION_FILES: [&str; 16] = [
     include_str!("math.txt"),
     include_str!("text.txt"),
     include_str!("times.txt"),
@@ -25,6 +25,7 @@ pub(super) const FUNCTION_FILES: [&str; 15] = [
     include_str!("admin.txt"),
     include_str!("session.txt"),
     include_str!("catalog.txt"),
+    include_str!("extensions.txt"),
 ];
 
 /// The word before the name. A scalar function has none.
