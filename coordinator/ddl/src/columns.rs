@@ -121,12 +121,15 @@ fn check_generated(table: &TableDef, column: &ColumnDef) -> Result<()> {
 
 /// The domain that a column is declared with, if the role may use its schema.
 pub fn domain_of<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &DataType) -> Option<&'a Arc<DomainDef>> {
+    let domain = session.caller().find_domain(catalog, &plain_name(ty)?);
+    domain.filter(|domain| catalog.check_usage(session.current_user(), &domain.database, &domain.schema).is_ok())
+}
+
+/// The name of a type that may be user-defined, and so has no modifiers.
+fn plain_name(ty: &DataType) -> Option<(Option<String>, String)> {
     match ty {
-        DataType::Custom(name, modifiers) if modifiers.is_empty() => session
-            .caller()
-            .find_domain(catalog, &object_name(name))
-            .filter(|domain| catalog.check_usage(session.current_user(), &domain.database, &domain.schema).is_ok()),
-        _ => None,
+        DataType::Custom(_, modifiers) if !modifiers.is_empty() => None,
+        _ => binder::user_type_name(ty).map(|name| object_name(&name)),
     }
 }
 
@@ -179,9 +182,7 @@ pub fn column_type(session: &dyn Context, catalog: &CatalogState, ast: &DataType
 }
 
 fn type_of(ast: &DataType, user_type: &impl Fn(Option<&str>, &str) -> Result<Option<PgType>>) -> Result<PgType> {
-    if let DataType::Custom(name, modifiers) = ast
-        && modifiers.is_empty()
-        && let (schema, name) = object_name(name)
+    if let Some((schema, name)) = plain_name(ast)
         && let Some(own) = user_type(schema.as_deref(), &name)?
     {
         return Ok(own);

@@ -102,10 +102,10 @@ pub async fn alter(session: &mut dyn Context, name: &(Option<String>, String), w
 /// `0A000` for CASCADE, which would take these columns.
 pub async fn drop(session: &mut dyn Context, drop: &DropDomain) -> Result<&'static str> {
     session.check_writable("DROP DOMAIN")?;
-    if matches!(drop.drop_behavior, Some(DropBehavior::Cascade)) {
-        return Err(unserved("DROP DOMAIN … CASCADE"));
-    }
     match found(session, &object_name(&drop.name)).await {
+        Ok(_) if matches!(drop.drop_behavior, Some(DropBehavior::Cascade)) => {
+            return Err(unserved("DROP DOMAIN … CASCADE"));
+        }
         Ok(def) => session.change(CatalogChange::DropDomain(def.oid)).await?,
         Err(error) if error.code == SqlState::UNDEFINED_OBJECT => skip_or(session, drop.if_exists, error)?,
         Err(error) => return Err(error),

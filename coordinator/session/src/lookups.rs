@@ -22,6 +22,20 @@ impl binder::Catalog for StatementRelations {
         catalog::search_path::find_type(&self.catalog, (&role, &self.database), &self.search_path, schema, name)
     }
 
+    fn domain(&self, schema: Option<&str>, name: &str) -> Result<Option<binder::Domain>> {
+        // An enum of the same name hides the domains of later schemas.
+        let found = catalog::search_path::in_schemas(&self.search_path, schema, |schema| {
+            let domain = self.catalog.find_domain(&self.database, schema, name);
+            (domain.is_some() || self.catalog.find_enum(&self.database, schema, name).is_some()).then_some(domain)
+        });
+        let Some(domain) = found.flatten() else { return Ok(None) };
+        self.catalog.check_usage(&self.host.system.current_user(), &self.database, &domain.schema)?;
+        let mut checks =
+            domain.checks.iter().map(|check| (check.name.clone(), check.condition.clone())).collect::<Vec<_>>();
+        checks.sort_by(|(left, _), (right, _)| left.cmp(right));
+        Ok(Some(binder::Domain { name: domain.name.clone(), ty: domain.ty.clone(), nullable: domain.nullable, checks }))
+    }
+
     fn enumeration(&self, oid: u32) -> Option<Enumeration> {
         self.catalog.enums(&self.database).map(|own| &own.ty).find(|own| own.oid == oid).cloned()
     }

@@ -15,8 +15,16 @@ pub trait Catalog {
     /// A user-defined type. It is asked for before the built-in ones. A domain is its base type.
     ///
     /// # Errors
-    /// `0A000` for a domain with constraints, which only a column can have.
+    /// `0A000` for a domain with constraints, which only a column or a cast can have.
     fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>>;
+
+    /// The domain that the name of a type means, if it means one.
+    ///
+    /// # Errors
+    /// When the schema may not be used.
+    fn domain(&self, _schema: Option<&str>, _name: &str) -> Result<Option<Domain>> {
+        Ok(None)
+    }
 
     /// What a definition stores for a relation, with all its columns in the order of [`Catalog::relation`]. `None` leaves it
     /// stored under the name that was written.
@@ -88,6 +96,15 @@ pub trait Catalog {
     fn check_interrupt(&self) -> Result<()> {
         Ok(())
     }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Domain {
+    pub name: String,
+    pub ty: PgType,
+    pub nullable: bool,
+    /// Names and conditions, in the order in which they are tested.
+    pub checks: Vec<(String, tree::Stored)>,
 }
 
 /// A table or a view.

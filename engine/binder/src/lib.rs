@@ -18,6 +18,7 @@
 mod catalog;
 mod coerce;
 mod definition;
+mod domains;
 mod errors;
 mod expr;
 mod extensions;
@@ -43,7 +44,7 @@ use std::collections::{HashMap, HashSet};
 use tree::{ColumnRef, Expr, Query, RelationName};
 use types::{PgType, TimeContext};
 
-pub use catalog::{Catalog, Relation, RelationColumn};
+pub use catalog::{Catalog, Domain, Relation, RelationColumn};
 pub use definition::{DefinedTable, Definition, bind_definition};
 pub use policies::bind_policies;
 pub use query::add_grouped_column;
@@ -52,7 +53,7 @@ pub use routines::{
     inline, inline_expression,
 };
 pub use stored::{bind_stored, store_query};
-pub use type_names::{builtin_type, interval_type};
+pub use type_names::{builtin_type, interval_type, user_type_name};
 pub use validation::{Violation, are_comparable, bind_value, bind_violation};
 pub use variables::{Conflict, Variable, Variables};
 pub use write::*;

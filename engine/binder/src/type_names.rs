@@ -4,8 +4,8 @@ use crate::Binder;
 use crate::names::parts;
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{
-    ArrayElemTypeDef, DataType as SqlType, DateTimeField, ExactNumberInfo, Interval, IntervalFields as SqlFields,
-    TimezoneInfo,
+    ArrayElemTypeDef, DataType as SqlType, DateTimeField, ExactNumberInfo, Ident, Interval,
+    IntervalFields as SqlFields, ObjectName, TimezoneInfo,
 };
 use types::{IntervalFields, PgType, TimeLimits};
 
@@ -16,12 +16,25 @@ impl Binder<'_> {
             SqlType::Array(ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::Qualified(element, _)) => {
                 Ok(PgType::Array(Box::new(self.data_type(element)?)))
             }
-            SqlType::Custom(name, _) => {
-                let (schema, name) = self.qualified(parts(name))?;
+            _ => {
+                let Some(name) = user_type_name(written) else { return builtin_type(written) };
+                let (schema, name) = self.qualified(parts(&name))?;
                 let found = self.environment.catalog.user_type(schema.as_deref(), &name)?;
                 found.or_else(|| catalog_type(schema.as_deref(), &name)).map_or_else(|| builtin_type(written), Ok)
             }
-            _ => builtin_type(written),
+        }
+    }
+}
+
+/// The name of a type that may be user-defined. The parser also has variants for other databases' types, such as `datetime`,
+/// which in PostgreSQL are ordinary names.
+pub fn user_type_name(written: &SqlType) -> Option<ObjectName> {
+    match written {
+        SqlType::Custom(name, _) => Some(name.clone()),
+        _ if builtin_type(written).is_ok() => None,
+        _ => {
+            let word = written.to_string();
+            word.bytes().all(|byte| byte.is_ascii_alphanumeric()).then(|| ObjectName::from(vec![Ident::new(word)]))
         }
     }
 }

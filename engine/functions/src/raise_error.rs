@@ -1,4 +1,4 @@
-//! `RAISE EXCEPTION` within an expression.
+//! Errors that an expression raises on purpose: `RAISE EXCEPTION`, and the constraints of a domain.
 
 use super::scalar::{Call, Function, Overload, raise};
 use arrow::array::{ArrayRef, AsArray, new_empty_array};
@@ -12,7 +12,12 @@ use std::sync::Arc;
 pub const RAISE_ERROR: &str = "raise_error_of_function";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
-    vec![Function::new(RAISE_ERROR, of_texts, fail).udf()]
+    vec![
+        Function::new(RAISE_ERROR, of_texts, fail).udf(),
+        Function::new("domain_value", of_value, domain_value)
+            .field(|args| Ok(args.arg_fields.first().map(|field| Arc::new(field.as_ref().clone().with_nullable(true)))))
+            .udf(),
+    ]
 }
 
 fn of_texts(types: &[DataType]) -> Option<Overload> {
@@ -25,4 +30,24 @@ fn fail(call: &Call) -> Result<ArrayRef> {
     }
     let (code, message) = (call.array(0)?, call.array(1)?);
     Err(raise(Error::new(SqlState::parse(code.as_string::<i32>().value(0)), message.as_string::<i32>().value(0))))
+}
+
+fn of_value(types: &[DataType]) -> Option<Overload> {
+    let [value, _, _, _] = types else { return None };
+    Some(Overload::new([value.clone(), DataType::Boolean, DataType::Utf8, DataType::Utf8], value.clone()))
+}
+
+fn domain_value(call: &Call) -> Result<ArrayRef> {
+    let conditions = call.array(1)?;
+    let Some(row) = conditions.as_boolean().iter().position(|holds| holds == Some(false)) else { return call.array(0) };
+    let (domains, constraints) = (call.array(2)?, call.array(3)?);
+    let domain = domains.as_string::<i32>().value(row);
+    let error = match constraints.as_string::<i32>().iter().nth(row).flatten() {
+        None => Error::new(SqlState::NOT_NULL_VIOLATION, format!("domain {domain} does not allow null values")),
+        Some(name) => {
+            let text = format!("value for domain {domain} violates check constraint \"{name}\"");
+            Error::new(SqlState::CHECK_VIOLATION, text).constraint(name)
+        }
+    };
+    Err(raise(error))
 }

@@ -75,6 +75,11 @@ impl Catalog for Planner<'_> {
         self.asked(format!("type {schema:?} {name}"), move |catalog| catalog.user_type(schema.as_deref(), &name))
     }
 
+    fn domain(&self, schema: Option<&str>, name: &str) -> Result<Option<binder::Domain>> {
+        let (schema, name) = (schema.map(str::to_owned), name.to_owned());
+        self.asked(format!("domain {schema:?} {name}"), move |catalog| catalog.domain(schema.as_deref(), &name))
+    }
+
     fn object(&self, ty: &PgType, name: &str) -> Result<u32> {
         let (ty, name) = (ty.clone(), name.to_owned());
         self.asked(format!("object {ty} {name}"), move |catalog| catalog.object(&ty, &name))
