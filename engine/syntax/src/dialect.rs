@@ -25,7 +25,7 @@ impl Dialect for Postgres {
         BASE.dialect()
     }
 
-    /// A sign or a comment ends an operator: `x>-5` compares with -5. No operator that we serve continues with these.
+    /// A sign or a comment ends an operator: `x>-5` compares with -5. The reader puts `-|-` together again.
     fn is_custom_operator_part(&self, ch: char) -> bool {
         !matches!(ch, '+' | '-' | '/') && BASE.is_custom_operator_part(ch)
     }

@@ -4,7 +4,7 @@ use super::dialect::Postgres;
 use sqlparser::ast::{Expr, Statement};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, TokenizerError};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, TokenizerError};
 
 /// Nested parentheses, sub-queries and operators that the parser follows before it gives up.
 const RECURSION_MAX: usize = 128;
@@ -24,7 +24,8 @@ const FOREIGN_KEYWORDS: &[Keyword] = &[
 /// # Errors
 /// For a quote or a comment that is never closed.
 pub fn tokens(sql: &str) -> Result<Vec<TokenWithSpan>, TokenizerError> {
-    let mut tokens = Tokenizer::new(&Postgres, sql).tokenize_with_location()?;
+    let mut tokens = if sql.contains("&>") { with_overright(sql)? } else { tokenized(sql)? };
+    mend_range_operators(&mut tokens);
     for token in &mut tokens {
         if let Token::Word(word) = &mut token.token
             && FOREIGN_KEYWORDS.contains(&word.keyword)
@@ -33,6 +34,46 @@ pub fn tokens(sql: &str) -> Result<Vec<TokenWithSpan>, TokenizerError> {
         }
     }
     Ok(tokens)
+}
+
+fn tokenized(sql: &str) -> Result<Vec<TokenWithSpan>, TokenizerError> {
+    Tokenizer::new(&Postgres, sql).tokenize_with_location()
+}
+
+/// sqlparser loses the character after the operator `&>`, so `&&` stands in for it. A first pass tells the operator from the same
+/// characters within quotes.
+fn with_overright(sql: &str) -> Result<Vec<TokenWithSpan>, TokenizerError> {
+    let operators = tokenized(&sql.replace("&>", "&&"))?.into_iter().filter(|token| token.token == Token::Overlap);
+    let mut starts = operators.map(|token| token.span.start).peekable();
+    let (mut text, mut replaced, mut at) = (sql.to_owned(), Vec::new(), Location::new(1, 1));
+    for (offset, character) in sql.char_indices() {
+        if starts.next_if_eq(&at).is_some() && sql[offset..].starts_with("&>") {
+            text.replace_range(offset..offset + 2, "&&");
+            replaced.push(at);
+        }
+        at = if character == '\n' { Location::new(at.line + 1, 1) } else { Location::new(at.line, at.column + 1) };
+    }
+    let mut tokens = tokenized(&text)?;
+    for token in tokens.iter_mut().filter(|token| replaced.binary_search(&token.span.start).is_ok()) {
+        token.token = Token::CustomBinaryOperator("&>".to_owned());
+    }
+    Ok(tokens)
+}
+
+/// Makes operators of ordinary precedence of `&<`, which sqlparser ranks with `=`, and of `-|-`, which our dialect ends at its sign.
+fn mend_range_operators(tokens: &mut Vec<TokenWithSpan>) {
+    tokens.dedup_by(|next, before| match (&mut before.token, &next.token) {
+        (Token::CustomBinaryOperator(symbol), Token::Minus) if symbol.as_str() == "-|" => {
+            symbol.push('-');
+            before.span.end = next.span.end;
+            true
+        }
+        (_, Token::AmpersandLeftAngleBracket) => {
+            next.token = Token::CustomBinaryOperator("&<".to_owned());
+            false
+        }
+        _ => false,
+    });
 }
 
 /// [`tokens`] without their positions.

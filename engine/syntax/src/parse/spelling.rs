@@ -215,7 +215,8 @@ fn begins_set_operation(tokens: &[TokenWithSpan]) -> bool {
 }
 
 fn is_type(word: &str) -> bool {
-    ["inet", "cidr", "macaddr", "oid", "name", "regclass"].iter().any(|ty| word.eq_ignore_ascii_case(ty))
+    let ranges = ["int4range", "int8range", "numrange", "daterange", "tsrange", "tstzrange"];
+    ["inet", "cidr", "macaddr", "oid", "name", "regclass"].iter().chain(&ranges).any(|ty| word.eq_ignore_ascii_case(ty))
 }
 
 /// Tokens up to a text, where nothing else stands before it.
