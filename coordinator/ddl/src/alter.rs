@@ -157,6 +157,9 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &Alte
     if let Some(change) = of_any_relation(session, &relation, operation) {
         return session.change_relation(change?).await;
     }
+    if let Some((name, firing)) = super::trigger::switched(operation) {
+        return super::trigger::switch(session, table, name, firing).await;
+    }
     if let Some(change) = super::policy::switch(table, operation) {
         return session.change(change).await;
     }

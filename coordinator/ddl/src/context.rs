@@ -63,6 +63,9 @@ pub trait Context: Send + 'static {
     /// Gives each row the default or the generated value of a column that was just added.
     async fn fill_column(&mut self, table: &TableDef, column: ColumnId) -> Result<()>;
 
+    /// Runs the tables' triggers BEFORE or `after` TRUNCATE.
+    async fn fire_truncate(&mut self, tables: &[TableId], after: bool) -> Result<()>;
+
     /// Applies the changes, and replaces the table's rows by those of the query. Returns their number. With an `owner`, the query
     /// runs as that role.
     async fn refill_table(

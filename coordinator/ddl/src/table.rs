@@ -317,11 +317,13 @@ pub async fn truncate(session: &mut dyn Context, truncate: &Truncate) -> Result<
         tables.extend(table.map(|table| table.id));
     }
     foreign_keys::truncated_with(session, &mut tables, truncate.cascade == Some(CascadeOption::Cascade)).await?;
-    for table in tables {
+    session.fire_truncate(&tables, false).await?;
+    for &table in &tables {
         session.change(CatalogChange::Truncate(table)).await?;
         if truncate.identity == Some(TruncateIdentityOption::Restart) {
             sequence::restart_of(session, table).await?;
         }
     }
+    session.fire_truncate(&tables, true).await?;
     Ok("TRUNCATE TABLE")
 }

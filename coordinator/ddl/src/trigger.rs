@@ -1,4 +1,4 @@
-//! CREATE and DROP TRIGGER.
+//! CREATE and DROP TRIGGER, and ENABLE and DISABLE TRIGGER of ALTER TABLE.
 
 use super::columns::checked_name;
 use super::definition::{bind, of_table};
@@ -8,11 +8,12 @@ use super::table::{column_of, owned};
 use crate::Context;
 use binder::Definition;
 use catalog::CatalogChange;
-use definitions::TriggerDef;
+use definitions::{Firing, TableDef, TriggerDef};
 use proto::{Error, Result, SqlState};
+use service::Notice;
 use sqlparser::ast::{
-    CreateTrigger, DataType, DropTrigger, Expr, FunctionDesc, OperateFunctionArg, TriggerEvent, TriggerObject,
-    TriggerObjectKind, TriggerPeriod,
+    AlterTableOperation, CreateTrigger, DataType, DropTrigger, Expr, FunctionDesc, Ident, OperateFunctionArg,
+    TriggerEvent, TriggerObject, TriggerObjectKind, TriggerPeriod, TriggerReferencing, TriggerReferencingType,
 };
 use syntax::parse::{fold, object_name};
 
@@ -23,8 +24,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
         Some(TriggerPeriod::After) => true,
         _ => return Err(Error::unsupported("triggers INSTEAD OF something")),
     };
-    if create.is_constraint || !create.referencing.is_empty() {
-        return Err(Error::unsupported("constraint triggers, and REFERENCING of triggers"));
+    if create.is_constraint {
+        return Err(Error::unsupported("constraint triggers"));
     }
     let each_statement = !matches!(
         create.trigger_object,
@@ -66,6 +67,10 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
         on_insert: false,
         on_update: false,
         on_delete: false,
+        on_truncate: false,
+        old_table: None,
+        new_table: None,
+        firing: Firing::Origin,
         after,
         each_statement,
         columns: Vec::new(),
@@ -87,8 +92,12 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
                     trigger.columns.push(id);
                 }
             }
-            TriggerEvent::Truncate => return Err(Error::unsupported("triggers for TRUNCATE")),
+            TriggerEvent::Truncate if each_statement => trigger.on_truncate = true,
+            TriggerEvent::Truncate => return Err(not_allowed("TRUNCATE FOR EACH ROW triggers are not supported")),
         }
+    }
+    for table in &create.referencing {
+        name_transition_table(&mut trigger, table, create.events.len())?;
     }
     if each_statement && trigger.condition.is_some() {
         return Err(Error::unsupported("WHEN of a trigger FOR EACH STATEMENT"));
@@ -103,6 +112,75 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
     }
     session.change(CatalogChange::AddTrigger { table: table.id, trigger }).await?;
     Ok("CREATE TRIGGER")
+}
+
+fn not_allowed(message: &str) -> Error {
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+}
+
+fn name_transition_table(trigger: &mut TriggerDef, table: &TriggerReferencing, events_count: usize) -> Result<()> {
+    let invalid = |message: &str| Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message));
+    let name = checked_name(object_name(&table.transition_relation_name).1)?;
+    let (own, other, has_rows, event) = match table.refer_type {
+        TriggerReferencingType::OldTable => {
+            (&mut trigger.old_table, &trigger.new_table, !trigger.on_insert, "a DELETE")
+        }
+        TriggerReferencingType::NewTable => {
+            (&mut trigger.new_table, &trigger.old_table, !trigger.on_delete, "an INSERT")
+        }
+    };
+    match () {
+        () if !trigger.after => invalid("transition table name can only be specified for an AFTER trigger"),
+        () if trigger.on_truncate => Err(not_allowed("TRUNCATE triggers with transition tables are not supported")),
+        () if events_count > 1 => {
+            Err(not_allowed("transition tables cannot be specified for triggers with more than one event"))
+        }
+        () if !trigger.columns.is_empty() => {
+            Err(not_allowed("transition tables cannot be specified for triggers with column lists"))
+        }
+        () if !has_rows => {
+            invalid(&format!("{} can only be specified for {event} or UPDATE trigger", table.refer_type))
+        }
+        () if own.is_some() => invalid(&format!("{} cannot be specified multiple times", table.refer_type)),
+        () if other.as_ref() == Some(&name) => invalid("OLD TABLE name and NEW TABLE name cannot be the same"),
+        () => {
+            *own = Some(name);
+            Ok(())
+        }
+    }
+}
+
+/// The trigger that the operation enables or disables, if it does that.
+pub fn switched(operation: &AlterTableOperation) -> Option<(&Ident, Firing)> {
+    match operation {
+        AlterTableOperation::EnableTrigger { name } => Some((name, Firing::Origin)),
+        AlterTableOperation::EnableReplicaTrigger { name } => Some((name, Firing::Replica)),
+        AlterTableOperation::EnableAlwaysTrigger { name } => Some((name, Firing::Always)),
+        AlterTableOperation::DisableTrigger { name } => Some((name, Firing::Disabled)),
+        _ => None,
+    }
+}
+
+/// `written` may be ALL or USER.
+pub async fn switch(session: &mut dyn Context, table: &TableDef, written: &Ident, firing: Firing) -> Result<()> {
+    let name = fold(written);
+    let is_all = written.quote_style.is_none() && matches!(name.as_str(), "all" | "user");
+    let triggers = table.triggers.iter().filter(|trigger| is_all || trigger.name == name).collect::<Vec<_>>();
+    if triggers.is_empty() && !is_all {
+        let text = format!("trigger \"{name}\" for table \"{}\" does not exist", table.name);
+        return Err(Error::new(SqlState::UNDEFINED_OBJECT, text));
+    }
+    let has_keys = !table.foreign_keys.is_empty() || !table.referenced_by.is_empty();
+    if is_all && name == "all" && firing == Firing::Disabled && has_keys {
+        let text = format!("the foreign keys of table \"{}\" stay in force", table.name);
+        session.notice(Notice::warning(SqlState::new("01000"), text));
+    }
+    for trigger in triggers {
+        session
+            .change(CatalogChange::AddTrigger { table: table.id, trigger: TriggerDef { firing, ..trigger.clone() } })
+            .await?;
+    }
+    Ok(())
 }
 
 pub async fn drop(session: &mut dyn Context, drop: &DropTrigger) -> Result<&'static str> {

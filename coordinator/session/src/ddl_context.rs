@@ -129,6 +129,10 @@ impl Context for Session {
         Session::fill_column(self, table, column).await
     }
 
+    async fn fire_truncate(&mut self, tables: &[TableId], after: bool) -> Result<()> {
+        crate::write::fire_truncate(self, tables, after).await
+    }
+
     async fn refill_table(
         &mut self,
         table: &TableDef,

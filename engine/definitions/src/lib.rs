@@ -26,6 +26,6 @@ pub use chunk::{ChunkDef, Replica, ReplicaState};
 pub use date_parsing::DateParsingContext;
 pub use settings::{AggregateUse, Settings, Shuffling};
 pub use table::{
-    CheckDef, ColumnDef, ColumnSource, Compression, Dimension, ForeignKeyDef, Hypertable, IndexDef, IndexItem, KeyDef,
-    KeyKind, Ordering, Partitioning, ReferenceAction, SpaceDimension, TableDef, TriggerDef,
+    CheckDef, ColumnDef, ColumnSource, Compression, Dimension, Firing, ForeignKeyDef, Hypertable, IndexDef, IndexItem,
+    KeyDef, KeyKind, Ordering, Partitioning, ReferenceAction, SpaceDimension, TableDef, TriggerDef,
 };

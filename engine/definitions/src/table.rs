@@ -300,6 +300,40 @@ pub struct TriggerDef {
     /// WHEN, over OLD and NEW.
     #[serde(default)]
     pub condition: Option<Stored>,
+    #[serde(default)]
+    pub on_truncate: bool,
+    /// The names that REFERENCING gives to the rows of the statement, before and after it.
+    #[serde(default)]
+    pub old_table: Option<String>,
+    #[serde(default)]
+    pub new_table: Option<String>,
+    #[serde(default)]
+    pub firing: Firing,
+}
+
+/// The values of `session_replication_role` under which a trigger fires.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Firing {
+    #[default]
+    Origin,
+    Replica,
+    Always,
+    Disabled,
+}
+
+impl TriggerDef {
+    pub fn is_enabled(&self, replication_role: &str) -> bool {
+        match self.firing {
+            Firing::Origin => replication_role != "replica",
+            Firing::Replica => replication_role == "replica",
+            Firing::Always => true,
+            Firing::Disabled => false,
+        }
+    }
+
+    pub fn has_transition_tables(&self) -> bool {
+        self.old_table.is_some() || self.new_table.is_some()
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

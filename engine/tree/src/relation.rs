@@ -52,6 +52,10 @@ pub enum StoredRelation {
 }
 
 impl RelationName {
+    /// The transition tables of the trigger that is running.
+    pub const OLD_TABLE: RelationName = RelationName::Rows(1 << 31);
+    pub const NEW_TABLE: RelationName = RelationName::Rows((1 << 31) + 1);
+
     pub fn written(schema: Option<&str>, name: &str) -> RelationName {
         RelationName::Written { schema: schema.map(str::to_owned), name: name.to_owned() }
     }

@@ -224,8 +224,18 @@ fn own_trigger(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String>
     let of = table.columns.iter().filter(|column| trigger.columns.contains(&column.id));
     let of = of.map(|column| quote_ident(&column.name)).collect::<Vec<_>>().join(", ");
     let update = if of.is_empty() { "UPDATE".to_owned() } else { format!("UPDATE OF {of}") };
-    let events = [(trigger.on_insert, "INSERT"), (trigger.on_delete, "DELETE"), (trigger.on_update, update.as_str())];
+    let events = [
+        (trigger.on_insert, "INSERT"),
+        (trigger.on_delete, "DELETE"),
+        (trigger.on_update, update.as_str()),
+        (trigger.on_truncate, "TRUNCATE"),
+    ];
     let events = events.into_iter().filter(|(fires, _)| *fires).map(|(_, event)| event).collect::<Vec<_>>();
+    let mut tables = String::new();
+    for (age, name) in [("OLD", &trigger.old_table), ("NEW", &trigger.new_table)] {
+        tables.extend(name.iter().map(|name| format!(" {age} TABLE AS {}", quote_ident(name))));
+    }
+    let referencing = if tables.is_empty() { tables } else { format!(" REFERENCING{tables}") };
     let time = if trigger.after { "AFTER" } else { "BEFORE" };
     let each = if trigger.each_statement { "STATEMENT" } else { "ROW" };
     let when = trigger.condition.as_ref().map_or_else(String::new, |condition| {
@@ -238,7 +248,9 @@ fn own_trigger(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String>
     let arguments = arguments.collect::<Vec<_>>().join(", ");
     let function = format!("{schema}{}({arguments})", quote_ident(&function.name));
     let table = relation_name(catalogs, &Value::Int(table.id.0.into()), pretty);
-    Some(format!("CREATE TRIGGER {name} {time} {events} ON {table} FOR EACH {each}{when} EXECUTE FUNCTION {function}"))
+    Some(format!(
+        "CREATE TRIGGER {name} {time} {events} ON {table}{referencing} FOR EACH {each}{when} EXECUTE FUNCTION {function}"
+    ))
 }
 
 /// A type of the user's own is qualified where the search path does not find it.

@@ -6,6 +6,7 @@ use super::oids;
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
+use definitions::Firing;
 use std::collections::BTreeSet;
 
 /// Hypertables show the trigger that keeps rows out of the table itself.
@@ -25,7 +26,20 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let tables = catalog.tables();
     let own = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table.id, trigger)));
     let own = own.map(|(table, trigger)| {
-        let bits = [!trigger.each_statement, !trigger.after, trigger.on_insert, trigger.on_delete, trigger.on_update];
+        let enabled = match trigger.firing {
+            Firing::Origin => 'O',
+            Firing::Replica => 'R',
+            Firing::Always => 'A',
+            Firing::Disabled => 'D',
+        };
+        let bits = [
+            !trigger.each_statement,
+            !trigger.after,
+            trigger.on_insert,
+            trigger.on_delete,
+            trigger.on_update,
+            trigger.on_truncate,
+        ];
         let kind = bits.iter().enumerate().map(|(bit, is_set)| u32::from(*is_set) << bit).sum::<u32>();
         fill.row([
             ("oid", int(trigger.oid)),
@@ -34,7 +48,9 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("tgfoid", int(trigger.function)),
             ("tgnargs", int(trigger.arguments.len() as u32)),
             ("tgtype", int(kind)),
-            ("tgenabled", char('O')),
+            ("tgenabled", char(enabled)),
+            ("tgoldtable", Value::opt_text(trigger.old_table.clone())),
+            ("tgnewtable", Value::opt_text(trigger.new_table.clone())),
         ])
     });
     rows.chain(own).collect()

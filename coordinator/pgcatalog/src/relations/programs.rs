@@ -126,6 +126,8 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                     ("event_object_table", Value::text(&table.name)),
                     ("action_order", Value::Int(order(&table, trigger, event))),
                     ("action_condition", Value::opt_text(condition.clone())),
+                    ("action_reference_old_table", Value::opt_text(trigger.old_table.clone())),
+                    ("action_reference_new_table", Value::opt_text(trigger.new_table.clone())),
                     ("action_statement", Value::text(&call)),
                     ("action_orientation", Value::text(if trigger.each_statement { "STATEMENT" } else { "ROW" })),
                     ("action_timing", Value::text(if trigger.after { "AFTER" } else { "BEFORE" })),

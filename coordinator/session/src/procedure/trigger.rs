@@ -18,7 +18,7 @@ use proto::{Error, Result};
 use std::sync::Arc;
 use tree::program::field;
 use tree::signatures::Place;
-use tree::{Expr, ExprKind, StoredColumn, Test};
+use tree::{Expr, ExprKind, RelationName, StoredColumn, Test};
 use types::PgType;
 
 #[derive(Clone)]
@@ -54,7 +54,9 @@ impl TriggerBody {
         let (row, special) = (row_type(table), special_variables(table, trigger, command));
         let inputs = ["new", "old"].map(|name| (name, row.clone())).into_iter();
         let inputs = inputs.chain(special.iter().map(|(name, ty, _)| (*name, ty.clone()))).collect();
-        let body = Arc::new(compile::trigger(def, inputs, &row)?);
+        let tables = [(&trigger.old_table, RelationName::OLD_TABLE), (&trigger.new_table, RelationName::NEW_TABLE)];
+        let tables = tables.into_iter().filter_map(|(name, rows)| Some((name.clone()?, rows))).collect();
+        let body = Arc::new(Body { tables, ..compile::trigger(def, inputs, &row)? });
         let column = |column: StoredColumn| {
             let position = table.columns.iter().position(|own| own.id == column.id);
             let record = Expr::new(row.clone(), ExprKind::Parameter(usize::from(column.old)));

@@ -51,10 +51,13 @@ pub async fn run(
     session.functions.incomplete.extend(written.filter(|_| def.volatility == 'v'));
     // A volatile routine sees its own writes, which the parts of a WITH do not.
     let parts = (def.volatility == 'v').then(|| std::mem::take(&mut session.parts));
+    // The triggers of the calling statement wait for its end.
+    let fired = std::mem::take(&mut *session.fired.lock());
     let returned = match def.language.as_str() {
         "sql" => Box::pin(statements(session, &def, arguments)).await,
         _ => Box::pin(procedure::call(session, &def, arguments)).await.map(Some),
     };
+    session.fired.lock().put_back(fired);
     if let Some(parts) = parts {
         session.parts = parts;
     }

@@ -48,12 +48,11 @@ impl RowRules {
         table: &Arc<TableDef>,
         event: Option<&Event>,
     ) -> Result<Option<Arc<RowRules>>> {
-        let is_replica = || session.variables.raw("session_replication_role") == "replica";
-        let event = event.filter(|_| table.triggers.is_empty() || !is_replica());
         if table.foreign_keys.is_empty() && !RowRules::exist(table, event) {
             return Ok(None);
         }
         let fired = table.triggers.iter().filter(|trigger| event.is_some_and(|event| event.fires(trigger)));
+        let fired = fired.filter(|trigger| trigger.is_enabled(session.variables.raw("session_replication_role")));
         let fired = fired.collect::<Vec<_>>();
         let functions = match fired.is_empty() {
             true => Vec::new(),
@@ -71,6 +70,7 @@ impl RowRules {
             (Arc::ptr_eq(&known.table, table) || known.table == *table)
                 && known.event.as_ref() == event
                 && functions_are_same
+                && known.triggers.are(&fired)
                 && known.role == role
         };
         let known = session.rules.iter().find(|known| is_same(known)).cloned();
@@ -279,7 +279,7 @@ impl RowRules {
                 self.pending.lock().note(self.table.id, key, KeyEvent::Referred, columns, at_commit)?;
             }
         }
-        if self.triggers.has_after() {
+        if self.triggers.need_rows() {
             let memory = self.server.engine.memory("rows of triggers");
             self.fired.lock().note_rows(self, old, new, memory)?;
         }

@@ -66,7 +66,7 @@ pub(super) use renewal::{Basis, bound, is_current, is_unchanged};
 pub(super) use rerun::Start;
 pub(super) use target::{Target, for_binder, writable};
 pub(super) use timing::set_constraints;
-pub(super) use triggers::{Event, Fired};
+pub(super) use triggers::{Event, Fired, fire_truncate};
 pub(super) use view::updatable_columns;
 pub(super) use with::{WithParts, WithPlan, prepare as prepare_with, run as run_with};
 

@@ -1,6 +1,5 @@
 //! The function of one trigger, as a statement calls it: for a whole batch, for each row, or once.
 
-use super::super::target::Writing;
 use crate::Session;
 use crate::procedure::{Scope, TriggerBody};
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
@@ -16,10 +15,11 @@ use tree::stack::with_large_stack_async;
 
 #[derive(Clone)]
 pub(super) struct RowFunction {
-    table: Arc<TableDef>,
-    trigger: TriggerDef,
+    pub table: Arc<TableDef>,
+    pub trigger: TriggerDef,
     function: Arc<FunctionDef>,
-    writing: Writing,
+    /// The value of TG_OP.
+    pub command: &'static str,
     pub body: TriggerBody,
 }
 
@@ -45,14 +45,14 @@ impl RowFunction {
         table: &Arc<TableDef>,
         trigger: &TriggerDef,
         function: &Arc<FunctionDef>,
-        writing: Writing,
+        command: &'static str,
     ) -> Result<RowFunction> {
-        let body = Box::pin(TriggerBody::new(session, table, trigger, function, writing.command())).await?;
+        let body = Box::pin(TriggerBody::new(session, table, trigger, function, command)).await?;
         Ok(RowFunction {
             table: Arc::clone(table),
             trigger: trigger.clone(),
             function: Arc::clone(function),
-            writing,
+            command,
             body,
         })
     }
@@ -61,7 +61,7 @@ impl RowFunction {
     pub async fn again(&self, session: &mut Session) -> Result<RowFunction> {
         match self.body.is_current(session).await {
             true => Ok(self.clone()),
-            false => RowFunction::prepare(session, &self.table, &self.trigger, &self.function, self.writing).await,
+            false => RowFunction::prepare(session, &self.table, &self.trigger, &self.function, self.command).await,
         }
     }
 

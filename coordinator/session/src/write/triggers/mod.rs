@@ -1,5 +1,6 @@
 //! Triggers. BEFORE triggers run while the rows are on their way: over whole batches if their function needs no session, and else
-//! row by row (`function`). AFTER triggers run when the statement is done (`fired`).
+//! row by row (`function`). AFTER triggers run when the statement is done (`fired`), and may read all its rows
+//! as `transition` tables.
 //!
 //! Invariants
 //! - Triggers of one kind fire in the order of their names, each for a whole batch before the next one.
@@ -8,6 +9,7 @@
 
 mod fired;
 mod function;
+mod transition;
 
 pub use fired::{Fired, run_fired};
 
@@ -19,7 +21,7 @@ use arrow::compute::{take, take_record_batch};
 use catalog::FunctionDef;
 use definitions::{TableDef, TriggerDef};
 use function::{Changed, RowFunction, as_rows, internal};
-use proto::{ColumnId, Error, Result};
+use proto::{ColumnId, Error, Result, TableId};
 use std::sync::Arc;
 
 /// What is done to a table's rows, as its triggers see it.
@@ -96,7 +98,7 @@ impl Triggers {
     ) -> Result<Triggers> {
         let mut triggers = Triggers::default();
         for (trigger, function) in fired {
-            let function = RowFunction::prepare(session, table, trigger, function, event.writing).await?;
+            let function = RowFunction::prepare(session, table, trigger, function, event.writing.command()).await?;
             match (trigger.each_statement, trigger.after) {
                 (false, false) => triggers.before.push(function),
                 (false, true) => triggers.after.push(function),
@@ -126,8 +128,21 @@ impl Triggers {
         Ok(self)
     }
 
-    pub fn has_after(&self) -> bool {
-        !self.after.is_empty()
+    /// Whether exactly these triggers are among them.
+    pub fn are(&self, triggers: &[&TriggerDef]) -> bool {
+        let own = || [&self.begin, &self.before, &self.after, &self.end].into_iter().flatten();
+        own().count() == triggers.len()
+            && own().all(|own| triggers.iter().any(|trigger| trigger.oid == own.trigger.oid))
+    }
+
+    /// Whether the rows must be kept until the statement is done.
+    pub fn need_rows(&self) -> bool {
+        !self.after.is_empty() || self.referencing().is_some()
+    }
+
+    /// One of those that have transition tables.
+    fn referencing(&self) -> Option<&RowFunction> {
+        self.after.iter().chain(&self.end).find(|function| function.trigger.has_transition_tables())
     }
 
     pub fn has_end(&self) -> bool {
@@ -197,4 +212,25 @@ impl Triggers {
         session.fired.lock().has_unstored_rows = true;
         Ok(left)
     }
+}
+
+/// Runs the tables' triggers BEFORE or `after` TRUNCATE.
+///
+/// # Errors
+/// Of the functions.
+pub async fn fire_truncate(session: &mut Session, tables: &[TableId], after: bool) -> Result<()> {
+    let catalog = session.catalog().await;
+    for id in tables {
+        let Some(table) = catalog.table_by_id(*id) else { continue };
+        for trigger in &table.triggers {
+            if trigger.on_truncate
+                && trigger.after == after
+                && trigger.is_enabled(session.variables.raw("session_replication_role"))
+            {
+                let function = ddl::routines::existing(&catalog, trigger.function)?;
+                RowFunction::prepare(session, table, trigger, &function, "TRUNCATE").await?.run_once(session).await?;
+            }
+        }
+    }
+    Ok(())
 }
