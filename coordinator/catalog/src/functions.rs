@@ -41,6 +41,9 @@ pub struct FunctionDef {
     /// It returns rows of this table or view. [`CatalogState::current_function`] has the columns that these have now.
     #[serde(default)]
     pub row_of: Option<TableId>,
+    /// It is declared to return `record`, and one call has given it its `columns`.
+    #[serde(skip)]
+    pub has_columns_of_call: bool,
     /// `SECURITY DEFINER`.
     #[serde(default)]
     pub is_definer: bool,
@@ -70,7 +73,16 @@ pub struct ArgumentDef {
 impl FunctionDef {
     /// Whether a value that it returns is a row of its columns.
     pub fn returns_row(&self) -> bool {
-        self.row_of.is_some() || self.columns.len() > 1
+        self.row_of.is_some() || self.columns.len() > 1 || self.has_columns_of_call
+    }
+
+    /// Whether each call lists the columns that it returns.
+    pub fn returns_record(&self) -> bool {
+        matches!(self.columns[..], [(_, PgType::Record)])
+    }
+
+    pub fn is_polymorphic(&self) -> bool {
+        self.arguments.iter().any(|argument| argument.ty.is_polymorphic())
     }
 
     /// The type of a value that it returns.

@@ -19,7 +19,7 @@ use sqlparser::ast::{
 };
 use std::sync::Arc;
 use syntax::print;
-use types::PgType;
+use types::{PgType, Polymorphic};
 
 /// PostgreSQL's limit, too.
 const ARGUMENTS_MAX: usize = 100;
@@ -48,6 +48,9 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
     let inputs = written.iter().filter(|arg| is_procedure || arg.mode != Some(ArgMode::Out)).collect::<Vec<_>>();
     for (argument, written) in arguments.iter_mut().zip(inputs) {
         if let Some(value) = &written.default_expr {
+            if argument.ty.is_polymorphic() {
+                return Err(Error::unsupported("a default for a polymorphic argument"));
+            }
             let place = DefinedTable { schema: &schema, ..DefinedTable::default() };
             let default = Definition::Default { column: &argument.name, ty: &argument.ty };
             argument.default = Some(definition::bind(session, place, value, default).await?);
@@ -105,15 +108,36 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
         is_trigger: matches!(&create.return_type, Some(FunctionReturnType::DataType(ty)) if ty.to_string().eq_ignore_ascii_case("trigger")),
         is_variadic,
         row_of,
+        has_columns_of_call: false,
         is_definer: matches!(create.security, Some(FunctionSecurity::Definer)),
         settings,
         body,
     };
+    check_determined(&def)?;
     replaced.iter().try_for_each(|replaced| check_replaceable(&catalog, replaced, &def))?;
     let change = if replaced.is_some() { CatalogChange::AlterFunction } else { CatalogChange::CreateFunction };
     session.change(change(def.clone())).await?;
     Box::pin(check(session, &def)).await?;
     Ok(tag)
+}
+
+/// A polymorphic result needs an argument of its family.
+fn check_determined(def: &FunctionDef) -> Result<()> {
+    use Polymorphic::{Compatible, CompatibleArray, CompatibleNonArray};
+    let family = |ty: &PgType| {
+        ty.is_polymorphic()
+            .then_some(matches!(ty, PgType::Polymorphic(Compatible | CompatibleArray | CompatibleNonArray)))
+    };
+    for (_, ty) in def.columns.iter().filter(|(_, ty)| ty.is_polymorphic()) {
+        if def.is_procedure {
+            return Err(Error::unsupported("a polymorphic OUT or INOUT argument of a procedure"));
+        }
+        if def.arguments.iter().all(|own| family(&own.ty) != family(ty)) {
+            let detail = format!("A result of type {ty} requires at least one polymorphic input of its family.");
+            return Err(invalid("cannot determine result data type".to_owned()).detail(detail));
+        }
+    }
+    Ok(())
 }
 
 /// Stored definitions and prepared calls rely on what the function has declared so far.
@@ -166,7 +190,7 @@ fn check_not_aggregated(catalog: &CatalogState, def: &FunctionDef, new: &Functio
 async fn check(session: &mut dyn Context, def: &FunctionDef) -> Result<()> {
     let query = match def.language.as_str() {
         _ if !session.caller().variables.is_on("check_function_bodies") => None,
-        "sql" => routines::query_of(def)?.filter(|_| def.settings.is_empty()),
+        "sql" => routines::query_of(def)?.filter(|_| def.settings.is_empty() && !def.is_polymorphic()),
         _ => parse_block(&def.body).map(|_| None)?,
     };
     let Some(query) = query else { return Ok(()) };
@@ -177,6 +201,13 @@ async fn check(session: &mut dyn Context, def: &FunctionDef) -> Result<()> {
 
 /// A type, or the row type of a table. As in PostgreSQL, what a function takes and gives has no length, precision or scale.
 fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &DataType) -> Result<PgType> {
+    if let DataType::Custom(name, _) = declared
+        && let (schema, name) = object_name(name)
+        && schema.is_none_or(|schema| schema == "pg_catalog")
+        && let Some(ty) = PgType::parse(&name).filter(PgType::is_polymorphic)
+    {
+        return Ok(ty);
+    }
     match table_of(session, catalog, declared).and_then(row_fields) {
         Some(fields) => Ok(PgType::Composite(fields)),
         None => column_type(session, catalog, declared).map(|ty| ty.without_modifiers()),
@@ -290,7 +321,9 @@ fn parameters(
             return Err(invalid("VARIADIC parameter must be the last input parameter".to_owned()));
         }
         all.is_variadic = arg.mode == Some(ArgMode::Variadic);
-        if all.is_variadic && !matches!(ty, PgType::Array(_)) {
+        if all.is_variadic
+            && !matches!(ty, PgType::Array(_) | PgType::Polymorphic(Polymorphic::Array | Polymorphic::CompatibleArray))
+        {
             return Err(invalid("VARIADIC parameter must be an array".to_owned()));
         }
         if !name.is_empty() && all.arguments.iter().any(|other| other.name == name) {
@@ -329,7 +362,8 @@ fn returned(
     match ty.to_string().to_lowercase().as_str() {
         "void" => return Ok(Returned::default()),
         "trigger" if language == "plpgsql" => return Ok(Returned::default()),
-        "trigger" | "record" => return Err(Error::unsupported(format!("functions that return {ty}"))),
+        "record" => return Ok(Returned { columns: vec![(name.to_owned(), PgType::Record)], ..Returned::default() }),
+        "trigger" => return Err(Error::unsupported(format!("functions that return {ty}"))),
         _ => {}
     }
     Ok(match (type_of(session, catalog, ty)?, table_of(session, catalog, ty)) {

@@ -86,7 +86,8 @@ pub fn declared(def: &FunctionDef) -> Routine {
 /// # Errors
 /// Of its syntax.
 pub fn query_of(def: &FunctionDef) -> Result<Option<Box<Query>>> {
-    Ok(plain_query(parse(&def.body).map_err(Error::without_location)?).filter(|_| !def.columns.is_empty()))
+    Ok(plain_query(parse(&def.body).map_err(Error::without_location)?)
+        .filter(|_| !def.columns.is_empty() && !def.returns_record()))
 }
 
 /// The query, if the statements are one query that only reads.

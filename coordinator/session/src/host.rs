@@ -31,11 +31,11 @@ type Request = (HostCall, oneshot::Sender<Result<Answer>>);
 /// The memory for the results of stable routines that one statement keeps.
 const KNOWN_BYTES_MAX: usize = 4 << 20;
 
-/// What routines that are not volatile have returned, by oid, arguments and result types. Within a statement they would return
+/// What routines that are not volatile have returned, by oid, arguments, and the types of arguments and results. Within a statement they would return
 /// the same again, unless a volatile call has changed a setting.
 #[derive(Default)]
 struct Known {
-    results: HashMap<(u32, Vec<ScalarValue>, Vec<u32>), Vec<ArrayRef>>,
+    results: HashMap<(u32, Vec<ScalarValue>, Arc<[PgType]>), Vec<ArrayRef>>,
     bytes: usize,
 }
 
@@ -185,17 +185,18 @@ async fn routine(session: &mut Session, oid: u32, call: &HostCall, known: &mut K
     // The statement is no longer the only one of its transaction.
     session.forget_alone();
     let is_stable = session.catalog().await.function(oid).is_some_and(|def| def.volatility != 'v');
+    let types = call.arguments.iter().map(|(_, ty)| ty).chain(&call.columns).cloned().collect::<Arc<[PgType]>>();
     let mut results: Vec<Vec<ArrayRef>> = Vec::with_capacity(call.rows_count);
     for row in 0..call.rows_count {
         let arguments = call.arguments.iter().map(|(values, _)| ScalarValue::try_from_array(values, row));
         let arguments = arguments.collect::<datafusion::common::Result<_>>().map_err(::functions::error::to_error)?;
-        let key = (oid, arguments, call.columns.iter().map(PgType::oid).collect());
+        let key = (oid, arguments, Arc::clone(&types));
         if let Some(result) = known.results.get(&key) {
             results.push(result.clone());
             continue;
         }
         let (notices_count, writes_count) = (session.notices.len(), session.functions.writes_count);
-        let result = routines::run(session, oid, key.1.clone(), &call.columns).await?;
+        let result = routines::run(session, oid, key.1.clone(), &types[..call.arguments.len()], &call.columns).await?;
         if !is_stable || session.functions.writes_count != writes_count {
             *known = Known::default();
         } else if session.notices.len() == notices_count && known.bytes < KNOWN_BYTES_MAX {

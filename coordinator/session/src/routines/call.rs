@@ -139,5 +139,5 @@ async fn called(
     }
     // The statement is no longer the only one of its transaction.
     session.forget_alone();
-    with_large_stack_async(Box::pin(run(session, oid, values, wanted))).await
+    with_large_stack_async(Box::pin(run(session, oid, values, &types, wanted))).await
 }

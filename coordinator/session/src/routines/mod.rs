@@ -109,6 +109,7 @@ pub(super) fn body(catalog: &CatalogState, oid: u32, environment: &Environment) 
     let body = match def.language.as_str() {
         _ if def.has_environment() => None,
         "sql" => routines::query_of(&def)?.map(RoutineBody::Query),
+        _ if def.is_polymorphic() || def.returns_record() => None,
         _ => procedure::program(&def, environment).map(RoutineBody::Program),
     };
     Ok(body.unwrap_or(RoutineBody::Statements))

@@ -14,12 +14,13 @@ use lowering::routine::held_as;
 use proto::{Error, Result, SqlState};
 use std::sync::Arc;
 use syntax::parse::parse;
+use tree::signatures::instantiate;
 use types::PgType;
 
 /// Bodies whose statements a session keeps. With more it begins anew.
 const KEPT_MAX: usize = 1000;
 
-/// The arguments have the types of the routine's parameters. Returns an array for each of `wanted`, which is the type of the
+/// The arguments fit the routine's parameters, and have the types `given`. Returns an array for each of `wanted`, which is the type of the
 /// routine's value, or those of its first columns.
 ///
 /// # Errors
@@ -28,10 +29,11 @@ pub async fn run(
     session: &mut Session,
     oid: u32,
     mut arguments: Vec<ScalarValue>,
+    given: &[PgType],
     wanted: &[PgType],
 ) -> Result<Vec<ArrayRef>> {
     let catalog = session.catalog().await;
-    let def = executable(&catalog, session.current_user(), oid)?;
+    let def = instance(executable(&catalog, session.current_user(), oid)?, given, wanted)?;
     if def.strict && arguments.iter().any(ScalarValue::is_null) {
         return Ok(wanted.iter().map(|ty| new_null_array(&ty.arrow(), usize::from(!def.returns_set))).collect());
     }
@@ -67,6 +69,26 @@ pub async fn run(
         Some(columns) => shaped(&def, columns, wanted),
         None => Ok(wanted.iter().map(|ty| new_null_array(&ty.arrow(), usize::from(!def.returns_set))).collect()),
     }
+}
+
+/// The routine with the types of this call, where it leaves them open.
+fn instance(mut def: Arc<FunctionDef>, given: &[PgType], wanted: &[PgType]) -> Result<Arc<FunctionDef>> {
+    if def.returns_record() {
+        if matches!(wanted, [PgType::Record]) {
+            let what = format!("calling {}, which returns record, without a list of columns", def.name);
+            return Err(Error::unsupported(what).hint("Call it in FROM: SELECT * FROM f() AS t (a integer, b text)."));
+        }
+        let own = Arc::make_mut(&mut def);
+        own.columns = wanted.iter().zip(1..).map(|(ty, number)| (format!("f{number}"), ty.clone())).collect();
+        own.has_columns_of_call = true;
+    }
+    if def.is_polymorphic() {
+        let FunctionDef { arguments, columns, .. } = Arc::make_mut(&mut def);
+        let parameters = arguments.iter_mut().map(|own| &mut own.ty).collect();
+        instantiate(parameters, columns.iter_mut().map(|(_, ty)| ty).collect(), given)
+            .ok_or_else(|| Error::new(SqlState::DATATYPE_MISMATCH, "could not determine polymorphic type"))?;
+    }
+    Ok(def)
 }
 
 fn element_type<'a>(ty: &&'a DataType) -> Option<&'a DataType> {

@@ -106,6 +106,7 @@ impl Binder<'_> {
             }
         }
         let args = self.passed_values(&routine, &passed, given)?;
+        let routine = routine.called_with(&args)?;
         self.unrepeatable_count += usize::from(routine.volatility == Volatility::Volatile);
         let call = Call { function: named(&routine, None), args, variadic: routine.is_variadic };
         Ok(Called::Function(BoundCall { call, ty: routine.result.clone(), columns: routine.columns.clone() }))
@@ -175,9 +176,16 @@ impl Binder<'_> {
                 Passed::Default(_) => self.default_argument(&routine.parameters[position])?,
             });
         }
-        if let (true, Some(last), Some((Passed::Given(_), _))) = (is_spread, routine.parameters.last(), passed.last()) {
+        if let (true, Some(last), Some((Passed::Given(_), each))) =
+            (is_spread, routine.parameters.last(), passed.last())
+        {
             let elements = values.split_off(routine.parameters.len() - 1);
-            values.push(Expr::new(last.ty.clone(), ExprKind::Array(elements)));
+            let ty = if last.ty.is_polymorphic() {
+                PgType::Array(Box::new(each.without_modifiers()))
+            } else {
+                last.ty.clone()
+            };
+            values.push(Expr::new(ty, ExprKind::Array(elements)));
         }
         Ok(values)
     }

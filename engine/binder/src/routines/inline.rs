@@ -211,7 +211,11 @@ impl<'a> Inliner<'a> {
     /// Also brings the call up to date. `None` for a built-in function.
     fn template(&mut self, call: &mut Call) -> Result<Option<Rc<Template>>> {
         let Some(oid) = call.function.routine().map(|routine| routine.oid) else { return Ok(None) };
-        let is_for = |known: &&Rc<Template>| known.routine.oid == oid && has_dimensions(&known.routine, &call.args);
+        let is_for = |known: &&Rc<Template>| {
+            known.routine.oid == oid
+                && has_types(&known.routine, &call.args)
+                && has_dimensions(&known.routine, &call.args)
+        };
         let template = match self.known.iter().find(is_for) {
             Some(known) => Rc::clone(known),
             None => self.load(oid, &call.args)?,
@@ -222,7 +226,7 @@ impl<'a> Inliner<'a> {
 
     fn load(&mut self, oid: u32, args: &[Expr]) -> Result<Rc<Template>> {
         self.environment.catalog.check_interrupt()?;
-        let mut routine = self.environment.catalog.routine(oid)?;
+        let mut routine = self.environment.catalog.routine(oid)?.called_with(args)?;
         // Dimensions are part of a type here, so a body is bound for those of its arguments.
         let is_as_declared = has_dimensions(&routine, args);
         if !is_as_declared {
@@ -320,6 +324,11 @@ impl<'a> Inliner<'a> {
         Err(Error::unsupported(call)
             .hint("Declare it STABLE: it then sees the rows as they were before the statement."))
     }
+}
+
+/// A polymorphic routine has a template for each combination of types.
+fn has_types(routine: &Routine, args: &[Expr]) -> bool {
+    args.iter().zip(&routine.parameters).all(|(arg, own)| arg.ty.without_modifiers() == own.ty)
 }
 
 fn has_dimensions(routine: &Routine, args: &[Expr]) -> bool {

@@ -10,7 +10,8 @@ use crate::{Binder, BoundQuery, Environment, Variable, Variables};
 use proto::Result;
 use sqlparser::ast;
 use std::sync::Arc;
-use tree::{Program, Stored, Volatility};
+use tree::signatures::instantiate;
+use tree::{Expr, Program, Stored, Volatility};
 use types::PgType;
 
 pub use calls::{bind_call_with, bind_default, bind_procedure_call};
@@ -69,6 +70,28 @@ impl Routine {
             ty: own.ty.clone(),
         };
         Variables { all: self.parameters.iter().map(variable).collect(), ..Variables::default() }
+    }
+
+    pub(crate) fn is_polymorphic(&self) -> bool {
+        self.parameters.iter().any(|own| own.ty.is_polymorphic())
+    }
+
+    /// The routine with the types of one call in the place of polymorphic ones.
+    pub(crate) fn called_with(mut self: Arc<Self>, args: &[Expr]) -> Result<Arc<Routine>> {
+        if !self.is_polymorphic() {
+            return Ok(self);
+        }
+        let Routine { parameters, result, columns, .. } = Arc::make_mut(&mut self);
+        let mut results = columns.iter_mut().map(|(_, ty)| ty).collect::<Vec<_>>();
+        match result {
+            PgType::Composite(fields) => results.extend(fields.iter_mut().map(|(_, ty)| ty)),
+            other => results.push(other),
+        }
+        let given = args.iter().map(|arg| arg.ty.clone()).collect::<Vec<_>>();
+        instantiate(parameters.iter_mut().map(|own| &mut own.ty).collect(), results, &given).ok_or_else(|| {
+            proto::Error::new(proto::SqlState::DATATYPE_MISMATCH, "could not determine polymorphic type")
+        })?;
+        Ok(self)
     }
 
     /// The type of each column of its rows.

@@ -41,7 +41,7 @@ mod table;
 
 pub use casts::{cast_context, common_type};
 pub use resolve::{resolve_call, resolve_function, resolve_operator};
-pub use routine::{Function, Overload, Routine};
+pub use routine::{Function, Overload, Routine, instantiate};
 pub use table::{all, functions};
 
 use pattern::Pattern;

@@ -1,12 +1,13 @@
 //! Users' functions and procedures: as candidates for a call, and as what a call names.
 
-use super::pattern::Pattern;
+use super::casts::Leniency;
+use super::pattern::{Bindings, Family, Pattern, Shape};
 use super::{Builtin, Kind, Parameter, Place, Returns, Signature, Volatility};
 use crate::Program;
 use serde::{Deserialize, Serialize};
 use std::ops::Deref;
 use std::sync::{Arc, LazyLock};
-use types::PgType;
+use types::{PgType, Polymorphic};
 
 /// What a [`Call`](crate::Call) calls. As a [`Signature`], a routine has its kind, volatility, strictness and place, but no name
 /// and no parameters. So no rule about a built-in function applies to a routine of the same name.
@@ -113,7 +114,7 @@ impl Overload {
     ) -> Overload {
         let (mut signature, mut names) = (nameless(), Vec::new());
         for (name, ty, has_default) in parameters {
-            let (pattern, default) = (Pattern::Type(ty.clone()), has_default.then_some(None));
+            let (pattern, default) = (pattern(ty), has_default.then_some(None));
             signature.parameters.push(Parameter { name: None, written: "", pattern, default });
             names.push(name.to_owned());
         }
@@ -124,4 +125,31 @@ impl Overload {
         }
         Overload { signature, names, rank }
     }
+}
+
+fn pattern(declared: &PgType) -> Pattern {
+    let PgType::Polymorphic(kind) = declared else { return Pattern::Type(declared.clone()) };
+    match kind {
+        Polymorphic::Element => Pattern::Element(Family::Same, Shape::Any),
+        Polymorphic::NonArray => Pattern::Element(Family::Same, Shape::NonArray),
+        Polymorphic::Enum => Pattern::Element(Family::Same, Shape::Enum),
+        Polymorphic::Array => Pattern::Array(Family::Same),
+        Polymorphic::Compatible => Pattern::Element(Family::Compatible, Shape::Any),
+        Polymorphic::CompatibleNonArray => Pattern::Element(Family::Compatible, Shape::NonArray),
+        Polymorphic::CompatibleArray => Pattern::Array(Family::Compatible),
+    }
+}
+
+/// Gives the polymorphic parameters and results of a routine the types of one call, whose arguments are converted already.
+/// Returns `None` if these do not determine a result.
+pub fn instantiate(parameters: Vec<&mut PgType>, results: Vec<&mut PgType>, given: &[PgType]) -> Option<()> {
+    let patterns = parameters.iter().map(|ty| pattern(ty)).collect::<Vec<_>>();
+    let bindings = Bindings::of(&patterns.iter().zip(given).collect::<Vec<_>>(), Leniency::None)?;
+    for (ty, given) in parameters.into_iter().zip(given).filter(|(ty, _)| ty.is_polymorphic()) {
+        *ty = given.without_modifiers();
+    }
+    for ty in results.into_iter().filter(|ty| ty.is_polymorphic()) {
+        *ty = bindings.result(&pattern(ty))?.without_modifiers();
+    }
+    Some(())
 }
