@@ -65,7 +65,7 @@ impl Job {
 
     pub fn application_name(&self) -> String {
         if let Some(name) = &self.name {
-            return name.clone();
+            return format!("{name} [{}]", self.id);
         }
         match self.action {
             Action::Retention(_) => format!("Retention Policy [{}]", self.id),

@@ -69,7 +69,7 @@ pub fn add(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let id = host.session.cluster().new_job_id();
     let job = Job {
         id,
-        name: job_name(args).map(|name| format!("{name} [{id}]")),
+        name: job_name(args).map(str::to_owned),
         table: None,
         action: checked(host, args, Action::Call(Call { database, owner, schema, name, config, check: None }))?,
         schedule_interval: interval,
