@@ -1,4 +1,4 @@
-//! ALTER TABLE, but for its columns (`alter_column`): constraints, names, owners, and TimescaleDB's options.
+//! ALTER TABLE, but for its columns (`alter_column`): constraints, names and owners.
 
 use super::alter_column::{add_column, change_column, drop_columns, rename_column};
 use super::column_type::{TypeChange, change_types};
@@ -7,7 +7,6 @@ use super::relation::renamed_part;
 use super::table::{column_of, owned};
 use super::{checks, foreign_keys, keys, skip_or, validation};
 use crate::Context;
-use crate::timescale::{CompressionOptions, OptionKey, TimescaleOptions};
 use catalog::{CatalogChange, Relation, errors};
 use definitions::{CheckDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState};
@@ -15,17 +14,7 @@ use sqlparser::ast::{
     AlterColumnOperation, AlterTable, AlterTableOperation, DataType, DropBehavior, Expr, Ident, Owner,
     RenameTableNameKind, TableConstraint,
 };
-use syntax::parse::{TableOption, fold, object_name};
-
-/// TimescaleDB's options in `ALTER TABLE … SET (…)`.
-const ALTERABLE: &[OptionKey] = &[
-    OptionKey::ChunkInterval,
-    OptionKey::Columnstore,
-    OptionKey::SegmentBy,
-    OptionKey::OrderBy,
-    OptionKey::SparseIndex,
-    OptionKey::CompressChunkInterval,
-];
+use syntax::parse::{fold, object_name};
 
 pub async fn alter(session: &mut dyn Context, alter: &AlterTable) -> Result<&'static str> {
     session.check_writable("ALTER TABLE")?;
@@ -273,52 +262,4 @@ async fn add_constraint(
     let key = keys::resolved(session, &catalog, table, wanted)?;
     keys::check_rows(session, table, &key).await?;
     session.change(CatalogChange::AddKey { table: table.id, key }).await
-}
-
-/// `ALTER TABLE … SET (…)`: TimescaleDB's options. PostgreSQL's storage parameters are accepted without effect.
-pub async fn set_options(
-    session: &mut dyn Context,
-    name: &(Option<String>, String),
-    if_exists: bool,
-    options: &[TableOption],
-) -> Result<&'static str> {
-    session.check_writable("ALTER TABLE")?;
-    let Some(table) = owned(session, name, if_exists).await? else { return Ok("ALTER TABLE") };
-    if options.iter().all(|option| is_storage_parameter(&option.name)) {
-        return Ok("ALTER TABLE");
-    }
-    if !options.iter().any(TimescaleOptions::is_one) {
-        let names = options.iter().map(|option| option.name.as_str()).collect::<Vec<_>>().join(", ");
-        return Err(unserved(&format!("ALTER TABLE … SET ({names})")));
-    }
-    let options = TimescaleOptions::parse(options.iter().filter(|option| TimescaleOptions::is_one(option)), ALTERABLE)?;
-    let compression = CompressionOptions::parse(&table, &options)?;
-    let Some((_, time)) = table.time_column() else {
-        let message = format!("table \"{}\" is not a hypertable", table.name);
-        return Err(Error::new(SqlState::HYPERTABLE_NOT_EXIST, message));
-    };
-    if let Some(slicing) = options.slicing(&time.ty)? {
-        session.change(CatalogChange::SetSlicing { table: table.id, slicing }).await?;
-    }
-    if let Some(compression) = compression {
-        let compression = compression.resolve(&table)?;
-        session.change(CatalogChange::SetCompression { table: table.id, compression }).await?;
-    }
-    Ok("ALTER TABLE")
-}
-
-/// Of PostgreSQL's files and their upkeep, which there are none of here.
-fn is_storage_parameter(name: &str) -> bool {
-    let name = name.strip_prefix("toast.").unwrap_or(name);
-    name.starts_with("autovacuum_")
-        || matches!(
-            name,
-            "fillfactor"
-                | "log_autovacuum_min_duration"
-                | "parallel_workers"
-                | "toast_tuple_target"
-                | "user_catalog_table"
-                | "vacuum_index_cleanup"
-                | "vacuum_truncate"
-        )
 }

@@ -57,6 +57,7 @@ pub mod routines;
 mod sequence;
 mod table;
 mod table_action;
+mod table_options;
 pub mod timescale;
 mod trigger;
 pub mod upgrade;
@@ -83,6 +84,7 @@ pub use partials::Partials;
 pub use rewrite::value_for;
 pub use rights::{default_privileges, owned};
 pub use table_action::run as table_action;
+pub use table_options::set as set_table_options;
 
 use drop::Kind;
 use proto::{Error, Result, SqlState};
@@ -105,17 +107,6 @@ pub async fn check_columns(
         }
         None => Ok(()),
     }
-}
-
-/// `ALTER TABLE … SET (…)`.
-pub async fn set_table_options(
-    session: &mut dyn Context,
-    table: &(Option<String>, String),
-    if_exists: bool,
-    options: &[TableOption],
-) -> Result<Outcome> {
-    let tag = alter::set_options(session, table, if_exists, options).await?;
-    Ok(Outcome::Done { tag: tag.to_owned() })
 }
 
 pub async fn materialized_view(

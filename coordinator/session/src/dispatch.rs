@@ -217,8 +217,8 @@ pub(super) async fn execute(
         }
         (Command::DefaultPrivileges(alter), _) => Box::pin(ddl::default_privileges(session, alter)).await,
         (Command::Owned { roles, to, cascade }, _) => Box::pin(ddl::owned(session, roles, to.as_ref(), *cascade)).await,
-        (Command::TableOptions { table, if_exists, options }, _) => {
-            Box::pin(ddl::set_table_options(session, table, *if_exists, options)).await
+        (Command::TableOptions { table, if_exists, options, resets }, _) => {
+            Box::pin(ddl::set_table_options(session, table, *if_exists, options, *resets)).await
         }
         (Command::MaterializedView { create, options, with_data }, _) => {
             Box::pin(ddl::materialized_view(session, create, options, *with_data)).await

@@ -64,19 +64,31 @@ impl TimescaleOptions {
     }
 
     /// # Errors
-    /// `22023` for an option that is not among the `allowed`; `0A000` for the one that asks to merge chunks.
+    /// `22023` for an option that is not among the `allowed`.
     pub(crate) fn parse<'a>(
         options: impl IntoIterator<Item = &'a TableOption>,
         allowed: &[OptionKey],
     ) -> Result<TimescaleOptions> {
         let read = |option: &TableOption| match OptionKey::named(&option.name).filter(|key| allowed.contains(key)) {
-            Some(OptionKey::CompressChunkInterval) => {
-                Err(Error::unsupported(format!("merging chunks ({})", option.name)))
-            }
             Some(key) => Ok((key, option.clone())),
             None => Err(invalid(format!("unrecognized parameter \"{}\"", option.name))),
         };
         options.into_iter().map(read).collect::<Result<Vec<_>>>().map(TimescaleOptions)
+    }
+
+    /// The same options with the values that `RESET` gives them.
+    ///
+    /// # Errors
+    /// `0A000` for one that cannot be reset.
+    pub(crate) fn into_defaults(mut self) -> Result<TimescaleOptions> {
+        for (key, option) in &mut self.0 {
+            if !matches!(key, OptionKey::SegmentBy | OptionKey::OrderBy | OptionKey::SparseIndex) {
+                let message = format!("parameter \"{}\" cannot be reset", option.name);
+                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+            }
+            option.value = Some(String::new());
+        }
+        Ok(self)
     }
 
     fn find(&self, key: OptionKey) -> Option<&TableOption> {

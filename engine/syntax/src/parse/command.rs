@@ -29,6 +29,8 @@ pub enum Command {
         table: (Option<String>, String),
         if_exists: bool,
         options: Vec<TableOption>,
+        /// It is `RESET (name, …)`.
+        resets: bool,
     },
     /// `ALTER TABLE t ALTER c SET STATISTICS 100` and its like: settings of files and estimates that there are none of.
     ColumnStorage {

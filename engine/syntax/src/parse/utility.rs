@@ -230,10 +230,7 @@ fn table_options(mut words: Words<'_>) -> Option<Command> {
     }
     let resets = words.take("RESET");
     let options = (resets || words.take("SET")).then(|| super::options::list(&mut words))??;
-    let done = words.is_done();
-    // Those of extensions cannot be reset.
-    let known = !resets || options.iter().all(|option| !option.name.contains('.'));
-    (done && known).then_some(Command::TableOptions { table, if_exists, options })
+    words.is_done().then_some(Command::TableOptions { table, if_exists, options, resets })
 }
 
 /// `id SET GENERATED ALWAYS SET INCREMENT BY 2 RESTART WITH 5`, `id DROP IDENTITY`.
@@ -368,7 +365,7 @@ mod tests {
     #[test]
     fn options_with_a_dot_in_their_names_are_read() {
         let sql = "alter table only s.t set (timescaledb.compress, timescaledb.compress_orderby = 'time DESC', x=-1)";
-        let Command::TableOptions { table, if_exists, options } = one(sql) else { panic!("another command") };
+        let Command::TableOptions { table, if_exists, options, .. } = one(sql) else { panic!("another command") };
         let plain = options.iter().map(|option| (option.name.as_str(), option.value.as_deref())).collect::<Vec<_>>();
         assert_eq!((table, if_exists), ((Some("s".to_owned()), "t".to_owned()), false));
         assert_eq!(
