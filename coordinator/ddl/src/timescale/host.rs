@@ -5,7 +5,7 @@ use super::arguments::{Arguments, void};
 use super::policies::{self, Kind};
 use super::{
     attachment, chunks, compress, dimensions, distributed_exec, hypertable, jobs, nodes, rechunk, reorder, replicas,
-    sizes, skipping,
+    sizes, skipping, tablespaces,
 };
 use crate::{Commits, Context, Upkeep};
 use catalog::{CatalogChange, CatalogState, FunctionDef, NodeDef, Relation};
@@ -129,6 +129,9 @@ impl Host<'_> {
             "set_chunk_time_interval" => dimensions::set_chunk_time_interval(self, args),
             "set_number_partitions" => dimensions::set_number_partitions(self, args),
             "set_replication_factor" => replicas::set_factor(self, args),
+            "attach_tablespace" => tablespaces::attach(self, args),
+            "detach_tablespace" => tablespaces::detach(self, args),
+            "show_tablespaces" => tablespaces::show(self, args),
             "show_chunks" => chunks::show(self, args),
             "drop_chunks" => chunks::drop(self, args),
             "merge_chunks" => rechunk::merge(self, args),

@@ -1,0 +1,41 @@
+//! TimescaleDB's functions for tablespaces. Chunks are placed on data nodes instead, so no hypertable has a tablespace, and only
+//! the default one exists.
+
+use super::arguments::{Arguments, void};
+use super::host::Host;
+use pgcatalog::{Row, Value};
+use proto::{Error, Result, SqlState};
+use service::Notice;
+
+pub fn attach(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    check_name(args)?;
+    let (table, _) = host.hypertable(args.oid("hypertable"))?;
+    host.check_owner(&table)?;
+    host.notice(Notice::notice("all chunks are in the default tablespace, skipping"));
+    Ok(vec![void()])
+}
+
+/// Returns how many were detached.
+pub fn detach(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    if args.takes("tablespace") {
+        check_name(args)?;
+    }
+    if args.oid("hypertable").is_some() || !args.takes("tablespace") {
+        let (table, _) = host.hypertable(args.oid("hypertable"))?;
+        host.check_owner(&table)?;
+    }
+    Ok(vec![vec![Value::Int(0)]])
+}
+
+pub fn show(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
+    host.hypertable(args.oid("hypertable")).map(|_| Vec::new())
+}
+
+fn check_name(args: &Arguments) -> Result<()> {
+    match args.text("tablespace") {
+        Some("pg_default") => Ok(()),
+        Some(name) => Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist"))
+            .hint("To use another disk, run a data node on it and call attach_data_node.")),
+        None => Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "invalid tablespace name")),
+    }
+}
