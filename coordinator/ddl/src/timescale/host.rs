@@ -18,7 +18,7 @@ use std::sync::Arc;
 use tree::signatures::Kind as FunctionKind;
 use types::PgType;
 
-/// Functions that have nothing to say of a relation that is not there.
+/// Functions that have nothing to say of a relation that is not there, or is of another kind.
 const OF_SIZES: &[&str] = &[
     "hypertable_size",
     "hypertable_detailed_size",
@@ -77,7 +77,7 @@ pub fn call(
 ) -> Result<Vec<Row>> {
     let (function, mut host) = (args.function, Host { session, statistics, afterwards });
     tokio::task::block_in_place(|| {
-        if OF_SIZES.contains(&function.implementation) && host.is_missing(&args.given[0].value) {
+        if OF_SIZES.contains(&function.implementation) && host.is_missing(args) {
             return Ok(if function.kind == FunctionKind::Rows { Vec::new() } else { vec![vec![Value::Null]] });
         }
         let rows = host.dispatch(args)?;
@@ -206,9 +206,13 @@ impl Host<'_> {
         }
     }
 
-    fn is_missing(&mut self, relation: &Value) -> bool {
-        let oid = relation.as_int().and_then(|oid| u32::try_from(oid).ok());
-        self.table(oid).is_err()
+    fn is_missing(&mut self, args: &Arguments) -> bool {
+        let oid = args.given[0].value.as_int().and_then(|oid| u32::try_from(oid).ok());
+        match args.function.implementation {
+            "approximate_row_count" => self.table(oid).is_err() && self.chunk(oid).is_err(),
+            "hypertable_size" => self.table(oid).is_err(),
+            _ => self.hypertable(oid).is_err(),
+        }
     }
 
     pub(super) fn relation_name(&mut self, oid: u32) -> String {

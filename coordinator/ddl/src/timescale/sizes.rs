@@ -120,7 +120,8 @@ pub fn chunks(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
 
 /// Exact as of the last commit each node has applied.
 pub fn rows(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
-    let chunks = chunks_of(host, args.oid("relation"))?;
+    let oid = args.oid("relation");
+    let chunks = chunks_of(host, oid).or_else(|_| host.chunk(oid).map(|(.., chunk)| vec![chunk]))?;
     let rows = chunks.iter().filter_map(|chunk| host.statistics.chunk_stats(chunk)).map(|stats| stats.rows).sum();
     Ok(vec![vec![number(rows)]])
 }
