@@ -77,6 +77,7 @@ impl CatalogState {
                 self.edit_hypertable(*table)?.data_nodes.clone_from(nodes);
                 Ok(())
             }
+            C::ForgetDefaultIndexes(table) => self.edit_hypertable(*table).map(|own| own.default_indexes = false),
             C::SetCompression { table, compression } => self.set_compression(*table, compression),
             C::MarkPopulated { table, is_populated } => {
                 let query = self.edit_table(*table)?.query.as_mut();

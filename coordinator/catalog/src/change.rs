@@ -302,6 +302,8 @@ pub enum CatalogChange {
         table: TableId,
         chunk: ChunkId,
     },
+    /// The hypertable no longer implies its default indexes.
+    ForgetDefaultIndexes(TableId),
     MarkChunk {
         table: TableId,
         chunk: ChunkId,

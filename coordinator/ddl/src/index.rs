@@ -148,10 +148,32 @@ pub fn table_with<'a>(
         Some(schema) => vec![schema.clone()],
         None => session.search_path(),
     };
-    let has = |table: &TableDef| table.key(&name.1).is_some() || table.indexes.iter().any(|index| index.name == name.1);
+    let is_implied = |table: &TableDef| table.default_indexes().iter().any(|(own, _)| *own == name.1);
+    let has = |table: &TableDef| {
+        table.key(&name.1).is_some() || table.indexes.iter().any(|index| index.name == name.1) || is_implied(table)
+    };
     schemas.iter().find_map(|schema| {
         catalog.tables().find(|table| table.database == session.database() && table.schema == *schema && has(table))
     })
+}
+
+/// Before a statement changes an index of a hypertable, the indexes that it implies become ordinary ones.
+pub async fn store_defaults_beside(session: &mut dyn Context, name: &(Option<String>, String)) -> Result<()> {
+    let catalog = session.catalog().await;
+    let implies = |table: &&Arc<TableDef>| table.hypertable.as_ref().is_some_and(|own| own.default_indexes);
+    let Some(table) = table_with(session, &catalog, name).filter(implies) else { return Ok(()) };
+    session.check_owner_of("index", &name.1, &table.owner).await?;
+    for (name, ids) in table.default_indexes() {
+        let items = ids.iter().map(|id| {
+            let descending = Some(id) == ids.last();
+            IndexItem::Column { column: *id, descending, nulls_first: descending }
+        });
+        let items = items.collect::<Vec<_>>();
+        let name = if is_taken(&catalog, table, &name) { default_name(&catalog, table, &items) } else { name };
+        let index = IndexDef { oid: session.new_oid(), name, method: "btree".to_owned(), items, condition: None };
+        session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
+    }
+    session.change(CatalogChange::ForgetDefaultIndexes(table.id)).await
 }
 
 pub async fn rename(
@@ -160,6 +182,7 @@ pub async fn rename(
     if_exists: bool,
     new: &str,
 ) -> Result<()> {
+    store_defaults_beside(session, name).await?;
     let catalog = session.catalog().await;
     let Some(table) = table_with(session, &catalog, name) else {
         return skip_or(session, if_exists, no_relation(name));
@@ -173,6 +196,7 @@ pub async fn rename(
 
 pub async fn drop(session: &mut dyn Context, name: &(Option<String>, String), if_exists: bool) -> Result<()> {
     session.check_writable("DROP INDEX")?;
+    store_defaults_beside(session, name).await?;
     let catalog = session.catalog().await;
     let Some(table) = table_with(session, &catalog, name) else {
         let missing = Error::new(SqlState::UNDEFINED_OBJECT, format!("index \"{}\" does not exist", name.1));

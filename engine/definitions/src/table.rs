@@ -442,6 +442,22 @@ impl TableDef {
         self.keys.iter().find(|key| key.kind == KeyKind::Primary)
     }
 
+    /// The name and the columns of each index that a hypertable implies. The last column is the time, in descending order. An index
+    /// with the same name takes its place, and so does a constraint with the same columns.
+    pub fn default_indexes(&self) -> Vec<(String, Vec<ColumnId>)> {
+        let Some(hypertable) = self.hypertable.as_ref().filter(|own| own.default_indexes) else { return Vec::new() };
+        let by_space = hypertable.space.as_ref().map(|space| vec![space.column, hypertable.time_column]);
+        let named = by_space.into_iter().chain([vec![hypertable.time_column]]).map(|ids| {
+            let names = ids.iter().filter_map(|id| self.column_by_id(*id)).map(|column| column.name.as_str());
+            (format!("{}_{}_idx", self.name, names.collect::<Vec<_>>().join("_")), ids)
+        });
+        let is_needed = |(name, ids): &(String, Vec<ColumnId>)| {
+            self.keys.iter().all(|key| key.name != *name && (key.kind == KeyKind::Index || key.columns != *ids))
+                && self.indexes.iter().all(|index| index.name != *name)
+        };
+        named.filter(is_needed).collect()
+    }
+
     /// How the nodes keep this table's chunks: sorted as its compression says, else by (space columns, time).
     pub fn layout(&self) -> ChunkLayout {
         let unique = |key: &KeyDef| UniqueKey { name: key.name.clone(), columns: key.columns.clone() };

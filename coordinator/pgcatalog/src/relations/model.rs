@@ -123,23 +123,11 @@ fn position(table: &TableDef, id: ColumnId) -> Option<usize> {
 }
 
 fn default_indexes(table: &TableDef) -> Vec<Index> {
-    let Some(hypertable) = table.hypertable.as_ref().filter(|hypertable| hypertable.default_indexes) else {
-        return Vec::new();
+    let index = |(name, ids): (String, Vec<ColumnId>)| {
+        let columns = ids.iter().filter_map(|id| Some((position(table, *id)? + 1, Some(id) == ids.last()))).collect();
+        Index { oid: oids::index(table.id, ids.len() as u32 - 1), name, columns, key: None, named: None }
     };
-    let Some(time) = position(table, hypertable.time_column) else {
-        return Vec::new();
-    };
-    let time_name = &table.columns[time].name;
-    let index = |number, name, columns| {
-        let oid = oids::index(table.id, number);
-        Index { oid, name, columns, key: None, named: None }
-    };
-    let by_time = index(0, format!("{}_{time_name}_idx", table.name), vec![(time + 1, true)]);
-    let by_space = hypertable.space.as_ref().and_then(|space| position(table, space.column)).map(|space| {
-        let name = format!("{}_{}_{time_name}_idx", table.name, table.columns[space].name);
-        index(1, name, vec![(space + 1, false), (time + 1, true)])
-    });
-    by_space.into_iter().chain([by_time]).collect()
+    table.default_indexes().into_iter().map(index).collect()
 }
 
 pub(super) fn classes(catalog: &dyn SystemCatalog) -> Vec<Class> {
