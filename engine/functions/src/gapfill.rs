@@ -16,7 +16,7 @@ use types::PgType;
 pub const BUCKET: &str = "time_bucket_gapfill";
 /// `(value [, prev] [, treat_null_as_missing])`.
 pub const LOCF: &str = "locf";
-/// `(value)`.
+/// `(value [, prev, next])`. Each of the two is a row of a time and a value, or NULL.
 pub const INTERPOLATE: &str = "interpolate";
 
 pub fn functions() -> Vec<Arc<ScalarUDF>> {
@@ -24,6 +24,7 @@ pub fn functions() -> Vec<Arc<ScalarUDF>> {
         Function::new(BUCKET, bucket, start).follows_unless_zoned(1).udf(),
         Function::new(LOCF, carried, first_argument).field(field_of_first).udf(),
         Function::new(INTERPOLATE, interpolated, first_argument).field(field_of_first).udf(),
+        super::interpolation::function(),
     ]
 }
 
@@ -85,7 +86,7 @@ fn carried(types: &[DataType]) -> Option<Overload> {
 }
 
 fn interpolated(types: &[DataType]) -> Option<Overload> {
-    let [value] = types else { return None };
+    let ([value] | [value, _, _]) = types else { return None };
     matches!(class(value), Class::Integer | Class::Float).then(|| Overload::new(types, value.clone()))
 }
 

@@ -55,6 +55,7 @@ pub mod hyperfunctions;
 pub mod identity;
 pub mod in_set;
 mod integers;
+pub mod interpolation;
 mod interval_arithmetic;
 mod interval_extremes;
 mod intervals;

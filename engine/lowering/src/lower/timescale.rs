@@ -6,9 +6,7 @@ use super::scalar::alike;
 use super::value::Value;
 use datafusion::common::{Result, ScalarValue};
 use functions::gapfill::{BUCKET, INTERPOLATE, LOCF};
-use functions::raise;
 use functions::uuid_v7;
-use proto::{Error, SqlState};
 use tree::Constant;
 use types::PgType;
 
@@ -29,10 +27,7 @@ pub(super) fn function(call: &tree::Call, args: &[Value], ty: &PgType, context: 
         "time_bucket" | BUCKET if has_zone => args[..given_count(call, 3)].to_vec(),
         BUCKET => args[..given_count(call, 2)].to_vec(),
         LOCF => carried(call, args, ty)?,
-        INTERPOLATE if given_count(call, 1) > 1 => {
-            let message = "interpolate with prev or next is not supported";
-            return Err(raise(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)));
-        }
+        INTERPOLATE if given_count(call, 1) > 1 => args.to_vec(),
         INTERPOLATE => args[..1].to_vec(),
         "with_bounds" => super::ranges::with_bounds_apart(&call.args, args.to_vec(), context)?,
         // The NULL tells the type of the values in the state.

@@ -3,12 +3,13 @@
 
 use super::filling::{Filling, How};
 use super::grid::Starts;
-use super::made::{Made, Point};
+use super::made::Made;
 use arrow::array::{Array, ArrayRef, Int64Array, RecordBatch, UInt32Array};
-use arrow::compute::{cast, concat_batches, take_record_batch};
-use arrow::datatypes::{DataType, SchemaRef};
+use arrow::compute::{concat_batches, take_record_batch};
+use arrow::datatypes::SchemaRef;
 use arrow::row::{OwnedRow, RowConverter, Rows, SortField};
 use datafusion::common::Result;
+use functions::interpolation::as_numbers;
 use functions::raise;
 use std::iter::Peekable;
 use std::sync::Arc;
@@ -219,13 +220,8 @@ fn gap(
                 }
                 made.carry(index, *carried, carried.is_none());
             }
-            How::Interpolate => made.point(
-                index,
-                match (series.row, next) {
-                    (Some(before), Some(after)) => Point::Between { before, at: bucket, after },
-                    _ => Point::Unknown,
-                },
-            ),
+            How::Ahead => made.carry(index, next, next.is_none()),
+            How::Interpolate => made.between(index, series.row, next),
         }
     }
 }
@@ -244,16 +240,8 @@ fn passed(made: &mut Made, series: &mut Series, filling: &Filling, work: &Work, 
                 series.carried[index] = Some(row);
                 made.carry(index, Some(row), false);
             }
-            How::Interpolate => made.point(index, Point::Row(row)),
+            How::Ahead => made.carry(index, Some(row), false),
+            How::Interpolate => made.between(index, Some(row), Some(row)),
         }
     }
-}
-
-/// Times in the units of their type.
-fn as_numbers(times: &ArrayRef) -> Result<Int64Array> {
-    let numbers = match times.data_type() {
-        DataType::Date32 => cast(&cast(times, &DataType::Int32)?, &DataType::Int64)?,
-        _ => cast(times, &DataType::Int64)?,
-    };
-    Ok(Int64Array::from(numbers.to_data()))
 }

@@ -33,6 +33,8 @@ pub enum How {
         /// A further column tells the rows that wanted a value from before the first row.
         marked: bool,
     },
+    /// The next row's value. A further column tells the gaps after the last row.
+    Ahead,
     /// On the line between the neighbouring rows.
     Interpolate,
 }
@@ -42,6 +44,7 @@ impl Fill {
     pub fn mark(&self, column: &str) -> Option<String> {
         match self.how {
             How::Carry { marked: true, .. } => Some(format!("{column} before the first")),
+            How::Ahead => Some(format!("{column} after the last")),
             _ => None,
         }
     }

@@ -5,7 +5,7 @@
 //! and puts a `GapFill` (`node`) over it and its HAVING; calls of `locf` and `interpolate` above become columns of that
 //! node. `range` reads start and finish out of WHERE. `planner` evaluates the constants into a `Filling` (`filling`) and plans a
 //! [`GapFillExec`] (`exec`), which a data node may run as well (`exec::fragment::codec`). There `filler` decides which rows come
-//! next and `made` turns them into arrays; `grid` knows where buckets start.
+//! next and `made` turns them into arrays; `grid` knows where buckets start. `neighbors` has `prev` and `next` of `interpolate`.
 //!
 //! It is not a join with a series: gaps are made while sorted groups pass, a batch at a time and only when somebody asks
 //! for it, so that a tiny width over a long range takes time and no memory.
@@ -21,6 +21,7 @@ mod filler;
 mod filling;
 mod grid;
 mod made;
+mod neighbors;
 mod node;
 mod planner;
 mod range;

@@ -4,7 +4,7 @@
 use super::filling::{Fill, How};
 use super::node::{Bound, GapFill};
 use super::range::{bounds, column_of, is_null, is_simple};
-use super::{RANGE_HINT, invalid};
+use super::{RANGE_HINT, invalid, neighbors};
 use crate::rules::with_schema_anew;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{Column, Result, ScalarValue};
@@ -225,10 +225,10 @@ fn range_of(args: &[Expr], ts: &Expr, input: &LogicalPlan) -> Result<(Vec<Bound>
 }
 
 /// A column that `locf` or `interpolate` asks for.
-struct Wanted {
-    name: String,
-    value: Expr,
-    how: How,
+pub(super) struct Wanted {
+    pub name: String,
+    pub value: Expr,
+    pub how: How,
 }
 
 /// `exprs` over `input` with columns in the place of calls, and these columns. An expression keeps its name: others refer
@@ -265,6 +265,9 @@ fn column_for(call: &ScalarFunction, input: &LogicalPlan, wanted: &mut Vec<Wante
     }
     let options = &call.args[1..];
     if marker == INTERPOLATE {
+        if let Some(fill) = gap_fill(rows).filter(|_| !options.is_empty()) {
+            return neighbors::interpolated(&value, options, fill, input.schema(), wanted);
+        }
         wanted.push(Wanted { name: name.clone(), value, how: How::Interpolate });
         return Ok(Expr::Column(Column::new_unqualified(name)));
     }
