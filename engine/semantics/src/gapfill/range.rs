@@ -45,7 +45,7 @@ pub fn is_simple(expr: &Expr) -> bool {
 }
 
 /// Start and finish may also depend on subqueries that run once.
-fn is_bound(expr: &Expr) -> bool {
+pub fn is_bound(expr: &Expr) -> bool {
     let mut simple = !expr.is_volatile() && !expr.any_column_refs();
     expr.apply(|part| {
         simple &= !matches!(

@@ -3,7 +3,7 @@
 
 use super::filling::{Fill, How};
 use super::node::{Bound, GapFill};
-use super::range::{bounds, column_of, is_null, is_simple};
+use super::range::{bounds, column_of, is_bound, is_null, is_simple};
 use super::{RANGE_HINT, invalid, neighbors};
 use crate::rules::with_schema_anew;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
@@ -194,15 +194,24 @@ fn marker_of(expr: &Expr) -> Option<String> {
 fn simple(expr: &Expr, what: &str) -> Result<()> {
     match is_simple(expr) {
         true => Ok(()),
-        false => Err(raise(invalid(format!("{what} must be a simple expression")))),
+        false if is_bound(expr) => {
+            Err(raise(Error::unsupported(format!("a subquery in the {what} of time_bucket_gapfill"))))
+        }
+        false => Err(raise(not_simple(what))),
     }
+}
+
+fn not_simple(what: &str) -> Error {
+    invalid(format!("{what} must be a simple expression"))
 }
 
 /// Start and finish as they are given, else as WHERE implies them.
 fn range_of(args: &[Expr], ts: &Expr, input: &LogicalPlan) -> Result<(Vec<Bound>, Vec<Bound>)> {
     let given = |index: usize, what: &str| -> Result<Option<Vec<Bound>>> {
         let Some(value) = args.get(index).filter(|arg| !is_null(arg)) else { return Ok(None) };
-        simple(value, what)?;
+        if !is_bound(value) {
+            return Err(raise(not_simple(what)));
+        }
         Ok(Some(vec![Bound { value: value.clone(), next: false }]))
     };
     let (start, finish) = (given(0, "start")?, given(1, "finish")?);
