@@ -140,9 +140,10 @@ impl<A> Halved<A> {
         let mut states =
             stored.iter().zip(&self.state_types).map(|(column, ty)| cast(column, ty)).collect::<Result<Vec<_>, _>>()?;
         match (self.function.aggregation.name.as_str(), &self.state_types[..]) {
-            // A count of 0 would be divided by.
+            // A count of 0 would be divided by. History may have either state without the other.
             ("avg", [DataType::UInt64, DataType::Float64 | DataType::Decimal128(..) | DataType::Decimal256(..)]) => {
                 states[0] = nullif(&states[0], &is_null(&states[1])?)?;
+                states[1] = nullif(&states[1], &is_null(&states[0])?)?;
             }
             ("count", _) | (_, [DataType::UInt64, ..]) => {
                 for state in states.iter_mut().filter(|state| state.null_count() > 0 && state.data_type().is_numeric())
