@@ -50,6 +50,7 @@ impl SqlState {
     pub const UNTRANSLATABLE_CHARACTER: SqlState = SqlState::new("22P05");
     pub const NOT_NULL_VIOLATION: SqlState = SqlState::new("23502");
     pub const UNIQUE_VIOLATION: SqlState = SqlState::new("23505");
+    pub const EXCLUSION_VIOLATION: SqlState = SqlState::new("23P01");
     pub const CHECK_VIOLATION: SqlState = SqlState::new("23514");
     pub const FOREIGN_KEY_VIOLATION: SqlState = SqlState::new("23503");
     pub const ACTIVE_SQL_TRANSACTION: SqlState = SqlState::new("25001");

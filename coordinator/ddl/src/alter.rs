@@ -178,7 +178,7 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &Alte
         },
         AlterTableOperation::RenameConstraint { old_name, new_name } => {
             let (old, new) = (fold(old_name), fold(new_name));
-            let is_index = table.indexes.iter().any(|index| index.name == old);
+            let is_index = table.indexes.iter().any(|index| index.name == old && !index.is_exclusion());
             let changes = renamed_part(table, &old, &new)?.filter(|_| !is_index);
             let missing = || {
                 let text = format!("constraint \"{old}\" for table \"{}\" does not exist", table.name);
@@ -194,6 +194,9 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &Alte
                 return session.change(CatalogChange::DropCheck { table: table.id, check: check.name.clone() }).await;
             }
             let name = fold(name);
+            if table.exclusion(&name).is_some() {
+                return session.change(CatalogChange::DropIndex { table: table.id, index: name }).await;
+            }
             if table.foreign_keys.iter().any(|key| key.name == name) {
                 return session.change(CatalogChange::DropForeignKey { table: table.id, key: name }).await;
             }
@@ -253,6 +256,12 @@ async fn add_constraint(
             foreign_keys::check_rows(session, table, &key).await?;
         }
         return session.change(CatalogChange::AddForeignKey { table: table.id, key }).await;
+    }
+    if let TableConstraint::Exclude(written) = constraint {
+        if not_valid {
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "EXCLUDE constraints cannot be marked NOT VALID"));
+        }
+        return super::exclusion::add(session, table.id, written).await;
     }
     let wanted = keys::of_constraint(constraint)?;
     if wanted.kind == KeyKind::Primary && table.primary_key().is_some() {

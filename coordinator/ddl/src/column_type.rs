@@ -278,6 +278,10 @@ async fn check_constraints(session: &mut dyn Context, before: &TableDef, column:
     for key in table.keys.iter().filter(|key| key.kind != KeyKind::Index && key.columns.contains(&column.id)) {
         keys::check_rows(session, table, key).await?;
     }
-
+    for index in &table.indexes {
+        if index.is_exclusion() && index.reads(column.id) {
+            super::exclusion::validate(session, table, index).await?;
+        }
+    }
     foreign_keys::check_column(session, table, column.id).await
 }

@@ -146,7 +146,8 @@ pub async fn comment_on(
                 false => {
                     let check = table.checks.iter().find(|check| check.name == *name).map(|check| check.oid);
                     let foreign = || table.foreign_keys.iter().find(|key| key.name == *name).map(|key| key.oid);
-                    check.or_else(foreign).or_else(|| table.key(name).map(|key| pgcatalog::constraint_of_key(key.oid)))
+                    let index = table.key(name).map(|key| key.oid).or(table.exclusion(name).map(|index| index.oid));
+                    check.or_else(foreign).or(index.map(pgcatalog::constraint_of_key))
                 }
             };
             let missing = || {

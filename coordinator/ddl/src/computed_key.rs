@@ -106,23 +106,17 @@ pub async fn copy(
     table: &mut TableDef,
     copy_of: &(dyn Fn(ColumnId) -> ColumnId + Sync),
 ) -> Result<()> {
-    for mut index in source.keys.iter().filter_map(KeyDef::index) {
-        for item in &mut index.items {
-            match item {
-                IndexItem::Column { column, .. } => *column = copy_of(*column),
-                IndexItem::Expression(stored) => *stored = stored.moved(copy_of)?,
-            }
-        }
-        let condition = index.condition.as_ref().map(|stored| stored.moved(copy_of)).transpose()?;
+    for index in source.keys.iter().filter_map(KeyDef::index) {
+        let index = index.moved(copy_of)?;
         let name = super::index::default_name(catalog, table, &index.items);
-        let index = IndexDef { oid: session.new_oid(), name, condition, ..index };
+        let index = IndexDef { oid: session.new_oid(), name, ..index };
         let key = key_of(session, table, index).await?;
         table.add_key(key);
     }
     Ok(())
 }
 
-fn checked_type(stored: &Stored, place: &str) -> Result<PgType> {
+pub fn checked_type(stored: &Stored, place: &str) -> Result<PgType> {
     if stored.reads_whole_row() {
         return Err(unserved("a unique key over a whole row"));
     }

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Job, Relation, Right};
 use cluster::txn::locks::Mode;
 use cluster::txn::{Cluster, Transaction};
-use definitions::{ChunkDef, ColumnDef, TableDef};
+use definitions::{ChunkDef, ColumnDef, IndexDef, TableDef};
 use planner::{Bindable, Engine, QueryContext};
 use proto::{ColumnId, Error, Result, Rng, SqlState, TableId, TimeRanges};
 use service::{Notice, OutputColumn, RowStream};
@@ -59,6 +59,9 @@ pub trait Context: Send + 'static {
 
     /// Stores the rows, and returns their number. No trigger or policy applies.
     async fn insert(&mut self, table: &TableDef, rows: RowStream) -> Result<u64>;
+
+    /// Fails with `23P01` if two rows of the table conflict under the exclusion constraint.
+    async fn validate_exclusion(&mut self, table: &TableDef, index: &IndexDef) -> Result<()>;
 
     /// Gives each row the default or the generated value of a column that was just added.
     async fn fill_column(&mut self, table: &TableDef, column: ColumnId) -> Result<()>;

@@ -53,7 +53,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateIndex) -> Result<&
         return Ok("CREATE INDEX");
     }
     let method = create.using.as_ref().map_or_else(|| "btree".to_owned(), |using| using.to_string().to_lowercase());
-    let index = IndexDef { oid: session.new_oid(), name: checked_name(name)?, method, items, condition };
+    let index =
+        IndexDef { oid: session.new_oid(), name: checked_name(name)?, method, items, condition, exclusion: Vec::new() };
     if !create.unique {
         session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
         session.notice(
@@ -103,7 +104,7 @@ async fn bound(
     }
 }
 
-fn item(value: Stored, given: &OrderByExpr) -> IndexItem {
+pub fn item(value: Stored, given: &OrderByExpr) -> IndexItem {
     let descending = given.options.sort == Some(OrderBySort::Desc);
     match value.expr().map(|expr| &expr.kind) {
         Ok(ExprKind::Parameter(at)) => IndexItem::Column {
@@ -115,7 +116,7 @@ fn item(value: Stored, given: &OrderByExpr) -> IndexItem {
     }
 }
 
-fn is_taken(catalog: &CatalogState, table: &TableDef, name: &str) -> bool {
+pub fn is_taken(catalog: &CatalogState, table: &TableDef, name: &str) -> bool {
     table.key(name).is_some()
         || catalog.has_key(&table.database, &table.schema, name)
         || catalog.relation(&table.database, &table.schema, name).is_some()
@@ -128,7 +129,7 @@ pub fn default_name(catalog: &CatalogState, table: &TableDef, items: &[IndexItem
 }
 
 /// As PostgreSQL calls a column of an index.
-fn name_of(table: &TableDef, item: &IndexItem) -> Option<String> {
+pub fn name_of(table: &TableDef, item: &IndexItem) -> Option<String> {
     match item {
         IndexItem::Column { column, .. } => table.column_by_id(*column).map(|column| column.name.clone()),
         IndexItem::Expression(stored) => Some(match stored.expr().map(|expr| &expr.kind) {
@@ -203,15 +204,15 @@ pub async fn drop(session: &mut dyn Context, name: &(Option<String>, String), if
         return skip_or(session, if_exists, missing);
     };
     session.check_owner_of("index", &name.1, &table.owner).await?;
-    let Some(key) = table.key(&name.1) else {
-        return session.change(CatalogChange::DropIndex { table: table.id, index: name.1.clone() }).await;
-    };
-    if key.kind != KeyKind::Index {
-        let constraint = format!("constraint {} on table {}", key.name, table.name);
-        let text = format!("cannot drop index {} because {constraint} requires it", key.name);
+    if table.key(&name.1).is_some_and(|key| key.kind != KeyKind::Index) || table.exclusion(&name.1).is_some() {
+        let constraint = format!("constraint {} on table {}", name.1, table.name);
+        let text = format!("cannot drop index {} because {constraint} requires it", name.1);
         return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text)
             .hint(format!("You can drop {constraint} instead.")));
     }
+    let Some(key) = table.key(&name.1) else {
+        return session.change(CatalogChange::DropIndex { table: table.id, index: name.1.clone() }).await;
+    };
     if foreign_keys::needs_key(&catalog, table, key) {
         let text = format!("cannot drop index {} because other objects depend on it", key.name);
         return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, text));

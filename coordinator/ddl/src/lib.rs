@@ -36,6 +36,7 @@ mod dependents;
 mod domain;
 mod drop;
 mod enumeration;
+mod exclusion;
 mod foreign_keys;
 mod former_views;
 mod function;

@@ -9,7 +9,9 @@ use catalog::{CatalogChange, Privilege, Relation, SequenceDef, temporary};
 use definitions::{CheckDef, ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, Outcome};
-use sqlparser::ast::{CascadeOption, CreateTable, OnCommit, Statement, Truncate, TruncateIdentityOption};
+use sqlparser::ast::{
+    CascadeOption, CreateTable, OnCommit, Statement, TableConstraint, Truncate, TruncateIdentityOption,
+};
 use std::sync::Arc;
 use syntax::parse::{Copied, LikeTable, TableOption, object_name};
 use types::PgType;
@@ -63,10 +65,12 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
         conditions.extend(checks::of_column(session, &catalog, ast, id_at(n))?);
         references.extend(foreign_keys::of_column(ast));
     }
+    let mut exclusions = Vec::new();
     for constraint in &create.constraints {
         match (checks::of_constraint(constraint), foreign_keys::of_constraint(constraint)) {
             (Some(check), _) => conditions.push(check),
             (_, Some(key)) => references.push(key.clone()),
+            _ if let TableConstraint::Exclude(written) = constraint => exclusions.push(written),
             (None, None) => wanted.push(keys::of_constraint(constraint)?),
         }
     }
@@ -89,6 +93,9 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     add(session, &table, sequences).await?;
     for key in known.foreign_keys {
         session.change(CatalogChange::AddForeignKey { table: table.id, key }).await?;
+    }
+    for written in exclusions {
+        Box::pin(super::exclusion::add(session, table.id, written)).await?;
     }
     if let Some(hypertable) = &hypertable {
         Box::pin(with_host(session, |host: &mut Host<'_>| hypertable.make(host, &table))).await?;
@@ -176,6 +183,7 @@ pub async fn create_like(session: &mut dyn Context, like: &LikeTable) -> Result<
     if copies(Copied::Indexes) {
         keys::of_table(session, &catalog, &mut table, keys::of_other(&source))?;
         super::computed_key::copy(session, &catalog, &source, &mut table, &copy_of).await?;
+        super::exclusion::copy(session, &catalog, &source, &mut table, &copy_of)?;
     }
     let sequences = sequence::of_table(session, &catalog, &mut table, numbers)?;
     add(session, &table, sequences).await?;

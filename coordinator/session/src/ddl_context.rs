@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use catalog::CatalogChange;
 use cluster::txn::locks::Mode;
 use ddl::{Caller, Commits, Context, Server, Upkeep};
-use definitions::TableDef;
+use definitions::{IndexDef, TableDef};
 use planner::{Bindable, ExplainOptions, QueryContext};
 use proto::{ColumnId, Result, TableId};
 use service::{Notice, OutputColumn, RowStream};
@@ -123,6 +123,10 @@ impl Context for Session {
 
     async fn insert(&mut self, table: &TableDef, rows: RowStream) -> Result<u64> {
         self.store_rows(table, rows).await
+    }
+
+    async fn validate_exclusion(&mut self, table: &TableDef, index: &IndexDef) -> Result<()> {
+        crate::write::validate_exclusion(self, table, index).await
     }
 
     async fn fill_column(&mut self, table: &TableDef, column: ColumnId) -> Result<()> {

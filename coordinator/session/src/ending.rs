@@ -51,6 +51,7 @@ impl Session {
     async fn before_commit(&mut self) -> Result<()> {
         temporary::run_on_commit(self).await?;
         Box::pin(write::run_deferred_checks(self, true)).await?;
+        write::check_exclusions(self, 0).await?;
         self.subscription.check_room()?;
         let engine = &self.server.engine;
         self.cursors.hold(|cursor| cursor.holdable, || engine.memory("rows of a cursor")).await

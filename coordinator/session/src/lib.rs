@@ -132,6 +132,7 @@ pub struct Session {
     unstored: Vec<proto::TableId>,
     /// Of the tables it wrote to last.
     rules: Vec<Arc<write::RowRules>>,
+    exclusion_plans: write::ExclusionPlans,
 }
 
 impl Session {

@@ -10,6 +10,7 @@ use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 
 use catalog::{CatalogState, Relation as Found};
+use cluster::txn::{Reads, Snapshot};
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -139,6 +140,16 @@ pub(super) async fn context(
     catalog: &Arc<CatalogState>,
     own: &LocalRelations,
 ) -> Result<(QueryContext, Arc<StatementRelations>)> {
+    let reads = session.reads().await;
+    context_noting(session, catalog, own, reads).await
+}
+
+async fn context_noting(
+    session: &mut Session,
+    catalog: &Arc<CatalogState>,
+    own: &LocalRelations,
+    reads: Option<Arc<Reads>>,
+) -> Result<(QueryContext, Arc<StatementRelations>)> {
     let settings = session.settings();
     let (snapshot, txn) = session.snapshot().await?;
     let host = StatementHost::new(System::new(session, catalog.clone()), txn);
@@ -151,7 +162,6 @@ pub(super) async fn context(
         host,
         chunks,
     );
-    let reads = session.reads().await;
     let mut own = session.parts.beside(own);
     own.extend_from_slice(&session.functions.transition);
     let relations = relations.with_sequences(session.sequences(catalog)).with_own(own);
@@ -199,6 +209,29 @@ pub(super) async fn rows_with(
 ) -> Result<(Arc<[OutputColumn]>, RowStream)> {
     let (stream, _) = start(session, plan, params, own, false).await?;
     Ok((plan.columns.clone().into(), stream))
+}
+
+/// As [`rows_with`], for the check of a constraint. It sees `snapshot` and all that the transaction has written, and does not count
+/// as a read of a SERIALIZABLE transaction. The plan reads only `own`, and does not call the session.
+pub(super) async fn rows_at(
+    session: &mut Session,
+    plan: &QueryPlan,
+    params: &[ScalarValue],
+    own: &LocalRelations,
+    snapshot: Arc<Snapshot>,
+) -> Result<RowStream> {
+    let catalog = session.catalog().await;
+    let txn = session.transaction().lock().await.own_changes().await?;
+    let (context, relations) = context_noting(session, &catalog, own, None).await?;
+    let context = QueryContext { snapshot: snapshot.seq(), txn, ..context };
+    let mut stream = session.server.engine.run(&plan.prepared, params, &context).await?.stream;
+    if relations.replicas.has_alternatives() {
+        stream = with_failover(stream, &session.server, &plan.prepared, params, context);
+    }
+    let stream = stream.inspect(move |_| {
+        let _kept = &snapshot;
+    });
+    Ok(stream.boxed())
 }
 
 /// A stream cannot borrow the session, so a plan that calls it is run here for as long as it may do that. `is_alone`: the query

@@ -369,6 +369,7 @@ impl SqlServer {
             unstored: Vec::new(),
             bodies: Default::default(),
             rules: Vec::new(),
+            exclusion_plans: write::ExclusionPlans::default(),
             parts: write::WithParts::default(),
         })
     }

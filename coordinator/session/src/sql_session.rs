@@ -101,6 +101,10 @@ impl SqlSession for Session {
                 self.refresh().await?;
             }
             self.enter();
+            if !dispatch::leaves_failed_block(&parsed.command) {
+                // The rows of a COPY are still unchecked.
+                write::check_exclusions(self, 0).await?;
+            }
             if !dispatch::leaves_failed_block(&parsed.command) && !self.fired.lock().is_empty() {
                 // Of a COPY, which the session had no part in.
                 Box::pin(write::run_deferred_checks(self, false)).await?;

@@ -15,6 +15,7 @@ pub mod chunk;
 pub mod computed_key;
 pub mod continuous;
 mod date_parsing;
+mod exclusion;
 pub mod partition;
 pub mod placement;
 pub mod policy;
@@ -24,6 +25,7 @@ pub mod view;
 
 pub use chunk::{ChunkDef, Replica, ReplicaState};
 pub use date_parsing::DateParsingContext;
+pub use exclusion::ExclusionOperator;
 pub use settings::{AggregateUse, Settings, Shuffling};
 pub use table::{
     CheckDef, ColumnDef, ColumnSource, Compression, Dimension, Firing, ForeignKeyDef, Hypertable, IndexDef, IndexItem,

@@ -1,6 +1,7 @@
 //! Tables as the planner, the catalog and the ingest path see them: columns and partitioning. Plain descriptions;
 //! who may change them is the catalog's business.
 
+use crate::ExclusionOperator;
 use crate::computed_key::ComputedKey;
 use arrow::array::ArrayRef;
 use arrow::datatypes::{Field, Schema, SchemaRef};
@@ -190,7 +191,14 @@ impl KeyDef {
     /// What one that is computed was asked to be.
     pub fn index(&self) -> Option<IndexDef> {
         let ComputedKey { items, condition, .. } = self.computed.clone()?;
-        Some(IndexDef { oid: self.oid, name: self.name.clone(), method: "btree".to_owned(), items, condition })
+        Some(IndexDef {
+            oid: self.oid,
+            name: self.name.clone(),
+            method: "btree".to_owned(),
+            items,
+            condition,
+            exclusion: Vec::new(),
+        })
     }
 }
 
@@ -249,6 +257,33 @@ pub struct IndexDef {
     pub items: Vec<IndexItem>,
     /// Of a partial index.
     pub condition: Option<Stored>,
+    /// An `EXCLUDE` constraint has an operator for each item. There are no two rows for which all of them hold.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exclusion: Vec<ExclusionOperator>,
+}
+
+impl IndexDef {
+    /// Whether an item or the condition depends on the column.
+    pub fn reads(&self, id: ColumnId) -> bool {
+        self.items.iter().any(|item| matches!(item, IndexItem::Column { column, .. } if *column == id))
+            || self.items.iter().filter_map(IndexItem::expression).chain(&self.condition).any(|stored| stored.reads(id))
+    }
+
+    /// The same index on another table. `copy_of` gives that table's column for each of this one's.
+    ///
+    /// # Errors
+    /// For an expression that is not bound.
+    pub fn moved(&self, copy_of: &dyn Fn(ColumnId) -> ColumnId) -> proto::Result<IndexDef> {
+        let condition = self.condition.as_ref().map(|stored| stored.moved(copy_of)).transpose()?;
+        let mut index = IndexDef { condition, ..self.clone() };
+        for item in &mut index.items {
+            match item {
+                IndexItem::Column { column, .. } => *column = copy_of(*column),
+                IndexItem::Expression(stored) => *stored = stored.moved(copy_of)?,
+            }
+        }
+        Ok(index)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -397,6 +432,7 @@ impl TableDef {
         (&self.checks, &self.triggers, &self.security) == (&other.checks, &other.triggers, &other.security)
             && (&self.foreign_keys, &self.referenced_by) == (&other.foreign_keys, &other.referenced_by)
             && self.partition == other.partition
+            && self.exclusions().eq(other.exclusions())
     }
 
     pub fn column(&self, name: &str) -> Option<&ColumnDef> {

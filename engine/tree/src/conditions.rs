@@ -17,6 +17,7 @@ const CONDITIONS: &[(&str, &str)] = &[
     ("duplicate_object", "42710"),
     ("duplicate_schema", "42P06"),
     ("duplicate_table", "42P07"),
+    ("exclusion_violation", "23P01"),
     ("feature_not_supported", "0A000"),
     ("foreign_key_violation", "23503"),
     ("insufficient_privilege", "42501"),

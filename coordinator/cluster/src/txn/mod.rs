@@ -16,7 +16,7 @@
 //! `key_cache` remembers keys that tables have, for the checks of foreign keys.
 //!
 //! Whoever meets rows that another transaction changes waits for its end in `locks`, where table and advisory locks are,
-//! too.
+//! too. `unchecked` has the rows that exclusion constraints have yet to admit.
 //!
 //! What comes next is decided without I/O, in `commit::core` and `handshake::core`: inputs in, what is to be done out
 //! (`golden/` has scripts of both). The files beside them carry it out. `simulation/` (tests only) runs the same cores with
@@ -68,6 +68,7 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 mod transaction;
+mod unchecked;
 mod writes;
 
 pub use backup::CatalogBackup;

@@ -73,6 +73,10 @@ impl Transaction {
             }
         };
         self.staging.discard(savepoint.sub).await?;
+        self.unchecked.retain(|write| write.sub < savepoint.sub);
+        if let Some(held) = &mut self.key_ranges {
+            held.release_since(savepoint.sub);
+        }
         self.cluster.locks.give_up_rows(self.id.number);
         self.turns.clear();
         self.view = view;

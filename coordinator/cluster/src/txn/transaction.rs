@@ -4,13 +4,14 @@ use super::cluster::Cluster;
 use super::history::Moment;
 use super::key_cache::OwnKeys;
 use super::listing::Phase;
-use super::locks::{Owner, RowName, RowTurn, Waiter};
+use super::locks::{KeyRangeLocks, Owner, RowName, RowTurn, Waiter};
 use super::log::unknown_outcome;
 use super::repeats::KEY_BYTES_MAX;
 use super::replicas::{Entry, Touched};
 use super::savepoint::Journal;
 use super::sequence::Snapshot;
 use super::serializable::Reads;
+use super::unchecked::UncheckedWrite;
 use crate::ingest::Staging;
 use catalog::{CatalogChange, CatalogState};
 use chrono::DateTime;
@@ -31,7 +32,7 @@ pub struct Transaction {
     pub(super) cluster: Arc<Cluster>,
     pub(super) id: TxnId,
     /// Who takes locks for it.
-    owner: Owner,
+    pub(super) owner: Owner,
     snapshot: Arc<Snapshot>,
     /// The newest when the snapshot was taken.
     pub(super) base: Arc<CatalogState>,
@@ -66,6 +67,9 @@ pub struct Transaction {
     pub(super) staging: Staging,
     /// In the queues at rows that it holds. They are released with its locks.
     pub(super) turns: Vec<RowTurn>,
+    /// Its writes to tables with exclusion constraints, and its locks on their keys.
+    pub(super) unchecked: Vec<UncheckedWrite>,
+    pub(super) key_ranges: Option<KeyRangeLocks>,
     /// It need not be durable when `commit` returns.
     pub(super) asynchronous: bool,
     /// It has a client's writes, which must not commit during a restore. The cluster's own upkeep may.
@@ -122,6 +126,8 @@ impl Transaction {
             reads: None,
             key: None,
             ended: false,
+            unchecked: Vec::new(),
+            key_ranges: None,
             dropped: false,
             cluster,
         }
@@ -187,14 +193,7 @@ impl Transaction {
         let snapshot = self.cluster.sequence.read();
         let base = self.cluster.catalog.current();
         if !Arc::ptr_eq(&base, &self.base) {
-            self.view = match self.changes.is_empty() {
-                true => Arc::clone(&base),
-                false => {
-                    let mut view = CatalogState::clone(&base);
-                    view.apply_commit(base.seq(), &self.changes)?;
-                    Arc::new(view)
-                }
-            };
+            self.view = self.view_over(&base)?;
             self.base = base;
         }
         self.snapshot = snapshot;
@@ -210,6 +209,25 @@ impl Transaction {
         self.refresh()?;
         let Some(reads) = &self.reads else { return Ok(()) };
         self.cluster.changes.lock().check(reads, snapshot.seq(), &base, &self.base)
+    }
+
+    /// The snapshot and the catalog that `refresh` would give it. It keeps its own.
+    ///
+    /// # Errors
+    /// As `refresh`.
+    pub fn newest(&self) -> Result<(Arc<Snapshot>, Arc<CatalogState>)> {
+        let snapshot = self.cluster.sequence.read();
+        let base = self.cluster.catalog.current();
+        Ok((snapshot, if Arc::ptr_eq(&base, &self.base) { Arc::clone(&self.view) } else { self.view_over(&base)? }))
+    }
+
+    fn view_over(&self, base: &Arc<CatalogState>) -> Result<Arc<CatalogState>> {
+        if self.changes.is_empty() {
+            return Ok(Arc::clone(base));
+        }
+        let mut view = CatalogState::clone(base);
+        view.apply_commit(base.seq(), &self.changes)?;
+        Ok(Arc::new(view))
     }
 
     /// The table as this transaction found it and as it is now, if another has changed it since.
@@ -318,6 +336,9 @@ impl Transaction {
     /// # Errors
     /// Nothing happened; except under 08007, where it is not known.
     pub async fn commit(mut self) -> Result<CommitSeq> {
+        if !self.unchecked.is_empty() {
+            return Err(Error::internal("rows were not checked against an exclusion constraint"));
+        }
         self.note_new_sequences()?;
         if !self.has_changes() {
             let snapshot = self.snapshot.seq();
@@ -397,6 +418,7 @@ impl Transaction {
     /// Releases its locks. Snapshots must already show whatever it has committed.
     pub(super) fn unlock(&mut self) {
         self.turns.clear();
+        self.key_ranges = None;
         self.cluster.locks.end(self.id.number, self.owner);
     }
 }
@@ -441,6 +463,8 @@ impl Drop for Transaction {
             reads: None,
             key: None,
             ended: false,
+            unchecked: Vec::new(),
+            key_ranges: None,
             dropped: true,
         };
         let cluster = Arc::clone(&self.cluster);

@@ -53,7 +53,9 @@ impl Transaction {
         ranked: bool,
         blocks: &mut Blocks,
     ) -> Result<()> {
-        let batch = self.cluster.with_computed_keys(table, ingest::check(table, batch)?).await?;
+        let batch = ingest::check(table, batch)?;
+        self.note_unchecked(table, &batch);
+        let batch = self.cluster.with_computed_keys(table, batch).await?;
         let referenced = (!table.referenced_by.is_empty()).then(|| batch.clone());
         let routed = ingest::route(table, batch, &mut |time, slot| self.chunk_for(table, time, slot))?;
         if let Some(rows) = referenced {

@@ -136,10 +136,14 @@ fn relation_name(catalogs: &Catalogs, oid: &Value, only_if_needed: bool) -> Stri
     schema.map_or(name.clone(), |schema| format!("{}.{name}", quote_ident(schema.as_str())))
 }
 
-fn index_definition(catalogs: &Catalogs, oid: &Value, column: i64, pretty: bool) -> Value {
+fn find_index(catalogs: &Catalogs, oid: &Value) -> Option<(Arc<TableDef>, Index)> {
     let is_it = |index: &Index| Some(i64::from(index.oid)) == oid.as_int();
     let of = |table: Arc<TableDef>| indexes(&table).into_iter().find(is_it).map(|index| (table, index));
-    let Some((table, index)) = catalogs.system().tables().into_iter().find_map(of) else {
+    catalogs.system().tables().into_iter().find_map(of)
+}
+
+fn index_definition(catalogs: &Catalogs, oid: &Value, column: i64, pretty: bool) -> Value {
+    let Some((table, index)) = find_index(catalogs, oid) else {
         return Value::Null;
     };
     match usize::try_from(column) {
@@ -199,6 +203,12 @@ fn constraint_definition(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Valu
     }
     if of("contype").as_str() == "c" {
         return Value::opt_text(check_condition(catalogs, oid, pretty).map(|condition| format!("CHECK ({condition})")));
+    }
+    if of("contype").as_str() == "x" {
+        let found = find_index(catalogs, &of("conindid"));
+        return Value::opt_text(
+            found.and_then(|(table, index)| index.exclusion_definition(catalogs.system(), &table, pretty)),
+        );
     }
     let kind = if of("contype").as_str() == "p" { "PRIMARY KEY" } else { "UNIQUE" };
     let index = of("conindid");

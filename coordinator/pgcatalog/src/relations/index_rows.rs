@@ -31,6 +31,7 @@ pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("indnkeyatts", Value::Int(count)),
                 ("indisunique", Value::Bool(index.key.is_some())),
                 ("indisprimary", Value::Bool(index.key == Some(KeyKind::Primary))),
+                ("indisexclusion", Value::Bool(index.is_exclusion())),
                 ("indimmediate", Value::Bool(true)),
                 ("indisvalid", Value::Bool(true)),
                 ("indisready", Value::Bool(true)),

@@ -326,7 +326,7 @@ fn defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows
 }
 
-/// PRIMARY KEY, UNIQUE, CHECK and FOREIGN KEY.
+/// PRIMARY KEY, UNIQUE, EXCLUDE, CHECK and FOREIGN KEY.
 fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let schemas = Names::schemas(catalog);
     let mut rows = Vec::new();
@@ -337,6 +337,7 @@ fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             let kind = match index.key {
                 Some(KeyKind::Primary) => 'p',
                 Some(KeyKind::Unique) => 'u',
+                None if index.is_exclusion() => 'x',
                 Some(KeyKind::Index) | None => continue,
             };
             rows.push(fill.row([

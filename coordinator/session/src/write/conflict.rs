@@ -8,6 +8,7 @@
 use super::assign::RowCoercion;
 use super::computed::{RowRules, begin, refer};
 use super::conflict_join::{Sides, only_if};
+use super::exclusions::Arbiter;
 use super::expressions::{incoming, internal, numbered, numbers};
 use super::foreign_keys::take_away;
 use super::row_checks::RowChecks;
@@ -26,7 +27,7 @@ use cluster::ingest;
 use cluster::ingest::Addresses;
 use datafusion::scalar::ScalarValue;
 use definitions::policy::PolicyCommand;
-use definitions::{ColumnSource, KeyDef, TableDef};
+use definitions::{ColumnSource, IndexDef, KeyDef, TableDef};
 use futures::StreamExt;
 use lowering::Evaluator;
 use planner::target::Narrowing;
@@ -44,6 +45,8 @@ const ROW_FROM: usize = 5;
 pub struct Conflict {
     /// Each with the query that finds the rows it meets.
     arbiters: Vec<(KeyDef, QueryPlan)>,
+    /// The exclusion constraints that are arbiters. Only DO NOTHING has any.
+    exclusions: Vec<IndexDef>,
     /// The query that evaluates WHERE and finds the rows as they are. The arbiter's query then computes SET only for the rows
     /// that have passed. Under row security its errors could show other rows' values; and a WHERE that is volatile or has a
     /// sub-query is not to be repeated for each column.
@@ -97,7 +100,8 @@ impl Conflict {
             let query = Arc::new(sides.join(key, values.clone())?);
             arbiters.push((key.clone(), query::prepare_bindable(session, query, &own).await?));
         }
-        Ok(Conflict { arbiters, screen, keyed, updates: update.is_some(), sets_key, event })
+        let exclusions = table.exclusions().filter(|index| conflict.arbiters.contains(&index.oid)).cloned().collect();
+        Ok(Conflict { arbiters, exclusions, screen, keyed, updates: update.is_some(), sets_key, event })
     }
 
     pub fn queries(&self) -> impl Iterator<Item = &QueryPlan> {
@@ -116,13 +120,17 @@ impl Conflict {
 
     /// Whether this looked for rows of the key. A row that DO UPDATE gave another key may violate it all the same.
     pub fn arbitrates(&self, key: &str) -> bool {
-        !self.sets_key && self.arbiters.iter().any(|(arbiter, _)| arbiter.name == key)
+        !self.sets_key && self.arbiter_names().any(|name| name == key)
+    }
+
+    fn arbiter_names(&self) -> impl Iterator<Item = &String> {
+        self.arbiters.iter().map(|(key, _)| &key.name).chain(self.exclusions.iter().map(|index| &index.name))
     }
 
     /// For EXPLAIN.
     pub fn tell(&self, node: &mut PlanNode) {
         node.tell_text("Conflict Resolution", if self.updates { "UPDATE" } else { "NOTHING" });
-        let names = self.arbiters.iter().map(|(key, _)| key.name.clone()).collect::<Vec<_>>();
+        let names = self.arbiter_names().cloned().collect::<Vec<_>>();
         if !names.is_empty() {
             node.tell("Conflict Arbiter Indexes", Value::List(names));
         }
@@ -143,7 +151,11 @@ impl Conflict {
         let keyed = RecordBatch::try_new(self.keyed.schema(), keyed.columns().to_vec()).map_err(internal)?;
         let written = match self.updates {
             false => {
-                let wanted = self.without_conflict(session, target, &keyed, params).await?;
+                let mut exclusions = Vec::new();
+                for index in &self.exclusions {
+                    exclusions.push(Box::pin(Arbiter::new(session, table, index, &rows)).await?);
+                }
+                let wanted = self.without_conflict(session, target, &keyed, exclusions, params).await?;
                 let rows = taken(&rows, &wanted)?;
                 Written::all_new(rows)
             }
@@ -169,6 +181,7 @@ impl Conflict {
         session: &mut Session,
         target: &Target,
         rows: &RecordBatch,
+        mut exclusions: Vec<Arbiter>,
         params: &[ScalarValue],
     ) -> Result<UInt32Array> {
         let mut meets = vec![false; rows.num_rows()];
@@ -183,10 +196,11 @@ impl Conflict {
         for (row, meets) in meets.into_iter().enumerate() {
             let before =
                 keys.iter().any(|(values, seen)| values[row].as_ref().is_some_and(|value| seen.contains(value)));
-            if meets || before {
+            if meets || before || exclusions.iter().any(|arbiter| arbiter.rejects(row)) {
                 continue;
             }
             keys.iter_mut().for_each(|(values, seen)| seen.extend(values[row].clone()));
+            exclusions.iter_mut().for_each(|arbiter| arbiter.admit(row));
             wanted.push(row as u32);
         }
         Ok(wanted.into())

@@ -55,6 +55,7 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
     // What is computed of rows is computed for each statement. A row must not refer to that of a later statement.
     if super::constants::rows_count(insert) != 1
         || plan.target.table.security.is_enabled
+        || plan.target.table.has_exclusions()
         || plan.target.table.foreign_keys.iter().any(|key| key.references == plan.target.table.id)
         || RowRules::exist(&plan.target.table, Some(&Event::INSERT))
     {

@@ -12,6 +12,7 @@
 //! | `assign`, `expressions` | bring values to their stored form; compute expressions over rows |
 //! | `computed`, `triggers`, `row_checks` | generated columns and checks; triggers; policies |
 //! | `foreign_keys`, `pending_keys`, `key_lookups`, `referring_rows`, `timing` | foreign keys, their queries and actions, SET CONSTRAINTS |
+//! | `exclusions` | exclusion constraints |
 //! | `rerun`, `row_key`, `autocommit` | repeat what lost a race; avoid most races; the only statement of a transaction |
 //!
 //! Invariants
@@ -32,6 +33,7 @@ mod computed;
 mod conflict;
 mod conflict_join;
 mod constants;
+mod exclusions;
 mod expressions;
 mod fill;
 mod foreign_keys;
@@ -59,6 +61,7 @@ mod with;
 pub(super) use assign::{RowCoercion, fitted, target_columns};
 pub(super) use autocommit::Autocommit;
 pub(super) use computed::RowRules;
+pub(super) use exclusions::{ExclusionPlans, check_exclusions, validate_exclusion};
 pub(super) use expressions::RowExpressions;
 pub(super) use pending_keys::PendingKeys;
 pub(super) use plan::{WritePlan, plan_of, prepare, prepare_in};
@@ -144,6 +147,7 @@ async fn run_as(
     }
     let mut start = Start::from_here(session, renewed.as_ref().unwrap_or(plan).never_races()).await?;
     session.begin_alone(renewed.as_ref().unwrap_or(plan)).await;
+    let first_write = session.transaction().lock().await.unchecked_count();
     let prepared = plan;
     loop {
         let plan = renewed.as_ref().unwrap_or(prepared);
@@ -160,6 +164,10 @@ async fn run_as(
             Ok(done) => Box::pin(foreign_keys::check_pending(session, false)).await.map(|()| done),
             Err(error) => Err(error),
         };
+        let done = match done {
+            Ok(done) => check_exclusions(session, first_write).await.map(|()| done),
+            Err(error) => Err(error),
+        };
         match done {
             Ok(done) => {
                 if turn.is_some() && done.rows > 0 {
@@ -174,7 +182,8 @@ async fn run_as(
             Err(error) => {
                 session.pending_keys.lock().forget_statement();
                 session.fired.lock().clear();
-                start.again(session, error, plan.upserts()).await.map_err(|error| plan.blamed(error))?;
+                let may_have_raced = plan.may_have_raced(&error);
+                start.again(session, error, may_have_raced).await.map_err(|error| plan.blamed(error))?;
                 if let Some(statement) = statement {
                     renew(session, statement, prepared, &mut renewed).await?;
                 }

@@ -194,31 +194,37 @@ impl WritePlan {
 
     /// It only adds rows, and none of them can be somebody else's too.
     pub(super) fn never_races(&self) -> bool {
-        matches!(&self.action, Action::Insert(plan) if plan.target.table.keys.is_empty() && plan.target.table.triggers.is_empty())
+        !self.table().has_exclusions()
+            && matches!(&self.action, Action::Insert(plan) if plan.target.table.keys.is_empty() && plan.target.table.triggers.is_empty())
     }
 
-    /// Actions of foreign keys, or triggers, may write when it is done.
+    /// Actions of foreign keys, or triggers, may write when it is done, or exclusion constraints read what it wrote.
     pub(super) fn has_followers(&self) -> bool {
         let table = self.table();
         let only_adds = self.writing() == Writing::Insert && !self.upserts();
-        !only_adds && !table.referenced_by.is_empty() || !table.triggers.is_empty()
+        !only_adds && !table.referenced_by.is_empty() || !table.triggers.is_empty() || table.has_exclusions()
     }
 
     pub(super) fn upserts(&self) -> bool {
         matches!(&self.action, Action::Insert(plan) if plan.may_conflict())
     }
 
-    /// An equal key that ON CONFLICT did not find was added by a transaction it could not see.
+    /// Whether ON CONFLICT may avoid this violation of a constraint if it looks again.
+    pub(super) fn may_have_raced(&self, error: &Error) -> bool {
+        if error.code == SqlState::EXCLUSION_VIOLATION { self.violates_arbiter(error) } else { self.upserts() }
+    }
+
+    fn violates_arbiter(&self, error: &Error) -> bool {
+        [SqlState::UNIQUE_VIOLATION, SqlState::EXCLUSION_VIOLATION].contains(&error.code)
+            && matches!((&self.action, error.violates()), (Action::Insert(plan), Some(key)) if plan.looked_for(key))
+    }
+
+    /// A conflicting row that ON CONFLICT did not find was added by a transaction it could not see.
     pub(super) fn blamed(&self, error: Error) -> Error {
-        match &self.action {
-            Action::Insert(plan)
-                if error.code == SqlState::UNIQUE_VIOLATION
-                    && error.violates().is_some_and(|key| plan.looked_for(key)) =>
-            {
-                let text = "could not serialize access due to concurrent update";
-                Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("The transaction might succeed if retried.")
-            }
-            _ => error,
+        if !self.violates_arbiter(&error) {
+            return error;
         }
+        let text = "could not serialize access due to concurrent update";
+        Error::new(SqlState::SERIALIZATION_FAILURE, text).hint("The transaction might succeed if retried.")
     }
 }

@@ -70,7 +70,9 @@ impl Start {
         let may_look_anew = session.may_look_anew();
         let lost = match error.code {
             SqlState::SERIALIZATION_FAILURE => may_look_anew && self.races < RACES_MAX,
-            SqlState::UNIQUE_VIOLATION => upserts && may_look_anew && self.races < DUPLICATES_MAX,
+            SqlState::UNIQUE_VIOLATION | SqlState::EXCLUSION_VIOLATION => {
+                upserts && may_look_anew && self.races < DUPLICATES_MAX
+            }
             SqlState::DEADLOCK_DETECTED if self.place == Some(Savepoint::START) => self.deadlocks < OWN_DEADLOCKS_MAX,
             SqlState::DEADLOCK_DETECTED => self.deadlocks < DEADLOCKS_MAX,
             _ => false,

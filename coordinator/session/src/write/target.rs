@@ -87,12 +87,24 @@ pub fn for_binder(table: &TableDef) -> binder::Table {
         oid: key.oid,
         name: key.name.clone(),
         is_constraint: key.kind != KeyKind::Index,
+        is_exclusion: false,
         columns: ids().filter(|id| key.columns.contains(id)).collect(),
         expressions: key.computed.iter().flat_map(|computed| computed.expressions().cloned()).collect(),
         condition: key.computed.as_ref().and_then(|computed| computed.condition.clone()),
         reads: ids().filter(|id| key.reads(*id)).collect(),
     };
-    let (columns, keys) = (table.columns.iter().map(column).collect(), table.keys.iter().map(key).collect());
+    let exclusions = table.exclusions().map(|index| TableKey {
+        oid: index.oid,
+        name: index.name.clone(),
+        is_constraint: true,
+        is_exclusion: true,
+        columns: Vec::new(),
+        expressions: Vec::new(),
+        condition: None,
+        reads: ids().filter(|id| index.reads(*id)).collect(),
+    });
+    let columns = table.columns.iter().map(column).collect();
+    let keys = table.keys.iter().map(key).chain(exclusions).collect();
     binder::Table { id: table.id, schema: table.schema.clone(), name: table.name.clone(), columns, keys }
 }
 

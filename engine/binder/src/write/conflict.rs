@@ -29,6 +29,9 @@ impl Binder<'_> {
         }
         let update = match &written.action {
             OnConflictAction::DoNothing => None,
+            OnConflictAction::DoUpdate(_) if keys.iter().any(|key| key.is_exclusion) => {
+                return Err(errors::wrong_object("ON CONFLICT DO UPDATE not supported with exclusion constraints"));
+            }
             OnConflictAction::DoUpdate(_) if keys.len() > 1 => {
                 return Err(Error::unsupported("ON CONFLICT DO UPDATE that means several partial unique indexes"));
             }

@@ -42,13 +42,15 @@ pub enum Generation {
     Computed,
 }
 
-/// A unique key.
+/// A unique key or an exclusion constraint.
 #[derive(Debug, Clone)]
 pub struct TableKey {
     pub oid: u32,
     pub name: String,
     /// It is more than an index.
     pub is_constraint: bool,
+    /// ON CONFLICT never infers an exclusion constraint, so its columns, expressions and condition are left out.
+    pub is_exclusion: bool,
     pub columns: Vec<ColumnId>,
     pub expressions: Vec<Stored>,
     /// Of a partial index.

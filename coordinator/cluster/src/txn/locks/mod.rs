@@ -3,13 +3,16 @@
 //! are known, and a deadlock is found as it comes about.
 //!
 //! `core` decides who may go on, `waiter` repeats the calls that were refused, `row_queues` saves most of these at hot rows. Nothing of it is on disk: transactions and
-//! sessions end with their coordinator.
+//! sessions end with their coordinator. `key_ranges` has the locks of exclusion constraints.
 
 pub(super) mod core;
+mod key_ranges;
 mod row_queues;
 mod waiter;
 
 pub use self::core::{AdvisoryKey, Mode, Object, Owner, Term, Wanted};
+pub use key_ranges::KeyRange;
+pub(super) use key_ranges::KeyRangeLocks;
 pub use row_queues::{RowName, RowTurn};
 pub(crate) use waiter::Waiter;
 
@@ -31,6 +34,7 @@ const NAMELESS: u64 = 1 << 32;
 pub struct Locks {
     state: Mutex<State>,
     nameless: AtomicU64,
+    key_ranges: key_ranges::LockedRanges,
     pub row_queues: Arc<row_queues::RowQueues>,
 }
 

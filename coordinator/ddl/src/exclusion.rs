@@ -1,0 +1,170 @@
+//! `EXCLUDE` constraints in CREATE TABLE and ALTER TABLE. Each is stored as an index with an operator for each item, and the session
+//! enforces it.
+
+use super::columns::{checked_name, unserved};
+use super::computed_key::checked_type;
+use super::definition::{bind, of_table};
+use super::index::{is_taken, item, name_of};
+use super::keys;
+use super::names::free_name;
+use crate::Context;
+use binder::Definition;
+use catalog::{CatalogChange, CatalogState};
+use cluster::txn::locks::Mode;
+use definitions::{ExclusionOperator, IndexDef, IndexItem, TableDef};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
+use sqlparser::ast::{DeferrableInitial, ExcludeConstraint, ExcludeConstraintOperator, Expr};
+use std::sync::Arc;
+use syntax::parse::fold;
+use tree::Stored;
+use tree::signatures::resolve_operator;
+use types::PgType;
+
+/// Adds the constraint to a table that is in the catalog.
+///
+/// # Errors
+/// As [`validate`]; for names that do not exist or are taken.
+pub async fn add(session: &mut dyn Context, table: TableId, written: &ExcludeConstraint) -> Result<()> {
+    let method = written.index_method.as_ref().map_or_else(|| "btree".to_owned(), fold);
+    check_clauses(written, &method)?;
+    let before = current(session, table).await?;
+    session.exclude_writers(&before, Mode::ShareRowExclusive).await?;
+    let table = current(session, table).await?;
+    if table.is_partitioned() {
+        return Err(Error::new(
+            SqlState::FEATURE_NOT_SUPPORTED,
+            "exclusion constraints are not supported on partitioned tables",
+        ));
+    }
+    let (mut items, mut exclusion) = (Vec::new(), Vec::new());
+    for element in &written.elements {
+        let given = &element.column.column;
+        if let Expr::Identifier(name) = &given.expr
+            && table.column(&fold(name)).is_none()
+        {
+            let message = format!("column \"{}\" named in key does not exist", fold(name));
+            return Err(Error::new(SqlState::UNDEFINED_COLUMN, message));
+        }
+        items.push(item(bind(session, of_table(&table), &given.expr, Definition::IndexExpression).await?, given));
+        exclusion.push(operator(&element.operator)?);
+    }
+    let condition = match &written.where_clause {
+        Some(condition) => Some(bind(session, of_table(&table), condition, Definition::IndexPredicate).await?),
+        None => None,
+    };
+    let name = match &written.name {
+        Some(name) => checked_name(fold(name))?,
+        None => default_name(&*session.catalog().await, &table, &items),
+    };
+    if table.checks.iter().any(|check| check.name == name) || table.foreign_keys.iter().any(|key| key.name == name) {
+        let message = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
+        return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
+    }
+    let index = IndexDef { oid: session.new_oid(), name, method, items, condition, exclusion };
+    validate(session, &table, &index).await?;
+    session.change(CatalogChange::AddIndex { table: table.id, index }).await
+}
+
+/// Checks the types of a constraint, and the rows of its table, whose writers are locked out.
+///
+/// # Errors
+/// `23P01` for rows that conflict, `42883` for an operator that does not exist, `42P17` for an expression that is not immutable.
+pub async fn validate(session: &mut dyn Context, table: &TableDef, index: &IndexDef) -> Result<()> {
+    if let Some(condition) = &index.condition {
+        type_of(condition, "index predicate")?;
+    }
+    for (item, operator) in index.items.iter().zip(&index.exclusion) {
+        let ty = match item {
+            IndexItem::Column { column, .. } => {
+                table.column_by_id(*column).expect("it was bound over the table").ty.clone()
+            }
+            IndexItem::Expression(stored) => type_of(stored, "index expression")?,
+        };
+        match operator {
+            ExclusionOperator::Equals => keys::check_type(&ty)?,
+            ExclusionOperator::Overlaps => check_overlaps(&ty, &index.method)?,
+        }
+    }
+    if index.exclusion.iter().filter(|operator| **operator == ExclusionOperator::Overlaps).count() > 1 {
+        return Err(unserved("an exclusion constraint with more than one &&"));
+    }
+    session.validate_exclusion(table, index).await
+}
+
+/// `LIKE … INCLUDING INDEXES`. `copy_of` gives the new table's column for one of the source.
+///
+/// # Errors
+/// For an expression that is not bound.
+pub fn copy(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    source: &TableDef,
+    table: &mut TableDef,
+    copy_of: &dyn Fn(ColumnId) -> ColumnId,
+) -> Result<()> {
+    for index in source.exclusions() {
+        let index = index.moved(copy_of)?;
+        let name = default_name(catalog, table, &index.items);
+        table.indexes.push(IndexDef { oid: session.new_oid(), name, ..index });
+    }
+    Ok(())
+}
+
+async fn current(session: &mut dyn Context, table: TableId) -> Result<Arc<TableDef>> {
+    session.catalog().await.table_by_id(table).cloned().ok_or_else(|| catalog::errors::changed_meanwhile("the table"))
+}
+
+fn default_name(catalog: &CatalogState, table: &TableDef, items: &[IndexItem]) -> String {
+    let names = items.iter().filter_map(|item| name_of(table, item)).collect::<Vec<_>>();
+    free_name(&table.name, &names, "excl", |name| is_taken(catalog, table, name) || table.exclusion(name).is_some())
+}
+
+fn check_clauses(written: &ExcludeConstraint, method: &str) -> Result<()> {
+    let is_deferrable = (written.characteristics.as_ref())
+        .is_some_and(|given| given.deferrable == Some(true) || given.initially == Some(DeferrableInitial::Deferred));
+    match method {
+        _ if is_deferrable => Err(unserved("a DEFERRABLE exclusion constraint")),
+        _ if !written.include.is_empty() => Err(unserved("INCLUDE in an exclusion constraint")),
+        _ if written.elements.len() > keys::COLUMNS_MAX => Err(keys::too_many_columns()),
+        "gist" | "spgist" | "btree" | "hash" => Ok(()),
+        "gin" | "brin" => {
+            let message = format!("access method \"{method}\" does not support exclusion constraints");
+            Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message))
+        }
+        _ => Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("access method \"{method}\" does not exist"))),
+    }
+}
+
+fn operator(written: &ExcludeConstraintOperator) -> Result<ExclusionOperator> {
+    let symbol = match written {
+        ExcludeConstraintOperator::Token(symbol) => symbol.as_str(),
+        ExcludeConstraintOperator::PGOperator(parts) => parts.last().map_or("", String::as_str),
+    };
+    let known = [ExclusionOperator::Equals, ExclusionOperator::Overlaps].into_iter().find(|it| it.symbol() == symbol);
+    known.ok_or_else(|| {
+        unserved(&format!("the operator {symbol} in an exclusion constraint"))
+            .hint("Use = for keys, and && for one range.")
+    })
+}
+
+fn type_of(stored: &Stored, place: &str) -> Result<PgType> {
+    if !stored.dependencies().routines.is_empty() {
+        return Err(unserved("a user-defined function in an exclusion constraint")
+            .hint("Store its result in a generated column, and name that column in the constraint."));
+    }
+    checked_type(stored, place)
+}
+
+fn check_overlaps(ty: &PgType, method: &str) -> Result<()> {
+    match ty {
+        PgType::Range(_) if matches!(method, "gist" | "spgist") => Ok(()),
+        PgType::Range(_) => {
+            let message = "operator &&(anyrange,anyrange) is not a member of operator family \"range_ops\"";
+            Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).hint("Write EXCLUDE USING gist."))
+        }
+        _ if resolve_operator("&&", &[ty, ty]).is_ok() => {
+            Err(unserved(&format!("an exclusion constraint with && on type {ty}")))
+        }
+        _ => Err(Error::new(SqlState::UNDEFINED_FUNCTION, format!("operator does not exist: {ty} && {ty}"))),
+    }
+}
