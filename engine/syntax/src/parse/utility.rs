@@ -387,7 +387,7 @@ mod tests {
             assert!(matches!(one(&format!("ALTER TABLE t {other}")), Command::Sql(_)), "{other}");
         }
         assert!(matches!(one("ALTER TABLE t RESET (fillfactor)"), Command::TableOptions { .. }));
-        assert!(parse("ALTER TABLE t RESET (timescaledb.compress)").is_err());
+        assert!(matches!(one("ALTER TABLE t RESET (tsdb.orderby)"), Command::TableOptions { resets: true, .. }));
     }
 
     #[test]
