@@ -3,12 +3,13 @@
 //! of a group, so their state is a list.
 
 use super::canonical::{canonical, has_intervals};
+use super::interval_arithmetic::{added, interval_out_of_range, scaled_interval};
 use super::scalar::{no_function, raise};
 use super::types::{Class, NUMERIC, class};
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, ListArray, new_empty_array};
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::{SortOptions, cast, concat, filter, is_not_null, sort, sort_to_indices, take};
-use arrow::datatypes::{DataType, Field, FieldRef, Float64Type};
+use arrow::datatypes::{DataType, Field, FieldRef, Float64Type, IntervalMonthDayNanoType};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility};
@@ -80,6 +81,9 @@ impl AggregateUDFImpl for OrderedSet {
                 let value = if *value == NUMERIC { NUMERIC } else { DataType::Float64 };
                 Ok(vec![value, fractions_type(fraction)])
             }
+            (Pick::Between, [value @ DataType::Interval(_), fraction]) => {
+                Ok(vec![value.clone(), fractions_type(fraction)])
+            }
             (Pick::Between, _) => Err(raise(no_function("percentile_cont", types))),
             _ => Err(raise(no_function(self.name(), types))),
         }
@@ -87,7 +91,7 @@ impl AggregateUDFImpl for OrderedSet {
 
     fn return_type(&self, types: &[DataType]) -> Result<DataType> {
         let mut types = self.coerce_types(types)?;
-        if self.pick == Pick::Between {
+        if self.pick == Pick::Between && !has_intervals(&types[0]) {
             types[0] = DataType::Float64;
         }
         Ok(match types.get(1) {
@@ -197,7 +201,15 @@ impl Values {
     /// The value at a fraction of sorted ones, of which there are some.
     fn at(&self, sorted: &ArrayRef, fraction: Option<f64>) -> Result<ScalarValue> {
         let Some(fraction) = fraction else { return ScalarValue::try_from(&self.ty) };
-        ScalarValue::try_from_array(sorted, discrete(fraction, sorted.len()))
+        if self.pick != Pick::Between {
+            return ScalarValue::try_from_array(sorted, discrete(fraction, sorted.len()));
+        }
+        let (intervals, place) =
+            (sorted.as_primitive::<IntervalMonthDayNanoType>(), fraction * (sorted.len() - 1) as f64);
+        let (below, above) = (intervals.value(place.floor() as usize), intervals.value(place.ceil() as usize));
+        let step = added(above, below, -1).and_then(|gap| scaled_interval(gap, |part| part * place.fract()));
+        let value = step.and_then(|step| added(below, step, 1)).ok_or_else(|| raise(interval_out_of_range()))?;
+        Ok(ScalarValue::IntervalMonthDayNano(Some(value)))
     }
 
     fn sorted(&self) -> Result<ArrayRef> {
