@@ -3,7 +3,7 @@
 use super::change::CatalogChange;
 use super::errors;
 use super::state::CatalogState;
-use definitions::{ForeignKeyDef, Hypertable, KeyDef, KeyKind, TableDef};
+use definitions::{ForeignKeyDef, Hypertable, IndexItem, KeyDef, KeyKind, TableDef};
 use proto::{Error, Result, SqlState, TableId};
 use std::collections::BTreeSet;
 
@@ -49,6 +49,10 @@ impl CatalogState {
             C::AddIndex { table, index } => {
                 let of_table = self.existing_table(*table)?;
                 self.check_index_name(of_table, &index.name)?;
+                let is_gone = |item: &IndexItem| matches!(item, IndexItem::Column { column, .. } if of_table.column_by_id(*column).is_none());
+                if index.is_exclusion() && index.items.iter().any(is_gone) {
+                    return Err(errors::changed_meanwhile(&format!("table \"{}\"", of_table.name)));
+                }
                 self.edit_table(*table)?.indexes.push(index.clone());
                 self.oid_taken(index.oid);
                 Ok(())

@@ -204,7 +204,7 @@ impl CatalogState {
         self.add_relation(&table.database, &table.schema, &table.name, table.id)?;
         Arc::make_mut(&mut self.tables).insert(table.id, Arc::new(table.clone()));
         let oids = table.keys.iter().map(|key| key.oid).chain(table.checks.iter().map(|check| check.oid));
-        self.oid_taken(oids.fold(table.id.0, u32::max));
+        self.oid_taken(oids.chain(table.indexes.iter().map(|index| index.oid)).fold(table.id.0, u32::max));
         if let Some(hypertable) = &table.hypertable {
             self.next_hypertable = self.next_hypertable.max(hypertable.id + 1);
         }

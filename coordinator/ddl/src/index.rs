@@ -171,7 +171,14 @@ pub async fn store_defaults_beside(session: &mut dyn Context, name: &(Option<Str
         });
         let items = items.collect::<Vec<_>>();
         let name = if is_taken(&catalog, table, &name) { default_name(&catalog, table, &items) } else { name };
-        let index = IndexDef { oid: session.new_oid(), name, method: "btree".to_owned(), items, condition: None };
+        let index = IndexDef {
+            oid: session.new_oid(),
+            name,
+            method: "btree".to_owned(),
+            items,
+            condition: None,
+            exclusion: Vec::new(),
+        };
         session.change(CatalogChange::AddIndex { table: table.id, index }).await?;
     }
     session.change(CatalogChange::ForgetDefaultIndexes(table.id)).await

@@ -52,7 +52,9 @@ impl Exclusion {
         let items = items.collect::<Result<Vec<_>>>()?;
         let condition = index.condition.as_ref().map(over_row).transpose()?;
         let period = index.exclusion.iter().position(|operator| *operator == ExclusionOperator::Overlaps);
-        let period = period.map(|at| (at, items[at].ty.as_range().expect("DDL admits && only for ranges")));
+        let typed =
+            |at: usize| items[at].ty.as_range().map(|ty| (at, ty)).ok_or_else(|| cluster::txn::redefined(&table.name));
+        let period = period.map(typed).transpose()?;
         Ok(Exclusion { table: Arc::clone(table), index: index.clone(), row, items, condition, period })
     }
 
