@@ -8,6 +8,7 @@ use std::pin::pin;
 
 const TABLES: &str = "CREATE TABLE devices (id integer PRIMARY KEY); INSERT INTO devices SELECT generate_series(1, 4);
     CREATE TABLE readings (device integer REFERENCES devices ON DELETE CASCADE, v integer)";
+const CACHE_KEYS: &str = "INSERT INTO readings SELECT id FROM devices; DELETE FROM readings WHERE v IS NULL";
 const LOST: &str = "SELECT count(*) FROM readings WHERE device NOT IN (SELECT id FROM devices)";
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
@@ -35,6 +36,7 @@ async fn who_refers_and_who_deletes_do_not_miss_each_other() {
         (2, "DELETE FROM devices WHERE id = 2", "INSERT INTO readings VALUES (2, 1)", "COMMIT", "23503"),
         (3, "DELETE FROM devices WHERE id = 3", "INSERT INTO readings VALUES (3, 1)", "ROLLBACK", ""),
     ] {
+        a.run(CACHE_KEYS).await;
         a.run(&format!("BEGIN; {first}")).await;
         let waiting = tokio::spawn(async move {
             let code = b.code(second).await;
@@ -56,6 +58,7 @@ async fn an_old_snapshot_hides_no_key_that_went() {
     let server = Server::start().await;
     let (a, b) = (server.connect().await, server.connect().await);
     a.run(TABLES).await;
+    a.run(CACHE_KEYS).await;
     b.run("BEGIN ISOLATION LEVEL REPEATABLE READ").await;
     assert_eq!(b.number("SELECT count(*) FROM devices").await, 4);
     a.run("DELETE FROM devices WHERE id = 4").await;
@@ -67,4 +70,37 @@ async fn an_old_snapshot_hides_no_key_that_went() {
     assert!(["23503", "40001"].contains(&refused(&b).await.as_str()));
     b.run("ROLLBACK").await;
     assert_eq!(a.number(LOST).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_old_snapshot_shows_no_key_that_came() {
+    let server = Server::start().await;
+    let (a, b) = (server.connect().await, server.connect().await);
+    a.run(TABLES).await;
+    b.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM devices").await;
+    a.run("INSERT INTO devices VALUES (5)").await;
+    assert_eq!(b.code("INSERT INTO readings VALUES (5, 1)").await, "23503");
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_check_at_commit_hides_no_write_skew() {
+    let server = Server::start().await;
+    let (a, b) = (server.connect().await, server.connect().await);
+    a.run(&format!("{TABLES}; INSERT INTO readings VALUES (1, 1)")).await;
+    for session in [&a, &b] {
+        session.run("BEGIN ISOLATION LEVEL SERIALIZABLE; INSERT INTO readings SELECT 1, sum(v) FROM readings").await;
+    }
+    assert_eq!([a.code("COMMIT").await, b.code("COMMIT").await], ["", "40001"]);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn pipelined_inserts_are_checked() {
+    let server = Server::start().await;
+    let session = server.connect().await;
+    session.run(TABLES).await;
+    let insert = session.client.prepare("INSERT INTO readings VALUES ($1, 1)").await.unwrap();
+    let sent = [1, 9, 2].map(|device: i32| session.client.execute_raw(&insert, [device]));
+    let stored = futures::future::join_all(sent).await;
+    assert_eq!(stored.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, false, true]);
+    assert_eq!(session.number(LOST).await, 0);
 }
