@@ -32,6 +32,17 @@ pub enum Command {
     Ticks(EventsArgs),
     /// Ingest by line protocol.
     Lines(LinesArgs),
+    /// Processor time for single-row INSERTs with and without foreign keys.
+    ForeignKeys(ForeignKeysArgs),
+}
+
+#[derive(Parser)]
+pub struct ForeignKeysArgs {
+    /// Rows for each of the four tables.
+    #[arg(long, default_value_t = 25_000, value_parser = clap::value_parser!(u32).range(1..))]
+    pub rows: u32,
+    #[command(flatten)]
+    pub place: PlaceArgs,
 }
 
 #[derive(Parser)]

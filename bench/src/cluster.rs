@@ -117,6 +117,23 @@ impl Cluster {
         self.processes.iter().map(|(name, process)| (name.as_str(), process.id()))
     }
 
+    /// What all processes have computed so far, in steps of 10 ms.
+    ///
+    /// # Errors
+    /// When a process has ended.
+    pub fn processor_time(&self) -> Result<Duration> {
+        let mut ticks = 0;
+        for (_, id) in self.processes() {
+            let stat = std::fs::read_to_string(format!("/proc/{id}/stat"))?;
+            let (_, after_name) = stat.rsplit_once(')').context("a process has a name")?;
+            // `utime` and `stime`.
+            for field in after_name.split_whitespace().skip(11).take(2) {
+                ticks += field.parse::<u64>()?;
+            }
+        }
+        Ok(Duration::from_millis(ticks * 10))
+    }
+
     /// The most memory each process has had resident so far, in MiB.
     pub fn peak_mib(&self) -> Vec<(String, u64)> {
         let peak = |(name, process): &(String, Child)| {

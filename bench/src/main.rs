@@ -2,7 +2,7 @@
 //! times the 15 queries, `events` does the same with visits of a web shop; `--peers` adds DuckDB and ClickHouse on the same
 //! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs,
 //! `pgbench` what writers that meet do, `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
-//! joins, `lines` ingest by line protocol.
+//! joins, `lines` ingest by line protocol, `foreign-keys` what such a key costs a row.
 //!
 //! It is not a test and depends on none of our crates: it speaks what clients speak.
 //!
@@ -15,6 +15,7 @@ mod args;
 mod cluster;
 mod commits;
 mod flamegraph;
+mod foreign_keys;
 mod lines;
 mod load;
 mod peers;
@@ -42,6 +43,7 @@ fn main() -> Result<()> {
         Command::Events(args) => runtime.block_on(of_rows(args, events::generate)),
         Command::Ticks(args) => runtime.block_on(of_rows(args, workload::ticks::generate)),
         Command::Lines(args) => runtime.block_on(lines::run(&args)),
+        Command::ForeignKeys(args) => runtime.block_on(foreign_keys::run(&args)),
         Command::Scale(args) => runtime.block_on(scale(args)),
         Command::Commits(args) => runtime.block_on(commits(args)),
         Command::Pgbench(args) => runtime.block_on(pgbench::run(&args)),
