@@ -15,6 +15,7 @@
 //! - `SERIATIM_LOAD_SECONDS`, `SERIATIM_LOAD_RATE`: how long and how hard `mixed_load` runs.
 //! - `SERIATIM_FULL_SIZE`: `capacity` runs at the size that the docs speak of.
 //! - `SERIATIM_FAULTS`: how many machines die in `replicas::servers`.
+//! - `SERIATIM_ZABBIX`, `SERIATIM_DBT`: where `applications` finds these programs; `tests/applications/run` sets them.
 //! - `SERIATIM_CLIENTS=1`: also the tests that need psql, and Python with the packages that `.ci/run` installs
 //!   (`SERIATIM_PYTHON`); it sets both.
 //!
@@ -22,6 +23,7 @@
 
 #![allow(clippy::unwrap_used, reason = "all of this is test code, helpers included")]
 
+mod applications;
 mod backup;
 mod bad_input;
 mod bank;

@@ -56,7 +56,7 @@ pub mod runtime {
                 Some("killpoints") => KILLPOINTS_MAX,
                 Some("slt") => SCRIPTS_MAX,
                 Some("flight") if name.contains("scripts_") => SCRIPTS_MAX,
-                Some("mixed_load") => LONG_RUN_MAX,
+                Some("mixed_load" | "applications") => LONG_RUN_MAX,
                 Some("differential") if rounds.is_some_and(|rounds| rounds > ROUNDS_MAX) => LONG_RUN_MAX,
                 Some("replicas") if std::env::var_os("SERIATIM_FAULTS").is_some() => LONG_RUN_MAX,
                 _ => TEST_MAX,

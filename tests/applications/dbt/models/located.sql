@@ -1,0 +1,1 @@
+SELECT day, site, kwh FROM {{ ref('daily') }} JOIN {{ ref('sites') }} USING (meter)

@@ -1,0 +1,31 @@
+//! Real applications, unchanged, against three `seriatim server` processes. Each test runs only if an environment variable says
+//! where its application is. `tests/applications/run` downloads an application and sets that variable.
+
+mod dbt;
+mod zabbix;
+
+use crate::cluster::{Machines, Session};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+async fn three_servers() -> (Machines, Session) {
+    let mut machines = Machines::on_loopback(&[]);
+    (0..3).for_each(|machine| machines.start(machine));
+    let session =
+        machines.until(0, "SELECT ping_data_node('dn1') AND ping_data_node('dn2') AND ping_data_node('dn3')").await;
+    (machines, session)
+}
+
+/// A path in `tests/applications`.
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/applications").join(name)
+}
+
+/// Runs a client of the first server, which must succeed.
+fn run_client(machines: &Machines, command: &mut Command) {
+    let port = machines.sql_addr(0).port().to_string();
+    command.envs([("PGHOST", "127.0.0.1"), ("PGPORT", port.as_str()), ("PGPASSWORD", Machines::PASSWORD)]);
+    let output = command.output().unwrap();
+    let said = [output.stdout, output.stderr].concat();
+    assert!(output.status.success(), "{command:?}\n{}", String::from_utf8_lossy(&said));
+}
