@@ -47,6 +47,11 @@ async fn tells_the_truth(shape: Shape) {
     let session = cluster.connect().await;
     load(&session).await;
 
+    // A constant range excludes chunks as two comparisons do.
+    let within = analyzed(&session, "SELECT * FROM readings WHERE time <@ tstzrange('2024-01-02', '2024-01-03')").await;
+    assert_eq!(within["Actual Rows"], DEVICES * PER_DAY);
+    assert_eq!(scans(&within)[0]["Chunks excluded during planning"], (DAYS - 1) * NODES);
+
     // Whole days are chunks: planning leaves one chunk to each node, and all of its rows.
     let sql =
         "SELECT device, avg(level) FROM readings WHERE time >= '2024-01-02' AND time < '2024-01-03' GROUP BY device";

@@ -65,6 +65,7 @@ mod overload;
 mod paused;
 mod pgbench;
 mod psql;
+mod ranges;
 mod readers;
 mod redefinition;
 mod replicas;
