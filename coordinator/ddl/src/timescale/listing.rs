@@ -162,7 +162,9 @@ const fn interpolate(result: &'static str, arguments: Arguments) -> Computed {
 /// All functions that manage hypertables, jobs and nodes, in the order of their names.
 pub fn functions() -> &'static [ListedFunction] {
     static FUNCTIONS: LazyLock<Vec<ListedFunction>> = LazyLock::new(|| {
-        let is_of_postgres = |function: &Builtin| function.name.starts_with("pg_") || function.name == "set_config";
+        let is_of_postgres = |function: &Builtin| {
+            function.name.starts_with("pg_") || matches!(function.implementation, "set_config" | "crosstab")
+        };
         let served =
             tree::signatures::all().filter(|own| own.place == Place::Session && own.implementation != "refused");
         let mut all = served.filter(|function| !is_of_postgres(function)).map(of_signature).collect::<Vec<_>>();
