@@ -1,6 +1,6 @@
 //! Foreign keys where sessions meet, and in COPY. On a PostgreSQL the same holds (`SERIATIM_REFERENCE`).
 
-use crate::cluster::{Server, Session, error_of};
+use crate::cluster::{Cluster, RawClient, Server, Session, Shape, error_of};
 use crate::locks::until_one_waits;
 use bytes::Bytes;
 use futures::SinkExt;
@@ -95,12 +95,19 @@ async fn the_check_at_commit_hides_no_write_skew() {
 
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn pipelined_inserts_are_checked() {
-    let server = Server::start().await;
-    let session = server.connect().await;
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
     session.run(TABLES).await;
-    let insert = session.client.prepare("INSERT INTO readings VALUES ($1, 1)").await.unwrap();
-    let sent = [1, 9, 2].map(|device: i32| session.client.execute_raw(&insert, [device]));
-    let stored = futures::future::join_all(sent).await;
-    assert_eq!(stored.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, false, true]);
-    assert_eq!(session.number(LOST).await, 0);
+    let (mut client, _) = RawClient::login(cluster.sql_addr(), "postgres", "postgres");
+    client.parse("insert", "INSERT INTO readings VALUES ($1, 1)", &[]);
+    for (devices, code) in [(["1", "2", "3"], None), (["1", "9", "2"], Some("23503"))] {
+        for device in devices {
+            client.bind("", "insert", &[Some(device)], false);
+            client.execute("", 0);
+        }
+        client.sync();
+        let error = client.read_until('Z').into_iter().find(|message| message.tag == 'E');
+        assert_eq!(error.and_then(|error| error.field('C')).as_deref(), code);
+        assert_eq!(session.number("SELECT count(*) FROM readings").await, 3);
+    }
 }
