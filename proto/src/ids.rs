@@ -73,6 +73,15 @@ impl ColumnId {
     pub const ROW: ColumnId = ColumnId(u32::MAX);
     /// The whole address as a text. All scans of one query give a row the same one, or fail.
     pub const CTID: ColumnId = ColumnId(u32::MAX - 4);
+    /// `tableoid`. No row stores it: the engine gives it as the missing value of each chunk.
+    pub const TABLE_OID: ColumnId = ColumnId(u32::MAX - 5);
+}
+
+impl ChunkId {
+    /// The oid of a hypertable's chunk. Those of tables never reach this range.
+    pub fn oid(self) -> u32 {
+        0x4000_0000 | self.0
+    }
 }
 
 /// A trillion commits per epoch, sixteen million epochs.

@@ -150,7 +150,7 @@ struct Binder<'a> {
     /// The presence columns that some whole row reads.
     presences: HashSet<ColumnRef>,
     /// Of each table in a FROM that is not complete yet, by its presence column.
-    ctids: HashMap<ColumnRef, system_columns::SystemColumn>,
+    ctids: HashMap<ColumnRef, system_columns::ScannedColumns>,
     parameters: Vec<Option<PgType>>,
     mentioned_parameters: HashSet<usize>,
     /// How many constructs so far might give other rows when they are run again.

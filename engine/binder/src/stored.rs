@@ -165,7 +165,7 @@ fn close(source: &mut Source, read: &HashSet<ColumnRef>, catalog: &dyn Catalog) 
     }
     let Rows::Relation(name) = &source.rows else { return Ok(()) };
     if let RelationName::WithCtid(_) = name {
-        return Err(Error::unsupported("ctid in a definition"));
+        return Err(Error::unsupported("tableoid or ctid in a definition"));
     }
     if catalog.is_chunk(name) {
         return Err(Error::unsupported("a chunk in a definition").hint("Read its hypertable with a range of time."));

@@ -59,7 +59,12 @@ impl ChunkQueue {
             Some(Work::Piece(rows)) => return Ok(Some(rows)),
             Some(Work::Chunk(chunk)) => chunk,
         };
-        let request = ChunkRequest { chunk, ..template.clone() };
+        let mut request = ChunkRequest { chunk, ..template.clone() };
+        if let Some(column) = request.columns.iter_mut().find(|column| column.id == ColumnId::TABLE_OID) {
+            let at = template.table_oids.binary_search_by_key(&chunk, |(replica, _)| *replica);
+            let at = at.map_err(|_| to_datafusion(Error::internal("a chunk is read without its tableoid")))?;
+            column.missing = Some(Arc::new(arrow::array::UInt32Array::from(vec![template.table_oids[at].1])));
+        }
         let mut pieces = if shared && work.len() < self.partitions {
             // Nobody else is to find the queue empty while the chunk is opened.
             let mut pieces = store.scan(request, self.partitions).map_err(to_datafusion)?;

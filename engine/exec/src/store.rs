@@ -27,6 +27,8 @@ pub struct ChunkRequest {
     pub snapshot: CommitSeq,
     pub txn: Option<OwnChanges>,
     pub columns: Vec<ScanColumn>,
+    /// As the scan's. A store need not look at it: the chunk's own is the missing value of its column.
+    pub table_oids: Arc<[(ReplicaId, u32)]>,
     /// Hints, see `proto::predicate`.
     pub predicates: Vec<ColumnPredicate>,
     /// A hint too.

@@ -22,7 +22,7 @@ pub enum RelationName {
     Chunks(TableId),
     /// All rows of these chunks of a table. No privilege or policy applies.
     ListedChunks(TableId, Vec<ChunkId>),
-    /// A table with one more column, the `ctid` of its rows.
+    /// A table with two more columns, the `ctid` and the `tableoid` of its rows.
     WithCtid(Box<RelationName>),
 }
 

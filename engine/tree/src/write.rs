@@ -81,6 +81,9 @@ pub struct Returning {
     pub query: Query,
     /// The columns of FROM or USING that it reads.
     pub carried: Vec<Column>,
+    /// The `tableoid` of rows that were written, which only the session knows. `query` reads it at this position among the carried
+    /// columns.
+    pub table_oid: Option<(usize, Column)>,
 }
 
 impl RelationName {

@@ -38,7 +38,7 @@ pub(crate) fn function_position(oid: i64) -> Option<usize> {
 }
 
 pub fn chunk(id: ChunkId) -> u32 {
-    0x4000_0000 | id.0
+    id.oid()
 }
 
 /// A schema that exists only as the home of this table's chunks.

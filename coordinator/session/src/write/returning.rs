@@ -6,7 +6,7 @@ use super::expressions::{internal, schema_of};
 use crate::Session;
 use crate::query::{self, QueryPlan};
 use crate::relations::LocalRelations;
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, UInt32Array};
 use arrow::datatypes::SchemaRef;
 use binder::{BoundQuery, BoundWrite};
 use datafusion::scalar::ScalarValue;
@@ -22,6 +22,8 @@ pub struct Returning {
     table: Arc<TableDef>,
     /// Of the changed rows.
     changed: Vec<Column>,
+    /// The position of `tableoid` among them, if the rows come without it.
+    table_oid: Option<usize>,
     schema: SchemaRef,
 }
 
@@ -37,7 +39,14 @@ impl Returning {
         is_for_client: bool,
     ) -> Result<Option<Returning>> {
         let Some(returning) = &bound.write.returning else { return Ok(None) };
-        let changed = [&bound.write.target.columns[..], &returning.carried].concat();
+        let mut changed = [&bound.write.target.columns[..], &returning.carried].concat();
+        let mut table_oid = None;
+        if let Some((at, column)) = &returning.table_oid {
+            if table.hypertable.is_some() {
+                return Err(Error::unsupported("tableoid in RETURNING of new rows of a hypertable"));
+            }
+            changed.insert(*table_oid.insert(table.columns.len() + at), column.clone());
+        }
         let query = BoundQuery { origins: bound.origins.clone(), ..bound.query(returning.query.clone()) };
         let query: Arc<dyn Bindable> = if is_for_client { Arc::new(ForClient(query)) } else { Arc::new(query) };
         let schema = schema_of(&changed);
@@ -47,7 +56,7 @@ impl Returning {
         if has_subquery && query.prepared.dependencies().has_table(table.id) {
             return Err(Error::unsupported("a sub-query in RETURNING that reads the changed table"));
         }
-        Ok(Some(Returning { query, table: Arc::clone(table), changed, schema }))
+        Ok(Some(Returning { query, table: Arc::clone(table), changed, table_oid, schema }))
     }
 
     /// For other sessions too.
@@ -67,13 +76,20 @@ impl Returning {
         batches: Vec<RecordBatch>,
     ) -> Result<RowStream> {
         let context = session.times()?;
+        let (catalog, cluster) = (session.catalog().await, Arc::clone(&session.server.cluster));
         let under_schema = |batch: RecordBatch| {
+            let mut columns = batch.columns().to_vec();
+            if let Some(at) = self.table_oid {
+                let tables = cluster.router(&catalog, &self.table)?.leaves(&batch)?;
+                columns.insert(at, Arc::new(UInt32Array::from_iter_values(tables.into_iter().map(|table| table.0))));
+            }
+
             // A computed column of FROM may have another width than its SQL type is kept in.
             let column = |(array, column): (&ArrayRef, &Column)| match *array.data_type() == column.ty.arrow() {
                 true => Ok(Arc::clone(array)),
                 false => fitted_array(&column.name, &column.ty, array, context),
             };
-            let columns = batch.columns().iter().zip(&self.changed).map(column).collect::<Result<_>>()?;
+            let columns = columns.iter().zip(&self.changed).map(column).collect::<Result<_>>()?;
             let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
             RecordBatch::try_new_with_options(self.schema.clone(), columns, &options).map_err(internal)
         };

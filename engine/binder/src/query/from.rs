@@ -315,7 +315,7 @@ impl Binder<'_> {
         }
         names.relations[0].primary_key = relation.primary_key.iter().map(|at| columns[*at].id).collect();
         if relation.has_ctid {
-            let ctid = self.system_column(&mut names, "ctid", PgType::Text);
+            let ctid = self.scanned_columns(&mut names);
             self.ctids.insert(presence, ctid);
         }
         let name = if name.is_empty() { "subquery".to_owned() } else { name };

@@ -8,7 +8,6 @@ use proto::Result;
 use sqlparser::ast::{self, FromTable, UpdateTableFromKind};
 use std::convert::Infallible;
 use tree::{Action, Change, Column, Expr, FromItem, Join, JoinKind, RelationName, Right, Rows, Select, Source, Write};
-use types::PgType;
 
 /// The clauses of either statement.
 struct Clauses<'a> {
@@ -57,18 +56,19 @@ impl Binder<'_> {
     fn change(&mut self, mut target: Target, clauses: &Clauses) -> Result<Write> {
         let others = self.sources(clauses.from)?;
         let mut names = target.names();
-        let ctid = target.bound.views.is_empty().then(|| self.system_column(&mut names, "ctid", PgType::Text));
+        let scanned = target.bound.views.is_empty().then(|| self.scanned_columns(&mut names));
         names.extend(std::mem::take(&mut self.level().namespace))?;
         self.level().namespace = names;
 
         let filter = |binder: &mut Self, written| binder.in_clause(Clause::Where, |it| it.condition("WHERE", written));
         let filter = clauses.selection.map(|written| filter(self, written)).transpose()?;
-        let returning = self.returning(clauses.returning, &mut target)?;
-        // The new version of a row has no address yet.
-        if let (Some(returning), Some(ctid), Some(_)) = (&returning, &ctid, clauses.set)
-            && returning.carried.iter().any(|column| column.id == ctid.column.id)
-        {
-            return Err(proto::Error::unsupported("ctid in RETURNING of UPDATE"));
+        let mut returning = self.returning(clauses.returning, &mut target)?;
+        if let (Some(scanned), Some(_)) = (&scanned, clauses.set) {
+            // The new version of a row has no address yet.
+            if returning.iter().flat_map(|it| &it.carried).any(|column| column.id == scanned.ctid.column.id) {
+                return Err(proto::Error::unsupported("ctid in RETURNING of UPDATE"));
+            }
+            scanned.table_oid.compute_for(&mut returning);
         }
         let set = clauses.set.map(|written| self.set_list(written, &mut target)).transpose()?;
         let mut conditions = std::mem::take(&mut target.conditions);
@@ -78,8 +78,8 @@ impl Binder<'_> {
             true => self.behind_barriers(&target.bound, std::mem::take(&mut conditions)),
             false => target.bound.source(),
         };
-        if let (Some(ctid), FromItem::Source(source)) = (&ctid, &mut from) {
-            ctid.add_to(source);
+        if let (Some(scanned), FromItem::Source(source)) = (&scanned, &mut from) {
+            scanned.add_to(source);
         }
         let is_joined = others.is_some();
         if let Some(mut right) = others {

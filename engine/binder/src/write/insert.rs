@@ -101,8 +101,11 @@ impl Binder<'_> {
         if target.bound.views.is_empty() {
             self.system_column(&mut names, "xmax", types::PgType::Xid);
         }
+        let table_oid =
+            target.bound.views.is_empty().then(|| self.system_column(&mut names, "tableoid", types::PgType::Oid));
         self.level().namespace = names;
-        let returning = self.returning(written.returning.as_deref(), &mut target)?;
+        let mut returning = self.returning(written.returning.as_deref(), &mut target)?;
+        table_oid.iter().for_each(|column| column.compute_for(&mut returning));
         let action = Action::Insert(Box::new(Insert { rows, conflict }));
         Ok(Write { with: Vec::new(), target: target.bound, action, returning })
     }

@@ -104,7 +104,7 @@ impl Binder<'_> {
             };
             let found = match &source.rows {
                 Rows::Relation(RelationName::WithCtid(_)) => {
-                    return Err(Error::unsupported("ctid in a query that locks rows"));
+                    return Err(Error::unsupported("tableoid or ctid in a query that locks rows"));
                 }
                 Rows::Relation(name) if catalog.stored_relation(name).is_some() || catalog.is_chunk(name) => {
                     catalog.writable(name)?

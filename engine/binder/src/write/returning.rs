@@ -35,6 +35,6 @@ impl Binder<'_> {
         let from = Some(FromItem::relation(&target.bound.alias, RelationName::CHANGED, changed));
         let columns = outputs.iter().map(|output| output.column.clone()).collect();
         let query = Query::new(Body::Select(Box::new(Select { from, outputs, ..Select::default() })), columns);
-        Ok(Some(Returning { query, carried }))
+        Ok(Some(Returning { query, carried, table_oid: None }))
     }
 }

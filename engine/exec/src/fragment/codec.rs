@@ -125,6 +125,8 @@ enum Leaf {
 struct Header {
     scan: u32,
     columns: Vec<Column>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    table_oids: Vec<(proto::ReplicaId, u32)>,
     limit: Option<usize>,
     last_point: Option<LastPoint>,
     time_limit: Option<TimeLimit>,
@@ -180,6 +182,7 @@ impl PhysicalExtensionCodec for ScanCodec {
         let header = Header {
             scan: scan.scan,
             columns: columns.map(|(c, field)| Column { id: c.id, nullable: field.is_nullable() }).collect(),
+            table_oids: scan.table_oids.to_vec(),
             limit: scan.limit,
             last_point: scan.last_point.clone(),
             time_limit: scan.time_limit.clone(),
@@ -229,8 +232,9 @@ impl PhysicalExtensionCodec for ScanCodec {
             columns.push(ScannedColumn { id: column.id, missing: ScalarValue::try_from_array(row.column(index), 0)? });
         }
         let schema = Arc::new(Schema::new(fields));
-        let Header { scan, limit, last_point, time_limit, partitions, .. } = header;
-        let scan = ChunkScan::new(scan, schema, columns, Vec::new(), limit, partitions, None);
+        let Header { scan, limit, last_point, time_limit, partitions, table_oids, .. } = header;
+        let mut scan = ChunkScan::new(scan, schema, columns, Vec::new(), limit, partitions, None);
+        scan.table_oids = table_oids.into();
         Ok(Arc::new(scan.with_last_point(last_point).with_time_limit(time_limit)))
     }
 

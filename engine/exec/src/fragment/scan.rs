@@ -22,7 +22,7 @@ use datafusion::physical_plan::{
 };
 use definitions::{ChunkDef, TableDef};
 use functions::error::to_datafusion;
-use proto::{ColumnId, ColumnPredicate, Error, LastPoint};
+use proto::{ColumnId, ColumnPredicate, Error, LastPoint, ReplicaId};
 use std::fmt;
 use std::sync::Arc;
 pub use tree::RelationName;
@@ -54,6 +54,19 @@ pub struct ScanSource {
 }
 
 impl ScanSource {
+    fn table_oids(&self, columns: &[ScannedColumn]) -> Arc<[(ReplicaId, u32)]> {
+        if columns.iter().all(|column| column.id != ColumnId::TABLE_OID) {
+            return Arc::default();
+        }
+        let mut oids = Vec::new();
+        for chunk in &self.chunks {
+            let oid = if self.table.hypertable.is_some() { chunk.id.oid() } else { chunk.table.0 };
+            oids.extend(chunk.replicas.iter().map(|replica| (replica.id, oid)));
+        }
+        oids.sort_unstable();
+        oids.into()
+    }
+
     pub fn estimated_rows(&self) -> usize {
         let is_large = self.table.hypertable.is_some() || self.table.is_partitioned();
         self.chunks.len() * if is_large { ROWS_PER_CHUNK } else { ROWS_PER_TABLE }
@@ -73,6 +86,8 @@ pub struct ChunkScan {
     pub last_point: Option<LastPoint>,
     /// Only the first rows in time are of use.
     pub time_limit: Option<TimeLimit>,
+    /// The `tableoid` of each replica's rows, sorted by replica. Empty unless that column is read.
+    pub table_oids: Arc<[(ReplicaId, u32)]>,
     /// `None` on a node.
     pub source: Option<ScanSource>,
     properties: Arc<PlanProperties>,
@@ -90,11 +105,22 @@ impl ChunkScan {
     ) -> ChunkScan {
         assert_eq!(schema.fields().len(), columns.len(), "a field per column");
         let properties = Arc::new(scan_properties(schema, partitions));
-        ChunkScan { scan, columns, predicates, limit, last_point: None, time_limit: None, source, properties }
+        let table_oids = source.as_ref().map(|source| source.table_oids(&columns)).unwrap_or_default();
+        ChunkScan {
+            scan,
+            columns,
+            predicates,
+            limit,
+            last_point: None,
+            time_limit: None,
+            table_oids,
+            source,
+            properties,
+        }
     }
 
     pub fn with_source(self, source: ScanSource, predicates: Vec<ColumnPredicate>) -> ChunkScan {
-        ChunkScan { source: Some(source), predicates, ..self }
+        ChunkScan { table_oids: source.table_oids(&self.columns), source: Some(source), predicates, ..self }
     }
 
     pub fn with_last_point(self, last_point: Option<LastPoint>) -> ChunkScan {

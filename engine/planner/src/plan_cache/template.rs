@@ -104,6 +104,13 @@ impl Template {
             if node.is::<ChunkScan>() || node.is::<RowsScan>() {
                 leaves.push(Arc::clone(node));
             }
+            // The oids of its chunks are part of the encoded fragment, which would be kept for other chunks.
+            if node
+                .downcast_ref::<ChunkScan>()
+                .is_some_and(|scan| scan.columns.iter().any(|it| it.id == proto::ColumnId::TABLE_OID))
+            {
+                return Ok(true);
+            }
             let is_replaced = matches!(node.name(), "FilterExec" | "ProjectionExec");
             let is_stuck = |part: &Arc<dyn PhysicalExpr>| {
                 Ok(slot_for(part).is_some() || (part.is::<ScalarSubqueryExpr>() && !is_replaced))
