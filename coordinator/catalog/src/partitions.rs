@@ -5,7 +5,7 @@ use super::change::{CatalogChange, ColumnAlteration};
 use super::errors;
 use super::state::CatalogState;
 use definitions::partition::{Bound, KeyItem, Partition};
-use definitions::{ChunkDef, ColumnDef, ColumnSource, KeyDef, KeyKind, TableDef};
+use definitions::{ChunkDef, ColumnDef, ColumnSource, ForeignKeyDef, KeyDef, KeyKind, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -53,6 +53,11 @@ impl CatalogState {
         std::iter::successors(self.table_by_id(table), |table| self.table_by_id(table.partition.parent()?))
     }
 
+    /// The table, and those above and below it.
+    pub fn sharing_rows(&self, table: TableId) -> impl Iterator<Item = TableId> {
+        self.ancestors(table).skip(1).chain(self.tree(table)).map(|other| other.id)
+    }
+
     /// A relation that is no partition is its own root.
     pub fn root_of(&self, table: TableId) -> TableId {
         self.ancestors(table).last().map_or(table, |root| root.id)
@@ -66,6 +71,19 @@ impl CatalogState {
     /// Whether the table may have rows.
     pub fn has_chunks(&self, table: TableId) -> bool {
         self.chunks_in(table).next().is_some()
+    }
+
+    /// The foreign keys that may refer to rows of the table, each with its own table. That of a partitioned table stands for the
+    /// copies in its partitions.
+    pub fn keys_referring_to(&self, table: TableId) -> impl Iterator<Item = (&Arc<TableDef>, &ForeignKeyDef)> {
+        let root = self.root_of(table);
+        let others = self
+            .table_by_id(root)
+            .into_iter()
+            .flat_map(|root| &root.referenced_by)
+            .filter_map(|id| self.table_by_id(*id));
+        let keys = others.flat_map(|other| other.foreign_keys.iter().map(move |key| (other, key)));
+        keys.filter(move |(other, key)| key.references == root && !other.partition.inherited.contains_key(&key.oid))
     }
 
     pub(super) fn change_partition(&mut self, id: TableId, change: &PartitionChange) -> Result<()> {
@@ -175,10 +193,7 @@ impl CatalogState {
     }
 
     /// Refuses a change that a partition or a partitioned table cannot have.
-    ///
-    /// # Errors
-    /// PostgreSQL's, or `0A000`.
-    pub fn check_in_tree(&self, change: &CatalogChange) -> Result<()> {
+    pub(super) fn check_in_tree(&self, change: &CatalogChange) -> Result<()> {
         use CatalogChange as C;
         let parent = |table: &TableId| self.ancestors(*table).nth(1);
         match change {
@@ -203,6 +218,13 @@ impl CatalogState {
             C::AddForeignKey { key, .. } if parent(&key.references).is_some() => {
                 Err(Error::unsupported("a foreign key that refers to a partition")
                     .hint("Refer to the partitioned table."))
+            }
+            C::AddTrigger { table, trigger }
+                if !trigger.each_statement
+                    && trigger.has_transition_tables()
+                    && !self.existing_table(*table)?.partition.is_empty() =>
+            {
+                Err(Error::unsupported("a row trigger with transition tables on a partitioned table or a partition"))
             }
             C::MakeHypertable { table, .. } if !self.existing_table(*table)?.partition.is_empty() => {
                 let text = format!("table \"{}\" is already partitioned", self.existing_table(*table)?.name);
@@ -257,6 +279,8 @@ impl CatalogState {
                 self.update_ancestors(*table)
             }
             C::DropKey { table, .. }
+            | C::AddIndex { table, .. }
+            | C::DropIndex { table, .. }
             | C::AddCheck { table, .. }
             | C::DropCheck { table, .. }
             | C::AddForeignKey { table, .. }
@@ -290,6 +314,7 @@ fn has_own_rules(table: &TableDef) -> bool {
     let mut constraints = keys.chain(table.checks.iter().map(|check| check.oid));
     constraints.any(|oid| !table.partition.inherited.contains_key(&oid))
         || table.triggers.iter().any(|trigger| !trigger.each_statement)
+        || table.has_exclusions()
         || table.partition.has_rules_below()
 }
 

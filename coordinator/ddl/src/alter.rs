@@ -237,7 +237,7 @@ fn no_constraint(table: &TableDef, name: &str) -> Error {
     Error::new(SqlState::UNDEFINED_OBJECT, text)
 }
 
-async fn add_constraint(
+pub async fn add_constraint(
     session: &mut dyn Context,
     table: &TableDef,
     constraint: &TableConstraint,

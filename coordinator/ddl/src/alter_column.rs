@@ -36,11 +36,11 @@ pub async fn add_column(
     let place = with_column.columns.len() - 1;
     let added = &with_column.columns[place];
     let needs_values = added.default.is_some() || !added.nullable || added.source != ColumnSource::default();
-    if needs_values && catalog.chunks(table.id).is_empty() {
+    if needs_values && !catalog.has_chunks(table.id) {
         // Its first rows may be under way.
         session.exclude_writers(table, Mode::ShareRowExclusive).await?;
     }
-    let has_rows = !session.catalog().await.chunks(table.id).is_empty();
+    let has_rows = session.catalog().await.has_chunks(table.id);
     let filling = match (has_rows, &with_column.columns[place]) {
         (false, _) => Filling::None,
         (true, column) => filling(session, column).await?,

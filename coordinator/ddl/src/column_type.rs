@@ -2,12 +2,12 @@
 
 use super::columns::column_type;
 use super::definition::{bind, of_table, parsed};
-use super::{computed_key, foreign_keys, keys, validation};
+use super::{computed_key, foreign_keys, keys, partition, validation};
 use crate::Context;
 use binder::{Definition, Violation};
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Object, Part, expressions};
 use cluster::txn::locks::Mode;
-use definitions::{ColumnDef, ColumnSource, KeyKind, TableDef};
+use definitions::{ColumnDef, ColumnSource, KeyDef, KeyKind, TableDef};
 use pgcatalog::deparse::{expression_text, trigger_condition_text};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, DataType};
@@ -61,6 +61,10 @@ fn assigned(value: Expr, ty: &PgType) -> Expr {
 
 /// Changes the types of different columns at once: every USING reads the row as it was.
 pub async fn change_types(session: &mut dyn Context, table: &TableDef, mut changes: Vec<TypeChange<'_>>) -> Result<()> {
+    let tree = partition::with_partitions(session, table.id).await;
+    for change in &changes {
+        session.catalog().await.check_column_in_tree(table.id, change.column.id, "alter")?;
+    }
     changes.retain(|change| change.ty != change.column.ty || change.using.is_some());
     if changes.is_empty() {
         return Ok(());
@@ -72,24 +76,40 @@ pub async fn change_types(session: &mut dyn Context, table: &TableDef, mut chang
         }
         check_cast(column, ty, using.is_some())?;
         check_column(table, column, ty)?;
-        check_readers(&*session.catalog().await, table, column)?;
+        for table in &tree {
+            check_readers(&*session.catalog().await, table, column)?;
+        }
     }
     session.exclude_writers(table, Mode::AccessExclusive).await?;
     // Their expressions may get other types and values.
-    let computed = table.keys.iter().filter(|key| key.computed.is_some());
-    let computed = computed.filter(|key| changes.iter().any(|change| key.reads(change.column.id))).collect::<Vec<_>>();
-    for key in &computed {
-        session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await?;
+    for table in &tree {
+        for key in computed_keys(table, &changes) {
+            session.change(CatalogChange::DropKey { table: table.id, key: key.name.clone() }).await?;
+        }
     }
     change_rows(session, table, &changes).await?;
     for change in changes.iter().filter(|change| matches!(change.column.source, ColumnSource::Identity { .. })) {
         let settings = IdentityChange::Sequence(vec![SequenceSetting::As(change.ty.clone())]);
         super::identity::apply(session, table, change.column, &settings).await?;
     }
+    for table in &tree {
+        follow_types(session, table, &changes).await?;
+    }
+    Ok(())
+}
+
+/// The computed keys that read a column which changes.
+fn computed_keys<'a>(table: &'a TableDef, changes: &[TypeChange<'_>]) -> Vec<&'a KeyDef> {
+    let computed = table.keys.iter().filter(|key| key.computed.is_some());
+    computed.filter(|key| changes.iter().any(|change| key.reads(change.column.id))).collect()
+}
+
+/// Adapts the rest of a definition to the new types. `table` is as it was before them.
+async fn follow_types(session: &mut dyn Context, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
     let catalog = session.catalog().await;
     let changed = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
-    convert_expressions(session, changed, &changes).await?;
-    for key in computed {
+    convert_expressions(session, changed, changes).await?;
+    for key in computed_keys(table, changes) {
         let Some(mut index) = key.index() else { continue };
         for stored in
             index.items.iter_mut().filter_map(|it| it.expression_mut()).chain(&mut index.condition).collect::<Vec<_>>()
@@ -98,7 +118,7 @@ pub async fn change_types(session: &mut dyn Context, table: &TableDef, mut chang
         }
         computed_key::add(session, table, index).await?;
     }
-    for change in &changes {
+    for change in changes {
         check_constraints(session, table, change.column).await?;
     }
     Ok(())
@@ -107,7 +127,7 @@ pub async fn change_types(session: &mut dyn Context, table: &TableDef, mut chang
 /// Stores the new types, and rewrites the rows if their values change.
 async fn change_rows(session: &mut dyn Context, table: &TableDef, changes: &[TypeChange<'_>]) -> Result<()> {
     let mut alterations = Vec::new();
-    let (has_rows, mut rewrites) = (!session.catalog().await.chunks(table.id).is_empty(), false);
+    let (has_rows, mut rewrites) = (session.catalog().await.has_chunks(table.id), false);
     for TypeChange { column, ty, using } in changes {
         rewrites = rewrites || has_rows && (using.is_some() || !stays(session, table, column, ty).await?);
         let alteration = ColumnAlteration { ty: Some(ty.clone()), ..ColumnAlteration::default() };

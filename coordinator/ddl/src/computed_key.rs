@@ -28,6 +28,12 @@ pub async fn add(session: &mut dyn Context, table: &TableDef, index: IndexDef) -
     let catalog = session.catalog().await;
     let table = catalog.table_by_id(table.id).ok_or_else(|| Error::internal("the table was there"))?;
     let key = key_of(session, table, index).await?;
+    store(session, table, key).await
+}
+
+/// The rest of [`add`], once writers are kept out.
+pub async fn store(session: &mut dyn Context, table: &TableDef, key: KeyDef) -> Result<()> {
+    let catalog = session.catalog().await;
     let (name, change) = (key.name.clone(), CatalogChange::AddKey { table: table.id, key });
     if catalog.chunks(table.id).is_empty() {
         return session.change(change).await;

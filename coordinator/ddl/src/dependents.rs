@@ -45,6 +45,14 @@ pub async fn drop_parts(session: &mut dyn Context, object: Object) -> Result<()>
 /// # Errors
 /// `2BP01` when anything else depends on it, unless `cascade` is given.
 pub async fn drop_column(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, cascade: bool) -> Result<()> {
+    session.catalog().await.check_column_in_tree(table.id, column.id, "drop")?;
+    for table in super::partition::with_partitions(session, table.id).await {
+        release_column(session, &table, column, cascade).await?;
+    }
+    session.change(CatalogChange::DropColumn { table: table.id, column: column.id }).await
+}
+
+async fn release_column(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, cascade: bool) -> Result<()> {
     let object = Object::Column(table.id, column.id);
     if !cascade {
         let what = format!("column {} of table {}", column.name, table.name);
@@ -53,6 +61,5 @@ pub async fn drop_column(session: &mut dyn Context, table: &TableDef, column: &C
     for change in foreign_keys::dropping_column(session, table, column, cascade).await? {
         session.change(change).await?;
     }
-    drop_dependents(session, object).await?;
-    session.change(CatalogChange::DropColumn { table: table.id, column: column.id }).await
+    drop_dependents(session, object).await
 }

@@ -1,8 +1,9 @@
 //! DROP TABLE, DROP VIEW and DROP MATERIALIZED VIEW, and the views that go with what is dropped.
 
-use super::{foreign_keys, skip_or};
+use super::{foreign_keys, partition, skip_or};
 use crate::{Commits, Context, Upkeep};
 use catalog::{CatalogChange, CatalogState, Object, Relation};
+use definitions::TableDef;
 use proto::{Error, Result, SqlState, TableId};
 use service::Notice;
 use sqlparser::ast::ObjectName;
@@ -72,9 +73,37 @@ pub async fn relation(
     }
     session.check_owner_of(kind.name(), &name.1, &owner).await?;
     let (CatalogChange::DropTable(id) | CatalogChange::DropView(id)) = change else { return Ok(()) };
+    if let Some(table) = catalog.table_by_id(id).filter(|table| !table.partition.is_empty()) {
+        return Box::pin(drop_tree(session, table, cascade)).await;
+    }
     drop_dependants(session, id, cascade).await?;
     foreign_keys::drop_referring(session, id, &[], cascade).await?;
     session.change(change).await
+}
+
+/// Drops a partition or a partitioned table, with all partitions below it.
+async fn drop_tree(session: &mut dyn Context, table: &TableDef, cascade: bool) -> Result<()> {
+    partition::locked(session, table).await?;
+    let catalog = session.catalog().await;
+    let referring = foreign_keys::referring_to_rows(&catalog, table.id);
+    if cascade {
+        let root = catalog.root_of(table.id);
+        foreign_keys::drop_referring(session, root, &[], true).await?;
+        for (table, _, key) in referring {
+            if table == root {
+                session.change(CatalogChange::DropForeignKey { table, key }).await?;
+            }
+        }
+    } else if !referring.is_empty() {
+        let constraints =
+            referring.iter().map(|(_, other, key)| format!("constraint {key} on table {other}")).collect();
+        catalog.check_unused(Object::Relation(table.id), &format!("table {}", table.name), constraints)?;
+    }
+    for below in catalog.tree(table.id).into_iter().rev() {
+        drop_dependants(session, below.id, cascade).await?;
+        session.change(CatalogChange::DropTable(below.id)).await?;
+    }
+    Ok(())
 }
 
 /// Tables that refer to each other go together.
@@ -84,8 +113,8 @@ pub async fn references_among(session: &mut dyn Context, names: &[ObjectName]) -
         Some(Relation::Table(table)) => Some(table.id),
         _ => None,
     });
-    let tables = tables.collect::<Vec<_>>();
-    if tables.len() > 1 {
+    let tables = tables.flat_map(|table| catalog.tree(table)).map(|table| table.id).collect::<Vec<_>>();
+    if names.len() > 1 {
         for table in &tables {
             foreign_keys::drop_referring(session, *table, &tables, false).await?;
         }

@@ -102,7 +102,7 @@ pub async fn resolved(
     let is_key = |key: &definitions::KeyDef| {
         key.columns.len() == referred.len() && key.columns.iter().all(|column| referred.contains(column))
     };
-    if !referenced.keys.iter().any(is_key) {
+    if !referenced.valid_keys().any(is_key) {
         let text =
             format!("there is no unique constraint matching given keys for referenced table \"{}\"", referenced.name);
         return Err(invalid(text));
@@ -168,7 +168,7 @@ fn action(wanted: Option<ReferentialAction>) -> ReferenceAction {
 pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &ForeignKeyDef) -> Result<()> {
     session.exclude_writers(table, Mode::ShareRowExclusive).await?;
     let catalog = session.catalog().await;
-    if catalog.chunks(table.id).is_empty() {
+    if !catalog.has_chunks(table.id) {
         return Ok(());
     }
     let referenced = catalog.table_by_id(key.references).ok_or_else(|| Error::internal("the other table was there"))?;
@@ -189,6 +189,12 @@ pub fn referring(catalog: &CatalogState, table: TableId) -> Vec<(TableId, String
     let others = others.filter(|other| *other != table).filter_map(|other| catalog.table_by_id(other));
     let keys = others.flat_map(|other| other.foreign_keys.iter().map(move |key| (other, key)));
     let keys = keys.filter(|(_, key)| key.references == table);
+    keys.map(|(other, key)| (other.id, other.name.clone(), key.name.clone())).collect()
+}
+
+/// As [`referring`], and for a partition those that refer to its root. The copies that partitions have are left out.
+pub fn referring_to_rows(catalog: &CatalogState, table: TableId) -> Vec<(TableId, String, String)> {
+    let keys = catalog.keys_referring_to(table).filter(|(other, _)| other.id != table);
     keys.map(|(other, key)| (other.id, other.name.clone(), key.name.clone())).collect()
 }
 
@@ -217,7 +223,7 @@ pub async fn truncated_with(session: &mut dyn Context, tables: &mut Vec<TableId>
     let mut next = 0;
     while let Some(table) = tables.get(next).copied() {
         next += 1;
-        for (other, name, _) in referring(&catalog, table) {
+        for (other, name, _) in referring_to_rows(&catalog, table) {
             if tables.contains(&other) {
                 continue;
             }

@@ -8,7 +8,7 @@
 //! `CatalogChange` goes into the transaction.
 //!
 //! - Tables: `table`, `columns`, `keys`, `computed_key`, `checks`, `foreign_keys`, `index`, `sequence` and `identity`; `alter`,
-//!   `alter_column`, `column_type`, `table_action` and `rewrite` change them.
+//!   `alter_column`, `column_type`, `table_action` and `rewrite` change them. `partition` has declarative partitioning.
 //! - Views: `view`, `materialized` and `continuous`; `partials` writes the stored state of a continuous aggregate.
 //! - Types and code: `enumeration`, `domain`, `function` and `trigger`; [`routines`] describes stored functions to the binder.
 //! - Access: `role`, `grant`, `rights` and `policy`. Databases, schemas and extensions: `database` and `database_options`.
@@ -49,6 +49,7 @@ mod materialized;
 mod materialized_columns;
 mod names;
 mod partials;
+mod partition;
 mod policy;
 mod relation;
 mod rewrite;
@@ -82,6 +83,7 @@ pub use caller::Caller;
 pub use context::{Commits, Context, Refresh, Server, Upkeep};
 pub use label::set as set_label;
 pub use partials::Partials;
+pub use partition::run as partition;
 pub use rewrite::value_for;
 pub use rights::{default_privileges, owned};
 pub use table_action::run as table_action;
@@ -175,6 +177,7 @@ pub async fn check_exist(session: &mut dyn Context, names: &[(Option<String>, St
 
 /// `None`: not a definition.
 pub async fn run(session: &mut dyn Context, statement: &Statement) -> Result<Option<Outcome>> {
+    let altered = partition::Altered::by(session, statement).await?;
     let tag = match statement {
         Statement::CreateTable(create) => return table::create(session, create).await.map(Some),
         Statement::AlterTable(alter) => alter::alter(session, alter).await?,
@@ -220,6 +223,7 @@ pub async fn run(session: &mut dyn Context, statement: &Statement) -> Result<Opt
         }
         _ => return Ok(None),
     };
+    Box::pin(altered.spread(session)).await?;
     Ok(Some(Outcome::Done { tag: tag.to_owned() }))
 }
 
@@ -233,8 +237,16 @@ async fn drop_objects(
     if kind == ObjectType::Table {
         drop::references_among(session, names).await?;
     }
+    let mut names = names.iter().map(object_name).collect::<Vec<_>>();
+    if kind == ObjectType::Table {
+        // A partition would be gone after its parent.
+        let catalog = session.catalog().await;
+        let depth = |name: &(Option<String>, String)| {
+            session.find(&catalog, name).map_or(0, |it| catalog.ancestors(it.id()).skip(1).count())
+        };
+        names.sort_by_key(|name| std::cmp::Reverse(depth(name)));
+    }
     for name in names {
-        let name = object_name(name);
         match kind {
             ObjectType::Table => drop::relation(session, Kind::Table, &name, if_exists, cascade).await?,
             ObjectType::View => drop::relation(session, Kind::View, &name, if_exists, cascade).await?,

@@ -1,7 +1,7 @@
 //! CREATE and TRUNCATE TABLE.
 
 use super::columns::{bind_values, checked_name, column, numbered, unserved};
-use super::table_action::not_partitioned;
+use super::partition;
 use super::{check_exist, checks, foreign_keys, keys, no_relation, not_changeable, sequence, skip_or};
 use crate::timescale::{Host, NewHypertable, with_host};
 use crate::{Context, done};
@@ -41,6 +41,18 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     let tag = if create.query.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
     if create.if_not_exists && catalog.relation(session.database(), &schema, &name).is_some() {
         session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
+        return done(tag);
+    }
+    if create.partition_of.is_some() {
+        if hypertable.is_some() {
+            return Err(unserved("a hypertable as a partition"));
+        }
+        let table = new_table(session, schema, name);
+        let id = table.id;
+        Box::pin(partition::create(session, table, create)).await?;
+        if let Some(on_commit @ (OnCommit::Drop | OnCommit::DeleteRows)) = create.on_commit {
+            session.on_commit(id, on_commit);
+        }
         return done(tag);
     }
     let mut filling = None;
@@ -85,6 +97,9 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
         checks::add(session, &mut table, condition).await?;
     }
 
+    if let Some(key) = &create.partition_by {
+        Box::pin(partition::divide(session, &mut table, key)).await?;
+    }
     let mut known = table.clone();
     for wanted in &references {
         let key = foreign_keys::resolved(session, &known, wanted).await?;
@@ -244,17 +259,12 @@ pub fn new_column(id: ColumnId, name: &str, ty: &PgType) -> ColumnDef {
 }
 
 async fn refuse_unserved(session: &mut dyn Context, create: &CreateTable) -> Result<()> {
-    if let Some(parent) = &create.partition_of
-        && let Some(parent) = owned(session, &object_name(parent), false).await?
-    {
-        return Err(not_partitioned(&parent));
-    }
     check_exist(session, &create.inherits.iter().flatten().map(object_name).collect::<Vec<_>>()).await?;
     let unserved_parts = [
         (create.external || create.location.is_some(), "an external table"),
         (create.like.is_some(), "this form of CREATE TABLE … LIKE"),
         (create.inherits.is_some(), "INHERITS"),
-        (create.partition_by.is_some(), "declarative partitioning"),
+        (create.partition_by.is_some() && create.query.is_some(), "CREATE TABLE AS with PARTITION BY"),
     ];
     match unserved_parts.iter().find(|(given, _)| *given) {
         Some((_, what)) => Err(unserved(what)),
@@ -322,7 +332,14 @@ pub async fn truncate(session: &mut dyn Context, truncate: &Truncate) -> Result<
         if let Some(view) = table.iter().find(|table| table.query.is_some()) {
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", view.name)));
         }
-        tables.extend(table.map(|table| table.id));
+        let Some(table) = table else { continue };
+        if target.only && table.is_partitioned() {
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table"));
+        }
+        if !table.partition.is_empty() {
+            partition::locked(session, &table).await?;
+        }
+        tables.extend(session.catalog().await.tree(table.id).iter().map(|table| table.id));
     }
     foreign_keys::truncated_with(session, &mut tables, truncate.cascade == Some(CascadeOption::Cascade)).await?;
     session.fire_truncate(&tables, false).await?;

@@ -1,16 +1,15 @@
-//! Actions of `ALTER TABLE` that have a grammar of their own. Most are about what tables do not have here: files, parents,
-//! partitions.
+//! Actions of `ALTER TABLE` that have a grammar of their own. Most are about what tables do not have here: files and parents.
 
 use super::table::owned;
 use super::{check_exist, index};
 use crate::Context;
 use catalog::CatalogChange;
-use definitions::{ForeignKeyDef, TableDef};
+use definitions::ForeignKeyDef;
 use proto::{Error, Result, SqlState};
 use syntax::parse::TableAction;
 
 /// # Errors
-/// As PostgreSQL, where no table is partitioned and no type is composite; `0A000` for inheritance.
+/// As PostgreSQL, where no type is composite; `0A000` for inheritance.
 pub async fn run(
     session: &mut dyn Context,
     name: &(Option<String>, String),
@@ -38,21 +37,18 @@ pub async fn run(
                     table.name
                 ));
             };
+            let altered = super::partition::Altered::table(session, name, false).await?;
             // Its oid stays, so that keys which are still to be looked for are.
             let key = ForeignKeyDef { deferrable: *deferrable, deferred: *deferred, ..key.clone() };
             session.change(CatalogChange::DropForeignKey { table: table.id, key: key.name.clone() }).await?;
-            session.change(CatalogChange::AddForeignKey { table: table.id, key }).await
+            session.change(CatalogChange::AddForeignKey { table: table.id, key }).await?;
+            altered.spread(session).await
         }
-        TableAction::Partition => Err(not_partitioned(&table)),
+
         TableAction::Inherit(parent) => {
             check_exist(session, std::slice::from_ref(parent)).await?;
             Err(Error::unsupported("INHERIT"))
         }
         TableAction::Typed(ty) => undefined(format!("composite type \"{ty}\" does not exist")),
     }
-}
-
-pub fn not_partitioned(table: &TableDef) -> Error {
-    Error::new(SqlState::new("42P17"), format!("table \"{}\" is not partitioned", table.name))
-        .hint("There is no declarative partitioning. A hypertable is partitioned by itself: see create_hypertable.")
 }

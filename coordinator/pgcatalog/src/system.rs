@@ -168,6 +168,9 @@ pub struct Bytes {
 /// What exists in the session's database and cluster, and who asks.
 pub trait SystemCatalog: Send + Sync {
     fn tables(&self) -> Vec<Arc<TableDef>>;
+    fn table(&self, id: TableId) -> Option<Arc<TableDef>> {
+        self.tables().into_iter().find(|table| table.id == id)
+    }
     fn views(&self) -> Vec<View>;
     /// As `pg_get_expr` prints it. The expressions of a domain have no `table`.
     fn expression_text(&self, expr: &Stored, table: Option<&TableDef>, pretty: bool) -> String;

@@ -313,7 +313,7 @@ impl Target {
     }
 
     async fn finish(self) -> Result<u64> {
-        if !self.table.keys.is_empty() {
+        if self.table.checks_keys() {
             let settled = self.transaction.lock().await.flush().await;
             settled.map_err(|error| self.hidden_keys.conceal(error))?;
         }

@@ -212,6 +212,7 @@ pub(super) async fn execute(
         (Command::Constraints { names, deferred }, _) => {
             Box::pin(write::set_constraints(session, names.as_deref(), *deferred)).await.and(done("SET CONSTRAINTS"))
         }
+        (Command::Partition(command), _) => Box::pin(ddl::partition(session, command)).await,
         (Command::TableAction { table, if_exists, action }, _) => {
             Box::pin(ddl::table_action(session, table, *if_exists, action)).await.and(done("ALTER TABLE"))
         }

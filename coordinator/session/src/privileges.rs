@@ -32,18 +32,34 @@ pub(super) fn may_see_values(catalog: &CatalogState, role: &str, table: &TableDe
 /// The names of unique keys whose values a violation must not show. Data nodes report violations by the key's name and
 /// know nothing of roles, so the keys are noted before rows are written.
 #[derive(Debug, Clone, Default)]
-pub struct HiddenKeys(BTreeSet<String>);
+pub struct HiddenKeys {
+    names: BTreeSet<String>,
+    /// The key of a row that no partition takes is hidden too.
+    has_partition_keys: bool,
+}
 
 impl HiddenKeys {
     /// The role is about to write to the table.
     pub(super) fn note(&mut self, catalog: &CatalogState, role: &str, table: &TableDef) {
+        let columns = || table.columns.iter().map(|column| column.id).collect::<Vec<_>>();
+        if table.is_partitioned() && !may_see_values(catalog, role, table, &columns()) {
+            self.has_partition_keys = true;
+            for below in catalog.tree(table.id) {
+                self.names.extend(
+                    below.keys.iter().map(|key| &key.name).chain(below.exclusions().map(|index| &index.name)).cloned(),
+                );
+            }
+        }
         let hidden = table.keys.iter().filter(|key| !may_see_values(catalog, role, table, &key.columns));
-        self.0.extend(hidden.map(|key| key.name.clone()));
+        self.names.extend(hidden.map(|key| key.name.clone()));
     }
 
     /// Removes the values from a violation of one of these keys.
     pub(super) fn conceal(&self, mut error: Error) -> Error {
-        if error.code == SqlState::UNIQUE_VIOLATION && error.violates().is_some_and(|key| self.0.contains(key)) {
+        if self.has_partition_keys && error.code == SqlState::CHECK_VIOLATION && error.violates().is_none() {
+            error.detail = None;
+        }
+        if error.code == SqlState::UNIQUE_VIOLATION && error.violates().is_some_and(|key| self.names.contains(key)) {
             error.detail = None;
         }
         error

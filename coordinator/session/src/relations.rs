@@ -99,8 +99,10 @@ impl StatementRelations {
             .own
             .iter()
             .filter_map(|(_, relation)| relation.table().filter(|_| matches!(relation, Relation::Target { .. })));
+        let is_unstored =
+            |id: &TableId| self.unstored.iter().any(|other| self.catalog.ancestors(*other).any(|it| it.id == *id));
         let mut read = named.iter().map(|(id, _)| *id).chain(own.map(|table| table.id));
-        if let Some(table) = read.find(|id| self.unstored.contains(id)).and_then(|id| self.catalog.table_by_id(id)) {
+        if let Some(table) = read.find(is_unstored).and_then(|id| self.catalog.table_by_id(id)) {
             let what = format!("this statement over several rows of \"{}\", whose trigger reads them,", table.name);
             return Err(Error::unsupported(what)
                 .hint("Declare its function STABLE if the rows may be seen as they were before the statement."));
@@ -159,7 +161,7 @@ impl StatementRelations {
         match found {
             Found::Table(def) => {
                 self.reads.iter().for_each(|reads| reads.note_table(def.id));
-                let chunks = self.catalog.chunks(def.id).iter().cloned().collect();
+                let chunks = self.catalog.chunks_in(def.id).cloned().collect();
                 self.at_replicas(Relation::Table { def: def.clone(), chunks: Arc::new(chunks) }, Some(&self.catalog))
             }
             Found::View(view) => Relation::View { id: view.id, query: view.query.clone() },

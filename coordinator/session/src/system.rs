@@ -82,6 +82,10 @@ impl SystemCatalog for System {
         own.cloned().collect()
     }
 
+    fn table(&self, id: TableId) -> Option<Arc<TableDef>> {
+        self.catalog.table_by_id(id).filter(|table| table.database == self.database).cloned()
+    }
+
     fn expression_text(&self, expr: &Stored, table: Option<&TableDef>, pretty: bool) -> String {
         deparse::expression_text(&self.catalog, &self.database, &self.search_path(), expr, table, pretty)
     }

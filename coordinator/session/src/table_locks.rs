@@ -10,20 +10,32 @@ use catalog::{Privilege, Relation};
 use cluster::txn::locks::{Mode, Object, Wanted};
 use ddl::no_relation;
 use definitions::{ColumnDef, ColumnSource, TableDef};
-use proto::{Error, Result, SqlState};
+use proto::{Error, Result, SqlState, TableId};
 use service::Outcome;
 use syntax::ast::{Lock, LockTableMode};
 use syntax::parse::object_name;
 
 impl Session {
-    /// Takes a lock on a table till the transaction ends.
+    /// Takes a lock on a table till the transaction ends. That of a partition is the lock of its root.
     ///
     /// # Errors
     /// `55P03`, at once when it must not wait; `40P01` for a deadlock.
     pub(crate) async fn lock_table(&mut self, table: &TableDef, mode: Mode, waits: bool) -> Result<()> {
+        let mut locked = None;
+        loop {
+            // The table may have been attached or detached during the wait.
+            let root = self.server.cluster.catalog().root_of(table.id);
+            if locked.replace(root) == Some(root) {
+                return Ok(());
+            }
+            self.lock_root(root, table, mode, waits).await?;
+        }
+    }
+
+    async fn lock_root(&mut self, root: TableId, table: &TableDef, mode: Mode, waits: bool) -> Result<()> {
         let term = self.transaction_term().await;
         let (locks, limit) = (self.server.cluster.locks().clone(), self.lock_timeout());
-        let object = Object::Table(table.id);
+        let object = Object::Table(root);
         let wanted = Wanted { owner: self.lock_owner(), object, mode, term };
         if waits {
             return locks.acquire(wanted, limit).await;
@@ -51,6 +63,13 @@ impl Session {
         self.lock_table(table, mode, true).await?;
         let transaction = self.transaction();
         let mut transaction = transaction.lock().await;
+        if transaction.has_outdated_tree(table.id) {
+            return if self.may_look_anew() {
+                transaction.refresh()
+            } else {
+                Err(cluster::txn::redefined(&table.name))
+            };
+        }
         match transaction.redefined(table.id) {
             None if self.may_look_anew() && transaction.sees_archived_chunks(table.id) => transaction.refresh(),
             None => Ok(()),
@@ -71,9 +90,12 @@ impl Session {
         if self.may_look_anew() {
             return transaction.refresh();
         }
+        if transaction.has_outdated_tree(table.id) {
+            return Err(cluster::txn::redefined(&table.name));
+        }
         let reads = transaction.reads();
         reads.note_table(table.id);
-        reads.note_chunks(transaction.catalog().chunks(table.id).iter().map(|chunk| chunk.id));
+        reads.note_chunks(transaction.catalog().chunks_in(table.id).map(|chunk| chunk.id));
         Ok(())
     }
 }

@@ -31,6 +31,11 @@ pub enum Definition<'a> {
     /// It reads the rows OLD and NEW.
     TriggerCondition,
     Policy,
+    PartitionKey,
+    PartitionBound {
+        column: &'a str,
+        ty: &'a PgType,
+    },
 }
 
 /// The table that a definition belongs to. It need not be in the catalog yet. A domain is a table without a name, whose one
@@ -54,6 +59,8 @@ impl Definition<'_> {
             Definition::IndexPredicate => ("index predicate", "index predicates"),
             Definition::TriggerCondition => ("trigger WHEN condition", "trigger WHEN conditions"),
             Definition::Policy => ("policy expression", "policy expressions"),
+            Definition::PartitionKey => ("partition key expression", "partition key expressions"),
+            Definition::PartitionBound { .. } => ("partition bound expression", "partition bound"),
         }
     }
 }
@@ -84,10 +91,10 @@ pub fn bind_definition(
         let value = binder.expression(written)?;
         binder.defined_value(value, definition).map_err(|error| binder.located(error, written))
     });
-    let is_default = matches!(definition, Definition::Default { .. });
-    let column_in_default = || errors::not_allowed("cannot use column reference in DEFAULT expression");
-    let names_column = |error: &Error| is_default && error.code == SqlState::UNDEFINED_COLUMN;
-    let mut expr = bound.map_err(|error| if names_column(&error) { column_in_default() } else { error })?;
+    let has_no_row = matches!(definition, Definition::Default { .. } | Definition::PartitionBound { .. });
+    let misplaced_column = || errors::not_allowed(format!("cannot use column reference in {}", definition.names().0));
+    let names_column = |error: &Error| has_no_row && error.code == SqlState::UNDEFINED_COLUMN;
+    let mut expr = bound.map_err(|error| if names_column(&error) { misplaced_column() } else { error })?;
     if !binder.parameters.is_empty() {
         let message = format!("there is no parameter ${}", binder.parameters.len());
         return Err(Error::new(SqlState::UNDEFINED_PARAMETER, message));
@@ -105,8 +112,8 @@ pub fn bind_definition(
     if stored.has_subquery() && !matches!(definition, Definition::Policy) {
         return Err(errors::not_allowed(format!("cannot use subquery in {}", definition.names().0)));
     }
-    if is_default && !stored.columns().is_empty() {
-        return Err(column_in_default());
+    if has_no_row && !stored.columns().is_empty() {
+        return Err(misplaced_column());
     }
     Ok(stored)
 }
@@ -152,7 +159,11 @@ impl Binder<'_> {
                         .hint("You might need to add an explicit cast.")
                 });
             }
-            Definition::IndexExpression => return self.typed(value),
+            Definition::PartitionBound { column, ty } => {
+                let text = format!("specified value cannot be cast to type {} for column \"{column}\"", type_name(ty));
+                return self.assign(value, ty, |_| errors::mismatch(text.clone()));
+            }
+            Definition::IndexExpression | Definition::PartitionKey => return self.typed(value),
             Definition::Check => "CHECK",
             Definition::IndexPredicate => "WHERE",
             Definition::TriggerCondition => "WHEN",

@@ -93,8 +93,6 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     }),
     ("pg_get_function_sqlbody", |_, _| Ok(Value::Null)),
     ("pg_get_ruledef", |_, _| Ok(Value::Null)),
-    ("pg_get_partkeydef", |_, _| Ok(Value::Null)),
-    ("pg_get_partition_constraintdef", |_, _| Ok(Value::Null)),
     ("pg_get_statisticsobjdef_columns", |_, _| Ok(Value::Null)),
     ("pg_get_statisticsobjdef", |_, _| Ok(Value::Null)),
 ];
@@ -102,7 +100,7 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
 /// The catalogs hold an expression as the text that is not pretty. This finds it among those of its table, and prints it again.
 fn prettified(catalogs: &Catalogs, text: &Value, relation: &Value) -> Option<String> {
     let system = catalogs.system();
-    let table = system.tables().into_iter().find(|table| Some(table.id.0.into()) == relation.as_int())?;
+    let table = system.table(proto::TableId(u32::try_from(relation.as_int()?).ok()?))?;
     let indexes = indexes(&table);
     let named = indexes.iter().filter_map(|index| index.named.as_ref());
     let mut expressions = (table.columns.iter().filter_map(ColumnDef::expression))

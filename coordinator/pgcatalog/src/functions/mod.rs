@@ -2,10 +2,11 @@
 //! its body here under the same name. The overloads of a function share one body.
 //!
 //! `objects` tells what an oid means, `definitions` prints DDL, `privileges` has the `has_…_privilege` family, `session` tells who
-//! asks, and `sets` has the functions that return rows.
+//! asks, `partitions` describes partitioned tables, and `sets` has the functions that return rows.
 
 mod definitions;
 mod objects;
+pub(crate) mod partitions;
 mod privileges;
 mod session;
 mod sets;
@@ -25,7 +26,8 @@ type Eval = fn(&Catalogs, &[Value]) -> Result<Value>;
 type EvalSet = fn(&Catalogs, &[Value]) -> Result<Vec<Row>>;
 
 static SCALARS: LazyLock<HashMap<&str, Eval>> = LazyLock::new(|| {
-    let tables = [definitions::FUNCTIONS, objects::FUNCTIONS, privileges::FUNCTIONS, session::FUNCTIONS];
+    let tables =
+        [definitions::FUNCTIONS, objects::FUNCTIONS, partitions::FUNCTIONS, privileges::FUNCTIONS, session::FUNCTIONS];
     tables.into_iter().flatten().copied().collect()
 });
 

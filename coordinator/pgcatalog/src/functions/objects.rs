@@ -49,7 +49,6 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         Ok(last.map_or(Value::Null, Value::Int))
     }),
     ("pg_get_replica_identity_index", |_, _| Ok(Value::Null)),
-    ("pg_partition_root", |_, _| Ok(Value::Null)),
     ("obj_description", |catalogs, args| {
         let class = args.get(1).map(|class| class.as_str().to_owned());
         description(catalogs, "pg_description", &args[0], class, 0)

@@ -9,9 +9,10 @@ use types::TimeZone;
 pub(super) const FUNCTIONS: &[(&str, EvalSet)] = &[
     ("pg_get_keywords", |_, _| Ok(schema::KEYWORDS.lines().filter_map(keyword).collect())),
     ("pg_timezone_names", |catalogs, _| Ok(time_zones(catalogs.system().now_us()))),
-    // Tables here are not partitions: none has ancestors.
-    ("pg_partition_ancestors", |_, _| Ok(Vec::new())),
-    ("pg_partition_tree", |_, _| Ok(Vec::new())),
+    ("pg_partition_ancestors", |catalogs, args| {
+        Ok(super::partitions::ancestors(catalogs, &args[0]).into_iter().map(|oid| vec![oid]).collect())
+    }),
+    ("pg_partition_tree", |catalogs, args| Ok(super::partitions::tree_rows(catalogs, &args[0]))),
     ("aclexplode", |catalogs, args| {
         let mut rows = Vec::new();
         for item in args[0].elements() {

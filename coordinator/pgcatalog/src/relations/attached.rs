@@ -24,7 +24,7 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         ])
     });
     let tables = catalog.tables();
-    let own = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table.id, trigger)));
+    let own = tables.iter().flat_map(|table| table.triggers.iter().map(move |trigger| (table, trigger)));
     let own = own.map(|(table, trigger)| {
         let enabled = match trigger.firing {
             Firing::Origin => 'O',
@@ -43,7 +43,8 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         let kind = bits.iter().enumerate().map(|(bit, is_set)| u32::from(*is_set) << bit).sum::<u32>();
         fill.row([
             ("oid", int(trigger.oid)),
-            ("tgrelid", int(table.0)),
+            ("tgrelid", int(table.id.0)),
+            ("tgparentid", int(table.partition.inherited.get(&trigger.oid).copied().unwrap_or(0))),
             ("tgname", Value::text(&trigger.name)),
             ("tgfoid", int(trigger.function)),
             ("tgnargs", int(trigger.arguments.len() as u32)),

@@ -15,7 +15,15 @@ use proto::TableId;
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
         "pg_depend" => |fill, catalog| {
-            let kinds: [Maker; 6] = [sequences::dependencies, of_defaults, of_views, of_policies, of_routines, members];
+            let kinds: [Maker; 7] = [
+                super::partitions::dependencies,
+                sequences::dependencies,
+                of_defaults,
+                of_views,
+                of_policies,
+                of_routines,
+                members,
+            ];
             kinds.iter().flat_map(|rows| rows(fill, catalog)).collect()
         },
         "pg_seclabels" => labels,

@@ -17,7 +17,6 @@ pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             let type_at =
                 |position: usize| position.checked_sub(1).map_or(PgType::Text.oid(), |at| table.columns[at].ty.oid());
             let types = || index.columns.iter().map(|(position, _)| i64::from(type_at(*position)));
-            let operator = |ty: i64| OPERATOR_CLASSES.iter().find(|(input, _)| *input == ty).map_or(0, |(_, oid)| *oid);
             let text = |expression| catalog.expression_text(expression, Some(&table), false);
             let items = index.named.iter().flat_map(|named| &named.items);
             let expressions = items.filter_map(IndexItem::expression).map(text).collect::<Vec<_>>().join(", ");
@@ -33,12 +32,12 @@ pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("indisprimary", Value::Bool(index.key == Some(KeyKind::Primary))),
                 ("indisexclusion", Value::Bool(index.is_exclusion())),
                 ("indimmediate", Value::Bool(true)),
-                ("indisvalid", Value::Bool(true)),
+                ("indisvalid", Value::Bool(!table.partition.invalid.contains(&index.oid))),
                 ("indisready", Value::Bool(true)),
                 ("indislive", Value::Bool(true)),
                 ("indkey", Value::array(index.columns.iter().map(|(position, _)| Value::Int(*position as i64)))),
                 ("indcollation", Value::array(index.columns.iter().map(|_| Value::Int(0)))),
-                ("indclass", Value::array(types().map(operator).map(Value::Int))),
+                ("indclass", Value::array(types().map(operator_class).map(Value::Int))),
                 (
                     "indoption",
                     Value::array(index.columns.iter().map(|(_, down)| Value::Int(if *down { 3 } else { 0 }))),
@@ -47,6 +46,10 @@ pub(super) fn rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         }
     }
     rows
+}
+
+pub(super) fn operator_class(ty: i64) -> i64 {
+    OPERATOR_CLASSES.iter().find(|(input, _)| *input == ty).map_or(0, |(_, oid)| *oid)
 }
 
 /// `(input type, operator class)` of the B-tree defaults.

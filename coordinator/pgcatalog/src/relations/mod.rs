@@ -16,6 +16,7 @@ mod jobs;
 mod model;
 mod objects;
 pub(crate) mod oids;
+mod partitions;
 mod programs;
 mod security;
 mod sequences;

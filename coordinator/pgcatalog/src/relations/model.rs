@@ -100,7 +100,8 @@ impl Index {
         let condition = condition.map_or(String::new(), |condition| {
             format!(" WHERE {}", catalog.expression_text(condition, Some(table), pretty))
         });
-        format!("CREATE {unique}INDEX {name} ON {relation} USING {method} ({items}){condition}")
+        let only = if table.is_partitioned() { "ONLY " } else { "" };
+        format!("CREATE {unique}INDEX {name} ON {only}{relation} USING {method} ({items}){condition}")
     }
 }
 
@@ -157,10 +158,20 @@ pub(super) fn classes(catalog: &dyn SystemCatalog) -> Vec<Class> {
             kind,
             what,
         };
-        let kind = if table.query.is_some() { 'm' } else { 'r' };
+        let (kind, index_kind) = match &table.query {
+            Some(_) => ('m', 'i'),
+            None if table.is_partitioned() => ('p', 'I'),
+            None => ('r', 'i'),
+        };
         classes.push(own(table.id.0, &table.schema, table.name.clone(), kind, What::Table(table.clone())));
         for index in indexes(&table) {
-            classes.push(own(index.oid, &table.schema, index.name.clone(), 'i', What::Index(table.clone(), index)));
+            classes.push(own(
+                index.oid,
+                &table.schema,
+                index.name.clone(),
+                index_kind,
+                What::Index(table.clone(), index),
+            ));
         }
         if let Some(hypertable) = &table.hypertable {
             for chunk in catalog.chunks(table.id) {

@@ -3,7 +3,7 @@
 use super::Maker;
 use super::model::{Class, Names, What, classes, indexes, schemas, system_schema_oid};
 use super::sequences::identity;
-use super::{attached, domains, enums, index_rows, oids};
+use super::{attached, domains, enums, index_rows, oids, partitions};
 use crate::schema::{self, Filler, RelationDef};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
@@ -21,6 +21,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_index" => index_rows::rows,
         "pg_constraint" => constraints,
         "pg_inherits" => inherits,
+        "pg_partitioned_table" => partitions::partitioned_tables,
         "pg_trigger" => attached::triggers,
         "pg_description" => attached::descriptions,
         "pg_foreign_table" => foreign_tables,
@@ -120,6 +121,7 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             fill.set(&mut row, "relrowsecurity", Value::Bool(table.security.is_enabled));
             fill.set(&mut row, "relforcerowsecurity", Value::Bool(table.security.is_forced));
         }
+        partitions::describe_class(fill, catalog, &class, &mut row);
         if let Some((_, options)) = view_options.iter().find(|(oid, _)| *oid == class.oid) {
             fill.set(&mut row, "reloptions", Value::texts(options.clone()));
         }
@@ -134,7 +136,7 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn class_row(fill: &Filler, oid: u32, name: &str, kind: char, columns: usize) -> Row {
     let access = match kind {
         'r' | 'm' => oids::HEAP,
-        'i' => oids::BTREE,
+        'i' | 'I' => oids::BTREE,
         _ => 0,
     };
     fill.row([
@@ -202,7 +204,9 @@ fn attributes(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         };
         let stored = |column, inherited| of_column(column, inherited);
         let columns = match &class.what {
-            What::Table(table) => table.columns.iter().map(|column| stored(column, false)).collect::<Vec<_>>(),
+            What::Table(table) => {
+                table.columns.iter().map(|column| stored(column, table.partition.of.is_some())).collect::<Vec<_>>()
+            }
             What::Chunk(table, _) => table.columns.iter().map(|column| stored(column, true)).collect(),
             What::View(columns) => columns.iter().map(|(name, ty)| plain(name, ty, false)).collect(),
             What::Sequence => SEQUENCE_COLUMNS.iter().map(|(name, ty)| plain(name, ty, true)).collect(),
@@ -340,30 +344,41 @@ fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 None if index.is_exclusion() => 'x',
                 Some(KeyKind::Index) | None => continue,
             };
-            rows.push(fill.row([
-                ("oid", int(oids::constraint(index.oid))),
-                ("conname", Value::text(&index.name)),
-                ("connamespace", Value::Int(schemas.oid(&table.schema))),
-                ("contype", char(kind)),
-                ("convalidated", Value::Bool(true)),
-                ("conrelid", int(table.id.0)),
-                ("conindid", int(index.oid)),
-                ("conislocal", Value::Bool(true)),
-                ("connoinherit", Value::Bool(true)),
-                ("conkey", Value::array(index.columns.iter().map(|(position, _)| Value::Int(*position as i64)))),
-            ]));
+            rows.push(
+                fill.row(
+                    [
+                        ("oid", int(oids::constraint(index.oid))),
+                        ("conname", Value::text(&index.name)),
+                        ("connamespace", Value::Int(schemas.oid(&table.schema))),
+                        ("contype", char(kind)),
+                        ("convalidated", Value::Bool(true)),
+                        ("conrelid", int(table.id.0)),
+                        ("conindid", int(index.oid)),
+                        ("connoinherit", Value::Bool(true)),
+                        (
+                            "conkey",
+                            Value::array(index.columns.iter().map(|(position, _)| Value::Int(*position as i64))),
+                        ),
+                    ]
+                    .into_iter()
+                    .chain(partitions::inheritance(table, index.oid, oids::constraint)),
+                ),
+            );
         }
         rows.extend(table.checks.iter().map(|check| {
-            fill.row([
-                ("oid", int(check.oid)),
-                ("conname", Value::text(&check.name)),
-                ("connamespace", Value::Int(schemas.oid(&table.schema))),
-                ("contype", char('c')),
-                ("convalidated", Value::Bool(true)),
-                ("conrelid", int(table.id.0)),
-                ("conislocal", Value::Bool(true)),
-                ("conbin", Value::text(catalog.expression_text(&check.condition, Some(table), false))),
-            ])
+            fill.row(
+                [
+                    ("oid", int(check.oid)),
+                    ("conname", Value::text(&check.name)),
+                    ("connamespace", Value::Int(schemas.oid(&table.schema))),
+                    ("contype", char('c')),
+                    ("convalidated", Value::Bool(true)),
+                    ("conrelid", int(table.id.0)),
+                    ("conbin", Value::text(catalog.expression_text(&check.condition, Some(table), false))),
+                ]
+                .into_iter()
+                .chain(partitions::inheritance(table, check.oid, |_| 0)),
+            )
         }));
         for key in &table.foreign_keys {
             let other = tables.iter().find(|other| other.id == key.references);
@@ -371,25 +386,30 @@ fn constraints(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 let place = |id: &ColumnId| of?.columns.iter().position(|column| column.id == *id);
                 Value::array(ids.iter().filter_map(place).map(|at| Value::Int(at as i64 + 1)))
             };
-            rows.push(fill.row([
-                ("oid", int(key.oid)),
-                ("conname", Value::text(&key.name)),
-                ("connamespace", Value::Int(schemas.oid(&table.schema))),
-                ("contype", char('f')),
-                ("condeferrable", Value::Bool(key.is_deferrable())),
-                ("condeferred", Value::Bool(key.deferred)),
-                ("convalidated", Value::Bool(true)),
-                ("conrelid", int(table.id.0)),
-                ("confrelid", int(key.references.0)),
-                ("conindid", int(other.and_then(|other| key_over(other, &key.referenced)).unwrap_or(0))),
-                ("confupdtype", char(action(key.on_update))),
-                ("confdeltype", char(action(key.on_delete))),
-                ("confmatchtype", char('s')),
-                ("conislocal", Value::Bool(true)),
-                ("connoinherit", Value::Bool(true)),
-                ("conkey", places(Some(table), &key.columns)),
-                ("confkey", places(other, &key.referenced)),
-            ]));
+            rows.push(
+                fill.row(
+                    [
+                        ("oid", int(key.oid)),
+                        ("conname", Value::text(&key.name)),
+                        ("connamespace", Value::Int(schemas.oid(&table.schema))),
+                        ("contype", char('f')),
+                        ("condeferrable", Value::Bool(key.is_deferrable())),
+                        ("condeferred", Value::Bool(key.deferred)),
+                        ("convalidated", Value::Bool(true)),
+                        ("conrelid", int(table.id.0)),
+                        ("confrelid", int(key.references.0)),
+                        ("conindid", int(other.and_then(|other| key_over(other, &key.referenced)).unwrap_or(0))),
+                        ("confupdtype", char(action(key.on_update))),
+                        ("confdeltype", char(action(key.on_delete))),
+                        ("confmatchtype", char('s')),
+                        ("connoinherit", Value::Bool(true)),
+                        ("conkey", places(Some(table), &key.columns)),
+                        ("confkey", places(other, &key.referenced)),
+                    ]
+                    .into_iter()
+                    .chain(partitions::inheritance(table, key.oid, |oid| oid)),
+                ),
+            );
         }
     }
     rows
@@ -413,11 +433,9 @@ fn action(action: ReferenceAction) -> char {
 }
 
 fn inherits(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = classes(catalog).into_iter().filter_map(|class| match &class.what {
-        What::Chunk(table, _) => {
-            Some(fill.row([("inhrelid", int(class.oid)), ("inhparent", int(table.id.0)), ("inhseqno", int(1))]))
-        }
-        _ => None,
+    let rows = classes(catalog).into_iter().filter_map(|class| {
+        let parent = if let What::Chunk(table, _) = &class.what { table.id.0 } else { partitions::parent_of(&class)? };
+        Some(fill.row([("inhrelid", int(class.oid)), ("inhparent", int(parent)), ("inhseqno", int(1))]))
     });
     rows.collect()
 }

@@ -106,7 +106,7 @@ fn granted(
 
 fn relation_grants(fill: &Filler, catalog: &dyn SystemCatalog, of_columns: bool) -> Vec<Row> {
     let mut rows = Vec::new();
-    for class in classes(catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'v')) {
+    for class in classes(catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'p' | 'v')) {
         let columns = match &class.what {
             What::Table(table) => table.columns.iter().map(|column| column.name.clone()).collect::<Vec<_>>(),
             What::View(columns) => columns.iter().map(|(name, _)| name.clone()).collect(),

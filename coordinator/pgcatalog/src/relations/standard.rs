@@ -73,7 +73,7 @@ fn tabular(catalog: &dyn SystemCatalog) -> impl Iterator<Item = Class> {
     let viewer = Viewer::of(catalog);
     classes(catalog)
         .into_iter()
-        .filter(move |class| !matches!(class.kind, 'i' | 'S' | 'm') && viewer.sees_relation(granted_oid(class)))
+        .filter(move |class| !matches!(class.kind, 'i' | 'I' | 'S' | 'm') && viewer.sees_relation(granted_oid(class)))
 }
 
 fn is_updatable(catalog: &dyn SystemCatalog, view: u32) -> bool {

@@ -20,7 +20,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
 }
 
 fn tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = classes(catalog).into_iter().filter(|class| class.kind == 'r').map(|class| {
+    let rows = classes(catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'p')).map(|class| {
         let (has_index, has_trigger) = match &class.what {
             What::Table(table) => (!indexes(table).is_empty(), table.hypertable.is_some()),
             _ => (false, false),
@@ -107,7 +107,7 @@ fn statistics(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         "analyze_count",
         "autoanalyze_count",
     ];
-    let rows = classes(catalog).into_iter().filter(|class| class.kind == 'r').map(|class| {
+    let rows = classes(catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'p')).map(|class| {
         let mut row = fill.row([
             ("relid", int(class.oid)),
             ("schemaname", Value::text(class.schema)),

@@ -50,7 +50,10 @@ pub async fn run(
     }
     let (written, outer_count) = (session.functions.written, session.functions.incomplete.len());
     let caller = session.enter_function(&def)?;
-    session.functions.incomplete.extend(written.filter(|_| def.volatility == 'v'));
+    if let Some(table) = written.filter(|_| def.volatility == 'v') {
+        let catalog = session.catalog().await;
+        session.functions.incomplete.extend(catalog.sharing_rows(table));
+    }
     // A volatile routine sees its own writes, which the parts of a WITH do not.
     let parts = (def.volatility == 'v').then(|| std::mem::take(&mut session.parts));
     // The triggers of the calling statement wait for its end.

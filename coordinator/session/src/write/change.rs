@@ -91,6 +91,7 @@ impl ChangePlan {
             let dimensions = table.hypertable.iter().flat_map(|hypertable| hypertable.dimensions());
             let dimensions = dimensions.filter_map(name).collect::<Vec<_>>().join(", ");
             let place = match dimensions.as_str() {
+                _ if table.is_partitioned() => "routed by the partition key".to_owned(),
                 "" => "in the table's only chunk".to_owned(),
                 of => format!("routed by {of}"),
             };
@@ -115,9 +116,11 @@ pub(super) async fn prepare(
         None => Event::DELETE,
     };
     let is_update = event.writing == Writing::Update;
-    let changes_any = is_update && table.triggers.iter().any(|trigger| !trigger.after && event.fires(trigger));
+    let has_rules_below = table.partition.has_rules_below();
+    let changes_any =
+        is_update && (has_rules_below || table.triggers.iter().any(|trigger| !trigger.after && event.fires(trigger)));
     let sets_key = changes_any || table.keys.iter().any(|key| event.set.iter().any(|column| key.reads(*column)));
-    let has_old = table.triggers.iter().any(|trigger| event.fires(trigger));
+    let has_old = has_rules_below || table.triggers.iter().any(|trigger| event.fires(trigger));
     let mut referred = referred_columns(&*session.catalog().await, table);
     let may_change =
         |column: &ColumnDef| event.set.contains(&column.id) || matches!(column.source, ColumnSource::Computed(_));

@@ -4,6 +4,7 @@
 use super::assign::RowCoercion;
 use super::expressions::RowExpressions;
 use super::foreign_keys::columns_of;
+use super::partition_rules::PartitionRules;
 use super::pending_keys::{KeyEvent, PendingKeys};
 use super::target::Writing;
 use super::triggers::{Event, Fired, Left, Triggers};
@@ -33,6 +34,8 @@ pub(crate) struct RowRules {
     /// With the places of the columns.
     computed: Option<(Vec<usize>, RowExpressions)>,
     checks: Option<RowExpressions>,
+    /// If there are any, rows pass these, and the table itself has only its statement triggers.
+    partitions: Option<PartitionRules>,
     pending: Arc<Mutex<PendingKeys>>,
     fired: Arc<Mutex<Fired>>,
     server: Arc<Shared>,
@@ -53,6 +56,8 @@ impl RowRules {
         }
         let fired = table.triggers.iter().filter(|trigger| event.is_some_and(|event| event.fires(trigger)));
         let fired = fired.filter(|trigger| trigger.is_enabled(session.variables.raw("session_replication_role")));
+        // Each partition has copies of the row triggers.
+        let fired = fired.filter(|trigger| trigger.each_statement || !table.is_partitioned());
         let fired = fired.collect::<Vec<_>>();
         let functions = match fired.is_empty() {
             true => Vec::new(),
@@ -82,7 +87,7 @@ impl RowRules {
                 Box::pin(RowRules::prepare(session, table, (event, fired), context)).await?
             }
         };
-        let rules = Arc::new(rules);
+        let rules = Arc::new(RowRules { partitions: PartitionRules::of(session, table, event).await, ..rules });
         session.rules.retain(|known| known.table.id != table.id || known.event.as_ref() != event);
         session.rules.truncate(KEPT_MAX - 1);
         session.rules.insert(0, Arc::clone(&rules));
@@ -93,7 +98,7 @@ impl RowRules {
     pub(super) fn exist(table: &TableDef, event: Option<&Event>) -> bool {
         let is_computed = |column: &ColumnDef| matches!(column.source, ColumnSource::Computed(_));
         let fires = |trigger: &TriggerDef| event.is_some_and(|event| event.fires(trigger));
-        let has_constraints = !table.checks.is_empty();
+        let has_constraints = table.partition.has_rules_below() || !table.checks.is_empty();
         has_constraints || table.triggers.iter().any(fires) || table.columns.iter().any(is_computed)
     }
 
@@ -132,6 +137,7 @@ impl RowRules {
             context,
             computed,
             checks,
+            partitions: None,
             pending: Arc::clone(&session.pending_keys),
             fired: Arc::clone(&session.fired),
             server: Arc::clone(&session.server),
@@ -156,6 +162,7 @@ impl RowRules {
             context,
             computed,
             checks,
+            partitions: None,
             pending: Arc::clone(&self.pending),
             fired: Arc::clone(&self.fired),
             server: Arc::clone(&self.server),
@@ -164,7 +171,7 @@ impl RowRules {
 
     /// Then nothing in it belongs to one statement.
     fn has_only_keys(&self) -> bool {
-        self.computed.is_none() && self.checks.is_none() && self.functions.is_empty()
+        self.computed.is_none() && self.checks.is_none() && self.functions.is_empty() && self.partitions.is_none()
     }
 
     pub(super) fn triggers(&self) -> &Triggers {
@@ -199,7 +206,11 @@ impl RowRules {
     /// # Errors
     /// `0A000` for triggers that run statements while rows come in, for the session has no part in that.
     pub async fn begin_copy(self: &Arc<Self>, session: &mut Session) -> Result<()> {
-        if self.triggers.runs_before_rows() {
+        let below = match &self.partitions {
+            Some(partitions) => Box::pin(partitions.prepare_all(session)).await?,
+            None => Vec::new(),
+        };
+        if below.iter().chain([self]).any(|rules| rules.triggers.runs_before_rows()) {
             let text =
                 format!("COPY into \"{}\", whose triggers run statements before a row is stored", self.table.name);
             return Err(Error::unsupported(text).hint("INSERT can do it."));
@@ -222,6 +233,9 @@ impl RowRules {
         if let Some(rows) = new.as_ref().or(old).filter(|rows| is_empty(rows)) {
             return Ok(Left { rows: rows.clone(), places: None });
         }
+        if let Some(partitions) = &self.partitions {
+            return Box::pin(partitions.left(session, old, new)).await;
+        }
         let left = self.triggers.before(session, old, new).await?;
         match is_delete {
             true => Ok(left),
@@ -234,6 +248,9 @@ impl RowRules {
     /// # Errors
     /// As `completed`; `0A000` for a function that needs the session.
     pub fn applied(&self, rows: RecordBatch) -> Result<RecordBatch> {
+        if let Some(partitions) = &self.partitions {
+            return partitions.applied(&rows);
+        }
         let mut rows = self.triggers.applied(rows)?;
         if let Some((places, expressions)) = &self.computed {
             rows = self.coercion().replaced(&rows, places, &expressions.values_alone(&rows)?)?;
@@ -273,7 +290,9 @@ impl RowRules {
         new: Option<&RecordBatch>,
         at_commit: bool,
     ) -> Result<()> {
-        if let Some(new) = new {
+        if let Some(partitions) = &self.partitions {
+            partitions.written(old, new, at_commit)?;
+        } else if let Some(new) = new {
             for key in self.table.foreign_keys.iter().filter(|key| self.may_set(&key.columns)) {
                 let columns = columns_of(&self.table, new, &key.columns)?;
                 self.pending.lock().note(self.table.id, key, KeyEvent::Referred, columns, at_commit)?;
@@ -290,7 +309,9 @@ impl RowRules {
     fn may_set(&self, columns: &[ColumnId]) -> bool {
         let Some(update) = self.event.as_ref().filter(|event| event.writing == Writing::Update) else { return true };
         columns.iter().any(|column| update.set.contains(column))
-            || self.computed.is_some()
+            // A row that moves would escape a deferred check of its former partition.
+|| self.table.is_partitioned()
+|| self.computed.is_some()
             || self.table.triggers.iter().any(|trigger| !trigger.after && update.fires(trigger))
     }
 

@@ -120,7 +120,11 @@ impl Conflict {
 
     /// Whether this looked for rows of the key. A row that DO UPDATE gave another key may violate it all the same.
     pub fn arbitrates(&self, key: &str) -> bool {
-        !self.sets_key && self.arbiter_names().any(|name| name == key)
+        // A partition's copy of a key has a name of its own.
+        let has_no_other = self.keyed.is_partitioned()
+            && !self.keyed.partition.has_rules_below()
+            && self.arbiters.len() == self.keyed.keys.len();
+        !self.sets_key && (has_no_other || self.arbiter_names().any(|name| name == key))
     }
 
     fn arbiter_names(&self) -> impl Iterator<Item = &String> {
@@ -136,11 +140,12 @@ impl Conflict {
         }
     }
 
-    /// Writes the rows that are to be written. They have the table's columns.
+    /// Writes the rows that are to be written. They have the table's columns, and have passed `rules`.
     pub async fn run(
         &self,
         session: &mut Session,
         target: &Target,
+        rules: Option<Arc<RowRules>>,
         rows: RecordBatch,
         params: &[ScalarValue],
         mut kept: Kept,
@@ -161,7 +166,6 @@ impl Conflict {
             }
             true => self.inserted_or_updated(session, target, (&rows, &keyed), params).await?,
         };
-        let rules = RowRules::of(session, table, Some(&Event::INSERT)).await?;
         refer(rules.as_ref(), &written.inserted)?;
         kept.keep_inserted(&written.rows, |at| written.is_updated[at])?;
         let transaction = session.transaction();
@@ -349,7 +353,9 @@ fn needs_old(table: &TableDef, event: &Event) -> bool {
     let may_change_key = event.set.iter().any(is_of_key)
         || !table.triggers.is_empty()
         || table.columns.iter().any(|column| column.source != ColumnSource::Given);
-    (may_change_key && !table.referenced_by.is_empty()) || table.triggers.iter().any(|trigger| event.fires(trigger))
+    (may_change_key && (!table.referenced_by.is_empty() || table.partition.of.is_some()))
+        || table.partition.has_rules_below()
+        || table.triggers.iter().any(|trigger| event.fires(trigger))
 }
 
 struct Written {

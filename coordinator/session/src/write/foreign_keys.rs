@@ -41,9 +41,7 @@ pub(super) fn referred_columns(catalog: &CatalogState, table: &TableDef) -> Vec<
 }
 
 fn referring(catalog: &CatalogState, table: &TableDef) -> Vec<(Arc<TableDef>, ForeignKeyDef)> {
-    let others = table.referenced_by.iter().filter_map(|id| catalog.table_by_id(*id));
-    let keys = others.flat_map(|other| other.foreign_keys.iter().map(|key| (Arc::clone(other), key.clone())));
-    keys.filter(|(_, key)| key.references == table.id).collect()
+    catalog.keys_referring_to(table.id).map(|(other, key)| (Arc::clone(other), key.clone())).collect()
 }
 
 /// Notes the keys of rows that are removed, or replaced by the rows `new`. `columns` are those of `referred_columns`.

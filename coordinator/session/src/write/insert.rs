@@ -223,7 +223,7 @@ pub(super) async fn store(session: &mut Session, table: &TableDef, rows: RecordB
     let transaction = session.transaction();
     let mut transaction = transaction.lock().await;
     let count = transaction.write(table, rows).await?;
-    if !table.keys.is_empty() {
+    if table.checks_keys() {
         transaction.flush().await?;
     }
     Ok(count)
@@ -266,7 +266,7 @@ async fn run_bound(session: &mut Session, plan: &InsertPlan, params: &[ScalarVal
         let rows = super::concat(&coercion.schema(), &batches)?;
         let rows = inserted(session, rules.as_ref(), rows).await?;
         checks.check(session, &rows).await?;
-        return conflict.run(session, &plan.target, rows, params, kept).await;
+        return conflict.run(session, &plan.target, rules, rows, params, kept).await;
     }
     let mut rows = 0;
     while let Some(batch) = stream.next().await {
@@ -279,7 +279,7 @@ async fn run_bound(session: &mut Session, plan: &InsertPlan, params: &[ScalarVal
             session.fired.lock().has_unstored_rows = false;
         }
     }
-    if !table.keys.is_empty() {
+    if table.checks_keys() {
         transaction.lock().await.flush().await?;
     }
     Ok(Done { rows, kept })

@@ -56,7 +56,12 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
     if super::constants::rows_count(insert) != 1
         || plan.target.table.security.is_enabled
         || plan.target.table.has_exclusions()
-        || plan.target.table.foreign_keys.iter().any(|key| key.references == plan.target.table.id)
+        || plan
+            .target
+            .table
+            .foreign_keys
+            .iter()
+            .any(|key| key.references == plan.target.table.id || plan.target.table.partition.of.is_some())
         || RowRules::exist(&plan.target.table, Some(&Event::INSERT))
     {
         return Ok(None);

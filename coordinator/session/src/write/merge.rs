@@ -94,7 +94,7 @@ pub(super) async fn prepare(
     values.extend(
         old.iter().enumerate().map(|(place, column)| by_clause(merge, &column.ty, |at| rows[at][place].clone())),
     );
-    values.extend(old.iter().filter(|_| !table.triggers.is_empty()).map(Column::read));
+    values.extend(old.iter().filter(|_| needs_old(table)).map(Column::read));
     let select = Builder::default().select(values, Some(merge.from.clone()), Some(number.is(Test::Null, true)));
     let own = target.own(session).await?;
     let query = query::prepare_bindable(session, Arc::new(bound.query(select)), &own).await?;
@@ -148,7 +148,7 @@ pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[Scala
                 coercion.fit(&chosen.project(&(first..first + width).collect::<Vec<_>>()).map_err(internal)?)
             };
             let mut new = (writing != Writing::Delete).then(|| part(0)).transpose()?;
-            let mut old = (writing != Writing::Insert && !table.triggers.is_empty()).then(|| part(1)).transpose()?;
+            let mut old = (writing != Writing::Insert && needs_old(table)).then(|| part(1)).transpose()?;
             let rules = rules.iter().find(|(of, _)| *of == writing).filter(|_| new.is_some() || old.is_some());
             if let Some((_, rules)) = rules {
                 let left = rules.left(session, old.as_ref(), new).await?;
@@ -180,6 +180,11 @@ pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[Scala
     }
     transaction.flush().await?;
     Ok(Done { rows: count, kept })
+}
+
+/// Whether the rows as they were are wanted.
+fn needs_old(table: &definitions::TableDef) -> bool {
+    !table.triggers.is_empty() || table.partition.has_rules_below()
 }
 
 /// The rows for one clause.

@@ -13,6 +13,7 @@
 //! | `computed`, `triggers`, `row_checks` | generated columns and checks; triggers; policies |
 //! | `foreign_keys`, `pending_keys`, `key_lookups`, `referring_rows`, `timing` | foreign keys, their queries and actions, SET CONSTRAINTS |
 //! | `exclusions` | exclusion constraints |
+//! | `partition_rules` | the triggers and constraints of the partitions that rows go to |
 //! | `rerun`, `row_key`, `autocommit` | repeat what lost a race; avoid most races; the only statement of a transaction |
 //!
 //! Invariants
@@ -42,6 +43,7 @@ pub(super) mod insert_batching;
 mod key_lookups;
 mod merge;
 mod new_row;
+mod partition_rules;
 mod pending_keys;
 mod plan;
 mod referring_rows;

@@ -195,14 +195,18 @@ impl WritePlan {
     /// It only adds rows, and none of them can be somebody else's too.
     pub(super) fn never_races(&self) -> bool {
         !self.table().has_exclusions()
-            && matches!(&self.action, Action::Insert(plan) if plan.target.table.keys.is_empty() && plan.target.table.triggers.is_empty())
+            && matches!(&self.action, Action::Insert(plan) if !plan.target.table.checks_keys() && plan.target.table.triggers.is_empty())
     }
 
     /// Actions of foreign keys, or triggers, may write when it is done, or exclusion constraints read what it wrote.
     pub(super) fn has_followers(&self) -> bool {
         let table = self.table();
         let only_adds = self.writing() == Writing::Insert && !self.upserts();
-        !only_adds && !table.referenced_by.is_empty() || !table.triggers.is_empty() || table.has_exclusions()
+        let may_be_referenced = !table.referenced_by.is_empty() || table.partition.of.is_some();
+        !only_adds && may_be_referenced
+            || table.partition.has_rules_below()
+            || !table.triggers.is_empty()
+            || table.has_exclusions()
     }
 
     pub(super) fn upserts(&self) -> bool {

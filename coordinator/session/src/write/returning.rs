@@ -53,7 +53,8 @@ impl Returning {
         let query = query::prepare_bindable(session, query, &own(table, &schema, Vec::new())).await?;
         let mut has_subquery = false;
         returning.query.visit(&mut |part| has_subquery |= matches!(part.kind, tree::ExprKind::Subquery(_)));
-        if has_subquery && query.prepared.dependencies().has_table(table.id) {
+        let catalog = session.catalog().await;
+        if has_subquery && catalog.sharing_rows(table.id).any(|other| query.prepared.dependencies().has_table(other)) {
             return Err(Error::unsupported("a sub-query in RETURNING that reads the changed table"));
         }
         Ok(Some(Returning { query, table: Arc::clone(table), changed, table_oid, schema }))

@@ -104,7 +104,7 @@ pub fn for_binder(table: &TableDef) -> binder::Table {
         reads: ids().filter(|id| index.reads(*id)).collect(),
     });
     let columns = table.columns.iter().map(column).collect();
-    let keys = table.keys.iter().map(key).chain(exclusions).collect();
+    let keys = table.valid_keys().map(key).chain(exclusions).collect();
     binder::Table { id: table.id, schema: table.schema.clone(), name: table.name.clone(), columns, keys }
 }
 
@@ -201,7 +201,7 @@ impl Target {
     /// `42501`.
     pub async fn check_rights(&self, session: &mut Session) -> Result<()> {
         let catalog = session.catalog().await;
-        if !self.table.keys.is_empty() {
+        if self.table.is_partitioned() || !self.table.keys.is_empty() {
             let role = session.current_user().to_owned();
             session.block.hidden_keys.note(&catalog, &role, &self.table);
         }
@@ -245,7 +245,7 @@ impl Target {
 
     /// Its rows with their addresses, in the chunks of the transaction's view of the catalog.
     pub fn relation(&self, catalog: &CatalogState, only: Vec<Narrowing>) -> (RelationName, Relation) {
-        let chunks = catalog.chunks(self.table.id).iter().cloned().collect();
+        let chunks = catalog.chunks_in(self.table.id).cloned().collect();
         let relation = Relation::Target { def: self.table.clone(), chunks: Arc::new(chunks), only: Arc::new(only) };
         (RelationName::Target(self.table.id), relation)
     }

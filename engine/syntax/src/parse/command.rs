@@ -10,6 +10,7 @@ use sqlparser::ast::{CreateFunction, CreateTable, Expr, Owner, Statement};
 #[derive(Debug, Clone)]
 #[expect(clippy::large_enum_variant, reason = "nearly every command is a statement, and each is kept behind one Arc")]
 pub enum Command {
+    Partition(super::PartitionCommand),
     Sql(Statement),
     Grant(Granting),
     /// `ALTER GROUP g ADD USER u`.

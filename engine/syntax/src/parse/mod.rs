@@ -31,6 +31,7 @@ mod names;
 mod options;
 mod overriding;
 mod parsed;
+mod partition;
 mod placeholders;
 mod plpgsql;
 mod position;
@@ -58,6 +59,7 @@ pub use kinds::{StatementKind, statement_kinds};
 pub use like::{Copied, LikeTable};
 pub use names::{fold, list_value, object_name, qualified_name, setting_text};
 pub use parsed::Parsed;
+pub use partition::{DetachMode, PartitionCommand};
 pub use placeholders::{Constant, normalize, with_placeholders};
 pub use relation::{RelationChange, RelationKind, ViewChange, is_on};
 pub use rights::DefaultPrivileges;
@@ -138,6 +140,15 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     let significant = significant(tokens);
     let text = slice(sql, &significant);
     let offset = significant.first().map_or(0, |first| position(sql, first.span.start) - 1);
+    if let Some(command) = partition::command(sql, &significant) {
+        return Ok(Parsed::new(command?, text, offset, Vec::new()));
+    }
+    partition::check_key(&significant)?;
+    let respelled = partition::respelled(&significant);
+    let (tokens, significant) = match &respelled {
+        Some(respelled) => (&respelled[..], respelled.iter().collect()),
+        None => (tokens, significant),
+    };
     if let Some(command) = utility::command(&significant).or_else(|| backup::command(&significant).map(Command::Backup))
     {
         return Ok(Parsed::new(command, text, offset, Vec::new()));

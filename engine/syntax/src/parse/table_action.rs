@@ -16,8 +16,7 @@ pub enum TableAction {
         deferrable: bool,
         deferred: bool,
     },
-    /// `ATTACH PARTITION` and `DETACH PARTITION`.
-    Partition,
+
     /// `[NO] INHERIT parent`.
     Inherit(RelationName),
     /// `OF type`.
@@ -47,8 +46,6 @@ pub(super) fn read(mut words: Words<'_>) -> Option<TableAction> {
         let deferrable = !words.take_all(&["NOT", "DEFERRABLE"]) && words.take("DEFERRABLE");
         let deferred = !words.take_all(&["INITIALLY", "IMMEDIATE"]) && words.take_all(&["INITIALLY", "DEFERRED"]);
         TableAction::Timing { constraint, deferrable: deferrable || deferred, deferred }
-    } else if words.take_all(&["ATTACH", "PARTITION"]) || words.take_all(&["DETACH", "PARTITION"]) {
-        return Some(TableAction::Partition);
     } else if words.take("INHERIT") || words.take_all(&["NO", "INHERIT"]) {
         TableAction::Inherit(words.relation()?)
     } else if words.take("OF") {

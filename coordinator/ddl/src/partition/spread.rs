@@ -1,0 +1,258 @@
+//! Repeats in all partitions what a statement has done to the constraints, indexes, triggers and defaults of their parent, and
+//! refuses what it may not do to a single table of a tree. The catalog itself keeps the columns alike.
+
+use super::piece::Piece;
+use super::{change, current, locked};
+use crate::{Context, index, no_relation};
+use catalog::{CatalogChange, CatalogState, ColumnAlteration, PartitionChange, Relation, inherited_column};
+use definitions::{ColumnDef, KeyDef, KeyKind, TableDef};
+use proto::{Error, Result, SqlState, TableId};
+use sqlparser::ast::{ObjectType, Statement};
+use std::sync::Arc;
+use syntax::parse::object_name;
+
+type Name = (Option<String>, String);
+
+/// The tables in trees of partitions that a statement is about to change.
+#[derive(Default)]
+pub struct Altered {
+    /// Each with the catalog from before the statement.
+    tables: Vec<(TableId, Arc<CatalogState>)>,
+    is_only: bool,
+}
+
+impl Altered {
+    pub async fn by(session: &mut dyn Context, statement: &Statement) -> Result<Altered> {
+        let (name, is_only) = match statement {
+            Statement::AlterTable(alter) => (&alter.name, alter.only),
+            Statement::CreateIndex(create) => (&create.table_name, false),
+            Statement::CreateTrigger(create) => (&create.table_name, false),
+            Statement::DropTrigger(drop) if let Some(name) = &drop.table_name => (name, false),
+            Statement::Drop { object_type: ObjectType::Index, names, .. } => {
+                let (catalog, mut altered) = (session.catalog().await, Altered::default());
+                for name in names {
+                    if let Some(table) = index::table_with(session, &catalog, &object_name(name)) {
+                        altered.add(session, table).await?;
+                    }
+                }
+                return Ok(altered);
+            }
+            _ => return Ok(Altered::default()),
+        };
+        Altered::table(session, &object_name(name), is_only).await
+    }
+
+    pub async fn table(session: &mut dyn Context, name: &Name, is_only: bool) -> Result<Altered> {
+        let (catalog, mut altered) = (session.catalog().await, Altered { is_only, ..Altered::default() });
+        if let Some(Relation::Table(table)) = session.find(&catalog, name) {
+            altered.add(session, table).await?;
+        }
+        Ok(altered)
+    }
+
+    async fn add(&mut self, session: &mut dyn Context, table: &TableDef) -> Result<()> {
+        if !table.partition.is_empty() {
+            session.check_owner(table).await?;
+            locked(session, table).await?;
+            self.tables.push((table.id, session.catalog().await));
+        }
+        Ok(())
+    }
+
+    /// After the statement. An error fails the statement, and so undoes it.
+    pub async fn spread(self, session: &mut dyn Context) -> Result<()> {
+        for (id, catalog) in self.tables {
+            let Some(before) = catalog.table_by_id(id) else { continue };
+            let now = current(session, id).await?;
+            check_inherited(before, &now)?;
+            if !self.is_only || now.partition.children().is_empty() {
+                spread(session, before).await?;
+                continue;
+            }
+            check_only(&catalog, before, &now)?;
+            let known = Piece::all_of(before).iter().map(Piece::oid).collect::<Vec<_>>();
+            for piece in Piece::all_of(&now) {
+                if !known.contains(&piece.oid()) {
+                    change(session, id, PartitionChange::SetValid { index: piece.oid(), is_valid: false }).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A partition keeps what it has inherited.
+fn check_inherited(before: &TableDef, now: &TableDef) -> Result<()> {
+    let (left, table) = (Piece::all_of(now), &now.name);
+    for piece in Piece::all_of(before).iter().filter(|piece| before.partition.inherited.contains_key(&piece.oid())) {
+        let (name, is_needed) = (piece.name(), SqlState::DEPENDENT_OBJECTS_STILL_EXIST);
+        return Err(match (piece, left.iter().find(|other| other.oid() == piece.oid())) {
+            (Piece::Check(_) | Piece::ForeignKey(_), Some(own)) if !piece.matches(own) => {
+                misplaced(&format!("cannot change inherited constraint \"{name}\""))
+            }
+            (_, Some(_)) => continue,
+            (Piece::Index(_) | Piece::Key(KeyDef { kind: KeyKind::Index, .. }), None) => Error::new(
+                is_needed,
+                format!("cannot drop index {name} because an index of the parent table requires it"),
+            ),
+            (Piece::Trigger(_), None) => Error::new(
+                is_needed,
+                format!("cannot drop trigger {name} on table {table} because the parent table requires it"),
+            ),
+            (_, None) => misplaced(&format!("cannot drop inherited constraint \"{name}\" of relation \"{table}\"")),
+        });
+    }
+    Ok(())
+}
+
+/// With ONLY, a table that has partitions can get other defaults, and keys and indexes that are not valid yet.
+fn check_only(catalog: &CatalogState, before: &TableDef, now: &TableDef) -> Result<()> {
+    let shape = |column: &ColumnDef| (column.id, column.name.clone(), column.ty.clone());
+    if before.columns.iter().map(shape).ne(now.columns.iter().map(shape)) {
+        return Err(misplaced("cannot change the columns of only the partitioned table when partitions exist"));
+    }
+    let not_added = || Err(misplaced("constraint must be added to child tables too"));
+    let not_removed =
+        || Err(misplaced("cannot remove constraint from only the partitioned table when partitions exist"));
+    for (_, column) in before.columns.iter().zip(&now.columns).filter(|(old, new)| old.nullable != new.nullable) {
+        if column.nullable {
+            return not_removed();
+        }
+        if catalog.tree(now.id)[1..].iter().any(|below| below.column_by_id(column.id).is_some_and(|it| it.nullable)) {
+            return not_added();
+        }
+    }
+    let (old, new) = (Piece::all_of(before), Piece::all_of(now));
+    if old.iter().any(|piece| new.iter().all(|other| other.oid() != piece.oid())) {
+        return not_removed();
+    }
+    match new.iter().find(|piece| matches!(piece, Piece::Check(_) | Piece::ForeignKey(_)) && !old.contains(piece)) {
+        Some(Piece::ForeignKey(_)) => {
+            let text = format!("cannot use ONLY for foreign key on partitioned table \"{}\"", now.name);
+            Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text))
+        }
+        Some(_) => not_added(),
+        None => Ok(()),
+    }
+}
+
+fn misplaced(text: &str) -> Error {
+    Error::new(SqlState::INVALID_TABLE_DEFINITION, text)
+}
+
+/// Does to the partitions of a table what was done to it since it was as `before`.
+pub(super) async fn spread(session: &mut dyn Context, before: &TableDef) -> Result<()> {
+    let now = current(session, before.id).await?;
+    let (mut gone, all) = (Piece::all_of(before), Piece::all_of(&now));
+    let changed = all.iter().filter(|piece| !gone.contains(piece)).cloned().collect::<Vec<_>>();
+    gone.retain(|piece| all.iter().all(|other| other.oid() != piece.oid()));
+    let mut defaults = now.columns.iter().map(inherited_column).collect::<Vec<_>>();
+    defaults.retain(|new| before.column_by_id(new.id).is_none_or(|old| inherited_column(old).default != new.default));
+    for table in now.partition.children() {
+        let partition = current(session, table).await?;
+        for piece in &gone {
+            if let Some(copy) = piece.copy_in(&partition) {
+                session.change(copy.removal(table)).await?;
+                change(session, table, PartitionChange::Inherit { own: copy.oid(), original: None }).await?;
+            }
+        }
+        for piece in &changed {
+            inherit(session, table, piece).await?;
+        }
+        for column in &defaults {
+            if partition
+                .column_by_id(column.id)
+                .is_some_and(|own| own.source == column.source && own.default != column.default)
+            {
+                let alteration =
+                    ColumnAlteration { default: Some(column.default.clone()), ..ColumnAlteration::default() };
+                session.change(CatalogChange::AlterColumn { table, column: column.id, alteration }).await?;
+            }
+        }
+        if partition.is_partitioned() {
+            Box::pin(spread(session, &partition)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Makes sure that a partition has a copy of its parent's piece, and returns the copy.
+pub(super) async fn inherit(session: &mut dyn Context, table: TableId, original: &Piece) -> Result<Piece> {
+    let table = current(session, table).await?;
+    let is_free = |oid: u32| !table.partition.inherited.contains_key(&oid) && !table.partition.invalid.contains(&oid);
+    let alike = || Piece::all_of(&table).into_iter().find(|own| is_free(own.oid()) && original.matches(own));
+    let own = original.copy_in(&table).or_else(alike);
+    let copy = match &own {
+        Some(own) => original.in_place_of(own),
+        None => {
+            let catalog = session.catalog().await;
+            original.new_copy(session.new_oid(), &catalog, &table)?
+        }
+    };
+    change(session, table.id, PartitionChange::Inherit { own: copy.oid(), original: Some(original.oid()) }).await?;
+    if own.as_ref() != Some(&copy) {
+        if let Some(own) = own {
+            session.change(own.removal(table.id)).await?;
+        }
+        copy.clone().add_to(session, &table).await?;
+    }
+    Ok(copy)
+}
+
+/// `ALTER INDEX parent ATTACH PARTITION name`.
+pub(super) async fn attach_index(session: &mut dyn Context, parent: &Name, name: &Name) -> Result<()> {
+    let (above, original) = owned_index(session, parent).await?;
+    if !above.is_partitioned() {
+        return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a partitioned index", parent.1)));
+    }
+    let (table, own) = owned_index(session, name).await?;
+    let text = format!("cannot attach index \"{}\" as a partition of index \"{}\"", name.1, parent.1);
+    let attached = original.copy_in(&table);
+    if attached.as_ref() == Some(&own) {
+        return Ok(());
+    }
+    if table.partition.parent() != Some(above.id)
+        || attached.is_some()
+        || table.partition.inherited.contains_key(&own.oid())
+    {
+        return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
+    }
+    if !original.matches(&own) {
+        return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, text).detail("The index definitions do not match."));
+    }
+    change(session, table.id, PartitionChange::Inherit { own: own.oid(), original: Some(original.oid()) }).await?;
+    inherit(session, table.id, &original).await?;
+    spread(session, &table).await?;
+    validate(session, above.id, original.oid()).await
+}
+
+async fn owned_index(session: &mut dyn Context, name: &Name) -> Result<(Arc<TableDef>, Piece)> {
+    let catalog = session.catalog().await;
+    let table = index::table_with(session, &catalog, name).ok_or_else(|| no_relation(name))?;
+    session.check_owner_of("index", &name.1, &table.owner).await?;
+    let table = locked(session, table).await?;
+    let found = Piece::all_of(&table).into_iter().find(|piece| piece.is_index() && piece.name() == name.1);
+    Ok((table, found.ok_or_else(|| no_relation(name))?))
+}
+
+/// An index becomes valid when all partitions have a valid copy. That may complete the index above it.
+async fn validate(session: &mut dyn Context, mut table: TableId, mut index: u32) -> Result<()> {
+    loop {
+        let (def, catalog) = (current(session, table).await?, session.catalog().await);
+        let has_it = |below: &Arc<TableDef>| {
+            below
+                .partition
+                .inherited
+                .iter()
+                .any(|(own, original)| *original == index && !below.partition.invalid.contains(own))
+        };
+        if !def.partition.children().into_iter().all(|child| catalog.table_by_id(child).is_some_and(has_it)) {
+            return Ok(());
+        }
+        change(session, table, PartitionChange::SetValid { index, is_valid: true }).await?;
+        let Some(above) = def.partition.parent().zip(def.partition.inherited.get(&index).copied()) else {
+            return Ok(());
+        };
+        (table, index) = above;
+    }
+}
