@@ -30,15 +30,8 @@ const HOMES: &[Home] = &[
         words: &["syntax::statements"],
         homes: &["engine/planner/src/tests/answers.rs", "coordinator/ddl/src/former_views.rs"],
     },
-    // A syntax tree becomes text again only to be shown, or as the body of a function that is written as `RETURN expression`.
-    Home {
-        words: &["syntax::print"],
-        homes: &[
-            "coordinator/ddl/src/index.rs",
-            "coordinator/ddl/src/function.rs",
-            "coordinator/session/src/dispatch.rs",
-        ],
-    },
+    // A syntax tree becomes text again only to be shown.
+    Home { words: &["syntax::print"], homes: &["coordinator/ddl/src/index.rs", "coordinator/session/src/dispatch.rs"] },
     Home { words: &["pgwire::"], homes: &["coordinator/frontend/src/pg/"] },
     // Who has one can ask a node for everything, which nodes must not.
     Home { words: &["GrpcNode"], homes: &["proto/src/wire/", "coordinator/bin/"] },

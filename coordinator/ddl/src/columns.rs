@@ -52,13 +52,14 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ColumnAst, id
     Ok(column)
 }
 
-/// Binds the defaults and the generating expressions of the table's last columns, which `written` declares.
+/// Binds the defaults and the generating expressions of the table's columns that `written` declares.
 ///
 /// # Errors
 /// Those of binding; `42P17` for a generating expression that is not a function of the row's ordinary columns.
 pub async fn bind_values(session: &mut dyn Context, table: &mut TableDef, written: &[ColumnAst]) -> Result<()> {
-    let first = table.columns.len() - written.len();
-    for (place, ast) in (first..).zip(written) {
+    for ast in written {
+        let name = fold(&ast.name);
+        let place = table.columns.iter().rposition(|column| column.name == name).expect("the table has the column");
         for option in &ast.options {
             let ColumnDef { name, ty, .. } = &table.columns[place];
             match &option.option {
@@ -74,7 +75,8 @@ pub async fn bind_values(session: &mut dyn Context, table: &mut TableDef, writte
             }
         }
     }
-    table.columns[first..].iter().try_for_each(|column| check_generated(table, column))
+    let mut declared = written.iter().filter_map(|ast| table.column(&fold(&ast.name)));
+    declared.try_for_each(|column| check_generated(table, column))
 }
 
 /// `None` for `DEFAULT NULL`, which is what a column without a default has.

@@ -18,7 +18,6 @@ use sqlparser::ast::{
     FunctionReturnType, FunctionSecurity, FunctionSetValue, OperateFunctionArg, ResetConfig, Value,
 };
 use std::sync::Arc;
-use syntax::print;
 use types::{PgType, Polymorphic};
 
 /// PostgreSQL's limit, too.
@@ -279,7 +278,6 @@ fn language(create: &CreateFunction) -> Result<String> {
     match create.language.as_ref().map(fold) {
         Some(language) if ["sql", "plpgsql"].contains(&language.as_str()) => Ok(language),
         Some(other) => Err(Error::unsupported(format!("functions in {other}"))),
-        None if matches!(create.function_body, Some(CreateFunctionBody::Return(_))) => Ok("sql".to_owned()),
         None => Err(invalid("no language specified".to_owned())),
     }
 }
@@ -382,7 +380,6 @@ fn body(body: Option<&CreateFunctionBody>) -> Result<String> {
             Value::DollarQuotedString(text) => Ok(text.value.clone()),
             _ => Err(invalid("no function body specified".to_owned())),
         },
-        Some(CreateFunctionBody::Return(value)) => Ok(format!("SELECT {}", print(value))),
         _ => Err(invalid("no function body specified".to_owned())),
     }
 }
@@ -418,17 +415,22 @@ pub fn missing(wanted: &FunctionDesc) -> Error {
     Error::new(SqlState::UNDEFINED_FUNCTION, format!("function {wanted} does not exist"))
 }
 
+/// `procedures` says which kind of routine is meant; `None` means both.
 pub async fn drop(
     session: &mut dyn Context,
     all: &[FunctionDesc],
     if_exists: bool,
     behavior: Option<DropBehavior>,
-    procedures: bool,
+    procedures: Option<bool>,
 ) -> Result<()> {
-    session.check_writable(if procedures { "DROP PROCEDURE" } else { "DROP FUNCTION" })?;
+    session.check_writable(match procedures {
+        Some(true) => "DROP PROCEDURE",
+        Some(false) => "DROP FUNCTION",
+        None => "DROP ROUTINE",
+    })?;
     for wanted in all {
         let catalog = session.catalog().await;
-        match found(session, &catalog, wanted)?.filter(|def| def.is_procedure == procedures) {
+        match found(session, &catalog, wanted)?.filter(|def| procedures.is_none_or(|it| def.is_procedure == it)) {
             Some(def) => {
                 session.check_owner_of("function", &def.name, &def.owner).await?;
                 if behavior == Some(DropBehavior::Cascade) {

@@ -7,7 +7,7 @@
 //! `definition` binds the condition, `validation` keeps writers out and looks for a row that violates it, and a
 //! `CatalogChange` goes into the transaction.
 //!
-//! - Tables: `table`, `columns`, `keys`, `computed_key`, `checks`, `foreign_keys`, `index`, `sequence` and `identity`; `alter`,
+//! - Tables: `table`, `columns`, `like`, `keys`, `computed_key`, `checks`, `foreign_keys`, `index`, `sequence` and `identity`; `alter`,
 //!   `alter_column`, `column_type`, `table_action` and `rewrite` change them. `partition` has declarative partitioning.
 //! - Views: `view`, `materialized` and `continuous`; `partials` writes the stored state of a continuous aggregate.
 //! - Types and code: `enumeration`, `domain`, `function` and `trigger`; [`routines`] describes stored functions to the binder.
@@ -45,6 +45,7 @@ mod identity;
 mod index;
 mod keys;
 mod label;
+mod like;
 mod materialized;
 mod materialized_columns;
 mod names;
@@ -92,8 +93,8 @@ pub use table_options::set as set_table_options;
 use drop::Kind;
 use proto::{Error, Result, SqlState};
 use service::{Notice, Outcome};
-use sqlparser::ast::{CreateFunction, ObjectName, ObjectType, Statement};
-use syntax::parse::{LikeTable, SequenceCommand, TableOption, object_name};
+use sqlparser::ast::{CreateFunction, DropFunction, ObjectName, ObjectType, Statement};
+use syntax::parse::{SequenceCommand, TableOption, object_name};
 
 /// That a table of the role's has the columns.
 pub async fn check_columns(
@@ -151,10 +152,9 @@ pub async fn procedure(session: &mut dyn Context, create: &CreateFunction) -> Re
     function::create(session, create, true).await
 }
 
-/// `CREATE TABLE t (LIKE other …)`.
-pub async fn create_like(session: &mut dyn Context, like: &LikeTable) -> Result<Outcome> {
-    let tag = table::create_like(session, like).await?;
-    Ok(Outcome::Done { tag: tag.to_owned() })
+pub async fn drop_routine(session: &mut dyn Context, drop: &DropFunction) -> Result<Outcome> {
+    function::drop(session, &drop.func_desc, drop.if_exists, drop.drop_behavior, None).await?;
+    done("DROP ROUTINE")
 }
 
 /// # Errors
@@ -209,11 +209,11 @@ pub async fn run(session: &mut dyn Context, statement: &Statement) -> Result<Opt
         Statement::DropTrigger(drop) => trigger::drop(session, drop).await?,
         Statement::AlterFunction(alter) => function::alter(session, alter).await?,
         Statement::DropFunction(drop) => {
-            function::drop(session, &drop.func_desc, drop.if_exists, drop.drop_behavior, false).await?;
+            function::drop(session, &drop.func_desc, drop.if_exists, drop.drop_behavior, Some(false)).await?;
             "DROP FUNCTION"
         }
         Statement::DropProcedure { if_exists, proc_desc, drop_behavior } => {
-            function::drop(session, proc_desc, *if_exists, *drop_behavior, true).await?;
+            function::drop(session, proc_desc, *if_exists, *drop_behavior, Some(true)).await?;
             "DROP PROCEDURE"
         }
         Statement::AlterType(alter) => enumeration::alter(session, alter).await?,

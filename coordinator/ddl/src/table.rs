@@ -1,19 +1,20 @@
 //! CREATE and TRUNCATE TABLE.
 
 use super::columns::{bind_values, checked_name, column, numbered, unserved};
+use super::like::Like;
 use super::partition;
-use super::{check_exist, checks, foreign_keys, keys, no_relation, not_changeable, sequence, skip_or};
+use super::{check_exist, checks, foreign_keys, keys, not_changeable, sequence, skip_or};
 use crate::timescale::{Host, NewHypertable, with_host};
 use crate::{Context, done};
 use catalog::{CatalogChange, Privilege, Relation, SequenceDef, temporary};
-use definitions::{CheckDef, ColumnDef, ColumnSource, TableDef};
+use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, Outcome};
 use sqlparser::ast::{
     CascadeOption, CreateTable, OnCommit, Statement, TableConstraint, Truncate, TruncateIdentityOption,
 };
 use std::sync::Arc;
-use syntax::parse::{Copied, LikeTable, TableOption, object_name};
+use syntax::parse::{LikeTable, TableOption, fold, object_name};
 use types::PgType;
 
 /// PostgreSQL's own limit.
@@ -55,28 +56,32 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
         }
         return done(tag);
     }
-    let mut filling = None;
-    let columns = match &create.query {
-        None => {
-            let declared = create.columns.iter().enumerate().map(|(n, ast)| column(session, &catalog, ast, id_at(n)));
-            declared.collect::<Result<Vec<_>>>()?
-        }
-        Some(query) => {
-            let query = Statement::Query(query.clone());
-            let (output, rows) = session.select(&query, create.with_data.as_ref().is_none_or(|with| with.data)).await?;
-            filling = rows;
-            let plain = |(n, column): (usize, &service::OutputColumn)| new_column(id_at(n), &column.name, &column.ty);
-            output.iter().enumerate().map(plain).collect()
-        }
-    };
-    check_columns(&columns)?;
+    let (mut columns, mut filling, mut declared, mut likes) = (Vec::new(), None, Vec::new(), Vec::new());
     let (mut wanted, mut numbers, mut conditions, mut references) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    for (n, ast) in create.columns.iter().enumerate() {
-        wanted.extend(keys::of_column(ast)?);
-        numbers.extend(numbered(ast, id_at(n))?);
-        conditions.extend(checks::of_column(session, &catalog, ast, id_at(n))?);
-        references.extend(foreign_keys::of_column(ast));
+    if let Some(query) = &create.query {
+        let query = Statement::Query(query.clone());
+        let (output, rows) = session.select(&query, create.with_data.as_ref().is_none_or(|with| with.data)).await?;
+        (columns, filling) = (columns_of_query(create, &output)?, rows);
+    } else {
+        for ast in &create.columns {
+            check_columns_count(columns.len())?;
+            if let Some(like) = LikeTable::of(ast) {
+                let like = Like::new(session, &catalog, like, columns.len())?;
+                columns.extend(like.columns(&catalog, &mut numbers)?);
+                wanted.extend(like.keys());
+                likes.push(like);
+                continue;
+            }
+            let id = id_at(columns.len());
+            columns.push(column(session, &catalog, ast, id)?);
+            wanted.extend(keys::of_column(ast)?);
+            numbers.extend(numbered(ast, id)?);
+            conditions.extend(checks::of_column(session, &catalog, ast, id)?);
+            references.extend(foreign_keys::of_column(ast));
+            declared.push(ast.clone());
+        }
     }
+    check_columns(&columns)?;
     let mut exclusions = Vec::new();
     for constraint in &create.constraints {
         match (checks::of_constraint(constraint), foreign_keys::of_constraint(constraint)) {
@@ -88,10 +93,11 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     }
     let next_column = id_at(columns.len());
     let mut table = TableDef { next_column, columns, ..new_table(session, schema, name) };
-    if create.query.is_none() {
-        bind_values(session, &mut table, &create.columns).await?;
-    }
+    bind_values(session, &mut table, &declared).await?;
     keys::of_table(session, &catalog, &mut table, wanted)?;
+    for like in &likes {
+        like.complete(session, &catalog, &mut table).await?;
+    }
     let sequences = sequence::of_table(session, &catalog, &mut table, numbers)?;
     for condition in conditions {
         checks::add(session, &mut table, condition).await?;
@@ -123,6 +129,15 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     Ok(Outcome::Done { tag: format!("SELECT {rows}") })
 }
 
+/// The columns of CREATE TABLE AS. The first ones may be given other names.
+fn columns_of_query(create: &CreateTable, output: &[service::OutputColumn]) -> Result<Vec<ColumnDef>> {
+    if create.columns.len() > output.len() {
+        return Err(Error::new(SqlState::SYNTAX_ERROR, "too many column names were specified"));
+    }
+    let name = |n: usize| create.columns.get(n).map_or_else(|| output[n].name.clone(), |given| fold(&given.name));
+    Ok(output.iter().enumerate().map(|(n, column)| new_column(id_at(n), &name(n), &column.ty)).collect())
+}
+
 /// The table, and then the sequences that belong to it.
 async fn add(session: &mut dyn Context, table: &TableDef, sequences: Vec<SequenceDef>) -> Result<()> {
     session.change(CatalogChange::CreateTable(table.clone())).await?;
@@ -130,79 +145,6 @@ async fn add(session: &mut dyn Context, table: &TableDef, sequences: Vec<Sequenc
         session.change(CatalogChange::CreateSequence(sequence)).await?;
     }
     Ok(())
-}
-
-/// `CREATE TABLE t (LIKE other …)`.
-///
-/// # Errors
-/// As PostgreSQL.
-pub async fn create_like(session: &mut dyn Context, like: &LikeTable) -> Result<&'static str> {
-    session.check_writable("CREATE TABLE")?;
-    let (schema, name) = &like.name;
-    let schema = match like.is_temporary || temporary::is_named(schema.as_deref()) {
-        true => temporary_schema(session, schema.as_deref()).await?,
-        false => session.target_schema(schema.as_deref()).await?,
-    };
-    let name = checked_name(name.clone())?;
-    let catalog = session.catalog().await;
-    if like.if_not_exists && catalog.relation(session.database(), &schema, &name).is_some() {
-        session.notice(Notice::notice(format!("relation \"{name}\" already exists, skipping")));
-        return Ok("CREATE TABLE");
-    }
-    let found = session.find(&catalog, &like.source).ok_or_else(|| no_relation(&like.source))?;
-    if !catalog.may(session.current_user(), found.id(), Privilege::Select) {
-        let text = format!("permission denied for {} {}", found.kind(), found.name());
-        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
-    }
-    let source = match found {
-        Relation::Table(source) => TableDef::clone(source),
-        Relation::View(view) => {
-            TableDef { columns: view.columns.clone(), ..new_table(session, String::new(), String::new()) }
-        }
-        Relation::Sequence(_) => {
-            let text = format!("relation \"{}\" is invalid in LIKE clause", found.name());
-            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text));
-        }
-    };
-    let copies = |option: Copied| like.copied.contains(&option);
-    let mut table = new_table(session, schema, name);
-    let mut numbers = Vec::new();
-    let copy_of = |id| id_at(source.columns.iter().position(|column| column.id == id).expect("it is one of them"));
-    for (n, column) in source.columns.iter().enumerate() {
-        let mut copy = ColumnDef { id: id_at(n), missing: None, ..column.clone() };
-        let is_identity = matches!(column.source, ColumnSource::Identity { .. });
-        copy.source = match &column.source {
-            ColumnSource::Computed(value) if copies(Copied::Generated) => ColumnSource::Computed(value.moved(copy_of)?),
-            _ => ColumnSource::Given,
-        };
-        if is_identity && copies(Copied::Identity) {
-            numbers.extend(sequence::copied(&catalog, &source, column, copy.id));
-        }
-
-        if is_identity || !copies(Copied::Defaults) {
-            copy.default = None;
-        }
-        copy.comment = copy.comment.filter(|_| copies(Copied::Comments));
-        table.columns.push(copy);
-    }
-    table.next_column = id_at(table.columns.len());
-    if copies(Copied::Constraints) {
-        for CheckDef { name, condition, .. } in &source.checks {
-            table.checks.push(CheckDef {
-                oid: session.new_oid(),
-                name: name.clone(),
-                condition: condition.moved(copy_of)?,
-            });
-        }
-    }
-    if copies(Copied::Indexes) {
-        keys::of_table(session, &catalog, &mut table, keys::of_other(&source))?;
-        super::computed_key::copy(session, &catalog, &source, &mut table, &copy_of).await?;
-        super::exclusion::copy(session, &catalog, &source, &mut table, &copy_of)?;
-    }
-    let sequences = sequence::of_table(session, &catalog, &mut table, numbers)?;
-    add(session, &table, sequences).await?;
-    Ok("CREATE TABLE")
 }
 
 /// One without columns.
@@ -240,7 +182,7 @@ pub async fn temporary_schema(session: &mut dyn Context, named: Option<&str>) ->
     session.temporary_schema().await
 }
 
-fn id_at(position: usize) -> ColumnId {
+pub fn id_at(position: usize) -> ColumnId {
     ColumnId(position as u32 + 1)
 }
 
@@ -262,7 +204,6 @@ async fn refuse_unserved(session: &mut dyn Context, create: &CreateTable) -> Res
     check_exist(session, &create.inherits.iter().flatten().map(object_name).collect::<Vec<_>>()).await?;
     let unserved_parts = [
         (create.external || create.location.is_some(), "an external table"),
-        (create.like.is_some(), "this form of CREATE TABLE … LIKE"),
         (create.inherits.is_some(), "INHERITS"),
         (create.partition_by.is_some() && create.query.is_some(), "CREATE TABLE AS with PARTITION BY"),
     ];
@@ -272,10 +213,15 @@ async fn refuse_unserved(session: &mut dyn Context, create: &CreateTable) -> Res
     }
 }
 
-pub fn check_columns(columns: &[ColumnDef]) -> Result<()> {
-    if columns.len() > COLUMNS_COUNT_MAX {
+fn check_columns_count(count: usize) -> Result<()> {
+    if count > COLUMNS_COUNT_MAX {
         return Err(Error::new(SqlState::new("54011"), format!("tables can have at most {COLUMNS_COUNT_MAX} columns")));
     }
+    Ok(())
+}
+
+pub fn check_columns(columns: &[ColumnDef]) -> Result<()> {
+    check_columns_count(columns.len())?;
     for (n, column) in columns.iter().enumerate() {
         if columns[..n].iter().any(|other| other.name == column.name) {
             let message = format!("column \"{}\" specified more than once", column.name);

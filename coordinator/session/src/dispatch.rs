@@ -261,7 +261,7 @@ pub(super) async fn execute(
         (Command::AlterView { name, if_exists, change }, _) => {
             done(Box::pin(ddl::alter_view(session, name, *if_exists, change)).await?)
         }
-        (Command::CreateLike(like), _) => Box::pin(ddl::create_like(session, like)).await,
+        (Command::DropRoutine(drop), _) => Box::pin(ddl::drop_routine(session, drop)).await,
         (Command::ColumnStorage { table, if_exists, columns }, _) => {
             Box::pin(ddl::check_columns(session, table, *if_exists, columns)).await?;
             done("ALTER TABLE")

@@ -1,6 +1,8 @@
-//! sqlparser's dialect for PostgreSQL, corrected where it cuts operators and ranks them differently from PostgreSQL.
+//! sqlparser's dialect for PostgreSQL, corrected where it cuts operators and ranks them differently from PostgreSQL. Its
+//! hooks lead to our own reader.
 
-use sqlparser::ast::{Expr, UnaryOperator};
+use crate::read::{self, Cursor, Read};
+use sqlparser::ast::{ColumnOption, Expr, Statement, UnaryOperator};
 use sqlparser::dialect::{Dialect, PostgreSqlDialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -42,25 +44,31 @@ impl Dialect for Postgres {
             Token::AtSign => (UnaryOperator::PGAbs, Precedence::PgOther),
             Token::PGSquareRoot => (UnaryOperator::PGSquareRoot, Precedence::PgOther),
             Token::PGCubeRoot => (UnaryOperator::PGCubeRoot, Precedence::PgOther),
-            _ => return None,
+            _ => return read::prefix(parser),
         };
         parser.advance_token();
         let operand = parser.parse_subexpr(self.prec_value(operand_above));
         Some(operand.map(|operand| Expr::UnaryOp { op, expr: Box::new(operand) }))
     }
 
-    /// sqlparser does not know `x ISNULL`, and would take the word for an alias.
-    fn parse_infix(&self, parser: &mut Parser<'_>, expr: &Expr, _precedence: u8) -> Option<Result<Expr, ParserError>> {
-        if !is_at_isnull(parser) {
-            return None;
-        }
-        parser.advance_token();
-        Some(Ok(Expr::IsNull(Box::new(expr.clone()))))
+    fn parse_infix(&self, parser: &mut Parser<'_>, expr: &Expr, _precedence: u8) -> Option<Read<Expr>> {
+        read::infix(parser, expr)
+    }
+
+    fn parse_statement(&self, parser: &mut Parser<'_>) -> Option<Read<Statement>> {
+        read::statement(parser)
+    }
+
+    fn parse_column_option(&self, parser: &mut Parser<'_>) -> Read<Option<Read<Option<ColumnOption>>>> {
+        read::skip_storage(parser).map(|()| None)
     }
 
     /// The operators that match patterns rank with `||`, not with `=`.
     fn get_next_precedence(&self, parser: &Parser<'_>) -> Option<Result<u8, ParserError>> {
-        if is_at_isnull(parser) {
+        if is_at_false_operator(parser) {
+            return Some(Ok(self.prec_unknown()));
+        }
+        if parser.sees("ISNULL") {
             return Some(Ok(self.prec_value(Precedence::Is)));
         }
         let matches_pattern = matches!(
@@ -74,19 +82,13 @@ impl Dialect for Postgres {
                 | Token::ExclamationMarkDoubleTilde
                 | Token::ExclamationMarkDoubleTildeAsterisk
         );
-        // The parser reads the array of `x ~ ANY (a || b)` with the operator's own precedence.
-        let is_quantified = || {
-            matches!(&parser.peek_nth_token_ref(1).token,
-                Token::Word(word) if matches!(word.keyword, Keyword::ANY | Keyword::ALL | Keyword::SOME))
-        };
-        match matches_pattern && !is_quantified() {
+        match matches_pattern {
             true => Some(Ok(self.prec_value(Precedence::PgOther))),
             false => BASE.get_next_precedence(parser),
         }
     }
 
-    /// A name may then follow a query of WITH after `FROM`, which is where a [`Traversal`](crate::Traversal) travels.
-    fn supports_from_first_insert(&self) -> bool {
+    fn supports_named_fn_args_with_assignment_operator(&self) -> bool {
         true
     }
 
@@ -114,13 +116,17 @@ impl Dialect for Postgres {
         BASE.is_reserved_for_identifier(keyword)
     }
 
-    fn is_table_alias(&self, keyword: &Keyword, parser: &mut Parser<'_>) -> bool {
-        BASE.is_table_alias(keyword, parser)
+    fn is_table_alias(&self, _keyword: &Keyword, parser: &mut Parser<'_>) -> bool {
+        read::is_table_alias(parser)
     }
 
-    // Every flag that `PostgreSqlDialect` sets. Compare the list with its source when sqlparser is upgraded.
+    fn is_column_alias(&self, _keyword: &Keyword, parser: &mut Parser<'_>) -> bool {
+        read::is_label(parser)
+    }
+
+    // Every flag that `PostgreSqlDialect` sets, except those for XML. Compare the list with its source when sqlparser is upgraded.
     delegate_flags!(
-        allow_extract_custom allow_extract_single_quotes supports_aliased_function_args
+        allow_extract_custom allow_extract_single_quotes
         supports_alter_column_type_using supports_alter_user_as_alter_role supports_array_typedef_with_brackets
         supports_bitwise_shift_operators supports_comma_separated_trim supports_comment_on
         supports_comment_optimizer_hint supports_create_index_with_clause supports_create_table_like_parenthesized
@@ -130,7 +136,7 @@ impl Dialect for Postgres {
         supports_listen_notify supports_load_extension supports_named_fn_args_with_colon_operator
         supports_named_fn_args_with_expr_name supports_nested_comments supports_notnull_operator
         supports_numeric_literal_underscores supports_order_by_using_operator supports_select_wildcard_with_alias
-        supports_set_names supports_string_escape_constant supports_unicode_string_literal supports_xml_expressions
+        supports_set_names supports_string_escape_constant supports_unicode_string_literal
     );
 }
 
@@ -144,7 +150,19 @@ fn is_at_keyword_as_name(parser: &Parser<'_>) -> bool {
     }
 }
 
-fn is_at_isnull(parser: &Parser<'_>) -> bool {
-    matches!(&parser.peek_token_ref().token,
-        Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("isnull"))
+/// Whether sqlparser would take the next token for an operator although the expression ends there, as in `SELECT 1 like, …`.
+fn is_at_false_operator(parser: &Parser<'_>) -> bool {
+    let Token::Word(word) = &parser.peek_token_ref().token else {
+        return parser.peek_token_ref().token == Token::Assignment;
+    };
+    match word.keyword {
+        Keyword::DIV | Keyword::GLOB | Keyword::MATCH | Keyword::REGEXP | Keyword::RLIKE => true,
+        Keyword::SIMILAR => !parser.sees_at(1, "TO"),
+        Keyword::OPERATOR => !parser.sees_at(1, "("),
+        _ if parser.sees_any(&["ISNULL", "NOTNULL"]) => false,
+        _ => {
+            matches!(parser.peek_nth_token_ref(1).token, Token::Comma | Token::RParen | Token::EOF)
+                || parser.sees_at(1, "FROM")
+        }
+    }
 }

@@ -1,10 +1,26 @@
-//! How clauses that sqlparser's tree cannot hold travel in it, from the parser to the binder. Each mark has an invisible
-//! character that names do not have.
+//! How clauses that sqlparser's tree cannot hold travel in it, from the parser to the binder. Most stand where the tree
+//! keeps a clause of another database. A mark in a name has an invisible character. Those marks cannot change, because the
+//! texts of views and functions that earlier releases stored may have them.
 
 use sqlparser::ast::{
-    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident, Insert,
+    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, GroupByWithModifier, Ident,
+    Insert, JoinOperator, ObjectName, Setting, TableWithJoins, UnaryOperator,
 };
-use sqlparser::tokenizer::TokenWithSpan;
+
+/// Stands before the lower bound of `BETWEEN SYMMETRIC`.
+pub const SYMMETRIC: UnaryOperator = UnaryOperator::PGPrefixFactorial;
+
+/// `GROUP BY DISTINCT`
+pub const DISTINCT_SETS: GroupByWithModifier = GroupByWithModifier::Totals;
+
+/// `ROWS FROM (f(), g())` is a join of this kind in parentheses. Its first function has the `WITH ORDINALITY`.
+pub(crate) const ROWS_FROM: JoinOperator = JoinOperator::ArrayJoin;
+
+/// Whether a join in parentheses is a `ROWS FROM`.
+pub fn is_rows_from(joined: &TableWithJoins) -> bool {
+    matches!(joined.relation, sqlparser::ast::TableFactor::Function { .. })
+        && joined.joins.iter().all(|join| join.join_operator == ROWS_FROM)
+}
 
 /// The name of the argument after `VARIADIC`.
 pub const VARIADIC: &str = "\u{2063}variadic";
@@ -14,9 +30,6 @@ pub const ALL_FIELDS: &str = "\u{2063}*";
 
 /// Begins the alias in `USING (a) AS alias`, which travels as the last name of the list.
 pub const USING_ALIAS: &str = "\u{2063}alias ";
-
-/// Begins the text of a [`Traversal`](crate::Traversal).
-pub const TRAVERSAL: &str = "\u{2063}traversal ";
 
 const SEPARATOR: char = '\u{2063}';
 
@@ -59,53 +72,59 @@ impl Overriding {
     }
 }
 
-/// sqlparser takes only names after ON CONFLICT. An expression travels as a name that begins with this.
-pub const CONFLICT_EXPRESSION: &str = "\0expression ";
-/// The same for the condition of a partial index.
-pub const CONFLICT_PREDICATE: &str = "\0predicate ";
-
-pub enum ConflictItem {
-    Column,
-    Expression(Expr),
-    Predicate(Expr),
+/// A clause whose expressions are kept where ClickHouse has the `settings` of a query or an INSERT.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Clause {
+    /// The items after ON CONFLICT that are no plain columns.
+    ConflictExpression,
+    /// The WHERE after those items.
+    ConflictPredicate,
+    /// The columns of SEARCH, and then the one that it adds.
+    DepthFirst,
+    BreadthFirst,
+    /// The columns of CYCLE, and then the two that it adds.
+    Cycle,
+    /// Its TO and DEFAULT.
+    CycleValues,
 }
 
-/// What a name in the list after ON CONFLICT stands for.
-///
-/// # Errors
-/// `42601` for an expression that cannot be read.
-pub fn conflict_item(name: &Ident) -> proto::Result<ConflictItem> {
-    // Without spans, so that no error points into a text that the client has not sent.
-    let read = |text: &str| {
-        let parser = |tokens: Vec<_>| crate::parser_of(tokens.into_iter().map(TokenWithSpan::wrap).collect());
-        let expr = crate::bare_tokens(text).map_err(Into::into).and_then(|tokens| parser(tokens).parse_expr());
-        expr.map_err(|_| {
-            proto::Error::new(proto::SqlState::SYNTAX_ERROR, format!("syntax error at or near \"{text}\""))
-        })
-    };
-    match (name.value.strip_prefix(CONFLICT_EXPRESSION), name.value.strip_prefix(CONFLICT_PREDICATE)) {
-        (Some(text), _) => read(text).map(ConflictItem::Expression),
-        (_, Some(text)) => read(text).map(ConflictItem::Predicate),
-        _ => Ok(ConflictItem::Column),
+impl Clause {
+    pub(crate) fn add(self, settings: &mut Option<Vec<Setting>>, values: impl IntoIterator<Item = Expr>) {
+        for value in values {
+            settings.get_or_insert_default().push(Setting { key: self.key(), value });
+        }
+    }
+
+    pub fn of(self, settings: &Option<Vec<Setting>>) -> impl Iterator<Item = &Expr> {
+        settings.iter().flatten().filter(move |setting| setting.key == self.key()).map(|setting| &setting.value)
+    }
+
+    fn key(self) -> Ident {
+        Ident::new(format!("{self:?}"))
     }
 }
 
 /// `name(args)`
 pub fn call(name: &str, args: Vec<Expr>) -> Expr {
     let args = args.into_iter().map(|arg| FunctionArg::Unnamed(FunctionArgExpr::Expr(arg))).collect();
-    Expr::Function(Function {
-        name: vec![Ident::new(name)].into(),
+    let list = FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() };
+    Expr::Function(function_of(vec![Ident::new(name)].into(), FunctionArguments::List(list)))
+}
+
+pub(crate) fn function_of(name: ObjectName, args: FunctionArguments) -> Function {
+    Function {
+        name,
         uses_odbc_syntax: false,
         parameters: FunctionArguments::None,
-        args: FunctionArguments::List(FunctionArgumentList { duplicate_treatment: None, args, clauses: Vec::new() }),
+        args,
         filter: None,
         null_treatment: None,
         over: None,
         within_group: Vec::new(),
-    })
+    }
 }
 
-/// The parser cannot read `SET a[1] = x`. It gets `SET a = f(x, 1)` instead, with this name for `f`.
+/// `SET a[1] = x` is kept as `SET a = f(x, 1)`, with this name for `f`.
 pub const SET_ELEMENT: &str = "set element";
 
 /// The subscript `1:2` there is a call of this name. A bound that is left out is `DEFAULT`.

@@ -6,7 +6,6 @@
 
 use crate::walk::{Tree, visit_mut};
 use sqlparser::ast::{CastKind, Expr, Ident, UnaryOperator, Value, ValueWithSpan, VisitorMut};
-use sqlparser::tokenizer::Token;
 use std::fmt::Display;
 use std::mem;
 use std::ops::ControlFlow;
@@ -16,18 +15,6 @@ pub fn print<T: Tree + Clone + Display>(tree: &T) -> String {
     let mut escaped = tree.clone();
     let _ = visit_mut(&mut escaped, &mut Escape);
     escaped.to_string()
-}
-
-/// SQL that reads back as this token.
-pub fn print_token(token: &Token) -> String {
-    match token {
-        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) | Token::UnicodeStringLiteral(text) => {
-            literal(text)
-        }
-        Token::NationalStringLiteral(text) => format!("N{}", literal(text)),
-        Token::Word(word) if word.quote_style == Some('"') => format!("\"{}\"", doubled(&word.value, '"')),
-        other => other.to_string(),
-    }
 }
 
 /// A string literal with exactly this value.

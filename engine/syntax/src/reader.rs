@@ -7,7 +7,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, TokenizerError};
 
 /// Nested parentheses, sub-queries and operators that the parser follows before it gives up.
-const RECURSION_MAX: usize = 128;
+pub const RECURSION_MAX: usize = 128;
 
 /// Keywords of other databases that sqlparser reserves in every dialect. In PostgreSQL they are ordinary names.
 const FOREIGN_KEYWORDS: &[Keyword] = &[

@@ -1,11 +1,9 @@
-//! The SEARCH and CYCLE clauses of a recursive query. sqlparser has no place for them, so their text travels as the name that
-//! Hive writes after `FROM` there.
+//! The SEARCH and CYCLE clauses of a recursive query. Their parts are kept as [`Clause`]s of that query.
 
-use crate::marks::TRAVERSAL;
-use sqlparser::ast::{Cte, Expr, Ident};
-use sqlparser::keywords::Keyword;
-use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
+use crate::marks::Clause;
+use crate::read::{Cursor, Read};
+use sqlparser::ast::{Cte, Expr, Ident, Query};
+use sqlparser::parser::Parser;
 
 pub struct Traversal {
     pub search: Option<Search>,
@@ -28,61 +26,45 @@ pub struct Cycle {
 }
 
 impl Traversal {
-    /// Reads the clauses that come next, if any.
-    ///
-    /// # Errors
-    /// For a clause that is incomplete.
-    pub fn parse(parser: &mut Parser<'_>) -> Result<Traversal, ParserError> {
-        let search = take(parser, "search").then(|| search(parser)).transpose()?;
-        Ok(Traversal { search, cycle: take(parser, "cycle").then(|| cycle(parser)).transpose()? })
+    /// Reads the clauses that come next, if any, and adds them to the query before them.
+    pub(crate) fn read(parser: &mut Parser<'_>, query: &mut Query) -> Read<()> {
+        let orders = [("SEARCH DEPTH FIRST BY", Clause::DepthFirst), ("SEARCH BREADTH FIRST BY", Clause::BreadthFirst)];
+        if let Some(order) = parser.choose(orders) {
+            order.add(&mut query.settings, columns_and_name(parser)?);
+        }
+        if parser.eat("CYCLE") {
+            Clause::Cycle.add(&mut query.settings, columns_and_name(parser)?);
+            if parser.eat("TO") {
+                let marked = parser.parse_prefix()?;
+                parser.require("DEFAULT")?;
+                Clause::CycleValues.add(&mut query.settings, [marked, parser.parse_prefix()?]);
+            }
+            parser.require("USING")?;
+            Clause::Cycle.add(&mut query.settings, [Expr::Identifier(parser.parse_identifier()?)]);
+        }
+        Ok(())
     }
 
-    /// The clauses of a query in WITH.
-    ///
-    /// # Errors
-    /// `42601` if something else follows the query.
-    pub fn of(cte: &Cte) -> proto::Result<Option<Traversal>> {
-        let read = |name: &Ident| {
-            let tokens = crate::bare_tokens(name.value.strip_prefix(TRAVERSAL)?).ok()?;
-            Traversal::parse(&mut crate::parser_of(tokens.into_iter().map(TokenWithSpan::wrap).collect())).ok()
+    /// The clauses of a query in WITH, if it has any.
+    pub fn of(cte: &Cte) -> Option<Traversal> {
+        let clauses = &cte.query.settings;
+        let names = |clause: Clause| -> Vec<Ident> {
+            let name = |part: &Expr| if let Expr::Identifier(name) = part { Some(name.clone()) } else { None };
+            clause.of(clauses).filter_map(name).collect()
         };
-        let error = || proto::Error::new(proto::SqlState::SYNTAX_ERROR, "syntax error at or near \"FROM\"");
-        cte.from.as_ref().map(|name| read(name).ok_or_else(error)).transpose()
+        let search = [Clause::DepthFirst, Clause::BreadthFirst].into_iter().find_map(|order| {
+            let mut by = names(order);
+            Some(Search { is_breadth_first: order == Clause::BreadthFirst, sequence: by.pop()?, by })
+        });
+        let values = <[Expr; 2]>::try_from(Clause::CycleValues.of(clauses).cloned().collect::<Vec<_>>()).ok();
+        let mut by = names(Clause::Cycle);
+        let cycle = by.pop().zip(by.pop()).map(|(path, mark)| Cycle { by, mark, values, path });
+        clauses.is_some().then_some(Traversal { search, cycle })
     }
 }
 
-fn search(parser: &mut Parser<'_>) -> Result<Search, ParserError> {
-    let is_breadth_first = take(parser, "breadth");
-    if !is_breadth_first && !take(parser, "depth") {
-        return parser.expected("DEPTH or BREADTH", parser.peek_token());
-    }
-    parser.expect_keywords(&[Keyword::FIRST, Keyword::BY])?;
-    let (by, sequence) = columns_and_name(parser)?;
-    Ok(Search { is_breadth_first, by, sequence })
-}
-
-fn cycle(parser: &mut Parser<'_>) -> Result<Cycle, ParserError> {
-    let ((by, mark), mut values) = (columns_and_name(parser)?, None);
-    if parser.parse_keyword(Keyword::TO) {
-        let marked = parser.parse_prefix()?;
-        parser.expect_keyword_is(Keyword::DEFAULT)?;
-        values = Some([marked, parser.parse_prefix()?]);
-    }
-    parser.expect_keyword_is(Keyword::USING)?;
-    Ok(Cycle { by, mark, values, path: parser.parse_identifier()? })
-}
-
-fn columns_and_name(parser: &mut Parser<'_>) -> Result<(Vec<Ident>, Ident), ParserError> {
-    let columns = parser.parse_comma_separated(Parser::parse_identifier)?;
-    parser.expect_keyword_is(Keyword::SET)?;
-    Ok((columns, parser.parse_identifier()?))
-}
-
-/// Not all of these words are keywords of sqlparser.
-fn take(parser: &mut Parser<'_>, wanted: &str) -> bool {
-    let is_next = matches!(&parser.peek_token_ref().token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted));
-    if is_next {
-        parser.advance_token();
-    }
-    is_next
+fn columns_and_name(parser: &mut Parser<'_>) -> Read<Vec<Expr>> {
+    let columns = parser.list(Parser::parse_identifier)?;
+    parser.require("SET")?;
+    Ok(columns.into_iter().chain([parser.parse_identifier()?]).map(Expr::Identifier).collect())
 }

@@ -7,7 +7,7 @@ use crate::coerce::{constant, with_dimensions};
 use crate::errors::{self, no_operator, type_name};
 use crate::names::bare;
 use proto::Result;
-use sqlparser::ast::{BinaryOperator, Expr as Written, UnaryOperator};
+use sqlparser::ast::{BinaryOperator, Expr as Written};
 use tree::signatures::{common_type, resolve_operator};
 use tree::{ArrayTest, Comparison, Constant, Expr, ExprKind};
 use types::{PgType, split_array};
@@ -97,9 +97,12 @@ impl Binder<'_> {
     }
 
     pub(super) fn between(&mut self, value: &Written, low: &Written, high: &Written, negated: bool) -> Result<Expr> {
-        let unmarked = without_symmetric(low);
+        let unmarked = match low {
+            Written::UnaryOp { op, expr } if *op == syntax::marks::SYMMETRIC => Some(&**expr),
+            _ => None,
+        };
         let value = self.operand(value)?;
-        let (low, high) = (self.operand(unmarked.as_ref().unwrap_or(low))?, self.operand(high)?);
+        let (low, high) = (self.operand(unmarked.unwrap_or(low))?, self.operand(high)?);
         let mut operands = self.texts_as_numbers(vec![value, low, high])?;
         let (value, mut orders) = (operands.remove(0), vec![(operands.remove(0), operands.remove(0))]);
         if unmarked.is_some() {
@@ -243,15 +246,4 @@ fn elements_of(array: &Expr) -> Result<Option<Vec<Expr>>> {
         }
         _ => None,
     })
-}
-
-/// The lower bound of BETWEEN SYMMETRIC, which `syntax` marks with a prefix operator that PostgreSQL lacks.
-fn without_symmetric(low: &Written) -> Option<Written> {
-    match low {
-        Written::UnaryOp { op: UnaryOperator::PGPrefixFactorial, expr } => Some((**expr).clone()),
-        Written::BinaryOp { left, op, right } => {
-            Some(Written::BinaryOp { left: Box::new(without_symmetric(left)?), op: op.clone(), right: right.clone() })
-        }
-        _ => None,
-    }
 }

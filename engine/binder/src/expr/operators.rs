@@ -4,7 +4,6 @@ use super::calls::Given;
 use super::comparisons::comparison_of;
 use super::literals::signed_number;
 use crate::errors::no_operator;
-use crate::names::{bare, parts};
 use crate::{Binder, errors};
 use proto::Result;
 use sqlparser::ast::{self, BinaryOperator, Expr as Written, UnaryOperator};
@@ -54,7 +53,6 @@ impl Binder<'_> {
         Ok(Expr::new(bound.ty, ExprKind::Call(bound.call)))
     }
 
-    /// The parser takes the ALL of `x LIKE ALL (array)` for a function.
     pub(super) fn like(
         &mut self,
         value: &Written,
@@ -63,10 +61,8 @@ impl Binder<'_> {
         escape: Option<&Written>,
         any: bool,
     ) -> Result<Expr> {
-        match (any, argument_of_all(pattern)) {
-            (true, _) => return self.quantified(value, op, pattern, false),
-            (false, Some(array)) => return self.quantified(value, op, array, true),
-            (false, None) => {}
+        if any {
+            return self.quantified(value, op, pattern, false);
         }
         let (value, mut pattern) = (self.expression(value)?, self.expression(pattern)?);
         if let Some(escape) = escape {
@@ -125,13 +121,5 @@ pub(super) fn symbol_of(op: &BinaryOperator) -> String {
         BinaryOperator::PGCustomBinaryOperator(parts) => parts.last().cloned().unwrap_or_default(),
         BinaryOperator::Xor => "#".to_owned(),
         other => other.to_string(),
-    }
-}
-
-fn argument_of_all(pattern: &Written) -> Option<&Written> {
-    let Written::Function(call) = bare(pattern) else { return None };
-    match super::calls::written_arguments(&call.args) {
-        [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(array))] if parts(&call.name) == ["all"] => Some(array),
-        _ => None,
     }
 }

@@ -8,7 +8,7 @@ use crate::{Binder, Origin, Relation, RelationColumn, errors};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableSampleKind};
 use std::rc::Rc;
-use syntax::marks::USING_ALIAS;
+use syntax::marks::{USING_ALIAS, is_rows_from};
 use tree::{Column, Comparison, Expr, FromItem, Join, JoinKind, RelationName, Rows, Select, Source};
 use types::PgType;
 
@@ -201,25 +201,16 @@ impl Binder<'_> {
                 let columns = query.columns.clone();
                 self.source_of_query("", Rows::Query(query), &columns, alias.as_ref())
             }
+            TableFactor::NestedJoin { table_with_joins, alias } if is_rows_from(table_with_joins) => {
+                self.rows_from(table_with_joins, alias.as_ref())
+            }
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 let item = self.joins(table_with_joins)?;
                 alias.iter().try_fold(item, aliased_join)
             }
-            TableFactor::Table {
-                name,
-                alias,
-                args: Some(ast::TableFunctionArgs { args, .. }),
-                with_ordinality,
-                ..
-            }
-            | TableFactor::Function { name, args, alias, with_ordinality, .. } => self
+            TableFactor::Function { name, args, alias, with_ordinality, .. } => self
                 .function_source(name, args, *with_ordinality, alias.as_ref())
                 .map_err(|error| errors::at_name(error, name)),
-            TableFactor::UNNEST { alias, array_exprs, with_ordinality, with_offset: false, .. } => {
-                self.unnest_source(array_exprs, *with_ordinality, alias.as_ref())
-            }
-            TableFactor::JsonTable { .. } => Err(Error::unsupported("JSON_TABLE")),
-            TableFactor::XmlTable { .. } => Err(Error::unsupported("XMLTABLE")),
             other => Err(Error::unsupported(format!("\"{other}\" in FROM"))),
         }
     }
@@ -324,9 +315,6 @@ impl Binder<'_> {
 
     /// `TABLESAMPLE BERNOULLI (10)` takes each row with a chance of a tenth. So does SYSTEM, which may choose as it likes.
     fn sampled(&mut self, mut item: Item, sample: &ast::TableSample) -> Result<Item> {
-        if sample.seed.is_some() || sample.bucket.is_some() || sample.offset.is_some() {
-            return Err(Error::unsupported("TABLESAMPLE with REPEATABLE"));
-        }
         let percentage = sample.quantity.as_ref().and_then(|quantity| quantity.value.to_string().parse::<f64>().ok());
         let percentage =
             percentage.ok_or_else(|| Error::unsupported("TABLESAMPLE with a percentage that is not a literal"))?;

@@ -6,12 +6,20 @@ use crate::expr::{BoundCall, Called, fields_of};
 use crate::names::{folded, parts};
 use crate::scope::{Clause, NamedColumn, Role};
 use crate::{Binder, errors};
-use proto::Result;
-use sqlparser::ast::{self, FunctionArg, FunctionArgExpr, TableAlias};
+use proto::{Error, Result};
+use sqlparser::ast::{self, FunctionArg, TableAlias, TableFactor};
 use std::rc::Rc;
 use tree::signatures::Kind;
 use tree::{Expr, Rows, Select, SetCall};
 use types::PgType;
+
+/// One of the functions of a FROM item.
+struct WrittenCall<'a> {
+    name: &'a ast::ObjectName,
+    arguments: &'a [FunctionArg],
+    /// It may define the columns of a `record`.
+    alias: Option<&'a TableAlias>,
+}
 
 impl Binder<'_> {
     pub(super) fn function_source(
@@ -27,47 +35,59 @@ impl Binder<'_> {
         {
             return Ok(item);
         }
-        let calls = match name == "unnest" && arguments.len() > 1 {
-            true => arguments.chunks(1).collect(),
-            false => vec![arguments],
-        };
-        self.in_clause(Clause::Function, |binder| binder.side_by_side(written, &name, &calls, ordinality, alias))
+        let calls = self.unnested(WrittenCall { name: written, arguments, alias })?;
+        self.in_clause(Clause::Function, |binder| binder.side_by_side(&calls, ordinality, alias))
+    }
+
+    /// `ROWS FROM (f(), g())`
+    pub(super) fn rows_from(&mut self, written: &ast::TableWithJoins, alias: Option<&TableAlias>) -> Result<Item> {
+        let (mut calls, mut ordinality) = (Vec::new(), false);
+        for function in [&written.relation].into_iter().chain(written.joins.iter().map(|join| &join.relation)) {
+            if let TableFactor::Function { name, args, with_ordinality, alias, .. } = function {
+                calls.extend(self.unnested(WrittenCall { name, arguments: args, alias: alias.as_ref() })?);
+                ordinality |= *with_ordinality;
+            }
+        }
+        if let [WrittenCall { name, arguments, alias: None }] = calls[..] {
+            return self.function_source(name, arguments, ordinality, alias);
+        }
+        if alias.is_some_and(|alias| alias.columns.iter().any(|column| column.data_type.is_some())) {
+            let error = errors::syntax("ROWS FROM() with multiple functions cannot have a column definition list");
+            return Err(error.hint("Put a separate column definition list for each function inside ROWS FROM()."));
+        }
+        self.in_clause(Clause::Function, |binder| binder.side_by_side(&calls, ordinality, alias))
     }
 
     /// `unnest(a, b)` is one call for each array.
-    pub(super) fn unnest_source(
-        &mut self,
-        arrays: &[ast::Expr],
-        ordinality: bool,
-        alias: Option<&TableAlias>,
-    ) -> Result<Item> {
-        let arguments = arrays.iter().map(|array| FunctionArg::Unnamed(FunctionArgExpr::Expr(array.clone())));
-        self.function_source(&vec![ast::Ident::new("unnest")].into(), &arguments.collect::<Vec<_>>(), ordinality, alias)
+    fn unnested<'c>(&self, call: WrittenCall<'c>) -> Result<Vec<WrittenCall<'c>>> {
+        Ok(match call.arguments.len() > 1 && self.function_name(call.name)? == "unnest" {
+            true => call.arguments.chunks(1).map(|arguments| WrittenCall { arguments, ..call }).collect(),
+            false => vec![call],
+        })
     }
 
-    fn side_by_side(
-        &mut self,
-        written: &ast::ObjectName,
-        name: &str,
-        calls: &[&[FunctionArg]],
-        ordinality: bool,
-        alias: Option<&TableAlias>,
-    ) -> Result<Item> {
-        // The one column of a function's values is named after the relation.
-        let bare = &parts(written).pop().unwrap_or_default();
-        let own = alias.filter(|_| calls.len() == 1).map_or_else(|| bare.clone(), |alias| folded(&alias.name));
+    fn side_by_side(&mut self, calls: &[WrittenCall], ordinality: bool, alias: Option<&TableAlias>) -> Result<Item> {
+        let bare_name = |name: &ast::ObjectName| parts(name).pop().unwrap_or_default();
+        let bare = &bare_name(calls[0].name);
         let (mut sets, mut is_scalar) = (Vec::new(), calls.len() == 1 && !ordinality);
-        for arguments in calls {
+        for &WrittenCall { name: written, arguments, alias: definitions } in calls {
+            // The one column of a single function's values is named after the relation.
+            let own = alias.filter(|_| calls.len() == 1).map_or_else(|| bare_name(written), |it| folded(&it.name));
+            let name = &self.function_name(written)?;
             let arguments = self.arguments(arguments)?;
             let bound = match self.written_call(written, name, arguments)? {
                 Called::Function(bound) if matches!(bound.call.function.kind, Kind::Rows | Kind::Scalar) => bound,
+                _ if calls.len() > 1 => {
+                    let error = Error::unsupported(format!("{name} beside other functions in ROWS FROM"));
+                    return Err(error.hint("Write unnest(ARRAY[…]) around the call."));
+                }
                 other => {
                     let value = self.value_of_call(other)?;
                     return self.value_source(&own, value, ordinality, alias);
                 }
             };
             is_scalar &= bound.columns.len() <= 1 && bound.ty != PgType::Record;
-            sets.push(self.columns_of_call(&own, bound, alias)?);
+            sets.push(self.columns_of_call(&own, bound, definitions)?);
         }
         let mut columns = sets.iter().flat_map(|set| set.columns.clone()).collect::<Vec<_>>();
         columns.extend(ordinality.then(|| self.new_column("ordinality", PgType::Int8, Role::Output)));

@@ -7,6 +7,8 @@ use crate::scope::{Clause, Role, find_column};
 use crate::{Binder, errors};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, Expr as Written, GroupByExpr};
+use std::collections::HashSet;
+use syntax::marks::DISTINCT_SETS;
 use tree::{ColumnRef, Computed, Expr, ExprKind, FromItem, Grouping, Join, JoinKind, Rows, Select, Source};
 
 /// PostgreSQL's limits.
@@ -34,9 +36,6 @@ impl Binder<'_> {
     pub(super) fn group_by(&mut self, outputs: &mut Outputs, written: &GroupByExpr) -> Result<Groups> {
         let mut groups = Groups::default();
         let items = match written {
-            GroupByExpr::Expressions(_, modifiers) | GroupByExpr::All(modifiers) if !modifiers.is_empty() => {
-                return Err(errors::syntax("syntax error at or near \"WITH\""));
-            }
             GroupByExpr::Expressions(items, _) if items.is_empty() => return Ok(groups),
             GroupByExpr::Expressions(items, _) => items,
             // As an extension, GROUP BY ALL groups by the outputs that have no aggregate.
@@ -50,37 +49,46 @@ impl Binder<'_> {
         let mut sets: Sets = vec![Vec::new()];
         for item in items {
             let own = self.in_clause(Clause::GroupBy, |binder| binder.sets_of(&mut groups, outputs, item))?;
-            if sets.len() * own.len() > SETS_MAX {
-                let message = format!("too many grouping sets present (maximum {SETS_MAX})");
-                return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
-            }
+            check_sets_count(sets.len() * own.len())?;
             sets = sets.iter().flat_map(|before| own.iter().map(move |set| [&before[..], set].concat())).collect();
         }
         for set in &mut sets {
             set.sort_unstable();
             set.dedup();
         }
+        if matches!(written, GroupByExpr::Expressions(_, modifiers) if modifiers.contains(&DISTINCT_SETS)) {
+            let mut seen = HashSet::new();
+            sets.retain(|set| seen.insert(set.clone()));
+        }
         Ok(Groups { sets, ..groups })
     }
 
     fn sets_of(&mut self, groups: &mut Groups, outputs: &mut Outputs, item: &Written) -> Result<Sets> {
-        let (Written::Rollup(elements) | Written::Cube(elements) | Written::GroupingSets(elements)) = item else {
+        if let Written::GroupingSets(elements) = item {
+            let mut sets = Sets::new();
+            for element in elements.iter().flatten() {
+                sets.extend(self.sets_of(groups, outputs, element)?);
+                check_sets_count(sets.len())?;
+            }
+            return Ok(sets);
+        }
+        let (Written::Rollup(elements) | Written::Cube(elements)) = item else {
             return Ok(vec![self.keys_of(groups, outputs, std::slice::from_ref(item))?]);
         };
+        check_sets_count(elements.len())?;
         let elements = elements.iter().map(|keys| self.keys_of(groups, outputs, keys)).collect::<Result<Sets>>()?;
         match item {
             Written::Rollup(_) => Ok((0..=elements.len()).rev().map(|count| elements[..count].concat()).collect()),
-            Written::Cube(_) if elements.len() > CUBE_ELEMENTS_MAX => {
+            _ if elements.len() > CUBE_ELEMENTS_MAX => {
                 Err(Error::new(SqlState::new("54011"), format!("CUBE is limited to {CUBE_ELEMENTS_MAX} elements")))
             }
-            Written::Cube(_) => {
+            _ => {
                 let chosen = |mask: usize| {
                     let kept = elements.iter().rev().enumerate().filter(|(at, _)| mask & (1 << at) != 0);
                     kept.flat_map(|(_, keys)| keys.iter().copied()).collect()
                 };
                 Ok((0..1 << elements.len()).rev().map(chosen).collect())
             }
-            _ => Ok(elements),
         }
     }
 
@@ -252,4 +260,9 @@ impl Groups {
             self.keys.len() - 1
         })
     }
+}
+
+fn check_sets_count(count: usize) -> Result<()> {
+    let message = || format!("too many grouping sets present (maximum {SETS_MAX})");
+    if count > SETS_MAX { Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message())) } else { Ok(()) }
 }

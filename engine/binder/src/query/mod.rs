@@ -133,10 +133,6 @@ impl Binder<'_> {
         };
         query.offset = offset.map(|offset| self.rows_count(Clause::Offset, offset)).transpose()?;
         query.limit = match (limit, &written.fetch) {
-            // How the parser hands on `FETCH FIRST (n) ROWS WITH TIES`.
-            (Some(limit), Some(ast::Fetch { quantity: None, with_ties: true, .. })) => {
-                Some(self.rows_count(Clause::Limit, limit)?)
-            }
             (Some(_), Some(_)) => return Err(errors::syntax("multiple LIMIT clauses not allowed")),
             (None, Some(ast::Fetch { percent: true, .. })) => {
                 return Err(Error::unsupported("FETCH FIRST with PERCENT"));

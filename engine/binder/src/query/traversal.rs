@@ -35,7 +35,7 @@ impl AddedColumns {
 impl Binder<'_> {
     /// `columns` are those that the query has without the clauses.
     pub(super) fn added_columns(&mut self, written: &ast::Cte, columns: &[Column]) -> Result<AddedColumns> {
-        let Some(Traversal { search, cycle }) = Traversal::of(written)? else { return Ok(AddedColumns::default()) };
+        let Some(Traversal { search, cycle }) = Traversal::of(written) else { return Ok(AddedColumns::default()) };
         let mut added = Vec::new();
         if let Some(search) = search {
             let keys = positions("search", &search.by, columns)?;

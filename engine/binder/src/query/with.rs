@@ -74,7 +74,7 @@ impl Binder<'_> {
         let recursive = may_recurse && mentions(&*written.query, &name);
         let query = match recursive {
             true => self.with_scope(written.query.with.as_ref(), |binder| binder.recursive(&name, id, written))?,
-            false if Traversal::of(written)?.is_some() => return Err(errors::syntax("WITH query is not recursive")),
+            false if Traversal::of(written).is_some() => return Err(errors::syntax("WITH query is not recursive")),
             false => self.query(&written.query)?,
         };
         let columns = renamed(&name, written, &query.columns)?;

@@ -20,9 +20,6 @@ struct Clauses<'a> {
 
 impl Binder<'_> {
     pub(super) fn update(&mut self, written: &ast::Update) -> Result<Write> {
-        if written.or.is_some() || !written.order_by.is_empty() || written.limit.is_some() || written.output.is_some() {
-            return Err(errors::syntax("ORDER BY, LIMIT and OUTPUT are not part of UPDATE"));
-        }
         let from = match &written.from {
             None => &[][..],
             Some(UpdateTableFromKind::AfterSet(from)) => from,
@@ -42,9 +39,6 @@ impl Binder<'_> {
             [only] if only.joins.is_empty() && written.tables.is_empty() => &only.relation,
             _ => return Err(errors::syntax("DELETE changes one table")),
         };
-        if !written.order_by.is_empty() || written.limit.is_some() || written.output.is_some() {
-            return Err(errors::syntax("ORDER BY, LIMIT and OUTPUT are not part of DELETE"));
-        }
         let mut target = self.target_in(table, "DELETE")?;
         target.note_written(Right::Delete, []);
         let from = written.using.as_deref().unwrap_or_default();

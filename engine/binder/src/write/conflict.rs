@@ -8,12 +8,17 @@ use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, ConflictTarget, OnConflictAction};
 use std::convert::Infallible;
 use std::rc::Rc;
-use syntax::marks::{ConflictItem, conflict_item};
+use syntax::marks::Clause::{ConflictExpression, ConflictPredicate};
 use tree::{Column, Comparison, Conflict, ConflictUpdate, Constant, Expr, ExprKind, Right, Stored};
 use types::PgType;
 
 impl Binder<'_> {
-    pub(super) fn conflict(&mut self, written: &ast::OnConflict, target: &mut Target) -> Result<Conflict> {
+    pub(super) fn conflict(
+        &mut self,
+        insert: &ast::Insert,
+        written: &ast::OnConflict,
+        target: &mut Target,
+    ) -> Result<Conflict> {
         self.level().namespace = target.names();
         let keys = match &written.conflict_target {
             None if matches!(written.action, OnConflictAction::DoUpdate(_)) => {
@@ -22,7 +27,7 @@ impl Binder<'_> {
             }
             None => target.table.keys.clone(),
             Some(ConflictTarget::OnConstraint(name)) => vec![constraint(target, name)?],
-            Some(ConflictTarget::Columns(items)) => self.inferred_keys(items, target)?,
+            Some(ConflictTarget::Columns(items)) => self.inferred_keys(insert, items, target)?,
         };
         if written.conflict_target.is_some() {
             target.bound.needs.push((Right::Select, keys.iter().flat_map(|key| key.reads.clone()).collect()));
@@ -58,15 +63,22 @@ impl Binder<'_> {
     }
 
     /// The keys over exactly these items whose condition follows from the given one: each of its parts is a given part.
-    fn inferred_keys(&mut self, written: &[ast::Ident], target: &Target) -> Result<Vec<TableKey>> {
+    fn inferred_keys(
+        &mut self,
+        insert: &ast::Insert,
+        columns: &[ast::Ident],
+        target: &Target,
+    ) -> Result<Vec<TableKey>> {
         let (mut wanted, mut given) = (Vec::new(), Vec::new());
         self.in_clause(Clause::IndexExpression, |binder| {
-            for item in written {
-                match conflict_item(item)? {
-                    ConflictItem::Column => wanted.push(canonical(binder.column(vec![folded(item)])?)),
-                    ConflictItem::Expression(expr) => wanted.push(canonical(binder.value(&expr)?)),
-                    ConflictItem::Predicate(expr) => given = conjuncts(canonical(binder.condition("WHERE", &expr)?)),
-                }
+            for name in columns {
+                wanted.push(canonical(binder.column(vec![folded(name)])?));
+            }
+            for expr in ConflictExpression.of(&insert.settings) {
+                wanted.push(canonical(binder.value(expr)?));
+            }
+            for expr in ConflictPredicate.of(&insert.settings) {
+                given.extend(conjuncts(canonical(binder.condition("WHERE", expr)?)));
             }
             Ok(())
         })?;

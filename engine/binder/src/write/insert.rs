@@ -93,7 +93,7 @@ impl Binder<'_> {
         target.note_written(Right::Insert, positions);
         let conflict = match &written.on {
             None => None,
-            Some(OnInsert::OnConflict(on)) => Some(self.conflict(on, &mut target)?),
+            Some(OnInsert::OnConflict(on)) => Some(self.conflict(written, on, &mut target)?),
             Some(_) => return Err(errors::syntax("ON DUPLICATE KEY is not PostgreSQL's")),
         };
         let mut names = target.names();

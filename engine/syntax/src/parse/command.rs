@@ -2,10 +2,10 @@
 
 use super::spelling::RelationName;
 use super::{
-    BackupCommand, Commented, CopySetting, DatabaseOption, DefaultPrivileges, Granting, LikeTable, RelationChange,
-    RelationKind, SequenceCommand, SequenceSetting, TableAction, ViewChange,
+    BackupCommand, Commented, CopySetting, DatabaseOption, DefaultPrivileges, Granting, RelationChange, RelationKind,
+    SequenceCommand, SequenceSetting, TableAction, ViewChange,
 };
-use sqlparser::ast::{CreateFunction, CreateTable, Expr, Owner, Statement};
+use sqlparser::ast::{CreateFunction, CreateTable, DropFunction, Expr, Owner, Statement};
 
 #[derive(Debug, Clone)]
 #[expect(clippy::large_enum_variant, reason = "nearly every command is a statement, and each is kept behind one Arc")]
@@ -118,8 +118,8 @@ pub enum Command {
         if_exists: bool,
         change: RelationChange,
     },
-    /// `CREATE TABLE t (LIKE other INCLUDING ALL)`.
-    CreateLike(LikeTable),
+    /// DROP ROUTINE, which drops functions and procedures alike.
+    DropRoutine(DropFunction),
     /// `COPY` without what is in `setting_statements` and `condition`.
     Copy {
         statement: Statement,

@@ -1,4 +1,4 @@
-//! COMMENT ON what sqlparser does not read: functions with the types of their arguments, and parts of a table.
+//! COMMENT ON what sqlparser does not read: the parts of a table. `routine` reads the comments on functions.
 
 use super::words::Words;
 use sqlparser::ast::FunctionDesc;
@@ -61,15 +61,5 @@ impl Clause<'_> {
         words.take("ON").then_some(())?;
         let table = words.relation()?;
         words.is_done().then_some(Commented::Part { is_trigger, name, table })
-    }
-
-    /// `DROP FUNCTION f(integer)`, which names a function the same way.
-    pub fn as_drop(&self) -> Option<Vec<TokenWithSpan>> {
-        let mut words = Words { ..self.object };
-        let is_one = ["FUNCTION", "PROCEDURE", "ROUTINE"].into_iter().any(|kind| words.take(kind));
-        let name = &words.tokens[words.next..];
-        let token = |word: &str| TokenWithSpan::new(Token::make_keyword(word), name[0].span);
-        let drop = || [token("DROP"), token("FUNCTION")].into_iter().chain(name.iter().map(|token| (*token).clone()));
-        (is_one && !name.is_empty()).then(|| drop().collect())
     }
 }

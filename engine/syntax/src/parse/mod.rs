@@ -1,8 +1,8 @@
-//! SQL text to statements. The PostgreSQL grammar is sqlparser's; the few statements it refuses (a `GRANT` on a foreign
-//! server, one role to another, …) are read from the same tokens by `utility`, and the few spellings by `spelling`. `into` makes
-//! `CREATE TABLE AS` of `SELECT … INTO`. `sequence`, `database` and `like` read definitions whose options come in any order,
-//! `backup` what reads the past, `relation` what changes names and owners. `frames`, `merge`, `trigger`, `domain`, `comment` and `element` (`SET a[1] = x`) turn
-//! what sqlparser does not read into what it does, as do `clauses` and `grouping`. `table_action` reads the rest of ALTER TABLE.
+//! SQL text to statements. Queries, writes, tables and views go to the crate's own reader, and most other statements to sqlparser.
+//! Those that sqlparser lacks are read from their tokens here: `utility` routes them to `grant`, `rights`, `sequence`, `database`,
+//! `relation`, `table_action` and `materialized`. `routine` reads functions and procedures, `backup` what reads the past, `comment`
+//! the comments on parts of a table, and `like` the LIKE of a new table. `spelling`, `clauses`, `trigger` and `domain` turn a few
+//! tokens into ones that sqlparser knows, and `into` makes `CREATE TABLE AS` of `SELECT … INTO`.
 //! `plpgsql` reads the blocks of `procedure`. `position` points errors at their place, `unsupported` names what is not served.
 //! `copy` reads COPY's options, and `lists` the lists within options. The result is a `parsed` statement with its `command`;
 //! `kinds` classifies it, `names` folds its names, and `placeholders` replaces its constants.
@@ -10,26 +10,20 @@
 //! constants.
 
 mod backup;
-mod check_option;
 mod clauses;
 mod command;
 mod comment;
 mod copy;
 mod database;
 mod domain;
-mod element;
-mod frames;
 mod grant;
-mod grouping;
 mod into;
 mod kinds;
 mod like;
 pub mod lists;
 mod materialized;
-mod merge;
 mod names;
 mod options;
-mod overriding;
 mod parsed;
 mod partition;
 mod placeholders;
@@ -38,6 +32,7 @@ mod position;
 pub mod procedure;
 mod relation;
 mod rights;
+mod routine;
 mod secret;
 mod sequence;
 mod spelling;
@@ -68,7 +63,6 @@ pub use sequence::{SequenceChange, SequenceCommand, SequenceSetting};
 pub use table_action::TableAction;
 pub use values::plain_values;
 
-use crate::adapted;
 use copy::Clauses;
 use position::{byte_offset, near, parser_error, position, slice, syntax};
 use proto::Result;
@@ -158,18 +152,10 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
         Some(rewritten) => (&rewritten[..], rewritten.iter().collect()),
         None => (tokens, significant),
     };
-    if let Some(clause) = comment::clause(&significant) {
-        let object = match (clause.part(), clause.as_drop()) {
-            (None, Some(drop)) => match read(sql, &drop, |parser| parser.parse_statement())?.0 {
-                Statement::DropFunction(mut drop) => drop.func_desc.pop().map(Commented::Function),
-                _ => None,
-            },
-            (part, _) => part,
-        };
-        if let Some(object) = object {
-            let command = Command::Comment { object, text: clause.text };
-            return Ok(Parsed::new(command, text, offset, Vec::new()));
-        }
+    if let Some(clause) = comment::clause(&significant)
+        && let Some(object) = clause.part()
+    {
+        return Ok(Parsed::new(Command::Comment { object, text: clause.text }, text, offset, Vec::new()));
     }
     if let Some(table) = materialized::as_alter_table(&significant) {
         let (statement, only) = read(sql, &table, |parser| parser.parse_statement())?;
@@ -180,12 +166,8 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
         let Statement::CreateTable(create) = statement else { return Err(syntax("this is no domain", offset)) };
         return Ok(Parsed::new(Command::Domain(Box::new(create)), text, offset, only));
     }
-    if let Some(function) = utility::procedure_as_function(tokens) {
-        let (statement, only) = read(sql, &function, |parser| parser.parse_statement())?;
-        let command = match statement {
-            Statement::CreateFunction(create) => Command::Procedure(Box::new(create)),
-            other => Command::Sql(other),
-        };
+    if routine::is_about_routine(&significant) {
+        let (command, only) = read(sql, tokens, |parser| routine::command(parser, sql))?;
         return Ok(Parsed::new(command, text, offset, only));
     }
     if let Some(Clauses { rest, settings, condition }) = Clauses::of(tokens) {
@@ -201,11 +183,10 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
         return Ok(Parsed::new(command, text, offset, only));
     }
     let trigger = trigger::with_named_arguments(tokens);
-    let rewritten = trigger.or_else(|| element::rewritten(tokens)).or_else(|| comment::with_plain_quotes(&significant));
+    let rewritten = trigger.or_else(|| comment::with_plain_quotes(&significant));
     let (mut statement, only) = read(sql, rewritten.as_deref().unwrap_or(tokens), |parser| parser.parse_statement())
         .map_err(|error| unsupported::refusal(&significant).unwrap_or(error))?;
     into::rewrite(&mut statement);
-    overriding::keep(&mut statement, tokens)?;
     Ok(Parsed::new(Command::Sql(statement), text, offset, only))
 }
 
@@ -216,7 +197,7 @@ fn read<T>(
     parse: impl FnOnce(&mut Parser<'_>) -> std::result::Result<T, ParserError>,
 ) -> Result<(T, Vec<RelationName>)> {
     let Spelled { tokens: spelled, only } = spelling::spelled(tokens);
-    let mut parser = crate::parser_of(merge::read_merges(frames::read_frames(adapted(spelled))));
+    let mut parser = crate::parser_of(spelled);
     let read = parse(&mut parser).map_err(|error| parser_error(sql, tokens, error))?;
     match parser.peek_token() {
         TokenWithSpan { token: Token::EOF, .. } => Ok((read, only)),

@@ -2,31 +2,35 @@
 
 use super::TableOption;
 use super::words::Words;
+use crate::read::{Cursor, Read};
 use sqlparser::ast::{CreateTableOptions, Expr, SqlOption};
+use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 impl TableOption {
-    /// Those of a CREATE TABLE, which `with_clause` has prepared for sqlparser.
+    /// Reads the list in parentheses that comes next.
+    pub(crate) fn read_list(parser: &mut Parser<'_>) -> Read<Vec<TableOption>> {
+        let mut tokens = Vec::new();
+        while !parser.sees(")") && !parser.is_at_end() {
+            tokens.push(parser.next_token());
+        }
+        tokens.push(parser.next_token());
+        let tokens = tokens.iter().collect::<Vec<_>>();
+        list(&mut Words { tokens: &tokens, next: 0 }).map_or_else(|| parser.expected_ref("options", tokens[0]), Ok)
+    }
+
+    /// Those of a CREATE TABLE.
     pub fn of_new_table(options: &CreateTableOptions) -> Vec<TableOption> {
         let CreateTableOptions::With(options) = options else { return Vec::new() };
         let read = |option: &SqlOption| match option {
             SqlOption::KeyValue { key, value: Expr::Value(value) } => {
                 Some(TableOption { name: key.value.clone(), value: value.value.clone().into_string() })
             }
+            SqlOption::Ident(key) => Some(TableOption { name: key.value.clone(), value: None }),
             _ => None,
         };
         options.iter().filter_map(read).collect()
     }
-}
-
-/// The `WITH (…)` of a CREATE TABLE in a form that sqlparser reads: each name is quoted, and each value is a text or NULL.
-pub(super) fn with_clause(words: &mut Words<'_>) -> Option<Vec<Token>> {
-    let options = words.take("WITH").then(|| list(words))??;
-    let items = options.into_iter().flat_map(|TableOption { name, value }| {
-        let value = value.map_or_else(|| Token::make_keyword("NULL"), Token::SingleQuotedString);
-        [Token::Comma, Token::make_word(&name, Some('"')), Token::Eq, value]
-    });
-    Some([Token::make_keyword("WITH"), Token::LParen].into_iter().chain(items.skip(1)).chain([Token::RParen]).collect())
 }
 
 pub(super) fn list(words: &mut Words<'_>) -> Option<Vec<TableOption>> {

@@ -2,29 +2,10 @@
 
 use super::relation::{self, RelationKind};
 use super::words::Words;
-use super::{Command, Direction, IdentityChange, database, like, materialized, rights, sequence};
+use super::{Command, Direction, IdentityChange, database, materialized, rights, sequence};
 use crate::parse::ChannelCommand;
 use sqlparser::ast::{Ident, ObjectName, Reset, ResetStatement, Statement};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-
-/// CREATE and ALTER PROCEDURE have the grammar of functions.
-pub(super) fn procedure_as_function(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
-    let word = |token: &TokenWithSpan, wanted: &str| matches!(&token.token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(wanted));
-    let mut words = tokens.iter().enumerate().filter(|(_, token)| !matches!(token.token, Token::Whitespace(_)));
-    let (_, first) = words.next()?;
-    let mut next = words.next()?;
-    if word(first, "CREATE") && word(next.1, "OR") {
-        words.next()?;
-        next = words.next()?;
-    }
-    let (at, procedure) = next;
-    let is_one = (word(first, "CREATE") || word(first, "ALTER")) && word(procedure, "PROCEDURE");
-    is_one.then(|| {
-        let mut tokens = tokens.to_vec();
-        tokens[at].token = Token::make_keyword("FUNCTION");
-        tokens
-    })
-}
 
 /// `None`: sqlparser shall read it.
 pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
@@ -64,9 +45,6 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
     }
     if words.take_all(&["CREATE", "EXTENSION"]) {
         return database::extension(words);
-    }
-    if words.take("CREATE") {
-        return like::table(words);
     }
     if words.take_all(&["ALTER", "DEFAULT", "PRIVILEGES"]) {
         return rights::default_privileges(words);

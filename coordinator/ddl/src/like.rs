@@ -1,0 +1,107 @@
+//! `LIKE other` among the columns of a new table.
+
+use super::sequence::{self, Numbered};
+use super::table::{id_at, new_table};
+use super::{computed_key, exclusion, index, keys, no_relation};
+use crate::Context;
+use catalog::{CatalogState, Privilege, Relation};
+use definitions::{CheckDef, ColumnDef, ColumnSource, IndexDef, TableDef};
+use proto::{ColumnId, Error, Result, SqlState};
+use syntax::parse::{Copied, LikeTable};
+
+pub struct Like {
+    source: TableDef,
+    copied: Vec<Copied>,
+    /// The position of the first copied column in the new table.
+    first: usize,
+}
+
+impl Like {
+    /// # Errors
+    /// Unless the source is a table or a view that the role may read.
+    pub fn new(session: &dyn Context, catalog: &CatalogState, written: LikeTable, first: usize) -> Result<Like> {
+        let found = session.find(catalog, &written.source).ok_or_else(|| no_relation(&written.source))?;
+        if !catalog.may(session.current_user(), found.id(), Privilege::Select) {
+            let text = format!("permission denied for {} {}", found.kind(), found.name());
+            return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
+        }
+        let source = match found {
+            Relation::Table(source) => TableDef::clone(source),
+            Relation::View(view) => {
+                TableDef { columns: view.columns.clone(), ..new_table(session, String::new(), String::new()) }
+            }
+            Relation::Sequence(_) => {
+                let text = format!("relation \"{}\" is invalid in LIKE clause", found.name());
+                return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, text));
+            }
+        };
+        Ok(Like { source, copied: written.copied, first })
+    }
+
+    /// The copies of the columns. The sequences that they need are added to `numbers`.
+    pub fn columns(&self, catalog: &CatalogState, numbers: &mut Vec<Numbered>) -> Result<Vec<ColumnDef>> {
+        let mut columns = Vec::new();
+        for (position, column) in (self.first..).zip(&self.source.columns) {
+            let mut copy = ColumnDef { id: id_at(position), missing: None, ..column.clone() };
+            copy.source = match &column.source {
+                ColumnSource::Computed(value) if self.copies(Copied::Generated) => {
+                    ColumnSource::Computed(value.moved(|id| self.copy_of(id))?)
+                }
+                _ => ColumnSource::Given,
+            };
+            let is_identity = matches!(column.source, ColumnSource::Identity { .. });
+            if is_identity && self.copies(Copied::Identity) {
+                numbers.extend(sequence::copied(catalog, &self.source, column, copy.id));
+            }
+            copy.default = copy.default.filter(|_| !is_identity && self.copies(Copied::Defaults));
+            copy.comment = copy.comment.filter(|_| self.copies(Copied::Comments));
+            columns.push(copy);
+        }
+        Ok(columns)
+    }
+
+    /// The keys over plain columns.
+    pub fn keys(&self) -> Vec<keys::Wanted> {
+        if self.copies(Copied::Indexes) { keys::of_other(&self.source) } else { Vec::new() }
+    }
+
+    /// Adds the checks, the other keys and the indexes, once the table has all its columns.
+    pub async fn complete(
+        &self,
+        session: &mut dyn Context,
+        catalog: &CatalogState,
+        table: &mut TableDef,
+    ) -> Result<()> {
+        let copy_of = |id: ColumnId| self.copy_of(id);
+        if self.copies(Copied::Constraints) {
+            for CheckDef { name, condition, .. } in &self.source.checks {
+                if table.checks.iter().any(|other| other.name == *name) {
+                    let text = format!("constraint \"{name}\" for relation \"{}\" already exists", table.name);
+                    return Err(Error::new(SqlState::DUPLICATE_OBJECT, text));
+                }
+                let condition = condition.moved(copy_of)?;
+                table.checks.push(CheckDef { oid: session.new_oid(), name: name.clone(), condition });
+            }
+        }
+        if self.copies(Copied::Indexes) {
+            computed_key::copy(session, catalog, &self.source, table, &copy_of).await?;
+            exclusion::copy(session, catalog, &self.source, table, &copy_of)?;
+            // An index over functions that do not exist here is only text, and cannot be moved.
+            let plain = self.source.indexes.iter().filter(|index| index.exclusion.is_empty());
+            for moved in plain.filter_map(|index| index.moved(&copy_of).ok()) {
+                let name = index::default_name(catalog, table, &moved.items);
+                table.indexes.push(IndexDef { oid: session.new_oid(), name, ..moved });
+            }
+        }
+        Ok(())
+    }
+
+    fn copies(&self, option: Copied) -> bool {
+        self.copied.contains(&option)
+    }
+
+    fn copy_of(&self, id: ColumnId) -> ColumnId {
+        let position = self.source.columns.iter().position(|column| column.id == id);
+        id_at(self.first + position.expect("a definition reads the columns of its own table"))
+    }
+}

@@ -1,0 +1,137 @@
+//! CREATE TABLE and CREATE INDEX. Clauses about PostgreSQL's files mean nothing here, and are skipped.
+
+use super::cursor::{Cursor, Read, set_once};
+use super::query::query;
+use crate::parse::{LikeTable, TableOption};
+use sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
+use sqlparser::ast::{
+    ColumnDef, CreateTable, CreateTableOptions, DataType, Expr, ForValues, Ident, OnCommit, PartitionBoundValue,
+    SqlOption, Statement, Value, WithData,
+};
+use sqlparser::parser::Parser;
+
+pub(super) fn is_temporary(parser: &mut Parser<'_>) -> bool {
+    let spellings = ["TEMP", "TEMPORARY", "LOCAL TEMP", "LOCAL TEMPORARY", "GLOBAL TEMP", "GLOBAL TEMPORARY"];
+    spellings.iter().any(|spelling| parser.eat(spelling))
+}
+
+pub(super) fn create(parser: &mut Parser<'_>) -> Read<Statement> {
+    parser.require("CREATE")?;
+    let (temporary, unlogged) = (is_temporary(parser), parser.eat("UNLOGGED"));
+    parser.require("TABLE")?;
+    let (if_not_exists, name) = (parser.eat("IF NOT EXISTS"), parser.parse_object_name(false)?);
+    let mut table = CreateTable { temporary, unlogged, if_not_exists, ..CreateTableBuilder::new(name).build() };
+    table.partition_of = parser.eat("PARTITION OF").then(|| parser.parse_object_name(false)).transpose()?;
+    // Only the columns of a query are named without types.
+    let has_names = parser.sees("(") && (parser.sees_at(2, ",") || parser.sees_at(2, ")"));
+    let needs_query = table.partition_of.is_none() && (has_names || !parser.sees("("));
+    if has_names {
+        let untyped = |name| ColumnDef { name, data_type: DataType::Unspecified, options: Vec::new() };
+        table.columns = parser.enclosed(|parser| parser.parse_identifier().map(untyped))?;
+    } else if !parser.eat("( )") && parser.sees("(") {
+        parser.enclosed(|parser| element(parser, &mut table))?;
+    }
+    if table.partition_of.is_some() {
+        table.for_values = Some(partition_bound(parser)?);
+    } else if parser.eat("INHERITS") {
+        table.inherits = Some(parser.enclosed(|parser| parser.parse_object_name(false))?);
+    }
+    table.partition_by = parser.expr_after("PARTITION BY")?.map(Box::new);
+    let options = storage_clauses(parser)?;
+    if !options.is_empty() {
+        table.table_options = CreateTableOptions::With(options);
+    }
+    table.on_commit = parser.choose([
+        ("ON COMMIT DROP", OnCommit::Drop),
+        ("ON COMMIT DELETE ROWS", OnCommit::DeleteRows),
+        ("ON COMMIT PRESERVE ROWS", OnCommit::PreserveRows),
+    ]);
+    if parser.eat("TABLESPACE") {
+        parser.parse_identifier()?;
+    }
+    if needs_query {
+        parser.require("AS")?;
+        table.query = Some(query(parser)?);
+        let data = parser.choose([("WITH DATA", true), ("WITH NO DATA", false)]);
+        table.with_data = data.map(|data| WithData { data, statistics: None });
+    }
+    Ok(Statement::CreateTable(table))
+}
+
+fn element(parser: &mut Parser<'_>, table: &mut CreateTable) -> Read<()> {
+    if parser.sees("LIKE") {
+        table.columns.push(LikeTable::read(parser)?);
+    } else if let Some(constraint) = parser.parse_optional_table_constraint()? {
+        table.constraints.push(constraint);
+        skip_storage(parser)?;
+        // A new table has no rows to validate.
+        parser.eat("NOT VALID");
+    } else {
+        table.columns.push(parser.parse_column_def()?);
+    }
+    Ok(())
+}
+
+fn partition_bound(parser: &mut Parser<'_>) -> Read<ForValues> {
+    fn limit(parser: &mut Parser<'_>) -> Read<PartitionBoundValue> {
+        let infinite = [("MINVALUE", PartitionBoundValue::MinValue), ("MAXVALUE", PartitionBoundValue::MaxValue)];
+        parser.choose(infinite).map_or_else(|| parser.parse_expr().map(PartitionBoundValue::Expr), Ok)
+    }
+    if parser.eat("FOR VALUES IN") {
+        parser.enclosed(Parser::parse_expr).map(ForValues::In)
+    } else if parser.eat("FOR VALUES FROM") {
+        let from = parser.enclosed(limit)?;
+        parser.require("TO")?;
+        Ok(ForValues::From { from, to: parser.enclosed(limit)? })
+    } else if parser.eat("FOR VALUES WITH") {
+        let (mut modulus, mut remainder) = (None, None);
+        parser.enclosed(|parser| match parser.choose([("MODULUS", &mut modulus), ("REMAINDER", &mut remainder)]) {
+            Some(number) => set_once(number, parser.parse_literal_uint()?),
+            None => parser.stop(),
+        })?;
+        let (Some(modulus), Some(remainder)) = (modulus, remainder) else { return parser.stop() };
+        Ok(ForValues::With { modulus, remainder })
+    } else {
+        parser.require("DEFAULT").map(|()| ForValues::Default)
+    }
+}
+
+/// `[USING heap] [WITH (…) | WITHOUT OIDS]`
+pub(super) fn storage_clauses(parser: &mut Parser<'_>) -> Read<Vec<SqlOption>> {
+    parser.eat("USING heap");
+    if parser.eat("WITHOUT OIDS") || !parser.eat("WITH") {
+        return Ok(Vec::new());
+    }
+    Ok(TableOption::read_list(parser)?.into_iter().map(|TableOption { name, value }| option(name, value)).collect())
+}
+
+pub(super) fn option(name: String, value: Option<String>) -> SqlOption {
+    let key = Ident::with_quote('"', name);
+    match value {
+        Some(text) => SqlOption::KeyValue { key, value: Expr::value(Value::SingleQuotedString(text)) },
+        None => SqlOption::Ident(key),
+    }
+}
+
+/// Skips how a column is compressed, and how the index of a key is stored.
+pub(crate) fn skip_storage(parser: &mut Parser<'_>) -> Read<()> {
+    for clause in ["COMPRESSION pglz", "COMPRESSION lz4", "COMPRESSION DEFAULT", "NULLS DISTINCT"] {
+        parser.eat(clause);
+    }
+    if parser.sees("WITH (") {
+        storage_clauses(parser)?;
+    }
+    parser.eat("USING INDEX TABLESPACE pg_default");
+    Ok(())
+}
+
+pub(super) fn create_index(parser: &mut Parser<'_>) -> Read<Statement> {
+    parser.require("CREATE")?;
+    let is_unique = parser.eat("UNIQUE");
+    parser.require("INDEX")?;
+    let mut index = parser.parse_create_index(is_unique)?;
+    if index.predicate.is_none() && parser.eat("TABLESPACE pg_default") {
+        index.predicate = parser.expr_after("WHERE")?;
+    }
+    Ok(Statement::CreateIndex(index))
+}
