@@ -195,11 +195,11 @@ pub(super) async fn execute(
             Command::Sql(statement @ (Statement::StartTransaction { .. } | Statement::Set(Set::SetTransaction { .. }))),
             _,
         ) => {
-            let outcome = Box::pin(execute_sql(session, statement)).await?;
+            let outcome = Box::pin(execute_sql(session, parsed, statement)).await?;
             deferrable(&parsed.text).map_or(Ok(()), |on| control::set_deferrable(session, statement, on))?;
             Ok(outcome)
         }
-        (Command::Sql(statement), _) => Box::pin(execute_sql(session, statement)).await,
+        (Command::Sql(statement), _) => Box::pin(execute_sql(session, parsed, statement)).await,
         (Command::Copy { statement, settings, condition }, _) => {
             refuse_only(session, &parsed.only).await?;
             Box::pin(copy::run(session, statement, settings, condition.as_ref())).await
@@ -274,7 +274,7 @@ pub(super) async fn execute(
             Box::pin(ddl::check_exist(session, relations)).await?;
             done(*tag)
         }
-        (Command::Refused { what }, _) => Err(Error::unsupported(what)),
+        (Command::Refused { what }, _) => Err(parsed.refusal(Some(*what))),
     }
 }
 
@@ -300,7 +300,7 @@ pub(super) fn done(tag: impl Into<String>) -> Result<Outcome> {
     Ok(Outcome::Done { tag: tag.into() })
 }
 
-async fn execute_sql(session: &mut Session, statement: &Statement) -> Result<Outcome> {
+async fn execute_sql(session: &mut Session, parsed: &Parsed, statement: &Statement) -> Result<Outcome> {
     match statement {
         Statement::StartTransaction { modes, begin, .. } => {
             control::begin(session, modes, if *begin { "BEGIN" } else { "START TRANSACTION" })
@@ -324,7 +324,7 @@ async fn execute_sql(session: &mut Session, statement: &Statement) -> Result<Out
         Statement::Lock(lock) => table_locks::run(session, lock).await,
         other => match ddl::run(session, other).await? {
             Some(outcome) => Ok(outcome),
-            None => Err(unknown(other)),
+            None => Err(parsed.refusal(None)),
         },
     }
 }
@@ -346,10 +346,4 @@ async fn refuse_only(session: &mut Session, names: &[(Option<String>, String)]) 
         }
     }
     Ok(())
-}
-
-fn unknown(statement: &Statement) -> Error {
-    let text = statement.to_string();
-    let words = text.split_whitespace().take(2).collect::<Vec<_>>().join(" ");
-    Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("{words} is not supported yet"))
 }

@@ -2,7 +2,7 @@
 //! `reader` cuts text into tokens for sqlparser, whose `dialect` hooks lead to `read`, our own reader of queries, writes, tables
 //! and views. [`marks`] and `traversal` keep the clauses for which sqlparser's tree has no place. Before parsing, `depth` refuses
 //! statements that are too deep. `error` puts sqlparser's errors in PostgreSQL's words, [`walk`] visits its trees, and `printer`
-//! shows them.
+//! shows them. When a statement cannot be read, `grammar` tells whether PostgreSQL would accept it.
 //!
 //! It gives nothing a meaning: names and types are the binder's.
 //!
@@ -14,6 +14,7 @@
 mod depth;
 mod dialect;
 mod error;
+mod grammar;
 pub mod marks;
 pub mod parse;
 mod printer;

@@ -94,13 +94,38 @@ fn parse_edited(sql: &str, edit: impl FnOnce(&mut Vec<TokenWithSpan>)) -> Result
     edit(&mut tokens);
     check_numbers(sql, &tokens)?;
     check_unicode_escapes(sql, &tokens)?;
-    let parts = tokens.split(|token| token.token == Token::SemiColon);
     let located = |part: &[TokenWithSpan]| {
         let significant = significant(part);
         let (start, databases) = (Some(significant.first()?.span.start), names::databases(&significant));
-        Some(parse_one(sql, part).map(|parsed| Parsed { start, databases, ..parsed }))
+        let parsed = parse_one(sql, part).map_err(|error| unsupported::diagnose(sql, part, error));
+        Some(parsed.map(|parsed| Parsed { start, databases, ..parsed }))
     };
-    parts.filter_map(located).collect()
+    statements(&tokens).filter_map(located).collect()
+}
+
+/// A semicolon ends no statement within parentheses, where a rule has its actions, or between BEGIN ATOMIC and its END.
+fn statements(tokens: &[TokenWithSpan]) -> impl Iterator<Item = &[TokenWithSpan]> {
+    let (mut parentheses, mut blocks, mut before, mut is_routine) = (0, 0, Keyword::NoKeyword, false);
+    tokens.split(move |token| {
+        match &token.token {
+            Token::SemiColon if parentheses <= 0 && blocks == 0 => {
+                is_routine = false;
+                return true;
+            }
+            Token::LParen => parentheses += 1,
+            Token::RParen => parentheses -= 1,
+            Token::Word(word) if parentheses == 0 => match (std::mem::replace(&mut before, word.keyword), word.keyword)
+            {
+                (Keyword::CREATE | Keyword::REPLACE, Keyword::FUNCTION | Keyword::PROCEDURE) => is_routine = true,
+                (Keyword::BEGIN, _) if is_routine && word.value.eq_ignore_ascii_case("atomic") => blocks += 1,
+                (_, Keyword::CASE) if blocks > 0 => blocks += 1,
+                (_, Keyword::END) if blocks > 0 => blocks -= 1,
+                _ => {}
+            },
+            _ => {}
+        }
+        false
+    })
 }
 
 /// `0b101` is no 0 with the name `b101`. A keyword may follow a number at once, as before PostgreSQL 15.
@@ -184,8 +209,7 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     }
     let trigger = trigger::with_named_arguments(tokens);
     let rewritten = trigger.or_else(|| comment::with_plain_quotes(&significant));
-    let (mut statement, only) = read(sql, rewritten.as_deref().unwrap_or(tokens), |parser| parser.parse_statement())
-        .map_err(|error| unsupported::refusal(&significant).unwrap_or(error))?;
+    let (mut statement, only) = read(sql, rewritten.as_deref().unwrap_or(tokens), |parser| parser.parse_statement())?;
     into::rewrite(&mut statement);
     Ok(Parsed::new(Command::Sql(statement), text, offset, only))
 }
@@ -231,7 +255,7 @@ mod tests {
     fn syntax_errors_speak_as_postgres_does() {
         for (sql, message, position) in [
             ("selec 1", "syntax error at or near \"selec\"", 1),
-            ("select 1; select * form t", "syntax error at or near \"t\"", 25),
+            ("select 1; select * form t", "syntax error at or near \"form\"", 20),
             ("select (1", "syntax error at end of input", 10),
             ("select 1 1", "syntax error at or near \"1\"", 10),
         ] {

@@ -94,7 +94,7 @@ pub(super) fn near(sql: &str, token: &TokenWithSpan) -> Error {
     }
 }
 
-fn end_of_input(sql: &str) -> Error {
+pub(super) fn end_of_input(sql: &str) -> Error {
     syntax("syntax error at end of input", (sql.chars().count() + 1) as u32)
 }
 

@@ -1,66 +1,88 @@
-//! What PostgreSQL reads and sqlparser does not, and what is not served either: the error names it, and not a token.
+//! The error for a statement that we cannot read or run: `42601` if PostgreSQL's grammar refuses it too, and otherwise `0A000`
+//! with the name of the feature and a way round.
 
-use super::words::Words;
+use super::position::{byte_offset, end_of_input, near, syntax};
+use super::{Parsed, significant};
+use crate::grammar::{Verdict, judge};
 use proto::{Error, SqlState};
-use sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::tokenizer::TokenWithSpan;
 
-/// Kinds of objects that cannot be made here.
-const KINDS: &[&str] = &[
-    "ACCESS METHOD",
-    "AGGREGATE",
-    "CAST",
-    "CONVERSION",
-    "EVENT TRIGGER",
-    "FOREIGN DATA WRAPPER",
-    "FOREIGN TABLE",
-    "PUBLICATION",
-    "RULE",
-    "STATISTICS",
-    "SUBSCRIPTION",
-    "TABLESPACE",
-];
+const HINT: &str = "PostgreSQL accepts this statement. Leave out its optional clauses, or see the manual's page on SQL \
+                    compatibility for the forms that work.";
 
-/// For a statement that sqlparser has refused; `None`: its syntax error stands.
-pub(super) fn refusal(tokens: &[&TokenWithSpan]) -> Option<Error> {
-    let behind = |phrase: &[&str]| {
-        let mut places = (0..tokens.len()).map(|next| Words { tokens, next });
-        places.find_map(|mut words| words.take_all(phrase).then_some(words))
-    };
-    if behind(&["WHERE", "CURRENT", "OF"]).is_some() {
-        return Some(Error::unsupported("WHERE CURRENT OF").hint("Name the row by its key."));
+/// `error` is that of our parser, for the statement of `sql` that has these tokens.
+pub(super) fn diagnose(sql: &str, tokens: &[TokenWithSpan], error: Error) -> Error {
+    if error.code != SqlState::SYNTAX_ERROR {
+        return error;
     }
-
-    if behind(&["DROP", "DATABASE"]).is_some() && behind(&["FORCE"]).is_some() {
-        let hint = "End the database's sessions with pg_terminate_backend, and drop it without FORCE.";
-        return Some(Error::unsupported("DROP DATABASE with FORCE").hint(hint));
+    let tokens = significant(tokens);
+    match judge(&tokens) {
+        Some(Verdict::Invalid(Some(token))) => near(sql, token),
+        Some(Verdict::Invalid(None)) => after_last(sql, &tokens),
+        Some(Verdict::Unsupported(refusal)) => refusal,
+        // An error without a position is about a rule beyond the grammar, such as an option that is given twice.
+        Some(Verdict::Valid { kind }) if error.position.is_some() => {
+            let what = match error.message.strip_prefix("syntax error at or near ") {
+                Some(token) => format!("{token} in this place of {kind}"),
+                None => format!("this form of {kind}"),
+            };
+            Error { position: error.position, ..Error::unsupported(what).hint(HINT) }
+        }
+        Some(Verdict::Valid { .. }) | None => error,
     }
-    of_object(Words { tokens, next: 0 }).or_else(|| unknown_namespace(tokens))
 }
 
-fn of_object(mut words: Words<'_>) -> Option<Error> {
-    let verb = ["CREATE", "ALTER", "DROP"].into_iter().find(|verb| words.take(verb))?;
-    words.take_all(&["OR", "REPLACE"]);
-    let kind = KINDS.iter().find(|kind| words.take_all(&kind.split(' ').collect::<Vec<_>>()))?;
-    Some(Error::unsupported(format!("{verb} {kind}")))
+fn after_last(sql: &str, tokens: &[&TokenWithSpan]) -> Error {
+    let rest = tokens.last().map_or("", |last| sql[byte_offset(sql, last.span.end)..].trim_start());
+    match rest.starts_with(';') {
+        true => syntax("syntax error at or near \";\"", sql[..sql.len() - rest.len()].chars().count() as u32 + 1),
+        false => end_of_input(sql),
+    }
 }
 
-/// `CREATE INDEX … WITH (other.option)`: the error for a name with a dot, which is an extension's.
-fn unknown_namespace(tokens: &[&TokenWithSpan]) -> Option<Error> {
-    if !(Words { tokens, next: 0 }).take("CREATE") {
-        return None;
+impl Parsed {
+    /// The error for a statement that was read, but that nothing runs. `what` names its feature if the grammar does not.
+    pub fn refusal(&self, what: Option<&str>) -> Error {
+        let tokens = crate::tokens(&self.text).unwrap_or_default();
+        let kind = match judge(&significant(&tokens)) {
+            Some(Verdict::Invalid(token)) => {
+                let error = token.map_or_else(|| end_of_input(&self.text), |token| near(&self.text, token));
+                return Error { position: error.position.map(|position| self.offset + position), ..error };
+            }
+            Some(Verdict::Unsupported(refusal)) => return refusal,
+            Some(Verdict::Valid { kind }) => format!("this form of {kind}"),
+            None => "this statement".to_owned(),
+        };
+        Error::unsupported(what.unwrap_or(&kind)).hint(HINT)
     }
-    let with = (0..tokens.len()).rev().find(|at| (Words { tokens, next: *at }).take("WITH"))?;
-    let mut words = Words { tokens, next: with + 1 };
-    words.take_token(&Token::LParen).then_some(())?;
-    while let Some(name) = words.name() {
-        if words.take_token(&Token::Period) {
-            let message = format!("unrecognized parameter namespace \"{name}\"");
-            return Some(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::parse::parse;
+
+    #[test]
+    fn valid_statements_are_refused_by_their_feature() {
+        for (sql, feature) in [
+            ("create or replace rule r as on insert to t do (notify a; notify b); select 1", "CREATE RULE"),
+            ("COMMENT ON EVENT TRIGGER e IS NULL", "COMMENT ON EVENT TRIGGER"),
+            ("CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT CASE WHEN true THEN 1 END; END", "BEGIN ATOMIC"),
+            ("SELECT -1, (SELECT xmlelement(NAME a)) FROM t QUALIFY true", "XML"),
+            ("ALTER TABLE t ADD a int, NOT OF", "a table OF a type"),
+            ("SELECT ROW(1) *< ROW(2)", "this operator"),
+        ] {
+            let error = parse(sql).unwrap_err();
+            assert_eq!((error.code.as_str(), error.message), ("0A000", format!("{feature} is not supported yet")));
+            assert!(error.hint.is_some(), "{sql}");
         }
-        while words.peek().is_some_and(|token| *token != Token::Comma) {
-            words.next += 1;
-        }
-        words.next += 1;
     }
-    None
+
+    #[test]
+    fn a_mistake_in_an_unsupported_statement_is_a_syntax_error() {
+        for (sql, position) in [("CREATE RULE r AS ON INSRT TO t DO NOTHING", 21), ("DROP AGGREGATE a ; SELECT 1", 18)]
+        {
+            let error = parse(sql).unwrap_err();
+            assert_eq!((error.code.as_str(), error.position), ("42601", Some(position)), "{sql}");
+        }
+    }
 }

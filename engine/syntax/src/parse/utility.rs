@@ -99,16 +99,7 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
             return Some(Command::Maintenance { tag, relations: maintained(words) });
         }
     }
-    let refused: &[(&[&str], &'static str)] = &[
-        (&["PREPARE", "TRANSACTION"], "PREPARE TRANSACTION"),
-        (&["COMMIT", "PREPARED"], "COMMIT PREPARED"),
-        (&["ROLLBACK", "PREPARED"], "ROLLBACK PREPARED"),
-        (&["ALTER", "SYSTEM"], "ALTER SYSTEM"),
-        (&["CREATE", "SERVER"], "CREATE SERVER"),
-        (&["DROP", "SERVER"], "DROP SERVER"),
-    ];
-    let refused = refused.iter().find(|(keywords, _)| words.take_all(keywords));
-    refused.map(|(_, what)| Command::Refused { what })
+    None
 }
 
 /// `[LANGUAGE plpgsql] 'block'`, in either order.
