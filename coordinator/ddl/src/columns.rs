@@ -14,7 +14,7 @@ use syntax::parse::{SequenceSetting, fold, object_name};
 use tree::{Constant, ExprKind, Stored};
 use types::PgType;
 
-/// Longest identifier PostgreSQL keeps; longer ones are cut there and refused here.
+/// The longest name that PostgreSQL keeps. The parser cuts identifiers, but a name may also be given as a string.
 const NAME_BYTES_MAX: usize = 63;
 
 /// Without its own default and its generating expression, which [`bind_values`] adds once the table has all its columns.

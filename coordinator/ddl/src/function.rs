@@ -377,7 +377,6 @@ fn body(body: Option<&CreateFunctionBody>) -> Result<String> {
         Some(CreateFunctionBody::AsBeforeOptions { body: Expr::Value(value), link_symbol: None }) => match &value.value
         {
             Value::SingleQuotedString(text) => Ok(text.clone()),
-            Value::DollarQuotedString(text) => Ok(text.value.clone()),
             _ => Err(invalid("no function body specified".to_owned())),
         },
         _ => Err(invalid("no function body specified".to_owned())),

@@ -130,8 +130,7 @@ fn verifier(session: &dyn Context, password: &Password) -> Result<Option<String>
 fn literal(expr: &Expr) -> Option<String> {
     match expr {
         Expr::Value(value) => match &value.value {
-            Literal::SingleQuotedString(text) | Literal::EscapedStringLiteral(text) => Some(text.clone()),
-            Literal::DollarQuotedString(text) => Some(text.value.clone()),
+            Literal::SingleQuotedString(text) => Some(text.clone()),
             _ => None,
         },
         _ => None,

@@ -37,6 +37,9 @@ impl SqlSession for Session {
             return Ok(vec![Statement { text, interruptible: true, body: Some(Arc::new(cache_key)) }]);
         }
         let parsed = parse_counted(&self.server.engine, sql)?;
+        for message in parsed.iter().flat_map(|parsed| &parsed.truncations) {
+            self.notice(Notice { code: SqlState::new("42622"), ..Notice::notice(message) });
+        }
         if !matches!(&parsed[..], [only] if only.only.is_empty() && matches!(only.command, parse::Command::Sql(_))) {
             cache_key = None;
         }

@@ -75,7 +75,7 @@ impl Depth {
             Token::SemiColon => (self.chain, self.sets) = (0, 0),
             Token::Word(word) if word.quote_style.is_none() => self.word(&word.value),
             Token::Word(_) | Token::Number(..) | Token::Whitespace(_) | Token::Period | Token::Placeholder(_) => {}
-            Token::SingleQuotedString(_) | Token::EscapedStringLiteral(_) | Token::DollarQuotedString(_) => {}
+            Token::SingleQuotedString(_) => {}
             // Every other token is an operator.
             _ => self.chain += 1,
         }

@@ -1,7 +1,7 @@
 //! Text to tokens, and tokens to a parser.
 
 use super::dialect::Postgres;
-use sqlparser::ast::{Expr, Statement};
+use sqlparser::ast::{DollarQuotedString, Expr, Statement};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, TokenizerError};
@@ -21,16 +21,48 @@ const FOREIGN_KEYWORDS: &[Keyword] = &[
     Keyword::TOP,
 ];
 
+/// PostgreSQL cuts every longer name.
+const NAME_BYTES_MAX: usize = 63;
+
+/// Every string is a `SingleQuotedString`, however it was quoted, and long names are cut.
+///
 /// # Errors
 /// For a quote or a comment that is never closed.
 pub fn tokens(sql: &str) -> Result<Vec<TokenWithSpan>, TokenizerError> {
+    let mut tokens = uncut_tokens(sql)?;
+    cut_names(&mut tokens);
+    Ok(tokens)
+}
+
+/// Returns PostgreSQL's notice for each name that was too long.
+pub fn cut_names(tokens: &mut [TokenWithSpan]) -> Vec<String> {
+    let mut notices = Vec::new();
+    for token in tokens {
+        if let Token::Word(word) = &mut token.token
+            && word.value.len() > NAME_BYTES_MAX
+        {
+            let whole = if word.quote_style.is_some() { word.value.clone() } else { word.value.to_ascii_lowercase() };
+            word.value = whole[..whole.floor_char_boundary(NAME_BYTES_MAX)].to_owned();
+            notices.push(format!("identifier \"{whole}\" will be truncated to \"{}\"", word.value));
+        }
+    }
+    notices
+}
+
+/// # Errors
+/// As [`tokens`].
+pub fn uncut_tokens(sql: &str) -> Result<Vec<TokenWithSpan>, TokenizerError> {
     let mut tokens = if sql.contains("&>") { with_overright(sql)? } else { tokenized(sql)? };
     mend_range_operators(&mut tokens);
     for token in &mut tokens {
-        if let Token::Word(word) = &mut token.token
-            && FOREIGN_KEYWORDS.contains(&word.keyword)
-        {
-            word.keyword = Keyword::NoKeyword;
+        match &mut token.token {
+            Token::Word(word) if FOREIGN_KEYWORDS.contains(&word.keyword) => word.keyword = Keyword::NoKeyword,
+            Token::EscapedStringLiteral(text)
+            | Token::UnicodeStringLiteral(text)
+            | Token::DollarQuotedString(DollarQuotedString { value: text, .. }) => {
+                token.token = Token::SingleQuotedString(std::mem::take(text));
+            }
+            _ => {}
         }
     }
     Ok(tokens)
@@ -94,10 +126,12 @@ pub fn parser(sql: &str) -> Result<Parser<'static>, ParserError> {
     Ok(parser_of(tokens(sql)?))
 }
 
+/// Long names are not cut, because a stored view may have them.
+///
 /// # Errors
 /// For a syntax error.
 pub fn statements(sql: &str) -> Result<Vec<Statement>, ParserError> {
-    parser(sql)?.parse_statements()
+    parser_of(uncut_tokens(sql)?).parse_statements()
 }
 
 /// Reads the expression that the text begins with.

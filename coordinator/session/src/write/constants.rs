@@ -262,8 +262,7 @@ fn cell<'a>(expr: &'a Expr, ty: &PgType) -> Option<Cell<'a>> {
 
 fn text(literal: &Literal) -> Option<Cell<'_>> {
     match literal {
-        Literal::SingleQuotedString(text) | Literal::EscapedStringLiteral(text) => Some(Cell::Text(text)),
-        Literal::DollarQuotedString(text) => Some(Cell::Text(&text.value)),
+        Literal::SingleQuotedString(text) => Some(Cell::Text(text)),
         _ => None,
     }
 }

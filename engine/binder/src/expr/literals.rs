@@ -16,10 +16,7 @@ impl Binder<'_> {
             Value::Null => Ok(Expr::null(PgType::Unknown)),
             Value::Boolean(value) => Ok(Expr::boolean(*value)),
             Value::Number(digits, _) => self.number(digits),
-            Value::SingleQuotedString(text) | Value::EscapedStringLiteral(text) | Value::UnicodeStringLiteral(text) => {
-                Ok(Expr::constant(PgType::Unknown, text))
-            }
-            Value::DollarQuotedString(quoted) => Ok(Expr::constant(PgType::Unknown, &quoted.value)),
+            Value::SingleQuotedString(text) => Ok(Expr::constant(PgType::Unknown, text)),
             Value::NationalStringLiteral(text) => self.read(text, &PgType::Bpchar(None)),
             Value::Placeholder(name) => self.parameter(name),
             // `0x1F` is one character shorter than the bit string `X'1F'`.

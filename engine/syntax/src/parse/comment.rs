@@ -35,19 +35,10 @@ pub(super) fn clause<'a>(significant: &'a [&'a TokenWithSpan]) -> Option<Clause<
     let is_gone = end.take("NULL");
     let text = match end.tokens.last().map(|token| &token.token)? {
         _ if is_gone => None,
-        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => Some(text.clone()),
-        Token::DollarQuotedString(text) => Some(text.value.clone()),
+        Token::SingleQuotedString(text) => Some(text.clone()),
         _ => return None,
     };
     Some(Clause { text, object: Words { tokens: &significant[..significant.len() - 2], next: start } })
-}
-
-/// A COMMENT whose text is in dollar quotes, with the plain quotes that sqlparser reads.
-pub(super) fn with_plain_quotes(significant: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
-    let (last, before) = significant.split_last()?;
-    let Token::DollarQuotedString(_) = last.token else { return None };
-    let text = TokenWithSpan::new(Token::SingleQuotedString(clause(significant)?.text?), last.span);
-    Some(before.iter().map(|token| (*token).clone()).chain([text]).collect())
 }
 
 impl Clause<'_> {

@@ -128,7 +128,7 @@ fn read_setting(tokens: &[&Token]) -> Option<CopySetting> {
         }
         [Token::Word(word)] => SettingValue::Text(word.value.clone()),
         [Token::Number(digits, _)] => SettingValue::Text(digits.clone()),
-        [Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text)] => SettingValue::Text(text.clone()),
+        [Token::SingleQuotedString(text)] => SettingValue::Text(text.clone()),
         _ => return None,
     };
     Some(CopySetting { name: name.value.to_ascii_lowercase(), value })

@@ -116,8 +116,7 @@ fn option_value(words: &mut Words<'_>) -> Option<String> {
 
 fn name_or_text(words: &mut Words<'_>) -> Option<String> {
     let text = match words.peek()? {
-        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => text.clone(),
-        Token::DollarQuotedString(quoted) => quoted.value.clone(),
+        Token::SingleQuotedString(text) => text.clone(),
         _ => return words.name(),
     };
     words.next += 1;

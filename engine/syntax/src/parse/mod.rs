@@ -63,6 +63,7 @@ pub use sequence::{SequenceChange, SequenceCommand, SequenceSetting};
 pub use table_action::TableAction;
 pub use values::plain_values;
 
+use crate::reader::{cut_names, uncut_tokens};
 use copy::Clauses;
 use position::{byte_offset, near, parser_error, position, slice, syntax};
 use proto::Result;
@@ -90,7 +91,8 @@ fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
 /// `edit` may change the tokens first, where PL/pgSQL's grammar differs from SQL's.
 fn parse_edited(sql: &str, edit: impl FnOnce(&mut Vec<TokenWithSpan>)) -> Result<Vec<Parsed>> {
     crate::check_depth(sql)?;
-    let mut tokens = crate::tokens(sql).map_err(|e| syntax(e.message, position(sql, e.location)))?;
+    let mut tokens = uncut_tokens(sql).map_err(|e| syntax(e.message, position(sql, e.location)))?;
+    let truncations = cut_names(&mut tokens);
     edit(&mut tokens);
     check_numbers(sql, &tokens)?;
     check_unicode_escapes(sql, &tokens)?;
@@ -100,7 +102,11 @@ fn parse_edited(sql: &str, edit: impl FnOnce(&mut Vec<TokenWithSpan>)) -> Result
         let parsed = parse_one(sql, part).map_err(|error| unsupported::diagnose(sql, part, error));
         Some(parsed.map(|parsed| Parsed { start, databases, ..parsed }))
     };
-    statements(&tokens).filter_map(located).collect()
+    let mut all = statements(&tokens).filter_map(located).collect::<Result<Vec<_>>>()?;
+    if let Some(first) = all.first_mut() {
+        first.truncations = truncations;
+    }
+    Ok(all)
 }
 
 /// A semicolon ends no statement within parentheses, where a rule has its actions, or between BEGIN ATOMIC and its END.
@@ -144,7 +150,7 @@ fn check_numbers(sql: &str, tokens: &[TokenWithSpan]) -> Result<()> {
 /// No text may contain NUL, which marks internal names. The tokenizer refuses it in `E'…'`, but not in `U&'…'`.
 fn check_unicode_escapes(sql: &str, tokens: &[TokenWithSpan]) -> Result<()> {
     for token in tokens {
-        if matches!(&token.token, Token::UnicodeStringLiteral(text) if text.contains('\0')) {
+        if matches!(&token.token, Token::SingleQuotedString(text) if text.contains('\0')) {
             return Err(syntax("invalid Unicode escape value", position(sql, token.span.start)));
         }
     }
@@ -172,7 +178,7 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     {
         return Ok(Parsed::new(command, text, offset, Vec::new()));
     }
-    let rewritten = clauses::rewritten(&significant);
+    let rewritten = clauses::rewritten(sql, &significant);
     let (tokens, significant) = match &rewritten {
         Some(rewritten) => (&rewritten[..], rewritten.iter().collect()),
         None => (tokens, significant),
@@ -207,8 +213,7 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
         let command = Command::MaterializedView { create, options, with_data };
         return Ok(Parsed::new(command, text, offset, only));
     }
-    let trigger = trigger::with_named_arguments(tokens);
-    let rewritten = trigger.or_else(|| comment::with_plain_quotes(&significant));
+    let rewritten = trigger::with_named_arguments(tokens);
     let (mut statement, only) = read(sql, rewritten.as_deref().unwrap_or(tokens), |parser| parser.parse_statement())?;
     into::rewrite(&mut statement);
     Ok(Parsed::new(Command::Sql(statement), text, offset, only))

@@ -57,9 +57,8 @@ fn table_option(words: &mut Words<'_>) -> Option<TableOption> {
     let value = match words.peek()? {
         Token::Word(word) if word.quote_style.is_none() => word.value.to_lowercase(),
         Token::Word(word) => word.value.clone(),
-        Token::DollarQuotedString(text) => text.value.clone(),
         Token::Number(digits, _) => format!("{sign}{digits}"),
-        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => text.clone(),
+        Token::SingleQuotedString(text) => text.clone(),
         _ => return None,
     };
     words.next += 1;

@@ -19,13 +19,24 @@ pub struct Parsed {
     pub only: Vec<RelationName>,
     /// The databases in the names of its objects, which `command` does not keep.
     pub databases: Vec<String>,
+    /// The notices about names in the query string that were cut to 63 bytes.
+    pub truncations: Vec<String>,
     /// The memory that working on it takes, if it is part of a long text.
     pub memory_bytes: Option<usize>,
 }
 
 impl Parsed {
     pub fn new(command: Command, text: String, offset: u32, only: Vec<RelationName>) -> Parsed {
-        Parsed { command, text, offset, start: None, only, databases: Vec::new(), memory_bytes: None }
+        Parsed {
+            command,
+            text,
+            offset,
+            start: None,
+            only,
+            databases: Vec::new(),
+            truncations: Vec::new(),
+            memory_bytes: None,
+        }
     }
 
     /// As [`Parsed::locate`], for an error of preparing this very statement: the binder may have said where it is.

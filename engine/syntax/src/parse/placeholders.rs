@@ -28,9 +28,10 @@ pub struct Constant {
 }
 
 /// Appends `sql` without its constants to `key`. Returns the constants, and whether the statement has parameters of its own.
-/// `None` unless it is one statement.
+/// `None` unless it is one statement, and if a long name calls for a notice.
 pub fn normalize(sql: &str, key: &mut String) -> Option<(Vec<Constant>, bool)> {
-    let tokens = crate::tokens(sql).ok()?;
+    let mut tokens = crate::reader::uncut_tokens(sql).ok()?;
+    crate::reader::cut_names(&mut tokens).is_empty().then_some(())?;
     let (mut constants, mut ended, mut parameterised) = (Vec::new(), false, false);
     for token in &tokens {
         let constant = |text: &str, number| Constant { text: text.to_owned(), at: token.span.start, number };

@@ -11,7 +11,7 @@ pub(super) fn quoted_literal(text: &str, message: &str) -> Option<u32> {
     let quoted = message.split_once('"')?.1.rsplit_once('"')?.0;
     let tokens = crate::tokens(text).ok()?;
     let is_quoted = |token: &&TokenWithSpan| match &token.token {
-        Token::SingleQuotedString(literal) | Token::EscapedStringLiteral(literal) => literal == quoted,
+        Token::SingleQuotedString(literal) => literal == quoted,
         _ => false,
     };
     let mut found = tokens.iter().filter(is_quoted);

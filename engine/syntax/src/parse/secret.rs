@@ -48,10 +48,7 @@ fn hidden(text: &str, depth: usize) -> Option<String> {
 
 fn literal(token: &Token) -> Option<&str> {
     match token {
-        Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) | Token::UnicodeStringLiteral(text) => {
-            Some(text)
-        }
-        Token::DollarQuotedString(text) => Some(&text.value),
+        Token::SingleQuotedString(text) => Some(text),
         _ => None,
     }
 }

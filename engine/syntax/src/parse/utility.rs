@@ -111,8 +111,7 @@ fn block(mut words: Words<'_>) -> Option<Command> {
             continue;
         }
         text = Some(match words.peek()? {
-            Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => text.clone(),
-            Token::DollarQuotedString(quoted) => quoted.value.clone(),
+            Token::SingleQuotedString(text) => text.clone(),
             _ => return None,
         });
         words.next += 1;
@@ -131,32 +130,22 @@ fn attribute(mut words: Words<'_>) -> Option<Command> {
     is_one.then_some(Command::TableAction { table, if_exists: false, action })
 }
 
-/// A longer name is cut, as PostgreSQL cuts every name.
-fn channel(words: &mut Words<'_>) -> Option<String> {
-    let mut name = words.name()?;
-    while name.len() >= ChannelCommand::NAME_BYTES_MAX {
-        name.pop();
-    }
-    Some(name)
-}
-
 fn listen(mut words: Words<'_>) -> Option<ChannelCommand> {
-    channel(&mut words).filter(|_| words.is_done()).map(ChannelCommand::Listen)
+    words.name().filter(|_| words.is_done()).map(ChannelCommand::Listen)
 }
 
 fn unlisten(mut words: Words<'_>) -> Option<ChannelCommand> {
-    let channel = if words.take_token(&Token::Mul) { None } else { Some(channel(&mut words)?) };
+    let channel = if words.take_token(&Token::Mul) { None } else { Some(words.name()?) };
     words.is_done().then_some(ChannelCommand::Unlisten(channel))
 }
 
 /// `channel [, 'payload']`.
 fn notify(mut words: Words<'_>) -> Option<ChannelCommand> {
-    let channel = channel(&mut words)?;
+    let channel = words.name()?;
     let mut payload = String::new();
     if words.take_token(&Token::Comma) {
         payload = match words.peek()? {
-            Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => text.clone(),
-            Token::DollarQuotedString(quoted) => quoted.value.clone(),
+            Token::SingleQuotedString(text) => text.clone(),
             _ => return None,
         };
         words.next += 1;

@@ -63,8 +63,7 @@ impl Parser<'_> {
 
     fn text_at(&self, at: usize) -> Option<String> {
         match crate::bare_tokens(&self.written(at, at + 1)).ok()?.into_iter().next()? {
-            Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) => Some(text),
-            Token::DollarQuotedString(text) => Some(text.value),
+            Token::SingleQuotedString(text) => Some(text),
             _ => None,
         }
     }
