@@ -168,12 +168,6 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     if let Some(command) = partition::command(sql, &significant) {
         return Ok(Parsed::new(command?, text, offset, Vec::new()));
     }
-    partition::check_key(&significant)?;
-    let respelled = partition::respelled(&significant);
-    let (tokens, significant) = match &respelled {
-        Some(respelled) => (&respelled[..], respelled.iter().collect()),
-        None => (tokens, significant),
-    };
     if let Some(command) = utility::command(&significant).or_else(|| backup::command(&significant).map(Command::Backup))
     {
         return Ok(Parsed::new(command, text, offset, Vec::new()));

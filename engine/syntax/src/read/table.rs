@@ -5,8 +5,8 @@ use super::query::query;
 use crate::parse::{LikeTable, TableOption};
 use sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
 use sqlparser::ast::{
-    ColumnDef, CreateTable, CreateTableOptions, DataType, Expr, ForValues, Ident, OnCommit, PartitionBoundValue,
-    SqlOption, Statement, Value, WithData,
+    ColumnDef, ColumnOptionDef, CreateTable, CreateTableOptions, DataType, Expr, ForValues, Ident, OnCommit,
+    PartitionBoundValue, SqlOption, Statement, Value, WithData,
 };
 use sqlparser::parser::Parser;
 
@@ -25,9 +25,8 @@ pub(super) fn create(parser: &mut Parser<'_>) -> Read<Statement> {
     // Only the columns of a query are named without types.
     let has_names = parser.sees("(") && (parser.sees_at(2, ",") || parser.sees_at(2, ")"));
     let needs_query = table.partition_of.is_none() && (has_names || !parser.sees("("));
-    if has_names {
-        let untyped = |name| ColumnDef { name, data_type: DataType::Unspecified, options: Vec::new() };
-        table.columns = parser.enclosed(|parser| parser.parse_identifier().map(untyped))?;
+    if has_names && needs_query {
+        table.columns = parser.enclosed(untyped_column)?;
     } else if !parser.eat("( )") && parser.sees("(") {
         parser.enclosed(|parser| element(parser, &mut table))?;
     }
@@ -66,13 +65,31 @@ fn element(parser: &mut Parser<'_>, table: &mut CreateTable) -> Read<()> {
         skip_storage(parser)?;
         // A new table has no rows to validate.
         parser.eat("NOT VALID");
+    } else if table.partition_of.is_some() {
+        table.columns.push(inherited_column(parser)?);
     } else {
         table.columns.push(parser.parse_column_def()?);
     }
     Ok(())
 }
 
-fn partition_bound(parser: &mut Parser<'_>) -> Read<ForValues> {
+/// The column of a partition has its parent's type.
+fn inherited_column(parser: &mut Parser<'_>) -> Read<ColumnDef> {
+    let mut column = untyped_column(parser)?;
+    parser.eat("WITH OPTIONS");
+    while !parser.sees_any(&[",", ")"]) {
+        let name = parser.eat("CONSTRAINT").then(|| parser.parse_identifier()).transpose()?;
+        let Some(option) = parser.parse_optional_column_option()? else { return parser.stop() };
+        column.options.push(ColumnOptionDef { name, option });
+    }
+    Ok(column)
+}
+
+fn untyped_column(parser: &mut Parser<'_>) -> Read<ColumnDef> {
+    Ok(ColumnDef { name: parser.parse_identifier()?, data_type: DataType::Unspecified, options: Vec::new() })
+}
+
+pub(crate) fn partition_bound(parser: &mut Parser<'_>) -> Read<ForValues> {
     fn limit(parser: &mut Parser<'_>) -> Read<PartitionBoundValue> {
         let infinite = [("MINVALUE", PartitionBoundValue::MinValue), ("MAXVALUE", PartitionBoundValue::MaxValue)];
         parser.choose(infinite).map_or_else(|| parser.parse_expr().map(PartitionBoundValue::Expr), Ok)
