@@ -116,7 +116,7 @@ async fn current(session: &mut dyn Context, table: TableId) -> Result<Arc<TableD
 
 fn default_name(catalog: &CatalogState, table: &TableDef, items: &[IndexItem]) -> String {
     let names = items.iter().filter_map(|item| name_of(table, item)).collect::<Vec<_>>();
-    free_name(&table.name, &names, "excl", |name| is_taken(catalog, table, name) || table.exclusion(name).is_some())
+    free_name(&table.name, &names, "excl", |name| is_taken(catalog, table, name))
 }
 
 fn check_clauses(written: &ExcludeConstraint, method: &str) -> Result<()> {

@@ -118,6 +118,7 @@ pub fn item(value: Stored, given: &OrderByExpr) -> IndexItem {
 
 pub fn is_taken(catalog: &CatalogState, table: &TableDef, name: &str) -> bool {
     table.key(name).is_some()
+        || table.indexes.iter().any(|index| index.name == name)
         || catalog.has_key(&table.database, &table.schema, name)
         || catalog.relation(&table.database, &table.schema, name).is_some()
 }
