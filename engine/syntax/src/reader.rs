@@ -4,7 +4,7 @@ use super::dialect::Postgres;
 use sqlparser::ast::{DollarQuotedString, Expr, Statement};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, TokenizerError};
+use sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer, TokenizerError, Whitespace};
 
 /// Nested parentheses, sub-queries and operators that the parser follows before it gives up.
 pub const RECURSION_MAX: usize = 128;
@@ -54,6 +54,7 @@ pub fn cut_names(tokens: &mut [TokenWithSpan]) -> Vec<String> {
 pub fn uncut_tokens(sql: &str) -> Result<Vec<TokenWithSpan>, TokenizerError> {
     let mut tokens = if sql.contains("&>") { with_overright(sql)? } else { tokenized(sql)? };
     mend_range_operators(&mut tokens);
+    join_strings(&mut tokens)?;
     for token in &mut tokens {
         match &mut token.token {
             Token::Word(word) if FOREIGN_KEYWORDS.contains(&word.keyword) => word.keyword = Keyword::NoKeyword,
@@ -66,6 +67,41 @@ pub fn uncut_tokens(sql: &str) -> Result<Vec<TokenWithSpan>, TokenizerError> {
         }
     }
     Ok(tokens)
+}
+
+/// A string continues in one that begins the next line. A blank takes the place of that.
+fn join_strings(tokens: &mut [TokenWithSpan]) -> Result<(), TokenizerError> {
+    let mut rest = tokens.iter_mut().filter(|token| !matches!(token.token, Token::Whitespace(_)));
+    let Some(mut last) = rest.next() else { return Ok(()) };
+    for next in rest {
+        let is_below = next.span.start.line > last.span.end.line;
+        match (&mut last.token, &next.token) {
+            (Token::SingleQuotedString(text), Token::SingleQuotedString(more)) if is_below => text.push_str(more),
+            (Token::EscapedStringLiteral(text), Token::SingleQuotedString(more)) if is_below => {
+                text.push_str(&unescaped("E", more, next.span.start)?);
+            }
+            (Token::UnicodeStringLiteral(text), Token::SingleQuotedString(more)) if is_below => {
+                text.push_str(&unescaped("U&", more, next.span.start)?);
+            }
+            _ => {
+                last = next;
+                continue;
+            }
+        }
+        last.span.end = next.span.end;
+        next.token = Token::Whitespace(Whitespace::Space);
+    }
+    Ok(())
+}
+
+/// What `text` means within a string that has this prefix.
+fn unescaped(prefix: &str, text: &str, location: Location) -> Result<String, TokenizerError> {
+    match tokenized(&format!("{prefix}{}", crate::literal(text))).as_deref() {
+        Ok([TokenWithSpan { token: Token::EscapedStringLiteral(text) | Token::UnicodeStringLiteral(text), .. }]) => {
+            Ok(text.clone())
+        }
+        _ => Err(TokenizerError { message: "invalid escape in a continued string".to_owned(), location }),
+    }
 }
 
 fn tokenized(sql: &str) -> Result<Vec<TokenWithSpan>, TokenizerError> {

@@ -38,8 +38,6 @@ pub(super) enum Class {
     BareLabel,
     Quoted,
     String,
-    /// A string at the start of a line.
-    Continuation,
     Bits,
     Number,
     Integer,
@@ -58,7 +56,6 @@ impl Class {
             "<bare_label>" => Class::BareLabel,
             "<quoted>" => Class::Quoted,
             "<string>" => Class::String,
-            "<continuation>" => Class::Continuation,
             "<bits>" => Class::Bits,
             "<number>" => Class::Number,
             "<integer>" => Class::Integer,
@@ -82,10 +79,7 @@ pub(super) struct Lexeme<'a> {
 pub(super) fn lexemes<'a>(tokens: &[&'a TokenWithSpan]) -> Vec<Lexeme<'a>> {
     let mut all = Vec::<Lexeme<'a>>::with_capacity(tokens.len());
     for (at, &token) in tokens.iter().enumerate() {
-        let (text, mut classes) = classify(&token.token);
-        if classes == [Class::String] && at > 0 && tokens[at - 1].span.end.line < token.span.start.line {
-            classes.push(Class::Continuation);
-        }
+        let (text, classes) = classify(&token.token);
         match all.last_mut() {
             Some(last) if tokens[at - 1].span.end == token.span.start && continues(&last.text, &text) => {
                 last.text.push_str(&text);

@@ -1,4 +1,4 @@
-//! Clauses that PostgreSQL has and sqlparser lacks, written as ones that mean the same: a continued string, `CONNECTION LIMIT -1`,
+//! Clauses that PostgreSQL has and sqlparser lacks, written as ones that mean the same: `CONNECTION LIMIT -1`,
 //! `ALTER ROLE … SET name = a, b`, `SET LOCAL SESSION AUTHORIZATION` and `(row).*`. `COLLATE "C"` changes nothing, and is left out.
 
 use super::words::Words;
@@ -8,7 +8,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// `None` for a statement that has none of them.
-pub(super) fn rewritten(sql: &str, tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
+pub(super) fn rewritten(tokens: &[&TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
     let begins = |words: &[&str]| Words { tokens, next: 0 }.take_all(words);
     let of_role = ["CREATE", "ALTER"].into_iter().any(|verb| begins(&[verb, "ROLE"]) || begins(&[verb, "USER"]));
     let (mut written, mut copied) = (None::<Vec<TokenWithSpan>>, 0);
@@ -20,7 +20,6 @@ pub(super) fn rewritten(sql: &str, tokens: &[&TokenWithSpan]) -> Option<Vec<Toke
             Token::Period if is_after_parenthesis => (words.take_token(&Token::Period)
                 && words.take_token(&Token::Mul))
             .then(|| vec![Token::Period, Token::make_word(ALL_FIELDS, Some('"'))]),
-            Token::SingleQuotedString(_) => continued(sql, &mut words),
             Token::Word(_) if of_role => {
                 no_limit(&mut words).or_else(|| setting(Words { next: start, ..words }, &mut words))
             }
@@ -39,28 +38,11 @@ pub(super) fn rewritten(sql: &str, tokens: &[&TokenWithSpan]) -> Option<Vec<Toke
         };
         let written = written.get_or_insert_default();
         written.extend(tokens[copied..start].iter().copied().cloned());
-        written.extend(replacement.into_iter().map(|new| TokenWithSpan::new(new, token.span)));
+        let span = token.span.union(&tokens[words.next - 1].span);
+        written.extend(replacement.into_iter().map(|new| TokenWithSpan::new(new, span)));
         copied = words.next;
     }
     written.map(|written| written.into_iter().chain(tokens[copied..].iter().copied().cloned()).collect())
-}
-
-/// A string may continue on the next line. The tokenizer has not read the escapes in the later parts of `E'…'`.
-fn continued(sql: &str, words: &mut Words<'_>) -> Option<Vec<Token>> {
-    let follows = |pair: &[&TokenWithSpan]| {
-        matches!(pair[1].token, Token::SingleQuotedString(_)) && pair[1].span.start.line > pair[0].span.end.line
-    };
-    let more = words.tokens[words.next..].windows(2).take_while(|pair| follows(pair)).count();
-    let parts = words.tokens.get(words.next..=words.next + more).filter(|_| more > 0)?;
-    let text = |part: &&TokenWithSpan| {
-        if let Token::SingleQuotedString(text) = &part.token { text.clone() } else { String::new() }
-    };
-    let has_escapes = parts[1..].iter().any(|part| text(part).contains('\\'));
-    if has_escapes && !sql[super::byte_offset(sql, parts[0].span.start)..].starts_with('\'') {
-        return None;
-    }
-    words.next += parts.len();
-    Some(vec![Token::SingleQuotedString(parts.iter().map(text).collect())])
 }
 
 fn no_limit(words: &mut Words<'_>) -> Option<Vec<Token>> {

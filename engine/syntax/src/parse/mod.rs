@@ -109,21 +109,23 @@ fn parse_edited(sql: &str, edit: impl FnOnce(&mut Vec<TokenWithSpan>)) -> Result
     Ok(all)
 }
 
-/// A semicolon ends no statement within parentheses, where a rule has its actions, or between BEGIN ATOMIC and its END.
+/// A semicolon ends no statement among the actions of a rule, or between BEGIN ATOMIC and its END.
 fn statements(tokens: &[TokenWithSpan]) -> impl Iterator<Item = &[TokenWithSpan]> {
-    let (mut parentheses, mut blocks, mut before, mut is_routine) = (0, 0, Keyword::NoKeyword, false);
+    let (mut parentheses, mut blocks, mut before, mut has_body) = (0, 0, Keyword::NoKeyword, false);
     tokens.split(move |token| {
         match &token.token {
-            Token::SemiColon if parentheses <= 0 && blocks == 0 => {
-                is_routine = false;
+            Token::SemiColon if !has_body || (parentheses <= 0 && blocks == 0) => {
+                (has_body, parentheses) = (false, 0);
                 return true;
             }
             Token::LParen => parentheses += 1,
             Token::RParen => parentheses -= 1,
             Token::Word(word) if parentheses == 0 => match (std::mem::replace(&mut before, word.keyword), word.keyword)
             {
-                (Keyword::CREATE | Keyword::REPLACE, Keyword::FUNCTION | Keyword::PROCEDURE) => is_routine = true,
-                (Keyword::BEGIN, _) if is_routine && word.value.eq_ignore_ascii_case("atomic") => blocks += 1,
+                (Keyword::CREATE | Keyword::REPLACE, Keyword::FUNCTION | Keyword::PROCEDURE | Keyword::RULE) => {
+                    has_body = true
+                }
+                (Keyword::BEGIN, _) if has_body && word.value.eq_ignore_ascii_case("atomic") => blocks += 1,
                 (_, Keyword::CASE) if blocks > 0 => blocks += 1,
                 (_, Keyword::END) if blocks > 0 => blocks -= 1,
                 _ => {}
@@ -172,7 +174,7 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     {
         return Ok(Parsed::new(command, text, offset, Vec::new()));
     }
-    let rewritten = clauses::rewritten(sql, &significant);
+    let rewritten = clauses::rewritten(&significant);
     let (tokens, significant) = match &rewritten {
         Some(rewritten) => (&rewritten[..], rewritten.iter().collect()),
         None => (tokens, significant),
