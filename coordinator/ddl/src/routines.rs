@@ -92,7 +92,7 @@ pub fn query_of(def: &FunctionDef) -> Result<Option<Box<Query>>> {
 
 /// The query, if the statements are one query that only reads.
 pub fn plain_query(statements: Vec<Parsed>) -> Option<Box<Query>> {
-    let Ok([Parsed { command: Command::Sql(statement), only, .. }]) = <[Parsed; 1]>::try_from(statements) else {
+    let Ok([Parsed { command: Command::Sql(statement), .. }]) = <[Parsed; 1]>::try_from(statements) else {
         return None;
     };
     let is_plain = only.is_empty() && only_reads(&statement);

@@ -279,8 +279,9 @@ pub async fn truncate(session: &mut dyn Context, truncate: &Truncate) -> Result<
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", view.name)));
         }
         let Some(table) = table else { continue };
-        if target.only && table.is_partitioned() {
-            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table"));
+        if target.only && (table.is_partitioned() || table.hypertable.is_some()) {
+            let kind = if table.is_partitioned() { "partitioned table" } else { "hypertable" };
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("cannot truncate only a {kind}")));
         }
         if !table.partition.is_empty() {
             partition::locked(session, &table).await?;

@@ -9,7 +9,6 @@ use super::{
     savepoint, setting_statements, table_locks, write,
 };
 use binder::Variables;
-use catalog::Relation;
 use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
 use proto::{Error, Result, SqlState};
@@ -108,7 +107,6 @@ pub(super) async fn prepare(
         Command::Fetch { cursor, moves: false, .. } => return Ok(Typed::utility(session.cursors.columns(cursor))),
         _ => return Ok(Typed::utility(None)),
     };
-    refuse_only(session, &parsed.only).await?;
     if binder::writes_in_with(statement) {
         let plan = Box::pin(write::prepare_with(session, statement, declared, variables)).await?;
         return Ok(Typed { params: plan.params(), columns: plan.columns(), plan: Plan::With(Arc::new(plan)) });
@@ -201,7 +199,6 @@ pub(super) async fn execute(
         }
         (Command::Sql(statement), _) => Box::pin(execute_sql(session, parsed, statement)).await,
         (Command::Copy { statement, settings, condition }, _) => {
-            refuse_only(session, &parsed.only).await?;
             Box::pin(copy::run(session, statement, settings, condition.as_ref())).await
         }
         (Command::Fetch { cursor, direction, moves }, _) => {
@@ -288,7 +285,7 @@ pub(super) async fn rows_of_any(session: &mut Session, query: &Statement) -> Res
     }
     session.forget_alone();
     let (command, text) = (Command::Sql(query.clone()), print(query));
-    let parsed = Parsed::new(command, text, 0, Vec::new());
+    let parsed = Parsed::new(command, text, 0);
     let answer = Box::pin(procedure::execute(session, parsed, Vec::new())).await?;
     if answer.columns.is_empty() {
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "the query must have a RETURNING clause"));
@@ -327,23 +324,4 @@ async fn execute_sql(session: &mut Session, parsed: &Parsed, statement: &Stateme
             None => Err(parsed.refusal(None)),
         },
     }
-}
-
-/// A hypertable itself holds no rows, only its chunks do: without them nothing is left, which nobody means.
-///
-/// # Errors
-/// `0A000` for a hypertable.
-async fn refuse_only(session: &mut Session, names: &[(Option<String>, String)]) -> Result<()> {
-    if names.is_empty() {
-        return Ok(());
-    }
-    let catalog = session.catalog().await;
-    for name in names {
-        if let Some(Relation::Table(table)) = session.find(&catalog, name)
-            && table.hypertable.is_some()
-        {
-            return Err(Error::unsupported(format!("ONLY of hypertable \"{}\"", table.name)));
-        }
-    }
-    Ok(())
 }

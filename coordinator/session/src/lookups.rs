@@ -60,6 +60,10 @@ impl binder::Catalog for StatementRelations {
         routines::body(&self.catalog, oid, environment)
     }
 
+    fn has_own_rows(&self, name: &RelationName) -> bool {
+        !matches!(self.find(name), Some(Relation::Table(table)) if table.is_partitioned() || table.hypertable.is_some())
+    }
+
     fn is_chunk(&self, name: &RelationName) -> bool {
         self.find_chunk(name).is_some()
     }

@@ -40,7 +40,7 @@ impl SqlSession for Session {
         for message in parsed.iter().flat_map(|parsed| &parsed.truncations) {
             self.notice(Notice { code: SqlState::new("42622"), ..Notice::notice(message) });
         }
-        if !matches!(&parsed[..], [only] if only.only.is_empty() && matches!(only.command, parse::Command::Sql(_))) {
+        if !matches!(&parsed[..], [only] if  matches!(only.command, parse::Command::Sql(_))) {
             cache_key = None;
         }
         let statements = parsed.into_iter().map(|parsed| Statement {

@@ -32,6 +32,11 @@ pub trait Catalog {
         None
     }
 
+    /// False for a table whose rows are all in its partitions or chunks, so that ONLY finds none.
+    fn has_own_rows(&self, _: &RelationName) -> bool {
+        true
+    }
+
     /// Whether the relation is a chunk of a hypertable, which can only be read.
     fn is_chunk(&self, _: &RelationName) -> bool {
         false

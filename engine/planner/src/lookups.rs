@@ -102,6 +102,11 @@ impl Catalog for Planner<'_> {
         self.session().routine_body(oid, environment)
     }
 
+    fn has_own_rows(&self, name: &RelationName) -> bool {
+        let name = name.clone();
+        self.asked(format!("own rows {name:?}"), move |catalog| catalog.has_own_rows(&name))
+    }
+
     fn is_chunk(&self, name: &RelationName) -> bool {
         self.session().is_chunk(name)
     }

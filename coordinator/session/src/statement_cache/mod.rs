@@ -195,7 +195,7 @@ impl CacheKey {
     /// As [`Parsed::locate`].
     pub fn locate(&self, text: &str, error: Error) -> Error {
         let command = Command::Refused { what: "" };
-        let parsed = Parsed::new(command, text.to_owned(), self.offset, Vec::new());
+        let parsed = Parsed::new(command, text.to_owned(), self.offset);
         parsed.locate(error)
     }
 

@@ -128,17 +128,21 @@ impl Binder<'_> {
             unreachable!("it was just joined")
         };
         self.keep_presences_read(&mut join.right);
-        let mut select = |from, filter| {
-            let outputs = vec![self.computed("found", Expr::boolean(true))];
-            selection(Select { from, filter, outputs, ..Select::default() })
-        };
-        let (query, one_row) = (select(Some(join.right), join.condition), select(None, None));
+        let outputs = vec![self.computed("found", Expr::boolean(true))];
+        let query = selection(Select { from: Some(join.right), filter: join.condition, outputs, ..Select::default() });
         let subquery = tree::Subquery { kind: tree::SubqueryKind::Exists, query };
         let exists = Expr::condition(tree::ExprKind::Subquery(Box::new(subquery)));
+        self.filtered(Item { from: join.left, names }, if is_anti { exists.negated() } else { exists })
+    }
+
+    /// The rows of the item for which the condition holds, as a join with a single row.
+    fn filtered(&mut self, item: Item, condition: Expr) -> Result<Item> {
+        let outputs = vec![self.computed("found", Expr::boolean(true))];
+        let one_row = selection(Select { outputs, ..Select::default() });
         let one_row = self.in_level(crate::scope::Level::default(), |binder| Ok(binder.derived(one_row)))?;
-        let (right, condition) = (FromItem::Source(Box::new(one_row)), if is_anti { exists.negated() } else { exists });
-        let join = Join { kind: JoinKind::Inner, left: join.left, right, condition: Some(condition) };
-        Ok(Item { from: FromItem::Join(Box::new(join)), names })
+        let right = FromItem::Source(Box::new(one_row));
+        let join = Join { kind: JoinKind::Inner, left: item.from, right, condition: Some(condition) };
+        Ok(Item { from: FromItem::Join(Box::new(join)), names: item.names })
     }
 
     /// The columns of USING, and the conditions that both sides are equal in them. Of an inner or left join such a column is
@@ -184,8 +188,18 @@ impl Binder<'_> {
 
     pub(crate) fn factor(&mut self, written: &TableFactor) -> Result<Item> {
         match written {
-            TableFactor::Table { name, alias, args: None, sample, with_hints, .. } if with_hints.is_empty() => {
+            TableFactor::Table { name, alias, args: None, sample, with_hints, partitions, .. }
+                if with_hints.is_empty() =>
+            {
                 let item = self.table(name, alias.as_ref()).map_err(|error| errors::at_name(error, name))?;
+                // The parser keeps ONLY in `partitions`.
+                if !partitions.is_empty()
+                    && let FromItem::Source(source) = &item.from
+                    && let Rows::Relation(relation) = &source.rows
+                    && !self.environment.catalog.has_own_rows(relation)
+                {
+                    return self.filtered(item, Expr::boolean(false));
+                }
                 match sample {
                     Some(TableSampleKind::BeforeTableAlias(sample) | TableSampleKind::AfterTableAlias(sample)) => {
                         self.sampled(item, sample)

@@ -24,6 +24,7 @@ impl Binder<'_> {
         self.level().namespace = names;
         let on = self.in_clause(Clause::Join, |binder| binder.condition("JOIN/ON", &written.on))?;
         target.note_read([&on]);
+        let on = tree::Expr::all(target.conditions.drain(..).chain([on]).collect());
 
         let mut clauses = Vec::with_capacity(written.clauses.len());
         for clause in &written.clauses {

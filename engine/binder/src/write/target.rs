@@ -149,10 +149,16 @@ pub fn column_positions(relation: &str, all: &[&str], named: &[String]) -> Resul
 impl Binder<'_> {
     /// The target of an UPDATE, DELETE or MERGE. `command` names the statement.
     pub(crate) fn target_in(&mut self, written: &ast::TableFactor, command: &'static str) -> Result<Target> {
-        let ast::TableFactor::Table { name, alias, args: None, .. } = written else {
+        let ast::TableFactor::Table { name, alias, args: None, partitions, .. } = written else {
             return Err(errors::syntax(format!("{command} changes one table")));
         };
-        self.target(name, alias.as_ref().map(|alias| &alias.name), command)
+        let mut target = self.target(name, alias.as_ref().map(|alias| &alias.name), command)?;
+        // The parser keeps ONLY in `partitions`.
+        let is_only = !partitions.is_empty() && target.bound.views.is_empty();
+        if is_only && !self.environment.catalog.has_own_rows(&RelationName::unchecked(target.table.id)) {
+            target.conditions.push(Expr::boolean(false));
+        }
+        Ok(target)
     }
 
     /// Its columns belong to the innermost level, which does not get its names yet. It needs no privilege so far.

@@ -67,7 +67,6 @@ use crate::reader::{cut_names, uncut_tokens};
 use copy::Clauses;
 use position::{byte_offset, near, parser_error, position, slice, syntax};
 use proto::Result;
-use spelling::{RelationName, Spelled};
 use sqlparser::ast::Statement;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -168,11 +167,11 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     let text = slice(sql, &significant);
     let offset = significant.first().map_or(0, |first| position(sql, first.span.start) - 1);
     if let Some(command) = partition::command(sql, &significant) {
-        return Ok(Parsed::new(command?, text, offset, Vec::new()));
+        return Ok(Parsed::new(command?, text, offset));
     }
     if let Some(command) = utility::command(&significant).or_else(|| backup::command(&significant).map(Command::Backup))
     {
-        return Ok(Parsed::new(command, text, offset, Vec::new()));
+        return Ok(Parsed::new(command, text, offset));
     }
     let rewritten = clauses::rewritten(&significant);
     let (tokens, significant) = match &rewritten {
@@ -182,50 +181,48 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
     if let Some(clause) = comment::clause(&significant)
         && let Some(object) = clause.part()
     {
-        return Ok(Parsed::new(Command::Comment { object, text: clause.text }, text, offset, Vec::new()));
+        return Ok(Parsed::new(Command::Comment { object, text: clause.text }, text, offset));
     }
     if let Some(table) = materialized::as_alter_table(&significant) {
-        let (statement, only) = read(sql, &table, |parser| parser.parse_statement())?;
-        return Ok(Parsed::new(Command::MaterializedColumns(Box::new(statement)), text, offset, only));
+        let statement = read(sql, &table, |parser| parser.parse_statement())?;
+        return Ok(Parsed::new(Command::MaterializedColumns(Box::new(statement)), text, offset));
     }
     if let Some(table) = domain::as_table(&significant) {
-        let (statement, only) = read(sql, &table, |parser| parser.parse_statement())?;
+        let statement = read(sql, &table, |parser| parser.parse_statement())?;
         let Statement::CreateTable(create) = statement else { return Err(syntax("this is no domain", offset)) };
-        return Ok(Parsed::new(Command::Domain(Box::new(create)), text, offset, only));
+        return Ok(Parsed::new(Command::Domain(Box::new(create)), text, offset));
     }
     if routine::is_about_routine(&significant) {
-        let (command, only) = read(sql, tokens, |parser| routine::command(parser, sql))?;
-        return Ok(Parsed::new(command, text, offset, only));
+        let command = read(sql, tokens, |parser| routine::command(parser, sql))?;
+        return Ok(Parsed::new(command, text, offset));
     }
     if let Some(Clauses { rest, settings, condition }) = Clauses::of(tokens) {
-        let (statement, only) = read(sql, &rest, |parser| parser.parse_statement())?;
+        let statement = read(sql, &rest, |parser| parser.parse_statement())?;
         let condition = condition.map(|condition| read(sql, condition, |parser| parser.parse_expr())).transpose()?;
-        let condition = condition.map(|(condition, _)| condition);
         let command = Command::Copy { statement, settings, condition };
-        return Ok(Parsed::new(command, text, offset, only));
+        return Ok(Parsed::new(command, text, offset));
     }
     if let Some((rest, options, with_data)) = materialized::create(tokens) {
-        let (create, only) = read(sql, &rest, |parser| parser.parse_statement())?;
+        let create = read(sql, &rest, |parser| parser.parse_statement())?;
         let command = Command::MaterializedView { create, options, with_data };
-        return Ok(Parsed::new(command, text, offset, only));
+        return Ok(Parsed::new(command, text, offset));
     }
     let rewritten = trigger::with_named_arguments(tokens);
-    let (mut statement, only) = read(sql, rewritten.as_deref().unwrap_or(tokens), |parser| parser.parse_statement())?;
+    let mut statement = read(sql, rewritten.as_deref().unwrap_or(tokens), |parser| parser.parse_statement())?;
     into::rewrite(&mut statement);
-    Ok(Parsed::new(Command::Sql(statement), text, offset, only))
+    Ok(Parsed::new(Command::Sql(statement), text, offset))
 }
 
-/// What sqlparser makes of all of the tokens, and the relations that were named with ONLY.
+/// What sqlparser makes of all of the tokens.
 fn read<T>(
     sql: &str,
     tokens: &[TokenWithSpan],
     parse: impl FnOnce(&mut Parser<'_>) -> std::result::Result<T, ParserError>,
-) -> Result<(T, Vec<RelationName>)> {
-    let Spelled { tokens: spelled, only } = spelling::spelled(tokens);
-    let mut parser = crate::parser_of(spelled);
+) -> Result<T> {
+    let mut parser = crate::parser_of(spelling::spelled(tokens));
     let read = parse(&mut parser).map_err(|error| parser_error(sql, tokens, error))?;
     match parser.peek_token() {
-        TokenWithSpan { token: Token::EOF, .. } => Ok((read, only)),
+        TokenWithSpan { token: Token::EOF, .. } => Ok(read),
         extra => Err(near(sql, &extra)),
     }
 }

@@ -2,7 +2,6 @@
 
 use super::Command;
 use super::position::{named_token, quoted_literal, token_at};
-use super::spelling::RelationName;
 use proto::{Error, SqlState};
 use sqlparser::tokenizer::Location;
 
@@ -15,8 +14,6 @@ pub struct Parsed {
     pub offset: u32,
     /// Where it begins in the text that the spans of `command` point into; `None` when they are not to be used.
     pub start: Option<Location>,
-    /// Relations that it named with ONLY.
-    pub only: Vec<RelationName>,
     /// The databases in the names of its objects, which `command` does not keep.
     pub databases: Vec<String>,
     /// The notices about names in the query string that were cut to 63 bytes.
@@ -26,13 +23,12 @@ pub struct Parsed {
 }
 
 impl Parsed {
-    pub fn new(command: Command, text: String, offset: u32, only: Vec<RelationName>) -> Parsed {
+    pub fn new(command: Command, text: String, offset: u32) -> Parsed {
         Parsed {
             command,
             text,
             offset,
             start: None,
-            only,
             databases: Vec::new(),
             truncations: Vec::new(),
             memory_bytes: None,

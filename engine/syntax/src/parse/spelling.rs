@@ -1,19 +1,10 @@
 //! Spellings that PostgreSQL has and sqlparser lacks, brought to those it knows, token by token: `CREATE USER`, the options of
-//! an identity, `BEGIN DEFERRABLE`. Tokens keep their places in the text, so that errors point there. It also notes the
-//! relations after ONLY.
+//! an identity, `BEGIN DEFERRABLE`. Tokens keep their places in the text, so that errors point there.
 
 use super::sequence;
 use super::words::Words;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
-
-/// A statement as the parser is to read it.
-#[derive(Default)]
-pub(super) struct Spelled {
-    pub tokens: Vec<TokenWithSpan>,
-    /// Relations that were named with ONLY.
-    pub only: Vec<RelationName>,
-}
 
 /// Schema and name.
 pub type RelationName = (Option<String>, String);
@@ -28,8 +19,8 @@ enum Before {
     Other,
 }
 
-pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Spelled {
-    let mut spelled = Spelled { tokens: Vec::with_capacity(tokens.len()), only: Vec::new() };
+pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
+    let mut spelled = Vec::<TokenWithSpan>::with_capacity(tokens.len());
     let (mut before, mut first) = (Before::Nothing, Keyword::NoKeyword);
     // CREATE USER, whose role may log in unless it says otherwise.
     let mut may_log_in = false;
@@ -43,7 +34,7 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Spelled {
             && before == Before::Word(Keyword::IDENTITY)
             && let Some((ordered, taken)) = sequence::in_order(&tokens[at..])
         {
-            spelled.tokens.extend(ordered);
+            spelled.extend(ordered);
             next = at + taken;
             continue;
         }
@@ -52,7 +43,7 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Spelled {
         match &token.token {
             Token::EOF => continue,
             Token::Whitespace(_) => {
-                spelled.tokens.push(token.clone());
+                spelled.push(token.clone());
                 continue;
             }
             // All passwords are.
@@ -70,21 +61,14 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Spelled {
             {
                 continue;
             }
-            _ if keyword == Keyword::ONLY
-                && !matches!(first, Keyword::ALTER | Keyword::LOCK)
-                && names_relation(before) =>
-            {
-                spelled.only.extend(name(&tokens[at + 1..]));
-                spelled.tokens.push(token.clone());
-            }
             // `[NOT] DEFERRABLE` says something of SERIALIZABLE transactions only.
             _ if keyword == Keyword::DEFERRABLE && matches!(first, Keyword::BEGIN | Keyword::START | Keyword::SET) => {
                 let is_part = |token: &TokenWithSpan| {
                     matches!(token.token, Token::Whitespace(_) | Token::Comma)
                         || keyword_of(&token.token) == Keyword::NOT
                 };
-                while spelled.tokens.last().is_some_and(is_part) {
-                    spelled.tokens.pop();
+                while spelled.last().is_some_and(is_part) {
+                    spelled.pop();
                 }
                 continue;
             }
@@ -96,9 +80,9 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Spelled {
                 && !is_mapping(&tokens[at + 1..]) =>
             {
                 may_log_in = keyword == Keyword::USER && first == Keyword::CREATE;
-                spelled.tokens.push(written("ROLE"));
+                spelled.push(written("ROLE"));
             }
-            _ => spelled.tokens.push(token.clone()),
+            _ => spelled.push(token.clone()),
         }
         if first == Keyword::NoKeyword {
             first = keyword;
@@ -115,7 +99,7 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Spelled {
         && !options.any(|token| matches!(keyword_of(token), Keyword::LOGIN | Keyword::NOLOGIN))
         && let Some(last) = tokens.last()
     {
-        spelled.tokens.push(TokenWithSpan::new(Token::make_keyword("LOGIN"), last.span));
+        spelled.push(TokenWithSpan::new(Token::make_keyword("LOGIN"), last.span));
     }
     spelled
 }
@@ -145,12 +129,6 @@ fn keyword_of(token: &Token) -> Keyword {
 fn name(tokens: &[TokenWithSpan]) -> Option<RelationName> {
     let parts = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))).take(5).collect::<Vec<_>>();
     Words { tokens: &parts, next: 0 }.relation()
-}
-
-/// Whether ONLY may stand behind it, before a relation.
-fn names_relation(before: Before) -> bool {
-    use Keyword::{FROM, INTO, JOIN, TABLE, TRUNCATE, UPDATE, USING};
-    matches!(before, Before::Comma | Before::Word(FROM | INTO | JOIN | TABLE | TRUNCATE | UPDATE | USING))
 }
 
 #[cfg(test)]
@@ -183,15 +161,6 @@ mod tests {
         ] {
             assert_eq!(read(sql), written, "{sql}");
         }
-    }
-
-    #[test]
-    fn only_is_read_and_remembered() {
-        let only = |sql: &str| parse(sql).unwrap().remove(0).only;
-        assert_eq!(only("SELECT * FROM ONLY t, only S.T JOIN ONLY \"U\" ON true").len(), 3);
-        assert_eq!(only("DELETE FROM ONLY s.T WHERE x = 1"), [(Some("s".to_owned()), "t".to_owned())]);
-        assert!(only("SELECT x FROM t FETCH FIRST 1 ROWS ONLY").is_empty());
-        assert!(only("BEGIN READ ONLY").is_empty());
     }
 
     #[test]

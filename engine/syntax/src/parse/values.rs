@@ -259,11 +259,7 @@ mod tests {
                     panic!("{row}")
                 };
                 assert_eq!(quick_sql, whole_sql, "{row}{rest}");
-                assert_eq!(
-                    (&quick.text, quick.offset, quick.only),
-                    (&whole.text, whole.offset, whole.only),
-                    "{row}{rest}"
-                );
+                assert_eq!((&quick.text, quick.offset), (&whole.text, whole.offset), "{row}{rest}");
             }
         }
     }
