@@ -210,6 +210,10 @@ pub trait SystemCatalog: Send + Sync {
     fn settings(&self) -> Vec<Setting>;
     /// One setting by its lower-case name; also those `settings` does not list.
     fn setting(&self, name: &str) -> Option<String>;
+    /// The session's zone and styles.
+    fn formatter(&self) -> types::Formatter {
+        types::Formatter::UTC
+    }
     fn backend_pid(&self) -> i32;
     /// `15.18 (Seriatim 0.1.0)`: what `server_version` shows.
     fn server_version(&self) -> String;

@@ -334,6 +334,10 @@ impl SystemCatalog for System {
         self.variables.lock().show(name).ok()
     }
 
+    fn formatter(&self) -> types::Formatter {
+        self.variables.lock().times(self.now_us).map_or(types::Formatter::UTC, |times| times.formatter())
+    }
+
     fn backend_pid(&self) -> i32 {
         self.pid
     }

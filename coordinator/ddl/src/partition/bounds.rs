@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use syntax::parse::{fold, object_name};
 use tree::ExprKind;
-use types::{ColumnBuilder, PgType, TimeContext};
+use types::PgType;
 
 /// Makes a new table a partitioned one. The parser reads `RANGE (a, b)` as a call.
 pub async fn divide(session: &mut dyn Context, table: &mut TableDef, written: &Expr) -> Result<()> {
@@ -158,7 +158,7 @@ async fn range_end(
             return Err(invalid("cannot specify NULL in range bound"));
         }
         if let Some(last) = end.last().filter(|last| matches!(last.value, Value::Min | Value::Max) && **last != next) {
-            let word = last.sql(&PgType::Unknown);
+            let word = if last.value == Value::Min { "MINVALUE" } else { "MAXVALUE" };
             return Err(Error::new(
                 SqlState::DATATYPE_MISMATCH,
                 format!("every bound following {word} must also be {word}"),
@@ -177,9 +177,7 @@ async fn literal(session: &mut dyn Context, parent: &TableDef, item: &KeyItem, w
     let Some(text) = validation::value_of(session, stored.expr()?).await? else {
         return Ok(Literal { value: Value::Null, text: String::new() });
     };
-    let mut builder = ColumnBuilder::new(&ty, TimeContext::UTC, 1);
-    builder.append_text(text.as_bytes())?;
-    Ok(Literal { value: Value::of_column(&builder.finish(), &ty)?.remove(0), text })
+    Literal::new(text, &ty)
 }
 
 fn invalid(text: &str) -> Error {

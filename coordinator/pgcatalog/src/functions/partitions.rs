@@ -11,7 +11,7 @@ use proto::TableId;
 use std::sync::Arc;
 use tree::ExprKind;
 use tree::signatures::Kind;
-use types::PgType;
+use types::{Formatter, PgType};
 
 pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     ("pg_get_partkeydef", |catalogs, args| Ok(Value::opt_text(key_text(catalogs.system(), &args[0])))),
@@ -79,8 +79,10 @@ fn key_text(catalog: &dyn SystemCatalog, oid: &Value) -> Option<String> {
 pub(crate) fn bound_text(catalog: &dyn SystemCatalog, table: &TableDef) -> Option<String> {
     let (parent, bound) = table.partition.of.as_ref()?;
     let scheme = catalog.table(*parent)?.partition.scheme.clone()?;
+    let formatter = catalog.formatter();
     let listed = |values: &[Literal]| {
-        let texts = values.iter().zip(scheme.key.iter().cycle()).map(|(value, item)| value.sql(&item.ty(table)));
+        let texts =
+            values.iter().zip(scheme.key.iter().cycle()).map(|(value, item)| value.sql(&item.ty(table), &formatter));
         texts.collect::<Vec<_>>().join(", ")
     };
     Some(match bound {
@@ -97,24 +99,27 @@ fn constraint_text(catalog: &dyn SystemCatalog, oid: &Value) -> Option<String> {
     while let Some((parent, bound)) = table.partition.of.clone() {
         table = catalog.table(parent)?;
         let scheme = table.partition.scheme.as_ref()?;
-        let key = scheme.key.iter().map(|item| (item_text(catalog, &table, item), item.ty(&table))).collect();
-        terms = [Key(key).terms(parent, scheme, &bound), terms].concat();
+        let items = scheme.key.iter().map(|item| (item_text(catalog, &table, item), item.ty(&table))).collect();
+        terms = [Key { items, formatter: catalog.formatter() }.terms(parent, scheme, &bound), terms].concat();
     }
     joined(terms, "AND")
 }
 
-/// The text and the type of each item.
-struct Key(Vec<(String, PgType)>);
+struct Key {
+    /// The text and the type of each.
+    items: Vec<(String, PgType)>,
+    formatter: Formatter,
+}
 
 impl Key {
     /// Conditions that all hold within the bound.
     fn terms(&self, parent: TableId, scheme: &Scheme, bound: &Bound) -> Vec<String> {
-        let not_null = || self.0.iter().map(|(item, _)| format!("({item} IS NOT NULL)"));
+        let not_null = || self.items.iter().map(|(item, _)| format!("({item} IS NOT NULL)"));
         match bound {
             Bound::Range { from, to } => not_null().chain(self.between(from, to)).collect(),
             Bound::List(values) => self.among(values),
             Bound::Hash { modulus, remainder } => {
-                let items = self.0.iter().map(|(item, _)| item.as_str()).collect::<Vec<_>>().join(", ");
+                let items = self.items.iter().map(|(item, _)| item.as_str()).collect::<Vec<_>>().join(", ");
                 vec![format!("satisfies_hash_partition('{}'::oid, {modulus}, {remainder}, {items})", parent.0)]
             }
             Bound::Default => {
@@ -137,7 +142,7 @@ impl Key {
     }
 
     fn among(&self, values: &[Literal]) -> Vec<String> {
-        let item = &self.0[0].0;
+        let item = &self.items[0].0;
         let given =
             values.iter().filter(|it| it.value != KeyValue::Null).map(|it| self.typed(0, it)).collect::<Vec<_>>();
         let equal = match &given[..] {
@@ -153,7 +158,7 @@ impl Key {
 
     fn between(&self, from: &[Literal], to: &[Literal]) -> Vec<String> {
         let compared =
-            |end: &[Literal], at: usize, op: &str| format!("({} {op} {})", self.0[at].0, self.typed(at, &end[at]));
+            |end: &[Literal], at: usize, op: &str| format!("({} {op} {})", self.items[at].0, self.typed(at, &end[at]));
         let common = from.iter().zip(to).take_while(|(from, to)| from == to).count();
         let mut terms = (0..common).map(|at| compared(from, at, "=")).collect::<Vec<_>>();
         for (end, is_lower) in [(from, true), (to, false)] {
@@ -173,8 +178,8 @@ impl Key {
     }
 
     fn typed(&self, at: usize, value: &Literal) -> String {
-        let ty = &self.0[at].1;
-        let text = value.sql(ty);
+        let ty = &self.items[at].1;
+        let text = value.sql(ty, &self.formatter);
         if text.starts_with('\'') { format!("{text}::{ty}") } else { text }
     }
 }

@@ -7,8 +7,8 @@ use arrow::datatypes::{DataType, Float64Type, Int64Type};
 use proto::{Error, Result};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
-use types::PgType;
 use types::numeric::{Numbers, Numeric};
+use types::{ColumnBuilder, Formatter, PgType, TimeContext};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Value {
@@ -105,9 +105,27 @@ fn of_numeric(value: Numeric) -> Value {
     Value::Bytes(key)
 }
 
+fn parsed(text: &str, ty: &PgType) -> Result<ArrayRef> {
+    let mut builder = ColumnBuilder::new(ty, TimeContext::UTC, 1);
+    builder.append_text(text.as_bytes())?;
+    Ok(builder.finish())
+}
+
 impl Literal {
+    /// # Errors
+    /// For a text that is no value of the type.
+    pub fn new(text: String, ty: &PgType) -> Result<Literal> {
+        Ok(Literal { value: Value::of_column(&parsed(&text, ty)?, ty)?.remove(0), text })
+    }
+
+    fn shown(&self, ty: &PgType, formatter: &Formatter) -> Option<String> {
+        let mut text = Vec::new();
+        formatter.format(&parsed(&self.text, ty).ok()?, 0, ty, &mut text).ok()?;
+        String::from_utf8(text).ok()
+    }
+
     /// As PostgreSQL prints it in a bound.
-    pub fn sql(&self, ty: &PgType) -> String {
+    pub fn sql(&self, ty: &PgType, formatter: &Formatter) -> String {
         let is_unsigned = self.text.starts_with(|c: char| c.is_ascii_digit());
         match (&self.value, ty) {
             (Value::Min, _) => "MINVALUE".to_owned(),
@@ -116,7 +134,7 @@ impl Literal {
             (Value::Int(value), PgType::Bool) => (*value != 0).to_string(),
             (_, PgType::Int4) if is_unsigned => self.text.clone(),
             (_, PgType::Numeric(_)) if is_unsigned && self.text.contains('.') => self.text.clone(),
-            _ => format!("'{}'", self.text.replace('\'', "''")),
+            _ => format!("'{}'", self.shown(ty, formatter).as_ref().unwrap_or(&self.text).replace('\'', "''")),
         }
     }
 }
