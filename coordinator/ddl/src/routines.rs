@@ -95,7 +95,7 @@ pub fn plain_query(statements: Vec<Parsed>) -> Option<Box<Query>> {
     let Ok([Parsed { command: Command::Sql(statement), .. }]) = <[Parsed; 1]>::try_from(statements) else {
         return None;
     };
-    let is_plain = only.is_empty() && only_reads(&statement);
+    let is_plain = only_reads(&statement);
     match statement {
         Statement::Query(query) if is_plain => Some(query),
         _ => None,

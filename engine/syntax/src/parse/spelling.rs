@@ -2,7 +2,6 @@
 //! an identity, `BEGIN DEFERRABLE`. Tokens keep their places in the text, so that errors point there.
 
 use super::sequence;
-use super::words::Words;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan, Word};
 
@@ -15,7 +14,6 @@ enum Before {
     Nothing,
     /// `NoKeyword` for a name.
     Word(Keyword),
-    Comma,
     Other,
 }
 
@@ -89,7 +87,6 @@ pub(super) fn spelled(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
         }
         before = match &token.token {
             Token::Word(_) => Before::Word(keyword),
-            Token::Comma => Before::Comma,
             _ => Before::Other,
         };
     }
@@ -123,12 +120,6 @@ fn keyword_of(token: &Token) -> Keyword {
         Token::Word(Word { keyword, .. }) => *keyword,
         _ => Keyword::NoKeyword,
     }
-}
-
-/// The relation that the tokens begin with.
-fn name(tokens: &[TokenWithSpan]) -> Option<RelationName> {
-    let parts = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))).take(5).collect::<Vec<_>>();
-    Words { tokens: &parts, next: 0 }.relation()
 }
 
 #[cfg(test)]
