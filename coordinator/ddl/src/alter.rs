@@ -223,7 +223,8 @@ async fn alter_one(session: &mut dyn Context, table: &TableDef, operation: &Alte
                 None => skip_or(session, *if_exists, no_constraint(table, &name)),
             }
         }
-        other => Err(unserved(&format!("ALTER TABLE … {other}"))),
+        other => Err(unserved(&format!("ALTER TABLE … {other}"))
+            .hint("Create a new table with the definition that you need, and copy the rows.")),
     }
 }
 

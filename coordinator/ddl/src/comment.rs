@@ -117,7 +117,11 @@ pub async fn comment(
             session.check_owner_of("type", &name.1, &owner).await?;
             object("pg_type", oid, 0)
         }
-        other => return Err(unserved(&format!("COMMENT ON {other}"))),
+        other => {
+            return Err(
+                unserved(&format!("COMMENT ON {other}")).hint("Put the comment on a table, a column or a schema.")
+            );
+        }
     };
     session.change(CatalogChange::SetComment { target, text }).await?;
     Ok("COMMENT")

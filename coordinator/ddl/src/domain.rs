@@ -104,7 +104,8 @@ pub async fn drop(session: &mut dyn Context, drop: &DropDomain) -> Result<&'stat
     session.check_writable("DROP DOMAIN")?;
     match found(session, &object_name(&drop.name)).await {
         Ok(_) if matches!(drop.drop_behavior, Some(DropBehavior::Cascade)) => {
-            return Err(unserved("DROP DOMAIN … CASCADE"));
+            return Err(unserved("DROP DOMAIN … CASCADE")
+                .hint("Drop the columns yourself, and then the domain without CASCADE."));
         }
         Ok(def) => session.change(CatalogChange::DropDomain(def.oid)).await?,
         Err(error) if error.code == SqlState::UNDEFINED_OBJECT => skip_or(session, drop.if_exists, error)?,

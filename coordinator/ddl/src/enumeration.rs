@@ -26,7 +26,8 @@ pub async fn create(
 ) -> Result<&'static str> {
     session.check_writable("CREATE TYPE")?;
     let Some(Representation::Enum { labels }) = representation else {
-        return Err(unserved("CREATE TYPE of anything but an enum"));
+        return Err(unserved("CREATE TYPE of anything but an enum")
+            .hint("Use separate columns, a jsonb column, or a domain over a built-in type."));
     };
     let (schema, name) = object_name(name);
     let schema = session.target_schema(schema.as_deref()).await?;
@@ -118,7 +119,8 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterType) -> Result<&'sta
             // Rows, keys and partials store the label itself.
             let (catalog, object) = (session.catalog().await, Object::Type(own.oid));
             if !catalog.tables_with_enum(own.oid).is_empty() {
-                return Err(unserved("ALTER TYPE … RENAME VALUE of a type that columns have"));
+                return Err(unserved("ALTER TYPE … RENAME VALUE of a type that columns have")
+                    .hint("Add the new value, and update the rows that have the old one."));
             }
             let has_key = catalog
                 .dependent_parts(object)
@@ -152,7 +154,7 @@ pub async fn drop(
         Err(error) => return Err(error),
     };
     if cascade && !session.catalog().await.tables_with_enum(def.ty.oid).is_empty() {
-        return Err(unserved("DROP TYPE … CASCADE of a type that columns have"));
+        return Err(unserved("DROP TYPE … CASCADE of a type that columns have").hint("Drop the columns first."));
     }
     if cascade {
         dependents::drop_dependents(session, Object::Type(def.ty.oid)).await?;

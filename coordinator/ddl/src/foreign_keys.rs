@@ -47,7 +47,8 @@ pub async fn resolved(
         Some(ConstraintReferenceMatchKind::Partial) => return Err(unserved("MATCH PARTIAL")),
         // Of one column it says nothing.
         Some(ConstraintReferenceMatchKind::Full) if wanted.columns.len() > 1 => {
-            return Err(unserved("MATCH FULL of several columns"));
+            return Err(unserved("MATCH FULL of several columns")
+                .hint("Leave it out, and add a CHECK that all or none of the columns are NULL."));
         }
         _ => {}
     }

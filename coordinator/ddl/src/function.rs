@@ -268,7 +268,8 @@ async fn act(session: &mut dyn Context, def: &mut FunctionDef, action: &AlterFun
         // They tell a planner that is not ours.
         AlterFunctionAction::Parallel(_) | AlterFunctionAction::Cost(_) | AlterFunctionAction::Rows(_) => {}
         AlterFunctionAction::Leakproof(_) | AlterFunctionAction::Support(_) => {
-            return Err(Error::unsupported(format!("ALTER FUNCTION … {action}")));
+            return Err(Error::unsupported(format!("ALTER FUNCTION … {action}"))
+                .hint("Leave it out. It changes only the plan of a query."));
         }
     }
     Ok(())
@@ -277,7 +278,9 @@ async fn act(session: &mut dyn Context, def: &mut FunctionDef, action: &AlterFun
 fn language(create: &CreateFunction) -> Result<String> {
     match create.language.as_ref().map(fold) {
         Some(language) if ["sql", "plpgsql"].contains(&language.as_str()) => Ok(language),
-        Some(other) => Err(Error::unsupported(format!("functions in {other}"))),
+        Some(other) => {
+            Err(Error::unsupported(format!("functions in {other}")).hint("Write the function in sql or plpgsql."))
+        }
         None => Err(invalid("no language specified".to_owned())),
     }
 }
@@ -306,7 +309,8 @@ fn parameters(
         let ty = type_of(session, catalog, &arg.data_type)?;
         if matches!(arg.mode, Some(ArgMode::Out | ArgMode::InOut)) {
             if is_procedure && name.is_empty() {
-                return Err(Error::unsupported("an OUT or INOUT argument of a procedure without a name"));
+                return Err(Error::unsupported("an OUT or INOUT argument of a procedure without a name")
+                    .hint("Give the argument a name."));
             }
             let column = if name.is_empty() { format!("column{}", all.out.len() + 1) } else { name.clone() };
             all.out.push((column, ty.clone()));

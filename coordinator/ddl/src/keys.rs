@@ -60,7 +60,11 @@ pub fn of_constraint(constraint: &TableConstraint) -> Result<Wanted> {
             refuse_nulls(&key.nulls_distinct)?;
             (&key.name, KeyKind::Unique, &key.columns, &key.characteristics)
         }
-        _ => return Err(unserved("this table constraint")),
+        _ => {
+            return Err(
+                unserved("a constraint USING INDEX").hint("Drop the index, and list the columns in the constraint.")
+            );
+        }
     };
     refuse_deferrable(characteristics.is_some())?;
     Ok(Wanted { name: name.as_ref().map(fold), kind, columns: column_names(columns)? })
@@ -68,13 +72,19 @@ pub fn of_constraint(constraint: &TableConstraint) -> Result<Wanted> {
 
 fn refuse_nulls(nulls: &NullsDistinctOption) -> Result<()> {
     match nulls {
-        NullsDistinctOption::NotDistinct => Err(unserved("UNIQUE NULLS NOT DISTINCT")),
+        NullsDistinctOption::NotDistinct => Err(unserved("UNIQUE NULLS NOT DISTINCT")
+            .hint("Create a unique index on coalesce(column, value), with a value that does not occur.")),
         NullsDistinctOption::Distinct | NullsDistinctOption::None => Ok(()),
     }
 }
 
 fn refuse_deferrable(given: bool) -> Result<()> {
-    if given { Err(unserved("a DEFERRABLE key")) } else { Ok(()) }
+    if given {
+        Err(unserved("a DEFERRABLE key")
+            .hint("Leave the clause out. An UPDATE checks its keys after it has removed all old rows."))
+    } else {
+        Ok(())
+    }
 }
 
 /// # Errors

@@ -119,7 +119,7 @@ fn verifier(session: &dyn Context, password: &Password) -> Result<Option<String>
         return Ok(Some(verifier.to_string()));
     }
     if text.starts_with("md5") && text.len() == 35 {
-        return Err(unserved("an md5 password"));
+        return Err(unserved("an md5 password").hint("Give the password as plain text or as a SCRAM verifier."));
     }
     if text.is_empty() {
         return Ok(None);
@@ -269,7 +269,10 @@ pub async fn alter(session: &mut dyn Context, name: &Ident, operation: &AlterRol
                 session.change(CatalogChange::SetSetting { scope, name: setting, value: None }).await?;
             }
         }
-        AlterRoleOperation::RenameRole { .. } => return Err(unserved("ALTER ROLE … RENAME")),
+        AlterRoleOperation::RenameRole { .. } => {
+            return Err(unserved("ALTER ROLE … RENAME")
+                .hint("Create a new role, and move the objects to it with REASSIGN OWNED."));
+        }
         other => return Err(unserved(&format!("ALTER ROLE … {other}"))),
     }
     Ok("ALTER ROLE")

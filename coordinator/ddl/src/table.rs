@@ -202,15 +202,15 @@ pub fn new_column(id: ColumnId, name: &str, ty: &PgType) -> ColumnDef {
 
 async fn refuse_unserved(session: &mut dyn Context, create: &CreateTable) -> Result<()> {
     check_exist(session, &create.inherits.iter().flatten().map(object_name).collect::<Vec<_>>()).await?;
-    let unserved_parts = [
-        (create.external || create.location.is_some(), "an external table"),
-        (create.inherits.is_some(), "INHERITS"),
-        (create.partition_by.is_some() && create.query.is_some(), "CREATE TABLE AS with PARTITION BY"),
-    ];
-    match unserved_parts.iter().find(|(given, _)| *given) {
-        Some((_, what)) => Err(unserved(what)),
-        None => Ok(()),
+    if create.inherits.is_some() {
+        return Err(
+            unserved("INHERITS").hint("Copy the columns with LIKE, or use a hypertable or a partitioned table.")
+        );
     }
+    if create.partition_by.is_some() && create.query.is_some() {
+        return Err(unserved("CREATE TABLE AS with PARTITION BY").hint("Fill the table with INSERT … SELECT."));
+    }
+    if create.external || create.like.is_some() { Err(unserved("this form of CREATE TABLE")) } else { Ok(()) }
 }
 
 fn check_columns_count(count: usize) -> Result<()> {

@@ -47,7 +47,7 @@ pub async fn run(
 
         TableAction::Inherit(parent) => {
             check_exist(session, std::slice::from_ref(parent)).await?;
-            Err(Error::unsupported("INHERIT"))
+            Err(Error::unsupported("INHERIT").hint("Use a hypertable or a partitioned table."))
         }
         TableAction::Typed(ty) => undefined(format!("composite type \"{ty}\" does not exist")),
     }

@@ -22,10 +22,13 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
     let after = match create.period {
         Some(TriggerPeriod::Before) => false,
         Some(TriggerPeriod::After) => true,
-        _ => return Err(Error::unsupported("triggers INSTEAD OF something")),
+        _ => {
+            return Err(Error::unsupported("triggers INSTEAD OF something")
+                .hint("Write to the view's tables, or use a view that is simple enough to be updatable."));
+        }
     };
     if create.is_constraint {
-        return Err(Error::unsupported("constraint triggers"));
+        return Err(Error::unsupported("constraint triggers").hint("Use an ordinary AFTER trigger."));
     }
     let each_statement = !matches!(
         create.trigger_object,
@@ -100,7 +103,8 @@ pub async fn create(session: &mut dyn Context, create: &CreateTrigger) -> Result
         name_transition_table(&mut trigger, table, create.events.len())?;
     }
     if each_statement && trigger.condition.is_some() {
-        return Err(Error::unsupported("WHEN of a trigger FOR EACH STATEMENT"));
+        return Err(Error::unsupported("WHEN of a trigger FOR EACH STATEMENT")
+            .hint("Test the condition in the trigger's function."));
     }
     for read in trigger.condition.iter().flat_map(|condition| condition.columns()) {
         let text = match read.old {

@@ -99,7 +99,10 @@ fn set_options(view: &mut ViewDef, options: &[(String, Option<String>)]) -> Resu
         match (name.as_str(), value.as_deref()) {
             ("security_barrier", value) => view.is_barrier = value.is_some_and(is_on),
             ("security_invoker", value) if !value.is_some_and(is_on) => {}
-            ("security_invoker", _) => return Err(Error::unsupported(format!("the option {name} of a view"))),
+            ("security_invoker", _) => {
+                return Err(Error::unsupported(format!("the option {name} of a view"))
+                    .hint("Use a function in sql, which runs with the privileges of its caller."));
+            }
             ("check_option", Some("local")) => view.check_option = Some(CheckOption::Local),
             ("check_option", Some("cascaded")) => view.check_option = Some(CheckOption::Cascaded),
             ("check_option", Some(other)) if is_on(other) => {

@@ -353,7 +353,7 @@ pub(super) async fn prepare(
         return Err(Error::unsupported("this form of DECLARE"));
     };
     if declare.binary == Some(true) {
-        return Err(Error::unsupported("a BINARY cursor"));
+        return Err(Error::unsupported("a BINARY cursor").hint("Ask for binary results when you bind the FETCH."));
     }
     query::prepare(session, &Statement::Query(query.clone()), declared).await
 }

@@ -65,7 +65,11 @@ pub(super) async fn prepare(
             Some(Arc::new(query::prepare(session, inner, declared).await?))
         }
         inner if super::write::writes(inner) => None,
-        _ => return Err(Error::unsupported("EXPLAIN of a statement that is not a query")),
+        _ => {
+            return Err(
+                Error::unsupported("EXPLAIN of a statement that is not a query").hint("Explain its query alone.")
+            );
+        }
     };
     Ok(ExplainPlan { options, format, query })
 }
@@ -141,7 +145,8 @@ fn format_of(value: &str) -> Result<Format> {
     match value.to_lowercase().as_str() {
         "text" => Ok(Format::Text),
         "json" => Ok(Format::Json),
-        "xml" | "yaml" => Err(Error::unsupported("EXPLAIN in another format than TEXT or JSON")),
+        "xml" | "yaml" => Err(Error::unsupported("EXPLAIN in another format than TEXT or JSON")
+            .hint("Use FORMAT JSON for output that a program reads.")),
         "" => Err(Error::new(SqlState::SYNTAX_ERROR, "format requires a parameter")),
         _ => {
             let message = format!("unrecognized value for EXPLAIN option \"format\": \"{value}\"");

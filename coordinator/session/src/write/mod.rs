@@ -272,7 +272,8 @@ pub(super) async fn explain(
     options: &ExplainOptions,
 ) -> Result<Explained> {
     if options.analyze {
-        return Err(Error::unsupported("EXPLAIN ANALYZE of a statement that writes"));
+        return Err(Error::unsupported("EXPLAIN ANALYZE of a statement that writes")
+            .hint("Leave ANALYZE out, or analyze a query that selects the same rows."));
     }
     let plan = prepare_by(session, statement, &[], &Arc::default(), Way::Query).await?;
     let (node, read) = match &plan.action {

@@ -154,7 +154,8 @@ fn check_apart(bound: &[Part]) -> Result<()> {
             tree::Action::Change(_) | tree::Action::Merge(_) => true,
         };
         if changes && changed.contains(&table) {
-            return Err(Error::unsupported("two parts of a WITH statement that change rows of the same table"));
+            return Err(Error::unsupported("two parts of a WITH statement that change rows of the same table")
+                .hint("Use two statements in one transaction."));
         }
         changed.extend(changes.then_some(table));
     }

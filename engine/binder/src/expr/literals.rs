@@ -26,7 +26,7 @@ impl Binder<'_> {
                 Err(errors::syntax(format!("trailing junk after numeric literal at or near \"0x{digits}\"")))
             }
             Value::HexStringLiteral(_) | Value::SingleQuotedByteStringLiteral(_) => {
-                Err(Error::unsupported("a bit string"))
+                Err(Error::unsupported("a bit string").hint("Use an integer or bytea."))
             }
             other => Err(errors::syntax(format!("syntax error at or near \"{other}\""))),
         }

@@ -171,7 +171,9 @@ impl Binder<'_> {
             Written::Cast { kind: CastKind::TryCast | CastKind::SafeCast, expr, data_type, format: None } => {
                 self.try_cast(expr, data_type)
             }
-            Written::IsNormalized { .. } => Err(Error::unsupported("IS NORMALIZED")),
+            Written::IsNormalized { .. } => {
+                Err(Error::unsupported("IS NORMALIZED").hint("Normalize text in the client."))
+            }
             Written::IsJson { .. } => Err(Error::unsupported("IS JSON")),
             other => {
                 let text = other.to_string();

@@ -330,8 +330,10 @@ impl Binder<'_> {
     /// `TABLESAMPLE BERNOULLI (10)` takes each row with a chance of a tenth. So does SYSTEM, which may choose as it likes.
     fn sampled(&mut self, mut item: Item, sample: &ast::TableSample) -> Result<Item> {
         let percentage = sample.quantity.as_ref().and_then(|quantity| quantity.value.to_string().parse::<f64>().ok());
-        let percentage =
-            percentage.ok_or_else(|| Error::unsupported("TABLESAMPLE with a percentage that is not a literal"))?;
+        let percentage = percentage.ok_or_else(|| {
+            Error::unsupported("TABLESAMPLE with a percentage that is not a literal")
+                .hint("Filter with WHERE random() < fraction.")
+        })?;
         if !(0.0..=100.0).contains(&percentage) {
             return Err(Error::new(SqlState::new("2202H"), "sample percentage must be between 0 and 100"));
         }

@@ -93,7 +93,8 @@ impl Binder<'_> {
         let whole = match (&column.ty, subscripts) {
             (PgType::Array(_), [_]) if let Some(&[lower, upper]) = slice.as_deref() => {
                 if column.ty.innermost().1 > 1 {
-                    return Err(Error::unsupported("an assignment to a slice of an array with several dimensions"));
+                    return Err(Error::unsupported("an assignment to a slice of an array with several dimensions")
+                        .hint("Assign the whole array."));
                 }
                 let mut arguments = vec![before, self.assigned(value, column)?];
                 for (bound, open) in [(lower, i64::MIN), (upper, i64::MAX)] {
@@ -109,7 +110,9 @@ impl Binder<'_> {
                 let index = self.assigned_subscript(index)?;
                 self.call_by_name("array_put", vec![before, index, value])?
             }
-            (PgType::Array(_), _) => return Err(Error::unsupported("an assignment with several subscripts")),
+            (PgType::Array(_), _) => {
+                return Err(Error::unsupported("an assignment with several subscripts").hint("Assign the whole array."));
+            }
             (PgType::Jsonb, _) if slice.is_some() => {
                 return Err(errors::mismatch("jsonb subscript does not support slices"));
             }
