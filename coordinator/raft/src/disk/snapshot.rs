@@ -27,8 +27,9 @@ const MAGIC: &[u8; 8] = b"SERICAT\0";
 /// before 7 no functions, one before 8 no triggers, one before 11 no replicas, one before 12 no continuous aggregates, one
 /// before 13 no row-level policies, one before 14 no `SECURITY DEFINER`, one before 15 no computed keys, one
 /// before 16 neither the known backups nor what nodes have acknowledged: it would lose them. One before 17 has
-/// definitions as SQL text, and cannot read bound ones.
-pub const FORMAT: u32 = 17;
+/// definitions as SQL text, and cannot read bound ones. One before 18 has no partitions, range types, exclusion constraints
+/// and transition tables.
+pub const FORMAT: u32 = 18;
 /// What it says is read as it is.
 const OLDEST_FORMAT: u32 = 4;
 const CHECKED_FROM: usize = 16;
