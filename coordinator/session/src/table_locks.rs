@@ -71,7 +71,7 @@ impl Session {
             };
         }
         match transaction.redefined(table.id) {
-            None if self.may_look_anew() && transaction.sees_archived_chunks(table.id) => transaction.refresh(),
+            None if self.may_look_anew() && transaction.sees_replaced_chunks(table.id) => transaction.refresh(),
             None => Ok(()),
             Some(_) if self.may_look_anew() => transaction.refresh(),
             Some((known, newest)) if takes_rows_of(&newest, &known) => Ok(()),

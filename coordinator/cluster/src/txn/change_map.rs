@@ -204,11 +204,8 @@ impl Transaction {
         self.archived.extend(chunks.map(|chunk| (chunk, seen)));
     }
 
-    /// Whether another transaction has turned chunks of the table into history that this one still sees.
-    pub fn sees_archived_chunks(&self, table: TableId) -> bool {
-        if !self.base.is_aggregated(table) {
-            return false;
-        }
+    /// Whether another transaction has merged or split chunks of the table that this one still sees, or turned them into history.
+    pub fn sees_replaced_chunks(&self, table: TableId) -> bool {
         let newest = self.cluster.catalog();
         newest.rewritten() > self.base.rewritten()
             && self.base.chunks(table).iter().any(|chunk| !newest.chunks(table).contains(chunk))
