@@ -2,7 +2,7 @@
 
 use super::body::{Opening, Operation, Over, Sql};
 use super::compiler::{Around, BoundCursor, Compiler, LATER};
-use super::site::Source;
+use super::site::{Source, Wanted};
 use proto::{Error, Result, SqlState};
 use std::sync::OnceLock;
 use syntax::parse::procedure::{CursorCall, Expression, Head, Step as Written, TypeName};
@@ -66,13 +66,9 @@ impl Compiler {
             true => self.assign(targets.remove(0), Source::Slot(item)),
             false => self.store(item, targets),
         }
-        Around {
-            label: None,
-            head: Some(head),
-            exits: vec![head],
-            has_run: Some(has_run),
-            ending: Some(|| Operation::EndLoop),
-        }
+        let condition = self.site(Source::Slot(has_run), Wanted::Condition);
+        let exits = vec![head, self.push(Step::JumpUnless { condition, to: LATER })];
+        Around { label: None, head: Some(head), exits, has_run: Some(has_run), ending: Some(|| Operation::EndLoop) }
     }
 
     /// Assigns the arguments of a bound cursor.

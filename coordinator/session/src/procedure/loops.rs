@@ -22,6 +22,8 @@ pub(super) enum Loop {
         batches: VecDeque<(PgType, ArrayRef)>,
         /// The position in the first batch.
         next: usize,
+        /// A query without rows has one record of NULLs, for which the body does not run.
+        is_blank: bool,
         writes: bool,
         _memory: Option<Memory>,
     },
@@ -29,15 +31,23 @@ pub(super) enum Loop {
     Cursor { name: String, unnamed: Option<usize> },
 }
 
+impl Loop {
+    pub fn is_blank(&self) -> bool {
+        matches!(self, Loop::Values { is_blank: true, .. })
+    }
+}
+
 impl Run<'_> {
     pub async fn begin_loop(&mut self, session: &mut Session, over: &Over) -> Result<()> {
         let this = match over {
             Over::Query(sql) => {
                 let (answer, statements) = self.answer(session, sql, usize::MAX).await?;
-                let batches = answer.batches.iter().map(|batch| records_of(&answer.columns, Some(batch)));
+                let is_blank = answer.batches.is_empty();
+                let batches = answer.batches.iter().map(Some).chain(is_blank.then_some(None));
+                let batches = batches.map(|batch| records_of(&answer.columns, batch));
                 let (batches, writes) = (batches.collect::<Result<_>>()?, statements.iter().any(Statement::writes));
                 session.functions.writing_loops_count += usize::from(writes);
-                Loop::Values { batches, next: 0, writes, _memory: Some(answer.memory) }
+                Loop::Values { batches, next: 0, is_blank, writes, _memory: Some(answer.memory) }
             }
             Over::Cursor(opening) => {
                 let unnamed = self.frame.value(opening.cursor)?.is_null().then_some(opening.cursor);
@@ -52,7 +62,7 @@ impl Run<'_> {
                     ));
                 }
                 let batches = (!parts.is_empty()).then_some((ty, parts)).into_iter().collect();
-                Loop::Values { batches, next: 0, writes: false, _memory: None }
+                Loop::Values { batches, next: 0, is_blank: false, writes: false, _memory: None }
             }
         };
         self.loops.push(this);

@@ -60,7 +60,7 @@ impl Run<'_> {
             Operation::Run { sql, row, strict } => self.run_into(session, sql, *row, *strict).await?,
             Operation::BeginLoop(over) => Box::pin(self.begin_loop(session, over)).await?,
             Operation::Next { item, has_run, end } => match self.advance(session, *item).await? {
-                true => self.frame.set(*has_run, true.into()),
+                true => self.frame.set(*has_run, self.loops.last().is_some_and(|it| !it.is_blank()).into()),
                 false => self.frame.at = *end,
             },
             Operation::EndLoop => self.end_loops(session, self.loops.len().saturating_sub(1)),
