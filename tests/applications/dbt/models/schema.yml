@@ -4,7 +4,7 @@ sources:
 models:
   - name: daily
     description: Energy by day
-    columns: [{name: kwh, description: "The day's energy", data_tests: [not_null]}]
+    columns: [{name: kwh, data_tests: [not_null]}]
   - name: located
     description: Energy by day and site
     columns: [{name: kwh, description: "The day's energy"}]
