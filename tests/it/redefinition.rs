@@ -111,3 +111,16 @@ async fn a_prepared_query_locks_rows_by_a_column_that_has_another_type_now() {
     a.run("ALTER TABLE t ALTER n TYPE float8 USING n + 0.5").await;
     assert_eq!(b.client.query(&locking, &[]).await.unwrap().len(), 1);
 }
+
+/// dbt does this when it rebuilds two models at once.
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn two_drops_that_cascade_to_one_view_both_succeed() {
+    let (_server, a, b) = two().await;
+    a.run("CREATE TABLE t (x integer); CREATE TABLE u (y integer); CREATE VIEW both_tables AS SELECT * FROM t, u")
+        .await;
+    a.run("BEGIN; DROP TABLE t CASCADE").await;
+    let waiting = begun(b, "DROP TABLE u CASCADE");
+    until_one_waits(&a).await;
+    a.run("COMMIT").await;
+    assert_eq!(waiting.await.unwrap().1, "");
+}

@@ -36,6 +36,9 @@ pub trait Context: Send + 'static {
     /// Locks the tables until the transaction ends. At READ COMMITTED it then takes a new snapshot.
     async fn lock_tables(&mut self, tables: &[&TableDef], mode: Mode) -> Result<()>;
 
+    /// As `lock_tables`, for views and materialized views that are about to be dropped.
+    async fn lock_views(&mut self, views: Vec<TableId>) -> Result<()>;
+
     /// Locks a table whose rows are about to be checked or rewritten, and sees what its writers wrote.
     async fn exclude_writers(&mut self, table: &TableDef, mode: Mode) -> Result<()>;
 

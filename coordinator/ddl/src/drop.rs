@@ -140,11 +140,15 @@ pub async fn drop_dependants(session: &mut dyn Context, relation: TableId, casca
             }
         }
     }
+    // Another transaction may be dropping the same views with another table that they read.
+    if order.len() > 1 {
+        session.lock_views(order[1..].to_vec()).await?;
+    }
     for id in &order {
         super::dependents::drop_parts(session, Object::Relation(*id)).await?;
     }
     order.remove(0);
-    // A view may have gone with a function.
+    // A view may have gone with a function, or during the wait.
     let left = session.catalog().await;
     order.retain(|id| left.relation_by_id(*id).is_some());
     while !order.is_empty() {

@@ -6,7 +6,7 @@ use super::procedure::InRoutine;
 use super::{Session, SharedTransaction, query, temporary};
 use async_trait::async_trait;
 use catalog::CatalogChange;
-use cluster::txn::locks::Mode;
+use cluster::txn::locks::{Mode, Object, Wanted};
 use ddl::{Caller, Commits, Context, Server, Upkeep};
 use definitions::{IndexDef, TableDef};
 use planner::{Bindable, ExplainOptions, QueryContext};
@@ -59,6 +59,19 @@ impl Context for Session {
     async fn lock_tables(&mut self, tables: &[&TableDef], mode: Mode) -> Result<()> {
         for table in tables {
             self.lock_table(table, mode, true).await?;
+        }
+        self.refresh().await
+    }
+
+    async fn lock_views(&mut self, mut views: Vec<TableId>) -> Result<()> {
+        let (term, owner, limit) = (self.transaction_term().await, self.lock_owner(), self.lock_timeout());
+        let locks = self.server.cluster.locks().clone();
+        // In one order, so that two drops do not deadlock.
+        views.sort_unstable();
+        for view in views {
+            locks
+                .acquire(Wanted { owner, object: Object::Table(view), mode: Mode::AccessExclusive, term }, limit)
+                .await?;
         }
         self.refresh().await
     }
