@@ -308,10 +308,10 @@ impl RowRules {
     /// Whether a row that is written may have a new value in one of these columns.
     fn may_set(&self, columns: &[ColumnId]) -> bool {
         let Some(update) = self.event.as_ref().filter(|event| event.writing == Writing::Update) else { return true };
+        // A row that moves would escape a deferred check of its former partition.
         columns.iter().any(|column| update.set.contains(column))
-            // A row that moves would escape a deferred check of its former partition.
-|| self.table.is_partitioned()
-|| self.computed.is_some()
+            || self.table.is_partitioned()
+            || self.computed.is_some()
             || self.table.triggers.iter().any(|trigger| !trigger.after && update.fires(trigger))
     }
 
