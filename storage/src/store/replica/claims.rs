@@ -3,7 +3,7 @@
 
 use super::history::{History, overlaps, taken};
 use super::identity::{self, Group, Identity};
-use crate::deletes::Removal;
+use crate::deletes::{Part, Removal};
 use crate::error::{Result, StorageError};
 use crate::store::staged::RemainingRows;
 use crate::store::{Core, Store, refused};
