@@ -74,5 +74,5 @@ fn of_table(sql: &str, mut words: Words<'_>) -> Option<Result<PartitionCommand>>
     let partition = words.take_all(&["ATTACH", "PARTITION"]).then(|| words.relation())??;
     let rest = words.tokens[words.next..].iter().copied().cloned().collect::<Vec<_>>();
     let bound = super::read(sql, &rest, crate::read::partition_bound);
-    Some(bound.map(|(bound, _)| PartitionCommand::Attach { parent, if_exists, partition, bound }))
+    Some(bound.map(|bound| PartitionCommand::Attach { parent, if_exists, partition, bound }))
 }
