@@ -49,7 +49,7 @@ pub mod floats;
 mod frame_aggregate;
 mod frame_queue;
 pub mod gapfill;
-mod hash;
+pub mod hash;
 mod histogram;
 pub mod hyperfunctions;
 pub mod identity;

@@ -9,35 +9,42 @@ use types::calendar::{PG_EPOCH_DAYS, PG_EPOCH_US};
 
 const INITIAL: u32 = 0x9e37_79b9 + 3_923_095;
 const PARTITION_SEED: u64 = 0x7a5b_2236_7996_dcfd;
+const NAN_BITS: u64 = 0x7ff8_0000_0000_0000;
 const COMBINING: u64 = 0x49a0_f4dd_15e5_a8e3;
 
 /// NULLs are left out.
 pub(super) fn of_key(key: &[Value], types: &[PgType]) -> u64 {
-    let hashes = key.iter().zip(types).filter_map(|(value, ty)| of_value(value, ty));
+    let hashes = key.iter().zip(types).filter_map(|(value, ty)| of_value(value, ty, PARTITION_SEED));
     hashes.fold(0, |all: u64, hash| all ^ hash.wrapping_add(COMBINING).wrapping_add(all << 54).wrapping_add(all >> 7))
 }
 
-fn of_value(value: &Value, ty: &PgType) -> Option<u64> {
+/// `None` for NULL. The type is a float, or one that hash partitions take.
+pub fn of_value(value: &Value, ty: &PgType, seed: u64) -> Option<u64> {
     Some(match (value, ty.unlimited()) {
         (Value::Int(days), PgType::Date) if ![i32::MIN, i32::MAX].contains(&(*days as i32)) => {
-            of_integer(days - i64::from(PG_EPOCH_DAYS))
+            of_integer(days - i64::from(PG_EPOCH_DAYS), seed)
         }
         (Value::Int(us), PgType::Timestamp | PgType::Timestamptz) if types::is_finite(*us) => {
-            of_integer(us.saturating_sub(PG_EPOCH_US))
+            of_integer(us.saturating_sub(PG_EPOCH_US), seed)
         }
-        (Value::Int(value), _) => of_integer(*value),
-        (Value::Text(text), PgType::Uuid) => of_bytes(&types::parse_uuid(text).ok()?, PARTITION_SEED),
-        (Value::Text(text), _) => of_bytes(text.as_bytes(), PARTITION_SEED),
-        (Value::Bytes(bytes), _) => of_bytes(bytes, PARTITION_SEED),
+        (Value::Int(rank), PgType::Float4 | PgType::Float8) => match *rank {
+            0 => seed,
+            i64::MAX => of_bytes(&NAN_BITS.to_le_bytes(), seed),
+            rank => of_bytes(&(rank.unsigned_abs() | (u64::from(rank < 0) << 63)).to_le_bytes(), seed),
+        },
+        (Value::Int(value), _) => of_integer(*value, seed),
+        (Value::Text(text), PgType::Uuid) => of_bytes(&types::parse_uuid(text).ok()?, seed),
+        (Value::Text(text), _) => of_bytes(text.as_bytes(), seed),
+        (Value::Bytes(bytes), _) => of_bytes(bytes, seed),
         (Value::Min | Value::Max | Value::Null, _) => return None,
     })
 }
 
 /// The same for all widths.
-fn of_integer(value: i64) -> u64 {
+fn of_integer(value: i64, seed: u64) -> u64 {
     let (low, high) = (value as u32, (value >> 32) as u32);
     let folded = if value < 0 { low ^ !high } else { low ^ high };
-    of_bytes(&folded.to_le_bytes(), PARTITION_SEED)
+    of_bytes(&folded.to_le_bytes(), seed)
 }
 
 /// With the seed 0, the lower half is the 32-bit hash.

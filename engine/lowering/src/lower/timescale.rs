@@ -6,6 +6,7 @@ use super::scalar::alike;
 use super::value::Value;
 use datafusion::common::{Result, ScalarValue};
 use functions::gapfill::{BUCKET, INTERPOLATE, LOCF};
+use functions::hash::PARTITION_HASH;
 use functions::uuid_v7;
 use tree::Constant;
 use types::PgType;
@@ -19,6 +20,13 @@ pub(super) fn function(call: &tree::Call, args: &[Value], ty: &PgType, context: 
             let mut args = args[..given_count(call, args.len().min(3))].to_vec();
             args[1] = called(uuid_v7::TIME, vec![args[1].clone()], context)?;
             args
+        }
+        PARTITION_HASH => {
+            let given = &call.args[0].ty;
+            let hashed = if call.function.name == "get_partition_for_key" { &PgType::Text } else { given };
+            let value =
+                super::casts::cast(args[0].clone(), given, hashed, tree::signatures::Coercion::Explicit, context)?;
+            vec![value, Value::literal(hashed.spelled())]
         }
         uuid_v7::RANDOM => {
             let time = args.first().cloned().map_or_else(|| called("now", Vec::new(), context), Ok)?;
