@@ -61,6 +61,7 @@ mod sequence;
 mod table;
 mod table_action;
 mod table_options;
+mod tablespace;
 pub mod timescale;
 mod trigger;
 pub mod upgrade;
@@ -89,6 +90,7 @@ pub use rewrite::value_for;
 pub use rights::{default_privileges, owned};
 pub use table_action::run as table_action;
 pub use table_options::set as set_table_options;
+pub use tablespace::drop as drop_tablespace;
 
 use drop::Kind;
 use proto::{Error, Result, SqlState};

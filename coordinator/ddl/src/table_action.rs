@@ -28,8 +28,7 @@ pub async fn run(
                 _ => undefined(format!("index \"{index}\" for table \"{}\" does not exist", table.name)),
             }
         }
-        TableAction::SetTablespace(name) if name == "pg_default" => Ok(()),
-        TableAction::SetTablespace(name) => undefined(format!("tablespace \"{name}\" does not exist")),
+        TableAction::SetTablespace(name) => crate::tablespace::check_exists(name),
         TableAction::Timing { constraint, deferrable, deferred } => {
             let Some(key) = table.foreign_keys.iter().find(|key| key.name == *constraint) else {
                 return undefined(format!(

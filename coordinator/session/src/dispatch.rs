@@ -232,6 +232,7 @@ pub(super) async fn execute(
         (Command::Refresh { view, concurrently, with_data }, _) => {
             done(Box::pin(ddl::refresh(session, view, *concurrently, *with_data)).await?)
         }
+        (Command::DropTablespace { name, if_exists }, _) => ddl::drop_tablespace(session, name, *if_exists),
         (Command::Label { provider, table, label }, _) => {
             Box::pin(ddl::set_label(session, provider.as_deref(), table, label)).await
         }

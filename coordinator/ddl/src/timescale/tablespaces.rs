@@ -33,9 +33,7 @@ pub fn show(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
 
 fn check_name(args: &Arguments) -> Result<()> {
     match args.text("tablespace") {
-        Some("pg_default") => Ok(()),
-        Some(name) => Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist"))
-            .hint("To use another disk, run a data node on it and call attach_data_node.")),
+        Some(name) => crate::tablespace::check_exists(name),
         None => Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "invalid tablespace name")),
     }
 }

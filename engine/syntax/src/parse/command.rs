@@ -25,6 +25,10 @@ pub enum Command {
         if_exists: bool,
         action: TableAction,
     },
+    DropTablespace {
+        name: String,
+        if_exists: bool,
+    },
     /// `ALTER TABLE t SET (name = value, …)`, whose names may have a dot.
     TableOptions {
         table: (Option<String>, String),

@@ -54,6 +54,10 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
             return rights::owned(words, reassigns);
         }
     }
+    if words.take_all(&["DROP", "TABLESPACE"]) {
+        let (if_exists, name) = (words.take_all(&["IF", "EXISTS"]), words.name()?);
+        return words.is_done().then_some(Command::DropTablespace { name, if_exists });
+    }
     if words.take_all(&["SECURITY", "LABEL"]) {
         return label(words);
     }

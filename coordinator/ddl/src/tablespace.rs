@@ -1,0 +1,23 @@
+//! Statements that name a tablespace. Only the default one exists.
+
+use crate::{Context, done, skip_or};
+use proto::{Error, Result, SqlState};
+use service::Outcome;
+
+pub(crate) fn check_exists(name: &str) -> Result<()> {
+    match name {
+        "pg_default" => Ok(()),
+        _ => Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("tablespace \"{name}\" does not exist"))
+            .hint("To use another disk, run a data node on it.")),
+    }
+}
+
+/// # Errors
+/// `42501` for the default tablespace, and `42704` for any other unless it may be missing.
+pub fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Result<Outcome> {
+    let Err(missing) = check_exists(name) else {
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied for tablespace {name}")));
+    };
+    skip_or(session, if_exists, missing)?;
+    done("DROP TABLESPACE")
+}
