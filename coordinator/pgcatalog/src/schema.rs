@@ -135,6 +135,7 @@ fn catalog_type(name: &str) -> PgType {
         return ty.unlimited().clone();
     }
     match name {
+        "anyarray" => PgType::Array(Box::new(PgType::Text)),
         array if array.ends_with("[]") => PgType::Array(Box::new(catalog_type(&array[..array.len() - 2]))),
         _ => PgType::Text,
     }
