@@ -270,7 +270,7 @@ impl CatalogState {
         if let Some(hypertable) = &table.hypertable {
             if hypertable.partitioning_of(column).is_some() {
                 let text = format!("cannot drop column named in partition key: \"{}\"", of_table.name);
-                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text));
+                return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, text));
             }
             if hypertable.compression.iter().flat_map(Compression::columns).any(|other| other == column) {
                 let text = "cannot drop orderby or segmentby column from a hypertable with compression enabled";

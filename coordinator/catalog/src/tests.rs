@@ -170,7 +170,7 @@ fn refusals_speak_postgres_and_leave_no_trace() {
             "data node \"dn1\" still holds data for distributed hypertable \"conditions\"",
         ),
         (C::AddColumn { table, column: twice }, "42701", "column \"device\" of relation \"conditions\" already exists"),
-        (C::DropColumn { table, column: ColumnId(1) }, "0A000", "cannot drop column named in partition key: \"time\""),
+        (C::DropColumn { table, column: ColumnId(1) }, "42P16", "cannot drop column named in partition key: \"time\""),
         (
             C::DropColumn { table, column: ColumnId(3) },
             "0A000",

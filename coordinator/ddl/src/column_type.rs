@@ -244,7 +244,7 @@ fn check_column(table: &TableDef, column: &ColumnDef, ty: &PgType) -> Result<()>
     let Some(hypertable) = &table.hypertable else { return Ok(()) };
     let partitioning = hypertable.partitioning_of(column.id);
     if matches!(partitioning, Some(definitions::Partitioning::Hash(_))) {
-        return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "cannot change the type of a hash-partitioned column"));
+        return Err(Error::new(SqlState::new("TS101"), "cannot change the type of a hash-partitioned column"));
     }
     let same_axis = (is_whole(ty) && is_whole(&column.ty)) || (is_time(ty) && is_time(&column.ty));
     if partitioning.is_some() && !same_axis {

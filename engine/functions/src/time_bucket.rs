@@ -108,7 +108,7 @@ fn dates(call: &Call) -> Result<ArrayRef> {
         if let Width::Us(us) = width
             && us % DAY_US != 0
         {
-            let error = Error::new(SqlState::INVALID_PARAMETER_VALUE, "interval must not have sub-day precision");
+            let error = Error::new(SqlState::FEATURE_NOT_SUPPORTED, "interval must not have sub-day precision");
             return Err(raise(error));
         }
         let us = midnight(days.value(row)).ok_or_else(|| raise(range_error()))?;

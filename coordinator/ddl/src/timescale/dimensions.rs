@@ -74,7 +74,7 @@ pub(super) fn check_time_type(host: &mut Host<'_>, time: &ColumnDef) -> Result<(
             host.notice(Notice::warning(SqlState::new("01000"), message).hint("Use datatype TIMESTAMPTZ instead."));
             Ok(())
         }
-        _ => Err(Error::new(SqlState::new("42P16"), format!("invalid type for dimension \"{}\"", time.name))
+        _ => Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("invalid type for dimension \"{}\"", time.name))
             .hint("Use an integer, timestamp, date, or uuid type.")),
     }
 }

@@ -38,7 +38,8 @@ pub fn create(host: &mut Host<'_>, args: &Arguments, function: Function) -> Resu
         let hint = "You can migrate data by specifying 'migrate_data => true' when calling this function.";
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, text).hint(hint));
     }
-    let asked = Asked::of(args.text("time_column_name").unwrap_or_default());
+    let no_column = || Error::new(SqlState::INVALID_PARAMETER_VALUE, "partition column cannot be NULL");
+    let asked = Asked::of(args.text("time_column_name").ok_or_else(no_column)?);
     if asked.partitions.is_some() {
         let text = "cannot partition using a closed dimension on primary column";
         return Err(

@@ -50,6 +50,7 @@ impl NewHypertable {
             return Ok(None);
         }
         let options = TimescaleOptions::parse(own, ALLOWED)?;
+        options.flag(OptionKey::DefaultIndexes)?;
         if options.flag(OptionKey::Hypertable)? != Some(true) {
             return Err(Error::new(SqlState::UNDEFINED_COLUMN, "timescaledb options requires hypertable option")
                 .hint("Add \"timescaledb.hypertable\" to create a hypertable."));

@@ -140,10 +140,7 @@ pub fn boundary(argument: Option<&Argument>, ty: &PgType, context: &TimeContext)
     }
     let ago = |span: Span| before_now(span, ty, context);
     Ok(Some(match &argument.value {
-        Value::Interval(_) if is_integer => {
-            let message = "can only use an INTERVAL for TIMESTAMP, TIMESTAMPTZ, and DATE types";
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
-        }
+        Value::Interval(_) if is_integer => return Err(mismatch()),
         Value::Int(value) => *value,
         Value::Text(text) if is_integer => text.trim().parse().map_err(|_| mismatch())?,
         Value::Timestamp(us) if *given == PgType::Timestamp && *ty == PgType::Timestamptz => at_utc(*us, context),
