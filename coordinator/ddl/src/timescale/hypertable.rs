@@ -32,6 +32,7 @@ pub fn create(host: &mut Host<'_>, args: &Arguments, function: Function) -> Resu
         return already(host, args, &table, hypertable);
     }
     refuse_unserved(args)?;
+    args.text("associated_schema_name").map_or(Ok(()), |schema| check_chunk_schema(host, schema))?;
     let has_rows = !host.is_empty(&table);
     if has_rows && !args.bool("migrate_data", false) {
         let text = format!("table \"{}\" is not empty", table.name);
@@ -106,6 +107,15 @@ fn already(host: &mut Host<'_>, args: &Arguments, table: &TableDef, hypertable: 
     }
     host.notice(Notice::notice(format!("{message}, skipping")));
     Ok(vec![created(table, hypertable.id, false)])
+}
+
+/// Chunks can be read by their names, so to put them into a schema is to create relations there.
+fn check_chunk_schema(host: &mut Host<'_>, schema: &str) -> Result<()> {
+    let catalog = host.catalog();
+    if catalog.may_in_schema(host.session.current_user(), host.session.database(), schema, catalog::Right::Create) {
+        return Ok(());
+    }
+    Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, format!("permission denied to create chunks in schema {schema}")))
 }
 
 fn refuse_unserved(args: &Arguments) -> Result<()> {
