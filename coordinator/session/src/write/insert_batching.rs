@@ -112,11 +112,8 @@ pub async fn write(session: &mut Session) -> Result<()> {
     let Some(mut group) = session.group.take() else { return Ok(()) };
     let batch = group.rows.take(RowCoercion::new(&group.table, group.context).schema())?;
     let mut start = Start::from_here(session, group.table.keys.is_empty()).await?;
-    loop {
-        match super::insert::store(session, &group.table, batch.clone()).await {
-            Err(error) => start.again(session, error, false).await?,
-            Ok(_) => break,
-        }
+    while let Err(error) = super::insert::store(session, &group.table, batch.clone()).await {
+        start.again(session, error, false).await?;
     }
     refer(RowRules::of(session, &group.table, Some(&Event::INSERT)).await?.as_ref(), &batch)?;
     Box::pin(check_pending(session, false)).await
