@@ -13,7 +13,7 @@ use syntax::parse::procedure::{
     Block, Declaration, Expression, Preferred, Query, Step as Written, TypeName, parse_block,
 };
 use tree::Expr;
-use tree::program::{Raise, Range, Step, Target};
+use tree::program::{Raise, Step, Target};
 use types::PgType;
 
 pub(super) fn anonymous(block: &Block) -> Body {
