@@ -31,11 +31,14 @@ type Request = (HostCall, oneshot::Sender<Result<Answer>>);
 /// The memory for the results of stable routines that one statement keeps.
 const KNOWN_BYTES_MAX: usize = 4 << 20;
 
-/// What routines that are not volatile have returned, by oid, arguments, and the types of arguments and results. Within a statement they would return
+/// A routine's oid, its arguments, and the types of its arguments and results.
+type CallKey = (u32, Vec<ScalarValue>, Arc<[PgType]>);
+
+/// What routines that are not volatile have returned. Within a statement they would return
 /// the same again, unless a volatile call has changed a setting.
 #[derive(Default)]
 struct Known {
-    results: HashMap<(u32, Vec<ScalarValue>, Arc<[PgType]>), Vec<ArrayRef>>,
+    results: HashMap<CallKey, Vec<ArrayRef>>,
     bytes: usize,
 }
 
