@@ -1,6 +1,6 @@
 //! Queries. The fields of a [`Select`] are in the order of evaluation, and each step may read the columns of earlier ones.
 
-use crate::{Builtin, Call, ColumnRef, Expr, RelationName, StoredRelation};
+use crate::{Builtin, Call, ColumnRef, CteSpelling, Expr, JoinSpelling, RelationName, StoredRelation};
 use serde::{Deserialize, Serialize};
 use types::PgType;
 
@@ -81,6 +81,8 @@ pub struct Cte {
     pub recursive: bool,
     /// It is read more than once and must be computed once: it says MATERIALIZED, or might give other rows again.
     pub shared: bool,
+    #[serde(default)]
+    pub spelling: CteSpelling,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -205,6 +207,8 @@ pub struct Join {
     pub right: FromItem,
     /// `None` matches all rows.
     pub condition: Option<Expr>,
+    #[serde(default)]
+    pub spelling: Option<Box<JoinSpelling>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -249,6 +253,13 @@ pub enum Rows {
 impl Column {
     pub fn read(&self) -> Expr {
         Expr::new(self.ty.clone(), crate::ExprKind::Column(self.id))
+    }
+}
+
+impl FromItem {
+    /// A join that was not written as one.
+    pub fn join(kind: JoinKind, left: FromItem, right: FromItem, condition: Option<Expr>) -> FromItem {
+        FromItem::Join(Box::new(Join { kind, left, right, condition, spelling: None }))
     }
 }
 

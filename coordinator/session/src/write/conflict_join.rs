@@ -6,7 +6,7 @@ use binder::BoundWrite;
 use definitions::{ColumnDef, KeyDef, TableDef};
 use lowering::Evaluator;
 use proto::Result;
-use tree::{Builder, Case, Column, Expr, ExprKind, FromItem, Join, JoinKind, RelationName};
+use tree::{Builder, Case, Column, Expr, ExprKind, FromItem, JoinKind, RelationName};
 use types::PgType;
 
 /// The incoming rows and the stored ones, with the columns that computed keys store.
@@ -45,7 +45,7 @@ impl<'a> Sides<'a> {
             RelationName::Target(target.table),
             [&self.stored[..], &target.address].concat(),
         );
-        let from = FromItem::Join(Box::new(Join { kind: JoinKind::Inner, left, right, condition }));
+        let from = FromItem::join(JoinKind::Inner, left, right, condition);
         Ok(self.bound.query(self.builder.select(values, Some(from), None)))
     }
 }

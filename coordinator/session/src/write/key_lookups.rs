@@ -21,8 +21,7 @@ use proto::{ColumnId, Error, Result};
 use std::sync::Arc;
 use tree::signatures::common_type;
 use tree::{
-    Builder, Coercion, Column, Comparison, Expr, ExprKind, FromItem, Join, JoinKind, RelationName, Subquery,
-    SubqueryKind,
+    Builder, Coercion, Column, Comparison, Expr, ExprKind, FromItem, JoinKind, RelationName, Subquery, SubqueryKind,
 };
 use types::PgType;
 
@@ -196,7 +195,7 @@ impl Lookup {
         let (shown, keys) =
             (keys.iter().map(Column::read).collect(), FromItem::relation("n", RelationName::INCOMING, keys));
         if self.wanted == Wanted::Rows {
-            let join = FromItem::Join(Box::new(Join { kind: JoinKind::Inner, left: keys, right: table, condition }));
+            let join = FromItem::join(JoinKind::Inner, keys, table, condition);
             return Ok(BoundQuery::of(builder.select(values, Some(join), None)));
         }
         let query = builder.select(values, Some(table), condition);

@@ -9,7 +9,9 @@ use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, JoinConstraint, JoinOperator, TableAlias, TableFactor, TableSampleKind};
 use std::rc::Rc;
 use syntax::marks::{USING_ALIAS, is_rows_from};
-use tree::{Column, Comparison, Expr, FromItem, Join, JoinKind, RelationName, Rows, Select, Source};
+use tree::{
+    Column, Comparison, Expr, FromItem, Join, JoinKind, JoinSpelling, MergedColumn, RelationName, Rows, Select, Source,
+};
 use types::PgType;
 
 /// A part of a FROM, with its names.
@@ -26,7 +28,7 @@ impl Binder<'_> {
             let Item { from: right, names } = self.joins(item)?;
             self.level().namespace.extend(names)?;
             from = Some(match from {
-                Some(left) => FromItem::Join(Box::new(Join { kind: JoinKind::Inner, left, right, condition: None })),
+                Some(left) => FromItem::join(JoinKind::Inner, left, right, None),
                 None => right,
             });
         }
@@ -93,7 +95,8 @@ impl Binder<'_> {
             JoinConstraint::On(_) | JoinConstraint::None => Vec::new(),
         };
         let alias = keys.pop_if(|name| name.starts_with(USING_ALIAS)).map(|name| name[USING_ALIAS.len()..].to_owned());
-        let (merged, equalities) = self.merge(&left.names, &kind, &right.names, &keys)?;
+        let mut spelling = JoinSpelling { using_alias: alias.clone(), ..JoinSpelling::default() };
+        let (merged, equalities) = self.merge(&left.names, &kind, &right.names, &keys, &mut spelling)?;
         let mut names = left.names;
         names.extend(right.names)?;
         let mut condition = |binder: &mut Self, clause: &str, written: &ast::Expr| {
@@ -118,7 +121,8 @@ impl Binder<'_> {
         }
         names.columns.retain(|column| !keys.contains(&column.name));
         names.columns.splice(..0, merged);
-        Ok(Item { from: FromItem::Join(Box::new(Join { kind, left: left.from, right: right.from, condition })), names })
+        let join = Join { kind, left: left.from, right: right.from, condition, spelling: Some(Box::new(spelling)) };
+        Ok(Item { from: FromItem::Join(Box::new(join)), names })
     }
 
     /// As an extension, the rows of `kept` that have a partner in `other`, or those that have none.
@@ -141,18 +145,18 @@ impl Binder<'_> {
         let one_row = selection(Select { outputs, ..Select::default() });
         let one_row = self.in_level(crate::scope::Level::default(), |binder| Ok(binder.derived(one_row)))?;
         let right = FromItem::Source(Box::new(one_row));
-        let join = Join { kind: JoinKind::Inner, left: item.from, right, condition: Some(condition) };
-        Ok(Item { from: FromItem::Join(Box::new(join)), names: item.names })
+        Ok(Item { from: FromItem::join(JoinKind::Inner, item.from, right, Some(condition)), names: item.names })
     }
 
-    /// The columns of USING, and the conditions that both sides are equal in them. Of an inner or left join such a column is
-    /// the left one, so that a condition on it is one on a stored column.
+    /// The columns of USING, and the conditions that both sides are equal in them. An inner join takes the side
+    /// that needs no conversion, and else the left one.
     fn merge(
         &mut self,
         left: &Namespace,
         kind: &JoinKind,
         right: &Namespace,
         keys: &[String],
+        spelling: &mut JoinSpelling,
     ) -> Result<(Vec<Rc<NamedColumn>>, Vec<Expr>)> {
         let (mut merged, mut equalities) = (Vec::<Rc<NamedColumn>>::new(), Vec::new());
         for key in keys {
@@ -163,11 +167,19 @@ impl Binder<'_> {
             let (a, b) = (join_key(left, "left", key)?, join_key(right, "right", key)?);
             let ty = common_of("JOIN/USING", &[&a.ty, &b.ty])?;
             equalities.push(self.compare(a.clone(), Comparison::Eq, b.clone())?);
-            let value = match kind {
-                JoinKind::Full => self.call_by_name("coalesce", vec![a, b])?,
-                JoinKind::Right => self.convert(b, &ty)?,
-                _ => self.convert(a, &ty)?,
+            let sides = match kind {
+                JoinKind::Full => [true, true],
+                JoinKind::Right => [false, true],
+                JoinKind::Inner if !a.ty.same_as(&ty) && b.ty.same_as(&ty) => [false, true],
+                _ => [true, false],
             };
+            let value = match sides {
+                [true, true] => self.call_by_name("coalesce", vec![a, b])?,
+                [true, false] => self.convert(a, &ty)?,
+                [false, _] => self.convert(b, &ty)?,
+            };
+            let computed = value.as_column().is_none().then(|| value.ty.clone());
+            spelling.using.push(MergedColumn { name: key.clone(), sides, computed });
             merged.push(Rc::new(NamedColumn::new(key.clone(), value)));
         }
         Ok((merged, equalities))
@@ -375,9 +387,14 @@ fn join_key(names: &Namespace, side: &str, key: &str) -> Result<Expr> {
 }
 
 /// `(a JOIN b) AS j` hides the names `a` and `b`.
-fn aliased_join(item: Item, alias: &TableAlias) -> Result<Item> {
+fn aliased_join(mut item: Item, alias: &TableAlias) -> Result<Item> {
     let shown = item.names.columns.iter().filter(|column| !column.hidden).collect::<Vec<_>>();
     let mut aliases = column_aliases("join expression", Some(alias), shown.len())?;
+    if let FromItem::Join(join) = &mut item.from {
+        let spelling = join.spelling.get_or_insert_default();
+        spelling.alias = Some(folded(&alias.name));
+        spelling.renamed = shown.iter().map(|own| own.name.clone()).zip(aliases.clone()).collect();
+    }
     let renamed = |own: &Rc<NamedColumn>| {
         Rc::new(NamedColumn::new(aliases.next().unwrap_or_else(|| own.name.clone()), own.value.clone()))
     };

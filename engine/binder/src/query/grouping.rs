@@ -9,7 +9,7 @@ use proto::{Error, Result, SqlState};
 use sqlparser::ast::{self, Expr as Written, GroupByExpr};
 use std::collections::HashSet;
 use syntax::marks::DISTINCT_SETS;
-use tree::{ColumnRef, Computed, Expr, ExprKind, FromItem, Grouping, Join, JoinKind, Rows, Select, Source};
+use tree::{ColumnRef, Computed, Expr, ExprKind, FromItem, Grouping, JoinKind, Rows, Select, Source};
 
 /// PostgreSQL's limits.
 const SETS_MAX: usize = 4096;
@@ -244,7 +244,7 @@ impl Binder<'_> {
                 (calls[0].call.function.label().to_owned(), Rows::Functions { calls, ordinality: false });
             let right = FromItem::Source(Box::new(Source { name, rows, columns, presence: None }));
             select.from = Some(match select.from.take() {
-                Some(left) => FromItem::Join(Box::new(Join { kind: JoinKind::Inner, left, right, condition: None })),
+                Some(left) => FromItem::join(JoinKind::Inner, left, right, None),
                 None => right,
             });
         }

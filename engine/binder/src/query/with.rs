@@ -88,7 +88,11 @@ impl Binder<'_> {
             is_pending: false,
             hidden_count: 0,
         });
-        Ok(Cte { id, name, query, recursive, shared: false })
+        let spelling = tree::CteSpelling {
+            columns: written.alias.columns.iter().map(|column| folded(&column.name)).collect(),
+            materialized: written.materialized.as_ref().map(|word| *word == CteAsMaterialized::Materialized),
+        };
+        Ok(Cte { id, name, query, recursive, shared: false, spelling })
     }
 
     fn recursive(&mut self, name: &str, id: CteRef, written: &ast::Cte) -> Result<Query> {

@@ -7,7 +7,7 @@ use crate::{Binder, errors};
 use proto::Result;
 use sqlparser::ast::{self, FromTable, UpdateTableFromKind};
 use std::convert::Infallible;
-use tree::{Action, Change, Column, Expr, FromItem, Join, JoinKind, RelationName, Right, Rows, Select, Source, Write};
+use tree::{Action, Change, Column, Expr, FromItem, JoinKind, RelationName, Right, Rows, Select, Source, Write};
 
 /// The clauses of either statement.
 struct Clauses<'a> {
@@ -78,7 +78,7 @@ impl Binder<'_> {
         let is_joined = others.is_some();
         if let Some(mut right) = others {
             self.keep_presences_read(&mut right);
-            from = FromItem::Join(Box::new(Join { kind: JoinKind::Inner, left: from, right, condition: None }));
+            from = FromItem::join(JoinKind::Inner, from, right, None);
         }
         conditions.extend(filter);
         let filter = (!conditions.is_empty()).then(|| Expr::all(conditions));

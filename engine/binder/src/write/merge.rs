@@ -8,7 +8,7 @@ use crate::scope::Clause;
 use crate::{Binder, errors};
 use proto::{Error, Result};
 use sqlparser::ast::{self, MergeClauseKind, MergeInsertKind, MergeUpdateKind};
-use tree::{Action, Expr, FromItem, Join, JoinKind, Merge, MergeAction, MergeClause, Right, Test, Volatility, Write};
+use tree::{Action, Expr, FromItem, JoinKind, Merge, MergeAction, MergeClause, Right, Test, Volatility, Write};
 
 impl Binder<'_> {
     pub(super) fn merge_into(&mut self, written: &ast::Merge) -> Result<Write> {
@@ -35,8 +35,7 @@ impl Binder<'_> {
         }
         self.keep_presences_read(&mut source);
         let kind = if written.clauses.iter().all(is_matched) { JoinKind::Inner } else { JoinKind::Left };
-        let from =
-            FromItem::Join(Box::new(Join { kind, left: source, right: target.bound.source(), condition: Some(on) }));
+        let from = FromItem::join(kind, source, target.bound.source(), Some(on));
         let action = Action::Merge(Box::new(Merge { from, clauses }));
         Ok(Write { with: Vec::new(), target: target.bound, action, returning: None })
     }

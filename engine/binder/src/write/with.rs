@@ -99,7 +99,7 @@ impl Binder<'_> {
                 }
             };
             let query = self.all_of(&name, Rows::Relation(RelationName::Rows(parts.len() as u32)), &columns)?;
-            earlier.push(Cte { id, name, query, recursive: false, shared: false });
+            earlier.push(Cte { id, name, query, recursive: false, shared: false, spelling: Default::default() });
             parts.push(part);
         }
         parts.push(match writing(&last) {

@@ -128,6 +128,7 @@ impl Printer<'_> {
     pub(super) fn count(&mut self, count: &Expr) -> String {
         match as_written(count) {
             Expr { kind: ExprKind::Constant(Constant::Integer(count @ 0..)), .. } => count.to_string(),
+            count if count.ty == PgType::Interval => self.operand(count, Precedence::Value),
             count => self.operand(count, Precedence::Name),
         }
     }

@@ -1,5 +1,6 @@
 //! FROM. Each source gets a name that no other one in its query, or in those around it, has. Its columns are always qualified.
 
+use super::join_names::{Layout, Slot};
 use super::{NamedRelation, Printer, Text, quote_ident, unique};
 use crate::{ColumnRef, FromItem, Join, JoinKind, Query, RelationName, Rows, SetCall, Source, StoredRelation};
 use std::collections::HashSet;
@@ -21,29 +22,58 @@ impl Printer<'_> {
         }
     }
 
-    /// The items of a list are joins without a condition, from the left.
-    pub(super) fn from(&mut self, from: &FromItem) -> String {
+    /// The items of a list are joins without a condition, from the left. Also returns the columns that need no qualifier.
+    pub(super) fn from(&mut self, from: &FromItem) -> (String, Vec<Slot>) {
         let beside = from.sources().into_iter().flat_map(|source| &source.columns).map(|column| column.id).collect();
-        let (mut first, mut others) = (from, Vec::new());
-        while let FromItem::Join(join) = first
-            && (&join.kind, &join.condition) == (&JoinKind::Inner, &None)
+        let layout = Layout::of(from, &|source| self.layout(source));
+        let (mut first, mut others) = ((from, layout.as_ref()), Vec::new());
+        while let (FromItem::Join(join), layout) = first
+            && (&join.kind, &join.condition, &join.spelling) == (&JoinKind::Inner, &None, &None)
         {
-            others.push(&join.right);
-            first = &join.left;
+            others.push((&join.right, side(layout, 1)));
+            first = (&join.left, side(layout, 0));
         }
-        let items = [first].into_iter().chain(others.into_iter().rev()).map(|item| self.joins(item, &beside, false));
-        items.collect::<Vec<_>>().join(&format!(",{}", self.line(4)))
+        let items = [first].into_iter().chain(others.into_iter().rev());
+        let items = items.map(|(item, layout)| self.joins(item, layout, &beside, false)).collect::<Vec<_>>();
+        let computed = layout.into_iter().flat_map(|layout| layout.columns).filter(|slot| slot.computed.is_some());
+        (items.join(&format!(",{}", self.line(4))), computed.collect())
+    }
+
+    /// `None` unless all columns of the source are known.
+    fn layout(&self, source: &Source) -> Option<Layout> {
+        match &source.rows {
+            Rows::Stored { relation: StoredRelation::Id { id, columns }, .. } => {
+                let slots = self.names.relation(*id)?.columns.into_iter().map(|(id, name)| {
+                    Slot::new(name, columns.iter().position(|read| *read == id).map(|at| source.columns[at].id))
+                });
+                let slots = slots.collect::<Vec<_>>();
+                let read_count = slots.iter().filter(|slot| !slot.reads.is_empty()).count();
+                (read_count == columns.len()).then(|| Layout::of_source(slots, false))
+            }
+            Rows::Stored { .. } | Rows::Relation(_) => None,
+            Rows::Functions { .. } if source.columns.iter().any(|column| column.ty.has_fields()) => None,
+            Rows::Query(_) | Rows::Cte(_) | Rows::Functions { .. } => {
+                let named = unique_names(source, false).into_iter().zip(&source.columns);
+                Some(Layout::of_source(named.map(|(name, column)| Slot::new(name, Some(column.id))).collect(), true))
+            }
+        }
     }
 
     /// `beside` has the columns of the whole FROM, which only a lateral item may read.
-    fn joins(&mut self, item: &FromItem, beside: &HashSet<ColumnRef>, is_right: bool) -> String {
-        let Join { kind, left, right, condition } = match item {
+    fn joins(
+        &mut self,
+        item: &FromItem,
+        layout: Option<&Layout>,
+        beside: &HashSet<ColumnRef>,
+        is_right: bool,
+    ) -> String {
+        let Join { kind, left, right, condition, spelling } = match item {
             FromItem::Source(source) => {
                 let mut is_lateral = false;
                 for expr in item.expressions() {
                     expr.visit(&mut |part| is_lateral |= part.as_column().is_some_and(|id| beside.contains(&id)));
                 }
-                return if is_lateral { "LATERAL " } else { "" }.to_owned() + &self.source(source);
+                return if is_lateral { "LATERAL " } else { "" }.to_owned() + &self.source(source, layout);
             }
             FromItem::Join(join) => &**join,
         };
@@ -55,25 +85,54 @@ impl Printer<'_> {
             (JoinKind::Full, _) => "FULL JOIN",
             (JoinKind::AsOf(_), _) => "ASOF JOIN",
         };
-        let (left, right) = (self.joins(left, beside, false), self.joins(right, beside, true));
+        let left = self.joins(left, side(layout, 0), beside, false);
+        let right = self.joins(right, side(layout, 1), beside, true);
         let mut sql = format!("{left}{}{word} {right}", self.line(5));
         if let JoinKind::AsOf(nearest) = kind {
             sql += &format!(" MATCH_CONDITION ({})", self.text(nearest).sql);
         }
         match (kind, condition) {
+            _ if let Some(layout) = layout.filter(|layout| layout.merged_count > 0) => {
+                sql += &format!(" USING ({})", listed(&layout.columns[..layout.merged_count]));
+                if let Some(alias) = spelling.as_ref().and_then(|spelling| spelling.using_alias.as_ref()) {
+                    sql += &format!(" AS {}", quote_ident(&unique(alias, &mut self.aliases)));
+                }
+            }
             (_, Some(condition)) if self.pretty => sql += &format!(" ON {}", self.whole(condition)),
             (_, Some(condition)) => sql += &format!(" ON ({})", self.whole(condition)),
             (JoinKind::Inner | JoinKind::AsOf(_), None) => {}
-            (_, None) => sql += " ON true",
+            (_, None) => sql += " ON TRUE",
         }
-        // The parser would take both parentheses before VALUES for those of a query.
-        if is_right || !(self.pretty || sql.starts_with("( VALUES")) { format!("({sql})") } else { sql }
+        if let Some(layout) = layout
+            && let Some(alias) = &layout.alias
+        {
+            let alias = unique(alias, &mut self.aliases);
+            return format!("({sql}) {}", self.renamed(&alias, layout));
+        }
+        if is_right || !self.pretty { format!("({sql})") } else { sql }
     }
 
-    fn source(&mut self, source: &Source) -> String {
+    /// Gives the columns their names under the alias, and returns the alias as it is written.
+    fn renamed(&mut self, alias: &str, layout: &Layout) -> String {
+        let mut fields = Vec::new();
+        for slot in &layout.columns {
+            if let [id] = slot.reads[..] {
+                let sql = format!("{}.{}", quote_ident(alias), quote_ident(slot.name()));
+                self.columns.insert(id, Text::name(sql.clone()));
+                fields.push(sql);
+            }
+        }
+        self.rows.insert(fields, format!("{}.*", quote_ident(alias)));
+        if layout.is_renamed() { format!("{}({})", as_alias(alias), listed(&layout.columns)) } else { as_alias(alias) }
+    }
+
+    fn source(&mut self, source: &Source, layout: Option<&Layout>) -> String {
         if let Some((relation, columns)) = self.relation(source) {
             let has_alias = !matches!(source.rows, Rows::Stored { has_alias: false, .. });
             let alias = unique(if has_alias { &source.name } else { &relation.name }, &mut self.aliases);
+            if let Some(layout) = layout.filter(|layout| layout.is_renamed()) {
+                return format!("{} {}", relation.sql, self.renamed(&alias, layout));
+            }
             self.name_columns(source, &alias, &columns, false);
             return if alias == relation.name {
                 relation.sql
@@ -169,6 +228,14 @@ impl Printer<'_> {
         }
         self.rows.insert(qualified, format!("{alias}.*"));
     }
+}
+
+fn side(layout: Option<&Layout>, side: usize) -> Option<&Layout> {
+    layout.map(|layout| &layout.sides[side])
+}
+
+fn listed(columns: &[Slot]) -> String {
+    columns.iter().map(|slot| quote_ident(slot.name())).collect::<Vec<_>>().join(", ")
 }
 
 fn unique_names(source: &Source, shows_fields: bool) -> Vec<String> {

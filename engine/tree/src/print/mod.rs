@@ -3,12 +3,13 @@
 //! The text is spelled as PostgreSQL's `pg_get_expr` and `pg_get_viewdef` spell it, or near that. It has the names that objects
 //! have now, and each constant has its type, so that it means the same in every session with the same search path.
 //!
-//! `expr` has expressions, `calls` functions, aggregates and windows, `query` the clauses of a query, `from` its sources, and
-//! `words` identifiers, constants and types.
+//! `expr` has expressions, `calls` functions, aggregates and windows, `query` the clauses of a query, `from` its sources,
+//! `join_names` the names that their columns need, and `words` identifiers, constants and types.
 
 mod calls;
 mod expr;
 mod from;
+mod join_names;
 mod query;
 mod words;
 

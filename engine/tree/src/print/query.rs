@@ -49,17 +49,28 @@ impl Printer<'_> {
         let mut ctes = Vec::new();
         for cte in &query.with {
             let name = unique(&cte.name, &mut self.relation_names);
-            let columns = cte.query.columns.iter().map(|column| column.name.clone()).collect();
-            self.ctes.insert(cte.id, (name.clone(), columns));
-            let (materialized, rows) = (if cte.shared { "MATERIALIZED " } else { "" }, self.query(&cte.query));
-            ctes.push(format!("{} AS {materialized}({}{rows}{})", quote_ident(&name), self.line(9), self.line(8)));
+            let listed = &cte.spelling.columns;
+            let others = cte.query.columns.iter().skip(listed.len()).map(|column| &column.name);
+            self.ctes.insert(cte.id, (name.clone(), listed.iter().chain(others).cloned().collect()));
+            let mut head = quote_ident(&name);
+            if !listed.is_empty() {
+                head += &format!("({})", listed.iter().map(|name| quote_ident(name)).collect::<Vec<_>>().join(", "));
+            }
+            let materialized = match cte.spelling.materialized.or(cte.shared.then_some(true)) {
+                Some(true) => "MATERIALIZED ",
+                Some(false) => "NOT MATERIALIZED ",
+                None => "",
+            };
+            let rows = self.query(&cte.query);
+            ctes.push(format!("{head} AS {materialized}({}{rows}{})", self.line(9), self.line(8)));
         }
         let recursive = if query.with.iter().any(|cte| cte.recursive) { "RECURSIVE " } else { "" };
         format!("WITH {recursive}{}{}", ctes.join(", "), self.line(1))
     }
 
     fn values(&mut self, rows: &[Vec<Expr>], shown: &[Column]) -> String {
-        let rows = rows.iter().map(|row| format!("({})", self.list(row))).collect::<Vec<_>>().join(", ");
+        let cells = |row: &Vec<Expr>| row.iter().map(|cell| self.whole(cell)).collect::<Vec<_>>().join(",");
+        let rows = format!("({})", rows.iter().map(cells).collect::<Vec<_>>().join("), ("));
         if shown.iter().zip(1..).all(|(column, number)| column.name == format!("column{number}")) {
             return format!("VALUES {rows}");
         }
@@ -69,6 +80,9 @@ impl Printer<'_> {
 
     fn set_operation(&mut self, operation: &SetOperation, shown: &[Column]) -> String {
         let SetOperation { operator, all, left, right } = operation;
+        // Each branch of a view has the names of the view.
+        let of_right =
+            if self.depth == 1 && !matches!(right.body, Body::Values(_)) { shown } else { &right.columns[..] };
         let mut side = |side: &Query, shown: &[Column], is_first: bool| {
             let has_clauses =
                 side.with.len() + side.order_by.len() > 0 || side.limit.is_some() || side.offset.is_some();
@@ -79,7 +93,7 @@ impl Printer<'_> {
             let sql = self.named_query(side, shown);
             if is_bare && !has_clauses { sql } else { format!("( {sql})") }
         };
-        let (left, right) = (side(left, shown, true), side(right, &right.columns, false));
+        let (left, right) = (side(left, shown, true), side(right, of_right, false));
         let word = match operator {
             SetOperator::Union => "UNION",
             SetOperator::Intersect => "INTERSECT",
@@ -89,9 +103,14 @@ impl Printer<'_> {
     }
 
     fn select(&mut self, select: &Select, shown: &[Column]) -> String {
-        let mut clauses = String::new();
+        let (mut clauses, mut merged) = (String::new(), Vec::new());
         if let Some(from) = &select.from {
-            clauses += &format!("{}FROM {}", self.line(3), self.from(from));
+            let (sql, computed) = self.from(from);
+            clauses += &format!("{}FROM {sql}", self.line(3));
+            // Under DISTINCT, the keys of ORDER BY must be spelled like the items.
+            if select.distinct == Distinct::No {
+                merged = computed;
+            }
         }
         if let Some(filter) = &select.filter {
             clauses += &format!("{}WHERE {}", self.line(2), self.whole(filter));
@@ -115,7 +134,13 @@ impl Printer<'_> {
                 format!(" DISTINCT ON ({})", keys.join(", "))
             }
         };
-        let items = outputs.iter().zip(shown).map(|(output, column)| self.item(&output.value, &column.name));
+        let items = outputs.iter().zip(shown).map(|(output, column)| {
+            match merged.iter().find(|slot| slot.computes(&output.value)) {
+                Some(slot) if slot.name() == column.name => quote_ident(&column.name),
+                Some(slot) => format!("{} AS {}", quote_ident(slot.name()), quote_ident(&column.name)),
+                None => self.item(&output.value, &column.name),
+            }
+        });
         let items = items.collect::<Vec<_>>().join(&format!(",{}", self.line(4)));
         format!("SELECT{distinct} {items}{clauses}")
     }
