@@ -94,7 +94,7 @@ pub async fn comment(
             }
         }
         CommentObject::Index => {
-            let (catalog, name) = (session.catalog().await, object_name(name));
+            let name = object_name(name);
             index::store_defaults_beside(session, &name).await?;
             let catalog = session.catalog().await;
             let Some(table) = index::table_with(session, &catalog, &name) else {
