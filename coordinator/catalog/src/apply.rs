@@ -238,6 +238,12 @@ impl CatalogState {
         for relation in relations {
             self.set_schema_name(relation, to)?;
         }
+        let hypertables = self.tables().filter(|table| table.database == database && table.hypertable.is_some());
+        for id in hypertables.map(|table| table.id).collect::<Vec<_>>() {
+            let own = self.edit_hypertable(id)?;
+            let schemas = own.integer_now.iter_mut().map(|(schema, _)| schema).chain([&mut own.chunk_schema]);
+            schemas.filter(|schema| schema.as_str() == name).for_each(|schema| to.clone_into(schema));
+        }
         let enums = Arc::make_mut(&mut self.enums).values_mut();
         for own in enums.filter(|own| own.database == database && own.schema == name) {
             to.clone_into(&mut Arc::make_mut(own).schema);
