@@ -21,7 +21,11 @@ pub struct ViewDef {
     pub columns: Vec<ColumnDef>,
     /// `security_barrier`: a reader's conditions see only the rows that it shows.
     pub is_barrier: bool,
+    /// `security_invoker`: it reads with the rights of the current role.
+    pub is_invoker: bool,
     pub check_option: Option<CheckOption>,
+    /// The options that were set, as `name=value`. Only the catalogs read them.
+    pub options: Vec<String>,
     pub comment: Option<String>,
 }
 
@@ -37,6 +41,9 @@ struct AnyView {
     columns: Vec<ColumnDef>,
     #[serde(default)]
     is_barrier: bool,
+    #[serde(default)]
+    is_invoker: bool,
+    options: Option<Vec<String>>,
     check_option: Option<CheckOption>,
     comment: Option<String>,
     #[serde(default)]
@@ -53,6 +60,37 @@ impl From<AnyView> for ViewDef {
         let AnyView { id, database, schema, name, owner, query, columns, is_barrier, check_option, comment, .. } = view;
         let text = UnboundQuery { sql: view.sql, bound: view.bound, reads: view.reads, reading: view.reading };
         let query = query.unwrap_or_else(|| ViewQuery::of_text(text));
-        ViewDef { id, database, schema, name, owner, query, columns, is_barrier, check_option, comment }
+        let options = view.options.unwrap_or_else(|| {
+            let check = check_option.map(|option| match option {
+                CheckOption::Local => "check_option=local",
+                CheckOption::Cascaded => "check_option=cascaded",
+            });
+            is_barrier.then_some("security_barrier=true").into_iter().chain(check).map(str::to_owned).collect()
+        });
+        let is_invoker = view.is_invoker;
+        ViewDef {
+            id,
+            database,
+            schema,
+            name,
+            owner,
+            query,
+            columns,
+            is_barrier,
+            is_invoker,
+            check_option,
+            options,
+            comment,
+        }
+    }
+}
+
+impl<'a> crate::Relation<'a> {
+    /// The role with whose rights a view reads its relations. `None` is the current role, even below another view.
+    pub fn definer(self) -> Option<&'a str> {
+        match self {
+            crate::Relation::View(view) if view.is_invoker => None,
+            other => Some(other.owner()),
+        }
     }
 }

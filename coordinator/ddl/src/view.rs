@@ -65,10 +65,15 @@ pub async fn define(session: &mut dyn Context, create: &CreateView) -> Result<Ta
         query,
         columns,
         is_barrier: false,
+        is_invoker: false,
+        options: Vec::new(),
         check_option: None,
         comment: None,
     };
     set_options(&mut view, &written_options(&create.options))?;
+    if view.is_invoker && create.materialized {
+        return Err(Error::unsupported("security_invoker for a continuous aggregate"));
+    }
     session.change(if replaces { CatalogChange::ReplaceView(view) } else { CatalogChange::CreateView(view) }).await?;
     Ok(id)
 }
@@ -91,18 +96,19 @@ fn written_options(options: &CreateTableOptions) -> Vec<(String, Option<String>)
 /// An option without a value is reset.
 ///
 /// # Errors
-/// For other options: a view reads with the rights of its owner.
+/// `22023` for an unknown option or an invalid value.
 fn set_options(view: &mut ViewDef, options: &[(String, Option<String>)]) -> Result<()> {
     let invalid = |text: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, text);
     for (name, value) in options {
         let value = value.as_deref().map(|value| value.trim_matches('\'').to_lowercase());
+        let switch = || match value.as_deref() {
+            Some("true" | "t" | "yes" | "y" | "on" | "1") => Ok(true),
+            Some("false" | "f" | "no" | "n" | "off" | "0") | None => Ok(false),
+            Some(other) => Err(invalid(format!("invalid value for boolean option \"{name}\": {other}"))),
+        };
         match (name.as_str(), value.as_deref()) {
-            ("security_barrier", value) => view.is_barrier = value.is_some_and(is_on),
-            ("security_invoker", value) if !value.is_some_and(is_on) => {}
-            ("security_invoker", _) => {
-                return Err(Error::unsupported(format!("the option {name} of a view"))
-                    .hint("Use a function in sql, which runs with the privileges of its caller."));
-            }
+            ("security_barrier", _) => view.is_barrier = switch()?,
+            ("security_invoker", _) => view.is_invoker = switch()?,
             ("check_option", Some("local")) => view.check_option = Some(CheckOption::Local),
             ("check_option", Some("cascaded")) => view.check_option = Some(CheckOption::Cascaded),
             ("check_option", Some(other)) if is_on(other) => {
@@ -111,6 +117,9 @@ fn set_options(view: &mut ViewDef, options: &[(String, Option<String>)]) -> Resu
             ("check_option", _) => view.check_option = None,
             _ => return Err(invalid(format!("unrecognized parameter \"{name}\""))),
         }
+        view.options.retain(|option| option.split('=').next() != Some(name.as_str()));
+        let kept = value.filter(|_| name != "check_option" || view.check_option.is_some());
+        view.options.extend(kept.map(|value| format!("{name}={value}")));
     }
     if view.check_option.is_some()
         && let Err(kind) = view.query.bound()?.as_simple()

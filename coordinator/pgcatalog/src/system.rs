@@ -24,7 +24,8 @@ pub struct Schema {
 #[derive(Debug, Clone, PartialEq)]
 pub struct View {
     pub oid: u32,
-    pub is_barrier: bool,
+    /// As `reloptions` shows them.
+    pub options: Vec<String>,
     /// `local` or `cascaded`.
     pub check_option: Option<&'static str>,
     pub schema: String,

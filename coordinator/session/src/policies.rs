@@ -80,8 +80,8 @@ impl<'a> Policies<'a> {
 }
 
 /// # Errors
-/// `42P17` when what the role sees of the relation depends on itself.
-pub(super) fn check_not_circular(catalog: &CatalogState, relation: TableId, role: &str) -> Result<()> {
+/// `42P17` when what the role sees of the relation depends on itself. `user` is the current role.
+pub(super) fn check_not_circular(catalog: &CatalogState, relation: TableId, role: &str, user: &str) -> Result<()> {
     let (mut waiting, mut seen) = (vec![(relation, role)], Vec::new());
     while let Some((id, reader)) = waiting.pop() {
         if seen.contains(&(id, reader)) {
@@ -95,7 +95,8 @@ pub(super) fn check_not_circular(catalog: &CatalogState, relation: TableId, role
         seen.push((id, reader));
         match catalog.relation_by_id(id) {
             Some(Relation::View(view)) => {
-                waiting.extend(view.query.reads().into_iter().map(|read| (read, view.owner.as_str())))
+                let reader = Relation::View(view).definer().unwrap_or(user);
+                waiting.extend(view.query.reads().into_iter().map(|read| (read, reader)));
             }
             Some(Relation::Table(table)) => {
                 let Some(policies) = Policies::applying(catalog, table, reader) else { continue };

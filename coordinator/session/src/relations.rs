@@ -1,7 +1,8 @@
 //! Names to relations, as one statement sees them: tables and views of the session's database along its search path,
 //! then the system's own relations, read as rows.
 //!
-//! A stored definition names its relations by id. What a view reads is read with the rights of the view's owner.
+//! A stored definition names its relations by id. What a view reads is read with the rights of the view's owner, unless
+//! it has `security_invoker`.
 
 use super::host::StatementHost;
 use catalog::search_path::find;
@@ -146,8 +147,8 @@ impl StatementRelations {
             Reader::Session => (None, false),
             // The partials of a continuous aggregate are of all rows of its source.
             Reader::OwnerOf(view) => {
-                let owner = self.catalog.relation_by_id(view)?.owner().to_owned();
-                (Some(owner), self.catalog.aggregates().get(&view).is_some_and(|own| own.source == found.id()))
+                let owner = self.catalog.relation_by_id(view)?.definer().map(str::to_owned);
+                (owner, self.catalog.aggregates().get(&view).is_some_and(|own| own.source == found.id()))
             }
             Reader::System => return Some(self.opened(found)),
         };
@@ -249,7 +250,7 @@ impl Relations for StatementRelations {
             }
             (None, RelationName::System { schema, name, reader }) => {
                 let view = if let Reader::OwnerOf(view) = reader { self.catalog.relation_by_id(*view) } else { None };
-                pgcatalog::relation(Some(schema), name, view.map(|view| view.owner()), &self.host.catalogs)
+                pgcatalog::relation(Some(schema), name, view.and_then(Found::definer), &self.host.catalogs)
             }
             (None, _) => None,
         }

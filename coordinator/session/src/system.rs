@@ -112,7 +112,7 @@ impl SystemCatalog for System {
                 .get(&view.id)
                 .map(|aggregate| (Arc::clone(aggregate), Arc::clone(self.catalog.partials_of(aggregate)))),
             reads: view.query.reads().into_iter().collect(),
-            is_barrier: view.is_barrier,
+            options: view.options.clone(),
             check_option: view
                 .check_option
                 .map(|option| if option == tree::CheckOption::Local { "local" } else { "cascaded" }),

@@ -30,7 +30,7 @@ pub enum RelationName {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Reader {
     Session,
-    /// The owner of this view or materialized view.
+    /// The owner of this view or materialized view, or the current role if the view has `security_invoker`.
     OwnerOf(TableId),
     /// Nobody's: the server itself reads all rows, for example to check a constraint.
     System,

@@ -84,13 +84,7 @@ fn class_rows(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let (schema_oids, roles) = (Names::schemas(catalog), Names::roles(catalog));
     let is_wanted = |class: &Class| fill.wants_oid("oid", class.oid) && fill.wants_name("relname", &class.name);
     let view_options =
-        catalog.views().into_iter().filter(|view| view.is_barrier || view.check_option.is_some()).map(|view| {
-            let barrier = view.is_barrier.then(|| "security_barrier=true".to_owned());
-            (
-                view.oid,
-                barrier.into_iter().chain(view.check_option.map(|option| format!("check_option={option}"))).collect(),
-            )
-        });
+        catalog.views().into_iter().filter(|view| !view.options.is_empty()).map(|view| (view.oid, view.options));
     let view_options = view_options.collect::<Vec<(u32, Vec<String>)>>();
     let rows = classes(catalog).into_iter().filter(is_wanted).map(|class| {
         let columns = match &class.what {

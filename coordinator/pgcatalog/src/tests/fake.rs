@@ -139,7 +139,7 @@ impl SystemCatalog for Tutorial {
 
     fn views(&self) -> Vec<View> {
         vec![View {
-            is_barrier: false,
+            options: Vec::new(),
             check_option: None,
             continuous: None,
             reads: Vec::new(),

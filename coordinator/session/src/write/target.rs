@@ -189,7 +189,7 @@ impl Target {
     fn role_name<'a>(&self, user: &'a str, catalog: &'a CatalogState) -> Option<&'a str> {
         match self.reader {
             Reader::System => None,
-            Reader::OwnerOf(view) if let Some(view) = catalog.relation_by_id(view) => Some(view.owner()),
+            Reader::OwnerOf(view) if let Some(view) = catalog.relation_by_id(view) => view.definer().or(Some(user)),
             _ => Some(user),
         }
     }
@@ -217,7 +217,7 @@ impl Target {
             if !self.needs.iter().all(|(privilege, _)| catalog.may(role, view.id(), *privilege)) {
                 return Err(catalog.denied(Securable::Relation(view.id())));
             }
-            role = view.owner();
+            role = view.definer().unwrap_or(session.current_user());
         }
         let id = self.table.id;
         match self.needs.iter().all(|(privilege, columns)| catalog.may_with_columns(role, id, *privilege, columns)) {
