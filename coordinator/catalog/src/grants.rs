@@ -176,8 +176,13 @@ impl CatalogState {
         if self.acts_as(role, owner) {
             return true;
         }
-        let held = self.inherited(role);
-        self.grants(object).allow(&held, privilege, column)
+        let database = match object {
+            Securable::Relation(id) => self.relation_by_id(id).map(|found| found.place().0),
+            Securable::Function(oid) => self.functions.get(&oid).map(|function| function.database.as_str()),
+        };
+        let held = self.inherited_in(role, database.unwrap_or_default());
+        held.iter().any(|role| role == owner)
+            || self.grants(object).allow(&held, privilege, column)
             || held.iter().any(|role| match role.as_str() {
                 "pg_read_all_data" => privilege == Privilege::Select,
                 "pg_write_all_data" => matches!(privilege, Privilege::Insert | Privilege::Update | Privilege::Delete),

@@ -81,12 +81,22 @@ pub(super) fn predefined_role(name: &str) -> Option<&'static Arc<Role>> {
 }
 
 impl CatalogState {
+    /// As [`CatalogState::inherited`], with [`DATABASE_OWNER`] for those who inherit from the owner of this database.
+    pub fn inherited_in(&self, role: &str, database: &str) -> Vec<String> {
+        let mut held = self.inherited(role);
+        let owner = self.databases.get(database).and_then(|database| self.roles.get(&database.owner));
+        if owner.is_some_and(|owner| owner.inherit && held.contains(&owner.name)) {
+            held.push(DATABASE_OWNER.to_owned());
+        }
+        held
+    }
+
     fn holds(&self, role: &str, owner: &str, database: &str, rights: Option<&Rights>, wanted: Right) -> bool {
         let Some(rights) = rights else { return true };
         if rights.contains(&(Grantee::Public, wanted)) || self.role(role).is_ok_and(|role| role.superuser) {
             return true;
         }
-        let held = self.inherited(role);
+        let held = self.inherited_in(role, database);
         self.is_owner(&held, owner, database)
             || held.iter().any(|role| rights.contains(&(Grantee::Role(role.clone()), wanted)))
     }

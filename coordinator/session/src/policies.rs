@@ -46,7 +46,7 @@ impl<'a> Policies<'a> {
 
     fn applying(catalog: &CatalogState, table: &'a TableDef, role: &str) -> Option<Policies<'a>> {
         catalog.is_under_policies(role, table).then(|| {
-            let held = catalog.inherited(role);
+            let held = catalog.inherited_in(role, &table.database);
             let applies =
                 |policy: &&PolicyDef| policy.roles.is_empty() || policy.roles.iter().any(|to| held.contains(to));
             Policies(table.security.policies.iter().filter(applies).collect())

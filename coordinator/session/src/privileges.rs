@@ -92,8 +92,12 @@ pub(super) fn has(
             .memberships(role)
             .iter()
             .any(|held| catalog.role(held).is_ok_and(|held| held.admin_of.contains(name))),
-        ("role", false) if privilege == "MEMBER" => catalog.memberships(role).iter().any(|held| held == name),
-        ("role", false) => catalog.acts_as(role, name),
+        ("role", false) if privilege == "MEMBER" => {
+            let owner =
+                catalog.database(database).ok().filter(|_| name == catalog::DATABASE_OWNER).map(|own| &own.owner);
+            catalog.memberships(role).iter().any(|held| held == name || Some(held) == owner)
+        }
+        ("role", false) => catalog.inherited_in(role, database).iter().any(|held| held == name),
         ("schema", true) => catalog.owns_schema(role, database, name),
         ("schema", false) => catalog.may_in_schema(role, database, name, right),
         ("database", true) => catalog.database(name).is_ok_and(|database| catalog.acts_as(role, &database.owner)),

@@ -42,7 +42,10 @@ pub(super) fn yes_or_no(yes: bool) -> Value {
 
 fn applicable_roles(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let (viewer, mut rows) = (Viewer::of(catalog), Vec::new());
-    for role in catalog.roles().into_iter().filter(|role| viewer.acts_as(&role.name)) {
+    let database = catalog.databases().into_iter().find(|database| database.name == catalog.current_database());
+    for mut role in catalog.roles().into_iter().filter(|role| viewer.acts_as(&role.name)) {
+        let is_owner = database.as_ref().is_some_and(|database| database.owner == role.name);
+        role.member_of.extend(is_owner.then(|| catalog::DATABASE_OWNER.to_owned()));
         rows.extend(role.member_of.iter().map(|group| {
             fill.row([
                 ("grantee", Value::text(&role.name)),
