@@ -35,6 +35,7 @@ mod tests;
 mod type_names;
 mod validation;
 mod variables;
+mod whole_rows;
 mod write;
 
 use proto::{Error, Result};

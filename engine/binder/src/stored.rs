@@ -2,6 +2,7 @@
 //! by id; its copy in a statement has today's columns and enum labels, and ids of that statement.
 
 use crate::scope::{ColumnFacts, Role};
+use crate::whole_rows::{self, CurrentColumns};
 use crate::{Binder, BoundQuery, Catalog, Environment, Relation, errors};
 use proto::{Error, Result};
 use std::collections::{HashMap, HashSet};
@@ -69,17 +70,22 @@ impl Binder<'_> {
     ) -> Result<()> {
         let catalog = self.environment.catalog;
         let (mut columns, mut ctes, mut result) = (HashMap::new(), HashMap::new(), Ok(()));
+        let mut current = CurrentColumns::new();
         self.unrepeatable_count += usize::from(expr.volatility() == Volatility::Volatile);
         expr.visit_queries_mut(&mut |query| {
             query.renumber_introduced(&mut |id| *columns.entry(id).or_insert_with(|| self.inner_column()));
             renumber_ctes(query, &mut ctes, &mut self.ctes_count);
             query.introduced_mut().into_iter().for_each(|column| refresh(&mut column.ty, catalog));
             if result.is_ok() {
-                result = query.sources_mut().into_iter().try_for_each(|source| self.open(source, reader));
+                let mut own = CurrentColumns::new();
+                result = query.sources_mut().into_iter().try_for_each(|source| self.open(source, reader, &mut own));
+                if !whole_rows::names_join(query) {
+                    current.extend(own);
+                }
             }
         });
         result?;
-        expr.rewrite(&mut |part| {
+        expr.rewrite::<Error>(&mut |part| {
             refresh(&mut part.ty, catalog);
             let unknown = || Error::internal("a definition reads a column that it does not have");
             match &mut part.kind {
@@ -88,7 +94,9 @@ impl Binder<'_> {
                 _ => return Ok(true),
             }
             Ok(false)
-        })
+        })?;
+        whole_rows::renew(expr, &current);
+        Ok(())
     }
 
     /// The id for a column of a query within the innermost one, which the checks of that one's clauses pass over.
@@ -99,7 +107,7 @@ impl Binder<'_> {
     }
 
     /// Gives a stored source all the columns that its relation has now.
-    fn open(&mut self, source: &mut Source, reader: Reader) -> Result<()> {
+    fn open(&mut self, source: &mut Source, reader: Reader, current: &mut CurrentColumns) -> Result<()> {
         let Rows::Stored { relation: stored, .. } = &source.rows else { return Ok(()) };
         let name = match stored {
             StoredRelation::Id { id, .. } => RelationName::Id { id: *id, reader },
@@ -117,7 +125,7 @@ impl Binder<'_> {
         };
         let lost = || errors::undefined_column(format!("a column of \"{}\" no longer exists", source.name));
         let read = positions.ok_or_else(lost)?.into_iter().zip(&source.columns).collect::<HashMap<_, _>>();
-        let mut columns = Vec::with_capacity(relation.columns.len());
+        let (mut columns, mut shown) = (Vec::with_capacity(relation.columns.len()), Vec::new());
         for (position, own) in relation.columns.into_iter().enumerate() {
             let id = match read.get(&position) {
                 Some(column) if column.ty.same_as(&own.ty) => column.id,
@@ -127,8 +135,11 @@ impl Binder<'_> {
                 }
                 None => self.inner_column(),
             };
-            columns.push(Column { id, name: own.name, ty: own.ty });
+            let column = Column { id, name: own.name, ty: own.ty };
+            shown.extend((!own.hidden).then(|| column.clone()));
+            columns.push(column);
         }
+        current.insert(source.columns.iter().map(|column| column.id).collect(), shown);
         (source.rows, source.columns) = (Rows::Relation(name), columns);
         Ok(())
     }
