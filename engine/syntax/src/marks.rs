@@ -64,6 +64,16 @@ impl Overriding {
         [Overriding::System, Overriding::User].into_iter().find(|own| own.clause() == mark.value)
     }
 
+    /// In a MERGE, the clause is kept where Oracle has a condition.
+    pub(crate) fn as_predicate(self) -> Expr {
+        Expr::Identifier(Ident::new(self.clause()))
+    }
+
+    pub fn of_merge(insert: &sqlparser::ast::MergeInsertExpr) -> Option<Overriding> {
+        let mark = insert.insert_predicate.as_ref()?;
+        [Overriding::System, Overriding::User].into_iter().find(|own| own.as_predicate() == *mark)
+    }
+
     fn clause(self) -> &'static str {
         match self {
             Overriding::System => "OVERRIDING SYSTEM VALUE",
@@ -75,6 +85,8 @@ impl Overriding {
 /// A clause whose expressions are kept where ClickHouse has the `settings` of a query or an INSERT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Clause {
+    /// A tuple of subscripts for each column that an INSERT names, if one of them has any.
+    Subscripts,
     /// The items after ON CONFLICT that are no plain columns.
     ConflictExpression,
     /// The WHERE after those items.

@@ -1,6 +1,7 @@
 //! INSERT. Its source becomes a query that gives every column of the table.
 
 use super::assign::{check_given, is_default};
+use super::set::{self, part_of};
 use super::target::{Generation, TableColumn, Target, column_positions};
 use crate::expr::fields_of;
 use crate::names::parts;
@@ -9,18 +10,20 @@ use crate::scope::{Clause, Level, Role};
 use crate::{Binder, errors};
 use proto::{Error, Result};
 use sqlparser::ast::{self, OnInsert, SetExpr, TableObject};
+use syntax::marks::Clause::Subscripts;
 use syntax::marks::Overriding;
 use tree::{Action, Body, Expr, FromItem, Insert, Query, Right, Select, Write};
 use types::PgType;
+
+const PARTS_MAX: usize = 100;
 
 /// The positions in the table of the columns that `width` values go to.
 ///
 /// # Errors
 /// For a column that cannot get a value, and when the numbers of columns and values differ.
-pub(super) fn insert_positions(target: &Target, names: &[ast::ObjectName], width: usize) -> Result<Vec<usize>> {
-    let named = names.iter().map(|name| parts(name).pop().unwrap_or_default()).collect::<Vec<_>>();
+fn insert_positions(target: &Target, named: &[String], width: usize) -> Result<Vec<usize>> {
     let all = target.settable.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>();
-    let places = column_positions(&target.name, &all, &named)?;
+    let places = column_positions(&target.name, &all, named)?;
     if width > places.len() {
         return Err(errors::syntax("INSERT has more expressions than target columns"));
     }
@@ -51,16 +54,64 @@ pub fn bare_values(source: &ast::Query) -> Option<&ast::Values> {
 }
 
 /// The columns that an INSERT gives values to.
-struct Given<'a> {
+pub(super) struct Given<'a> {
     columns: &'a [TableColumn],
     /// In `columns`, in the order of the values.
-    positions: Vec<usize>,
+    pub positions: Vec<usize>,
+    /// For each value its subscripts, and the part of the column that they name. Empty if all columns get whole values.
+    parts: Vec<(Vec<&'a ast::Expr>, TableColumn)>,
     overriding: Option<Overriding>,
 }
 
-impl Given<'_> {
+impl<'a> Given<'a> {
+    /// A column may be named again if it has subscripts each time.
+    pub fn new(
+        target: &'a Target,
+        names: &[ast::ObjectName],
+        subscripts: Vec<Vec<&'a ast::Expr>>,
+        width: usize,
+        overriding: Option<Overriding>,
+    ) -> Result<Given<'a>> {
+        let (mut distinct, mut places, mut partial) = (Vec::new(), Vec::new(), std::collections::HashMap::new());
+        for (at, name) in names.iter().enumerate() {
+            let name = parts(name).pop().unwrap_or_default();
+            places.push(match subscripts.get(at).is_some_and(|own| !own.is_empty()) {
+                true => *partial.entry(name.clone()).or_insert(distinct.len()),
+                false => distinct.len(),
+            });
+            if places[at] == distinct.len() {
+                distinct.push(name);
+            }
+        }
+        // Each part nests the column's expression one level deeper.
+        if names.len() - distinct.len() >= PARTS_MAX {
+            let message = format!("an INSERT can set at most {PARTS_MAX} single elements");
+            return Err(Error::new(proto::SqlState::STATEMENT_TOO_COMPLEX, message));
+        }
+        let mut positions = insert_positions(target, &distinct, (width + distinct.len()).saturating_sub(names.len()))?;
+        if !names.is_empty() {
+            positions = places.iter().map(|place| positions[*place]).collect();
+        }
+        let columns = &target.table.columns[..];
+        let parts = subscripts
+            .into_iter()
+            .zip(&positions)
+            .map(|(own, at)| part_of(&columns[*at], &own).map(|part| (own, part)));
+        let parts = parts.collect::<Result<_>>()?;
+        Ok(Given { columns, positions, parts, overriding })
+    }
+
+    /// What takes the value at this place.
+    fn receiver(&self, place: usize) -> &TableColumn {
+        self.parts.get(place).map_or(&self.columns[self.positions[place]], |(_, part)| part)
+    }
+
+    fn subscripts(&self, place: usize) -> Option<&[&'a ast::Expr]> {
+        self.parts.get(place).map(|(own, _)| &own[..]).filter(|own| !own.is_empty())
+    }
+
     fn named(&self) -> impl Iterator<Item = &TableColumn> {
-        self.positions.iter().map(|at| &self.columns[*at])
+        (0..self.positions.len()).map(|place| self.receiver(place))
     }
 
     /// Under OVERRIDING USER VALUE, an identity column makes its own values whatever it is given.
@@ -113,8 +164,11 @@ impl Binder<'_> {
     /// Also the positions of the columns that the statement gives values to.
     fn inserted_rows(&mut self, written: &ast::Insert, target: &Target) -> Result<(Query, Vec<usize>)> {
         let given = |width: usize| {
-            let positions = insert_positions(target, &written.columns, width)?;
-            Ok::<_, Error>(Given { columns: &target.table.columns, positions, overriding: Overriding::of(written) })
+            let subscripts = Subscripts.of(&written.settings).map(|own| match own {
+                ast::Expr::Tuple(all) => all.iter().collect(),
+                _ => Vec::new(),
+            });
+            Given::new(target, &written.columns, subscripts.collect(), width, Overriding::of(written))
         };
         let Some(source) = written.source.as_deref() else {
             return Ok((self.one_row(&[], &given(0)?)?, Vec::new()));
@@ -139,7 +193,7 @@ impl Binder<'_> {
     }
 
     /// How many values a row has. `NEW.*` is one for each field.
-    fn width(&mut self, written: &[ast::Expr]) -> Result<usize> {
+    pub(super) fn width(&mut self, written: &[ast::Expr]) -> Result<usize> {
         let count = |cell: &ast::Expr| match cell {
             ast::Expr::QualifiedWildcard(name, _) => self.row_of(name).map(|row| fields_of(row).len()),
             _ => Ok(1),
@@ -148,7 +202,7 @@ impl Binder<'_> {
     }
 
     /// Each value goes to its column by itself: those of several rows need no type in common.
-    fn cells(&mut self, written: &[ast::Expr], given: &Given) -> Result<Vec<Expr>> {
+    pub(super) fn cells(&mut self, written: &[ast::Expr], given: &Given) -> Result<Vec<Expr>> {
         let mut cells = Vec::with_capacity(written.len());
         for cell in written {
             if let ast::Expr::QualifiedWildcard(name, _) = cell {
@@ -159,7 +213,10 @@ impl Binder<'_> {
                 }
                 continue;
             }
-            let column = &given.columns[given.positions[cells.len()]];
+            if is_default(cell) && given.subscripts(cells.len()).is_some() {
+                return Err(set::default_element());
+            }
+            let column = given.receiver(cells.len());
             let value = self.inserted(cell, column)?;
             // A DEFAULT that is ignored must not take a number.
             cells.push(if given.is_ignored(column) { Expr::null(column.ty.clone()) } else { value });
@@ -228,14 +285,31 @@ impl Binder<'_> {
         })
     }
 
-    /// `select` with an output for each column of the table: one of `cells`, or its default.
+    /// `select` with an output for each column of the table.
     fn whole_rows(&mut self, mut select: Select, cells: Vec<Expr>, given: &Given) -> Result<Query> {
-        let mut values = vec![None; given.columns.len()];
-        given.positions.iter().zip(cells).for_each(|(at, cell)| values[*at] = Some(cell));
-        for (column, value) in given.columns.iter().zip(values) {
-            let value = value.filter(|_| !given.is_ignored(column)).map_or_else(|| self.default_of(column), Ok)?;
+        for (column, value) in given.columns.iter().zip(self.completed(cells, given)?) {
             select.outputs.push(self.computed(&column.name, value));
         }
         Ok(selection(select))
+    }
+
+    /// A value for each column of the table: what `cells` give it, or its default.
+    pub(super) fn completed(&mut self, cells: Vec<Expr>, given: &Given) -> Result<Vec<Expr>> {
+        let mut values: Vec<Option<Expr>> = vec![None; given.columns.len()];
+        for (place, (&at, mut cell)) in given.positions.iter().zip(cells).enumerate() {
+            if let Some(subscripts) = given.subscripts(place) {
+                let before = values[at].take().unwrap_or_else(|| Expr::null(given.columns[at].ty.clone()));
+                cell = self.in_clause(Clause::Values, |binder| {
+                    binder.with_element(&given.columns[at], before, subscripts, cell)
+                })?;
+            }
+            values[at] = Some(cell);
+        }
+        let columns = given.columns.iter().zip(values);
+        columns
+            .map(|(column, value)| {
+                value.filter(|_| !given.is_ignored(column)).map_or_else(|| self.default_of(column), Ok)
+            })
+            .collect()
     }
 }

@@ -1,13 +1,13 @@
 //! MERGE. A clause for rows that are not matched has only the names of the source.
 
-use super::assign::{check_given, is_default};
-use super::insert::insert_positions;
+use super::insert::Given;
 use super::target::Target;
 use crate::query::Item;
 use crate::scope::Clause;
 use crate::{Binder, errors};
 use proto::{Error, Result};
 use sqlparser::ast::{self, MergeClauseKind, MergeInsertKind, MergeUpdateKind};
+use syntax::marks::Overriding;
 use tree::{Action, Expr, FromItem, JoinKind, Merge, MergeAction, MergeClause, Right, Test, Volatility, Write};
 
 impl Binder<'_> {
@@ -74,22 +74,17 @@ impl Binder<'_> {
     }
 
     fn merged_row(&mut self, written: &ast::MergeInsertExpr, target: &mut Target) -> Result<Vec<Expr>> {
-        let (MergeInsertKind::Values(values), None) = (&written.kind, &written.insert_predicate) else {
+        let MergeInsertKind::Values(values) = &written.kind else {
             return Err(errors::syntax("this form of INSERT is not part of MERGE"));
         };
         let [row] = &values.rows[..] else { return Err(errors::syntax("MERGE inserts one row of VALUES")) };
-        let positions = insert_positions(target, &written.columns, row.content.len())?;
-        let mut given = vec![None; target.table.columns.len()];
-        for (position, value) in positions.iter().zip(&row.content) {
-            let column = &target.table.columns[*position];
-            if !is_default(value) {
-                check_given(column)?;
-            }
-            given[*position] = Some(self.assigned(value, column)?);
-        }
+        let width = self.width(&row.content)?;
+        let given = Given::new(target, &written.columns, Vec::new(), width, Overriding::of_merge(written))?;
+        let cells = self.cells(&row.content, &given)?;
+        let row = self.completed(cells, &given)?;
+        let positions = given.positions;
         target.note_written(Right::Insert, positions);
-        let columns = given.into_iter().zip(&target.table.columns);
-        columns.map(|(value, column)| value.map_or_else(|| self.default_of(column), Ok)).collect()
+        Ok(row)
     }
 }
 

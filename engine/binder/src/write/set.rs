@@ -70,7 +70,11 @@ impl Binder<'_> {
             Some(_) => return Err(errors::syntax(format!("multiple assignments to same column \"{}\"", column.name))),
         };
         let value = match (element.as_deref(), given) {
-            (Some([value, subscripts @ ..]), _) => self.with_element(column, before, subscripts, value)?,
+            (Some([value, ..]), _) if is_default(value) => return Err(default_element()),
+            (Some([value, subscripts @ ..]), _) => {
+                let value = self.assigned(value, &part_of(column, subscripts)?)?;
+                self.with_element(column, before, subscripts, value)?
+            }
             (_, Given::Written(written)) => self.assigned(written, column)?,
             (_, Given::Bound(value)) => self.assign_to(value, column)?,
         };
@@ -78,58 +82,34 @@ impl Binder<'_> {
         Ok(())
     }
 
-    /// `before`, which is a value of `column`, with `value` in the place that the subscripts name.
-    fn with_element(
+    /// `before`, which is a value of `column`, with `value` in the place that the subscripts name. [`part_of`] has
+    /// accepted them, and has given `value` its type.
+    pub(super) fn with_element(
         &mut self,
         column: &TableColumn,
         before: Expr,
         subscripts: &[&ast::Expr],
-        value: &ast::Expr,
+        value: Expr,
     ) -> Result<Expr> {
-        if is_default(value) {
-            return Err(errors::not_allowed("cannot set an array element to DEFAULT"));
-        }
-        let slice = subscripts.iter().find_map(|subscript| arguments_of(subscript, SLICE));
-        let whole = match (&column.ty, subscripts) {
-            (PgType::Array(_), [_]) if let Some(&[lower, upper]) = slice.as_deref() => {
-                if column.ty.innermost().1 > 1 {
-                    return Err(Error::unsupported("an assignment to a slice of an array with several dimensions")
-                        .hint("Assign the whole array."));
-                }
-                let mut arguments = vec![before, self.assigned(value, column)?];
-                for (bound, open) in [(lower, i64::MIN), (upper, i64::MAX)] {
-                    arguments.push(match is_default(bound) {
-                        true => Expr::integer(PgType::Int8, open),
-                        false => self.assigned_subscript(bound)?,
-                    });
-                }
-                self.call_by_name("array_put_slice", arguments)?
+        let mut arguments = vec![before, value];
+        let function = if column.ty == PgType::Jsonb {
+            for subscript in subscripts {
+                arguments.push(self.value(subscript)?);
             }
-            (PgType::Array(element), [index]) => {
-                let value = self.assigned(value, &TableColumn { ty: (**element).clone(), ..column.clone() })?;
-                let index = self.assigned_subscript(index)?;
-                self.call_by_name("array_put", vec![before, index, value])?
+            "jsonb_put"
+        } else if let Some(bounds) = arguments_of(subscripts[0], SLICE) {
+            for (bound, open) in bounds.into_iter().zip([i64::MIN, i64::MAX]) {
+                arguments.push(match is_default(bound) {
+                    true => Expr::integer(PgType::Int8, open),
+                    false => self.assigned_subscript(bound)?,
+                });
             }
-            (PgType::Array(_), _) => {
-                return Err(Error::unsupported("an assignment with several subscripts").hint("Assign the whole array."));
-            }
-            (PgType::Jsonb, _) if slice.is_some() => {
-                return Err(errors::mismatch("jsonb subscript does not support slices"));
-            }
-            (PgType::Jsonb, _) => {
-                let mut arguments = vec![before, self.assigned(value, column)?];
-                for subscript in subscripts {
-                    arguments.push(self.value(subscript)?);
-                }
-                self.call_by_name("jsonb_put", arguments)?
-            }
-            (ty, _) => {
-                let ty = type_name(ty);
-                return Err(errors::mismatch(format!(
-                    "cannot subscript type {ty} because it does not support subscripting"
-                )));
-            }
+            "array_put_slice"
+        } else {
+            arguments.insert(1, self.assigned_subscript(subscripts[0])?);
+            "array_put"
         };
+        let whole = self.call_by_name(function, arguments)?;
         self.assign_to(whole, column)
     }
 
@@ -173,6 +153,29 @@ impl Binder<'_> {
         };
         (0..query.columns.len()).map(column).collect()
     }
+}
+
+/// The column with the type of the part that the subscripts name.
+pub(super) fn part_of(column: &TableColumn, subscripts: &[&ast::Expr]) -> Result<TableColumn> {
+    let is_slice = subscripts.iter().any(|subscript| arguments_of(subscript, SLICE).is_some());
+    let unsupported = |what: &str| Err(Error::unsupported(what).hint("Assign the whole array."));
+    match (&column.ty, subscripts, is_slice) {
+        (PgType::Array(_), [_], true) if column.ty.innermost().1 > 1 => {
+            unsupported("an assignment to a slice of an array with several dimensions")
+        }
+        (_, [], _) | (PgType::Array(_), [_], true) | (PgType::Jsonb, _, false) => Ok(column.clone()),
+        (PgType::Array(element), [_], false) => Ok(TableColumn { ty: (**element).clone(), ..column.clone() }),
+        (PgType::Array(_), ..) => unsupported("an assignment with several subscripts"),
+        (PgType::Jsonb, ..) => Err(errors::mismatch("jsonb subscript does not support slices")),
+        (ty, ..) => {
+            let ty = type_name(ty);
+            Err(errors::mismatch(format!("cannot subscript type {ty} because it does not support subscripting")))
+        }
+    }
+}
+
+pub(super) fn default_element() -> Error {
+    errors::not_allowed("cannot set an array element to DEFAULT")
 }
 
 /// Breaks the ties among which a LIMIT or DISTINCT ON chooses. Only the value of a column itself may differ from run to run.

@@ -8,8 +8,8 @@ use sqlparser::ast::helpers::attached_token::AttachedToken;
 use sqlparser::ast::{
     AccessExpr, Assignment, AssignmentTarget, ConflictTarget, Delete, DoUpdate, Expr, FromTable, Ident, Insert, Merge,
     MergeAction, MergeClause, MergeClauseKind, MergeInsertExpr, MergeInsertKind, MergeUpdateExpr, MergeUpdateKind,
-    ObjectName, OnConflict, OnConflictAction, OnInsert, OutputClause, Parens, SelectItem, Setting, Statement,
-    Subscript, TableAliasWithoutColumns, TableObject, Update, UpdateTableFromKind, Values,
+    OnConflict, OnConflictAction, OnInsert, OutputClause, Parens, SelectItem, Setting, Statement, Subscript,
+    TableAliasWithoutColumns, TableObject, Update, UpdateTableFromKind, Values,
 };
 use sqlparser::parser::Parser;
 
@@ -36,11 +36,16 @@ fn insert(parser: &mut Parser<'_>, insert_token: AttachedToken) -> Read<Statemen
     let explicit = parser.eat("AS");
     let has_alias = explicit || !parser.sees_any(&["(", "VALUES", "SELECT", "WITH", "TABLE", "DEFAULT", "OVERRIDING"]);
     let alias = has_alias.then(|| parser.parse_identifier()).transpose()?;
-    let columns = inserted_columns(parser)?;
-    let overriding =
-        parser.choose([("OVERRIDING SYSTEM VALUE", Overriding::System), ("OVERRIDING USER VALUE", Overriding::User)]);
+    let (columns, subscripts): (Vec<_>, Vec<_>) =
+        inserted_columns(parser, |parser| Ok((parser.parse_object_name(false)?, subscripts(parser)?)))?
+            .into_iter()
+            .unzip();
+    let overriding = overriding(parser);
     let source = if columns.is_empty() && parser.eat("DEFAULT VALUES") { None } else { Some(query(parser)?) };
     let mut settings = None;
+    if subscripts.iter().any(|own| !own.is_empty()) {
+        Clause::Subscripts.add(&mut settings, subscripts.into_iter().map(Expr::Tuple));
+    }
     let conflict = parser.eat("ON CONFLICT").then(|| on_conflict(parser, &mut settings)).transpose()?;
     let mut insert = Insert {
         insert_token,
@@ -76,9 +81,13 @@ fn insert(parser: &mut Parser<'_>, insert_token: AttachedToken) -> Read<Statemen
     Ok(Statement::Insert(insert))
 }
 
-fn inserted_columns(parser: &mut Parser<'_>) -> Read<Vec<ObjectName>> {
+fn overriding(parser: &mut Parser<'_>) -> Option<Overriding> {
+    parser.choose([("OVERRIDING SYSTEM VALUE", Overriding::System), ("OVERRIDING USER VALUE", Overriding::User)])
+}
+
+fn inserted_columns<T>(parser: &mut Parser<'_>, column: fn(&mut Parser<'_>) -> Read<T>) -> Read<Vec<T>> {
     match parser.sees("(") && !sees_subquery(parser) {
-        true => parser.enclosed(|parser| parser.parse_object_name(false)),
+        true => parser.enclosed(column),
         false => Ok(Vec::new()),
     }
 }
@@ -117,16 +126,20 @@ fn assignments(parser: &mut Parser<'_>) -> Read<Vec<Assignment>> {
 }
 
 fn assignment(parser: &mut Parser<'_>) -> Read<Assignment> {
-    let (target, mut subscripts) = (parser.parse_assignment_target()?, Vec::new());
-    if matches!(target, AssignmentTarget::ColumnName(_)) {
-        parser.parse_multi_dim_subscript(&mut subscripts)?;
-    }
+    let target = parser.parse_assignment_target()?;
+    let subscripts = if matches!(target, AssignmentTarget::ColumnName(_)) { subscripts(parser)? } else { Vec::new() };
     parser.require("=")?;
     let value = parser.parse_expr()?;
     if subscripts.is_empty() {
         return Ok(Assignment { target, value });
     }
-    let mut arguments = vec![value];
+    Ok(Assignment { target, value: call(SET_ELEMENT, [value].into_iter().chain(subscripts).collect()) })
+}
+
+/// Those after the name of a column that gets a value.
+fn subscripts(parser: &mut Parser<'_>) -> Read<Vec<Expr>> {
+    let (mut subscripts, mut arguments) = (Vec::new(), Vec::new());
+    parser.parse_multi_dim_subscript(&mut subscripts)?;
     for subscript in subscripts {
         arguments.push(match subscript {
             AccessExpr::Subscript(Subscript::Index { index }) => index,
@@ -136,7 +149,7 @@ fn assignment(parser: &mut Parser<'_>) -> Read<Assignment> {
             _ => return parser.stop(),
         });
     }
-    Ok(Assignment { target, value: call(SET_ELEMENT, arguments) })
+    Ok(arguments)
 }
 
 fn default() -> Expr {
@@ -222,12 +235,13 @@ fn merge_clause(parser: &mut Parser<'_>) -> Read<MergeClause> {
 fn merged_row(parser: &mut Parser<'_>) -> Read<MergeInsertExpr> {
     let token = AttachedToken::empty;
     parser.require("INSERT")?;
-    let (columns, mut content) = (inserted_columns(parser)?, Vec::new());
+    let (columns, mut content) = (inserted_columns(parser, |parser| parser.parse_object_name(false))?, Vec::new());
+    let insert_predicate = overriding(parser).map(Overriding::as_predicate);
     if !parser.eat("DEFAULT VALUES") {
         parser.require("VALUES")?;
         content = parser.enclosed(Parser::parse_expr)?;
     }
     let rows = vec![Parens { opening_token: token(), content, closing_token: token() }];
     let kind = MergeInsertKind::Values(Values { explicit_row: false, value_keyword: false, rows });
-    Ok(MergeInsertExpr { insert_token: token(), columns, kind_token: token(), kind, insert_predicate: None })
+    Ok(MergeInsertExpr { insert_token: token(), columns, kind_token: token(), kind, insert_predicate })
 }
