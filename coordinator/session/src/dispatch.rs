@@ -249,6 +249,9 @@ pub(super) async fn execute(
         (Command::DatabaseSetting { name, change }, _) => {
             done(Box::pin(ddl::change_database_setting(session, name, change)).await?)
         }
+        (Command::TableAsExecute { create, name, arguments }, _) => {
+            Box::pin(prepared::create_table(session, create, name, arguments)).await
+        }
         (Command::Domain(create), _) => done(Box::pin(ddl::create_domain(session, create)).await?),
         (Command::Procedure(create), _) => done(Box::pin(ddl::procedure(session, create)).await?),
         (Command::Do { block }, _) => Box::pin(procedure::run(session, block)).await,

@@ -13,7 +13,7 @@ use proto::{Error, Result, SqlState};
 use service::Statements;
 use service::{Outcome, OutputColumn, Prepared, SqlSession, Statement as WireStatement};
 use std::sync::Arc;
-use syntax::ast::{Expr, Ident, Statement};
+use syntax::ast::{CreateTable, Expr, Ident, Statement};
 use syntax::parse::{Command, Parsed, fold};
 use types::PgType;
 
@@ -52,13 +52,8 @@ pub(super) fn execute_columns(statements: &Statements, statement: &Statement) ->
 pub(super) async fn execute(session: &mut Session, statement: &Statement) -> Result<Outcome> {
     let prepared = executed(&session.statements, statement)?.clone();
     let Statement::Execute { parameters, name, .. } = statement else { return Err(Error::internal("not an EXECUTE")) };
-    if parameters.len() != prepared.params.len() {
-        let name = name.as_ref().map(ToString::to_string).unwrap_or_default();
-        let message = format!("wrong number of parameters for prepared statement \"{name}\"");
-        let detail = format!("Expected {} parameters but got {}.", prepared.params.len(), parameters.len());
-        return Err(Error::new(SqlState::SYNTAX_ERROR, message).detail(detail));
-    }
-    let values = constants(session, parameters, &prepared.params).await?;
+    let name = name.as_ref().map(ToString::to_string).unwrap_or_default();
+    let values = constants(session, &name, parameters, &prepared.params).await?;
     let Some(parsed) = parsed_of(&prepared.statement) else {
         return Err(Error::internal("a prepared statement keeps its text"));
     };
@@ -67,8 +62,37 @@ pub(super) async fn execute(session: &mut Session, statement: &Statement) -> Res
     dispatch::execute(session, &parsed, binder::Variables::NONE, plan, &prepared, values).await
 }
 
+/// CREATE TABLE AS EXECUTE. The arguments reach the query as the variables of a routine do.
+pub(super) async fn create_table(
+    session: &mut Session,
+    create: &CreateTable,
+    name: &str,
+    arguments: &[Expr],
+) -> Result<Outcome> {
+    let prepared = session.statements.get(name)?.clone();
+    let parsed = parsed_of(&prepared.statement);
+    let query = match parsed.as_ref().map(|parsed| &parsed.command) {
+        Some(Command::Sql(statement)) if binder::writes_in_with(statement) && !arguments.is_empty() => {
+            return Err(Error::unsupported("CREATE TABLE AS EXECUTE of a query that writes and has parameters"));
+        }
+        Some(Command::Sql(statement @ Statement::Query(query))) if !write::writes(statement) => query.clone(),
+        _ => return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "prepared statement is not a SELECT")),
+    };
+    let values = constants(session, name, arguments, &prepared.params).await?;
+    let statement = Statement::CreateTable(CreateTable { query: Some(query), ..create.clone() });
+    session.functions.passed = Some((Arc::new(super::procedure::nameless(prepared.params.to_vec())), values));
+    let outcome = ddl::run(session, &statement).await;
+    session.functions.passed = None;
+    outcome?.ok_or_else(|| Error::internal("CREATE TABLE is a definition"))
+}
+
 /// What constant expressions evaluate to, each as a value of its parameter's type.
-async fn constants(session: &mut Session, exprs: &[Expr], types: &[PgType]) -> Result<Vec<ScalarValue>> {
+async fn constants(session: &mut Session, name: &str, exprs: &[Expr], types: &[PgType]) -> Result<Vec<ScalarValue>> {
+    if exprs.len() != types.len() {
+        let message = format!("wrong number of parameters for prepared statement \"{name}\"");
+        let detail = format!("Expected {} parameters but got {}.", types.len(), exprs.len());
+        return Err(Error::new(SqlState::SYNTAX_ERROR, message).detail(detail));
+    }
     if exprs.is_empty() {
         return Ok(Vec::new());
     }

@@ -30,7 +30,7 @@ mod trigger;
 mod values;
 
 pub use pure::program;
-pub use statement::{Answer, InRoutine, Statement, execute};
+pub use statement::{Answer, InRoutine, Statement, execute, nameless};
 pub use trigger::TriggerBody;
 pub use values::Scope;
 

@@ -148,7 +148,7 @@ pub async fn execute(session: &mut Session, parsed: Parsed, params: Vec<(PgType,
 }
 
 /// The parameters `$1 …` of these types.
-pub(super) fn nameless(types: Vec<PgType>) -> Variables {
+pub fn nameless(types: Vec<PgType>) -> Variables {
     let numbered_count = Some(types.len());
     let all = types.into_iter().map(|ty| binder::Variable { qualifier: None, name: String::new(), ty }).collect();
     Variables { all, numbered_count, ..Variables::default() }

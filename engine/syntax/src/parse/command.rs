@@ -97,6 +97,12 @@ pub enum Command {
         name: String,
         change: super::SettingChange,
     },
+    /// `CREATE TABLE t AS EXECUTE name(arguments)`. `create` has no query.
+    TableAsExecute {
+        create: Box<CreateTable>,
+        name: String,
+        arguments: Vec<Expr>,
+    },
     /// CREATE DOMAIN, read as a table with one column.
     Domain(Box<CreateTable>),
     /// CREATE PROCEDURE, read as a function.

@@ -207,10 +207,20 @@ fn parse_one(sql: &str, tokens: &[TokenWithSpan]) -> Result<Parsed> {
         let command = Command::MaterializedView { create, options, with_data };
         return Ok(Parsed::new(command, text, offset));
     }
+    if is_table_as_execute(&significant) {
+        return Ok(Parsed::new(read(sql, tokens, crate::read::table_command)?, text, offset));
+    }
     let rewritten = trigger::with_named_arguments(tokens);
     let mut statement = read(sql, rewritten.as_deref().unwrap_or(tokens), |parser| parser.parse_statement())?;
     into::rewrite(&mut statement);
     Ok(Parsed::new(Command::Sql(statement), text, offset))
+}
+
+fn is_table_as_execute(tokens: &[&TokenWithSpan]) -> bool {
+    let has = |next: usize, keywords: &[&str]| words::Words { tokens, next }.take_all(keywords);
+    has(0, &["CREATE"])
+        && (1..4).any(|at| has(at, &["TABLE"]))
+        && (3..tokens.len()).any(|at| has(at, &["AS", "EXECUTE"]))
 }
 
 /// What sqlparser makes of all of the tokens.

@@ -20,7 +20,7 @@ pub(crate) use cursor::{Cursor, Read, set_once};
 pub(crate) use expr::{infix, prefix};
 pub(crate) use from::is_table_alias;
 pub(crate) use query::is_label;
-pub(crate) use table::{partition_bound, skip_storage};
+pub(crate) use table::{partition_bound, skip_storage, table_command};
 
 use sqlparser::ast::{CopySource, Declare, DeclareType, Statement};
 use sqlparser::parser::Parser;

@@ -2,7 +2,7 @@
 
 use super::cursor::{Cursor, Read, set_once};
 use super::query::query;
-use crate::parse::{LikeTable, TableOption};
+use crate::parse::{Command, LikeTable, TableOption, fold};
 use sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
 use sqlparser::ast::{
     ColumnDef, ColumnOptionDef, CreateTable, CreateTableOptions, DataType, Expr, ForValues, Ident, OnCommit,
@@ -16,6 +16,13 @@ pub(super) fn is_temporary(parser: &mut Parser<'_>) -> bool {
 }
 
 pub(super) fn create(parser: &mut Parser<'_>) -> Read<Statement> {
+    match table_command(parser)? {
+        Command::Sql(statement) => Ok(statement),
+        _ => parser.stop(),
+    }
+}
+
+pub(crate) fn table_command(parser: &mut Parser<'_>) -> Read<Command> {
     parser.require("CREATE")?;
     let (temporary, unlogged) = (is_temporary(parser), parser.eat("UNLOGGED"));
     parser.require("TABLE")?;
@@ -48,13 +55,22 @@ pub(super) fn create(parser: &mut Parser<'_>) -> Read<Statement> {
     if parser.eat("TABLESPACE") {
         parser.parse_identifier()?;
     }
+    let mut executed = None;
     if needs_query {
         parser.require("AS")?;
-        table.query = Some(query(parser)?);
+        if parser.eat("EXECUTE") {
+            let name = fold(&parser.parse_identifier()?);
+            executed = Some((name, if parser.sees("(") { parser.enclosed(Parser::parse_expr)? } else { Vec::new() }));
+        } else {
+            table.query = Some(query(parser)?);
+        }
         let data = parser.choose([("WITH DATA", true), ("WITH NO DATA", false)]);
         table.with_data = data.map(|data| WithData { data, statistics: None });
     }
-    Ok(Statement::CreateTable(table))
+    Ok(match executed {
+        Some((name, arguments)) => Command::TableAsExecute { create: Box::new(table), name, arguments },
+        None => Command::Sql(Statement::CreateTable(table)),
+    })
 }
 
 fn element(parser: &mut Parser<'_>, table: &mut CreateTable) -> Read<()> {
