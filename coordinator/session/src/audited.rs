@@ -31,6 +31,9 @@ fn kind(command: &Command) -> Kind {
         Command::CreateDatabase { options, .. } if options.iter().any(|option| option.name == "owner") => {
             return Kind::Rights;
         }
+        Command::Compound(parts) if parts.iter().any(|part| matches!(kind(&part.command), Kind::Rights)) => {
+            return Kind::Rights;
+        }
         Command::Procedure(create) if create.security == Some(FunctionSecurity::Definer) => return Kind::Rights,
         Command::Copy { statement: Statement::Copy { to: false, .. }, .. } => return Kind::Change,
         Command::Copy { .. } | Command::Fetch { .. } | Command::Channel(_) | Command::Do { .. } => return Kind::Other,

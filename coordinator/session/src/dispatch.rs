@@ -252,6 +252,7 @@ pub(super) async fn execute(
         (Command::TableAsExecute { create, name, arguments }, _) => {
             Box::pin(prepared::create_table(session, create, name, arguments)).await
         }
+        (Command::Compound(parts), _) => Box::pin(super::compound::run(session, parts, prepared)).await,
         (Command::Domain(create), _) => done(Box::pin(ddl::create_domain(session, create)).await?),
         (Command::Procedure(create), _) => done(Box::pin(ddl::procedure(session, create)).await?),
         (Command::Do { block }, _) => Box::pin(procedure::run(session, block)).await,

@@ -23,6 +23,7 @@ mod audited;
 mod backup;
 mod block;
 mod chunk_relations;
+mod compound;
 mod continuous;
 mod control;
 mod copy;

@@ -103,6 +103,8 @@ pub enum Command {
         name: String,
         arguments: Vec<Expr>,
     },
+    /// Definitions that run as one statement. If the first creates a schema, the others are its elements.
+    Compound(Vec<super::Parsed>),
     /// CREATE DOMAIN, read as a table with one column.
     Domain(Box<CreateTable>),
     /// CREATE PROCEDURE, read as a function.

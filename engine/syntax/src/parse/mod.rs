@@ -7,12 +7,13 @@
 //! `copy` reads COPY's options, and `lists` the lists within options. The result is a `parsed` statement with its `command`;
 //! `kinds` classifies it, `names` folds its names, and `placeholders` replaces its constants.
 //! `secret` takes passwords out of texts that others may see. `values` reads long lists of
-//! constants.
+//! constants, and `compound` the statements that stand for several others.
 
 mod backup;
 mod clauses;
 mod command;
 mod comment;
+mod compound;
 mod copy;
 mod database;
 mod domain;
@@ -99,6 +100,10 @@ fn parse_edited(sql: &str, edit: impl FnOnce(&mut Vec<TokenWithSpan>)) -> Result
         let significant = significant(part);
         let (start, databases) = (Some(significant.first()?.span.start), names::databases(&significant));
         let parsed = parse_one(sql, part).map_err(|error| unsupported::diagnose(sql, part, error));
+        let parsed = parsed.or_else(|error| match error.code == proto::SqlState::FEATURE_NOT_SUPPORTED {
+            true => compound::parse(sql, &significant).ok_or(error),
+            false => Err(error),
+        });
         Some(parsed.map(|parsed| Parsed { start, databases, ..parsed }))
     };
     let mut all = statements(&tokens).filter_map(located).collect::<Result<Vec<_>>>()?;
