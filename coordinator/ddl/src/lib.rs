@@ -12,7 +12,7 @@
 //! - Views: `view`, `materialized` and `continuous`; `partials` writes the stored state of a continuous aggregate.
 //! - Types and code: `enumeration`, `domain`, `function` and `trigger`; [`routines`] describes stored functions to the binder.
 //! - Access: `role`, `grant`, `rights` and `policy`. Databases, schemas and extensions: `database` and `database_options`.
-//! - Any object: `relation` (names and owners), `names` (default names), `comment`, `label`, `drop` and `dependents`.
+//! - Any object: `relation` (names and owners), `names` (default names), `comment`, `label`, `maintenance`, `drop` and `dependents`.
 //! - [`upgrade`] and `former_views` bind what earlier releases stored as text.
 //!
 //! Invariants
@@ -46,6 +46,7 @@ mod index;
 mod keys;
 mod label;
 mod like;
+mod maintenance;
 mod materialized;
 mod materialized_columns;
 mod names;
@@ -76,6 +77,7 @@ pub use database::{
 };
 pub use domain::create as create_domain;
 pub use identity::alter as alter_identity;
+pub use maintenance::check as check_maintenance;
 pub use materialized::refresh;
 pub use materialized_columns::alter as alter_materialized_columns;
 pub use relation::alter as alter_relation;
@@ -161,7 +163,7 @@ pub async fn drop_routine(session: &mut dyn Context, drop: &DropFunction) -> Res
 
 /// # Errors
 /// `42P01` for a relation that does not exist.
-pub async fn check_exist(session: &mut dyn Context, names: &[(Option<String>, String)]) -> Result<()> {
+async fn check_exist(session: &mut dyn Context, names: &[(Option<String>, String)]) -> Result<()> {
     if names.is_empty() {
         return Ok(());
     }

@@ -272,8 +272,8 @@ pub(super) async fn execute(
         (Command::Channel(command), _) => {
             notifications::run(&mut session.subscription, session.block.savepoint_generation(), command)
         }
-        (Command::Maintenance { tag, relations }, _) => {
-            Box::pin(ddl::check_exist(session, relations)).await?;
+        (Command::Maintenance { tag, kind, relations }, _) => {
+            Box::pin(ddl::check_maintenance(session, tag, kind, relations)).await?;
             done(*tag)
         }
         (Command::Refused { what }, _) => Err(parsed.refusal(Some(*what))),

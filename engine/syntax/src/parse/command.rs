@@ -149,7 +149,8 @@ pub enum Command {
     /// Nothing to do here: CHECKPOINT, VACUUM, REINDEX, … with the tag PostgreSQL answers.
     Maintenance {
         tag: &'static str,
-        /// Tables that must exist.
+        /// What the names are: `table`, `index`, `schema` or `database`.
+        kind: &'static str,
         relations: Vec<RelationName>,
     },
     DefaultPrivileges(DefaultPrivileges),

@@ -35,7 +35,7 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
     }
     // Dumps of TimescaleDB have it; hypertables need none.
     if words.take_all(&["CREATE", "TRIGGER", "TS_INSERT_BLOCKER"]) {
-        return Some(Command::Maintenance { tag: "CREATE TRIGGER", relations: Vec::new() });
+        return Some(Command::Maintenance { tag: "CREATE TRIGGER", kind: "table", relations: Vec::new() });
     }
     if words.take_all(&["CREATE", "DATABASE"]) {
         return database::create(words);
@@ -100,7 +100,11 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
     }
     for tag in ["CHECKPOINT", "VACUUM", "ANALYZE", "REINDEX", "CLUSTER"] {
         if words.take(tag) {
-            return Some(Command::Maintenance { tag, relations: maintained(words) });
+            words.skip_parentheses();
+            let kinds = [("INDEX", "index"), ("SCHEMA", "schema"), ("DATABASE", "database"), ("SYSTEM", "database")];
+            let kind =
+                kinds.into_iter().find(|(word, _)| tag == "REINDEX" && words.take(word)).map_or("table", |it| it.1);
+            return Some(Command::Maintenance { tag, kind, relations: maintained(words) });
         }
     }
     None
@@ -238,12 +242,8 @@ fn storage_settings(words: &mut Words<'_>) -> Option<Vec<String>> {
     }
 }
 
-/// The tables that VACUUM, ANALYZE, CLUSTER and REINDEX TABLE name behind their options, each perhaps with columns.
+/// The objects that VACUUM, ANALYZE, CLUSTER and REINDEX name behind their options, each perhaps with columns.
 fn maintained(mut words: Words<'_>) -> Vec<(Option<String>, String)> {
-    words.skip_parentheses();
-    if ["INDEX", "SCHEMA", "DATABASE", "SYSTEM"].iter().any(|other| words.take(other)) {
-        return Vec::new();
-    }
     while ["FULL", "FREEZE", "VERBOSE", "ANALYZE", "ANALYSE", "TABLE", "CONCURRENTLY"].iter().any(|it| words.take(it)) {
     }
     let mut relations = Vec::new();
@@ -388,7 +388,7 @@ mod tests {
             ("vacuum full freeze analyze a", &["a"]),
             ("ANALYZE VERBOSE a", &["a"]),
             ("REINDEX TABLE a", &["a"]),
-            ("REINDEX INDEX a", &[]),
+            ("REINDEX INDEX a", &["a"]),
             ("CHECKPOINT", &[]),
         ] {
             let Command::Maintenance { relations, .. } = one(sql) else { panic!("another command") };
