@@ -122,6 +122,13 @@ impl<'a> Fields<'a> {
             let Some(letter) = bytes.get(at) else { break };
             at += 1;
             match letter {
+                // PostgreSQL 15 drops the rest of the data if this ends a line. Later releases refuse it there too.
+                b'.' => {
+                    return Err(Error::new(
+                        SqlState::BAD_COPY_FILE_FORMAT,
+                        "end-of-copy marker is not alone on its line",
+                    ));
+                }
                 b'b' => value.push(8),
                 b'f' => value.push(12),
                 b'n' => value.push(b'\n'),

@@ -223,6 +223,13 @@ fn text_and_csv_are_written() {
 }
 
 #[test]
+fn an_end_marker_within_a_line_is_not_data() {
+    for text in [&b"a\\.\nb\n"[..], b"\\.a\n"] {
+        assert_eq!(copied(&CopyOptions::text(), "text", text, 1).unwrap_err().code.as_str(), "22P04");
+    }
+}
+
+#[test]
 fn a_record_without_end_is_refused() {
     let mut splitter = LineSplitter::new(&CopyOptions::csv());
     let piece = vec![b'x'; RECORD_BYTES_MAX / 4];
