@@ -40,6 +40,13 @@ pub(crate) fn compared_type(left: &PgType, symbol: &str, right: &PgType) -> Resu
     common_type(&types).map_err(|_| missing(tree::signatures::Unresolved::NoMatch))
 }
 
+/// Whether it is a constant date that no timestamp can hold. The day of a timestamp decides a comparison with it.
+fn is_beyond_timestamps(value: &Expr) -> bool {
+    const TIMESTAMP_YEAR_MAX: u32 = 294_247;
+    let (PgType::Date, Some(Constant::Text(text))) = (&value.ty, value.as_constant()) else { return false };
+    text.split_once('-').is_some_and(|(year, _)| year.parse::<u32>().is_ok_and(|year| year > TIMESTAMP_YEAR_MAX))
+}
+
 impl Binder<'_> {
     pub(super) fn comparison(&mut self, left: &Written, op: Comparison, right: &Written) -> Result<Expr> {
         let left = self.operand(left)?;
@@ -61,6 +68,10 @@ impl Binder<'_> {
             return self.compare_fields(fields_of(left), op, fields_of(right));
         }
         let ty = compared_type(&left.ty, op.symbol(), &right.ty)?;
+        let (left, right, ty) = match is_beyond_timestamps(&left) || is_beyond_timestamps(&right) {
+            true => (self.cast(left, &PgType::Date)?, self.cast(right, &PgType::Date)?, PgType::Date),
+            false => (left, right, ty),
+        };
         let (left, right) = (Box::new(self.convert(left, &ty)?), Box::new(self.convert(right, &ty)?));
         Ok(Expr::condition(ExprKind::Compare { left, op, right }))
     }
