@@ -197,6 +197,9 @@ impl dyn Context {
         let no_schema =
             |name: &str| Error::new(SqlState::INVALID_SCHEMA_NAME, format!("schema \"{name}\" does not exist"));
         let found = match named {
+            Some("pg_catalog") => {
+                return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied for schema pg_catalog"));
+            }
             Some(name) if !database.schemas.contains_key(name) => return Err(no_schema(name)),
             Some(name) => name.to_owned(),
             None => {

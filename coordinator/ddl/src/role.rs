@@ -322,6 +322,9 @@ fn collected(options: &[RoleOption]) -> Options<'_> {
 
 pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Result<()> {
     session.check_writable("DROP ROLE")?;
+    if !if_exists {
+        check_manager(session, None, "permission denied to drop role").await?;
+    }
     let catalog = session.catalog().await;
     let role = match catalog.role(name) {
         Ok(role) => role,

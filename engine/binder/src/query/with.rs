@@ -72,6 +72,13 @@ impl Binder<'_> {
         let (id, unrepeatable_before) = (CteRef(self.ctes_count), self.unrepeatable_count);
         self.ctes_count += 1;
         let recursive = may_recurse && mentions(&*written.query, &name);
+        let mut inner = written.query.with.iter().flat_map(|with| &with.cte_tables);
+        if recursive
+            && inner.clone().all(|cte| folded(&cte.alias.name) != name)
+            && inner.any(|cte| others_read(cte).contains(&name))
+        {
+            return Err(misplaced(&name, "within a subquery"));
+        }
         let query = match recursive {
             true => self.with_scope(written.query.with.as_ref(), |binder| binder.recursive(&name, id, written))?,
             false if Traversal::of(written).is_some() => return Err(errors::syntax("WITH query is not recursive")),

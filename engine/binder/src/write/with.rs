@@ -75,6 +75,15 @@ impl Binder<'_> {
         for (at, (table, name)) in tables[..count].iter().zip(names).enumerate() {
             let is_read = mentions(&last, &name) || tables[at + 1..count].iter().any(|it| mentions(&*it.query, &name));
             let (part, id, columns) = match writing(&table.query) {
+                Some(_)
+                    if with.recursive
+                        && mentions(&*table.query, &name)
+                        && self.environment.catalog.stored_relation(&RelationName::written(None, &name)).is_none() =>
+                {
+                    return Err(errors::recursion(format!(
+                        "recursive query \"{name}\" must not contain data-modifying statements"
+                    )));
+                }
                 Some(statement) => {
                     let write = self.writing_part(table.query.with.as_ref(), statement, &earlier)?;
                     let columns = match &write.returning {
