@@ -72,9 +72,7 @@ pub fn builtin_type(sql_type: &SqlType) -> Result<PgType> {
         SqlType::Time(digits, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone) => {
             PgType::Time.limited(precision(digits))
         }
-        SqlType::Time(Some(0..6), _) => {
-            return Err(Error::unsupported("a time with time zone of fewer than 6 decimals"));
-        }
+        SqlType::Time(digits @ Some(0..6), _) => PgType::Timetz.limited(precision(digits)),
         SqlType::Time(..) => PgType::Timetz,
         SqlType::Interval { fields, precision: digits } => {
             PgType::Interval.limited(TimeLimits { fields: fields.as_ref().map(interval_fields), ..precision(digits) })

@@ -105,7 +105,7 @@ fn write_interval(us: i64, days: i32, months: i32, out: &mut Vec<u8>) {
 }
 
 fn write_text(ty: &PgType, text: &str, out: &mut Vec<u8>) -> Result<()> {
-    match ty {
+    match ty.unlimited() {
         PgType::Uuid => out.extend_from_slice(&parse_uuid(text).map_err(|error| Error::internal(error.message))?),
         PgType::Inet | PgType::Cidr | PgType::Macaddr => network::write_binary(ty, text, out)?,
         PgType::Money => out.extend_from_slice(&parse_money(text)?.to_be_bytes()),

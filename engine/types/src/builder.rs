@@ -222,8 +222,8 @@ impl ColumnBuilder {
             Values::Float8(builder) => builder.append_value(parse_float8(text)?),
             Values::Decimal(builder, limits) => builder.append_value(parse_decimal(text, *limits)?),
             Values::Numeric(builder) => builder.append(&Numeric::parse(text)?.within(&self.ty)?),
-            Values::Text(builder) if self.ty == PgType::Timetz => {
-                builder.append_value(TimeWithZone::parse(text, &self.context)?.to_string())
+            Values::Text(builder) if *self.ty.unlimited() == PgType::Timetz => {
+                builder.append_value(self.limits.timetz(TimeWithZone::parse(text, &self.context)?).to_string())
             }
             Values::Text(builder) if let PgType::Range(ty) = self.ty => {
                 builder.append_value(ty.text(&ty.parse(text, &self.context)?, &Formatter::UTC));

@@ -2,8 +2,8 @@
 //! fields (`interval day to hour`).
 
 use super::calendar::{PG_EPOCH_US, US_PER_HOUR, US_PER_MINUTE};
-use super::{PgType, numeric};
-use arrow::array::{ArrayRef, AsArray, ListArray, PrimitiveArray};
+use super::{PgType, TimeContext, TimeWithZone, numeric};
+use arrow::array::{ArrayRef, AsArray, ListArray, PrimitiveArray, StringArray};
 use arrow::datatypes::{
     IntervalMonthDayNano, IntervalMonthDayNanoType, Time64MicrosecondType, TimestampMicrosecondType,
 };
@@ -109,6 +109,10 @@ impl TimeLimits {
         self.rounded(us).unwrap_or(us)
     }
 
+    pub(crate) fn timetz(self, time: TimeWithZone) -> TimeWithZone {
+        TimeWithZone { us: self.time(time.us), ..time }
+    }
+
     /// A timestamp of either kind; the infinities stay. PostgreSQL rounds what it counts from 2000, so halves before that
     /// year go back in time. `None` when the result is out of range.
     pub fn timestamp(self, us: i64) -> Option<i64> {
@@ -159,6 +163,12 @@ pub fn limited_column(column: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
             let times: PrimitiveArray<Time64MicrosecondType> =
                 column.as_primitive::<Time64MicrosecondType>().unary(|us| limits.time(us));
             Arc::new(times)
+        }
+        PgType::Timetz => {
+            let limited =
+                |text: &str| TimeWithZone::parse(text, &TimeContext::UTC).map(|time| limits.timetz(time).to_string());
+            let texts = column.as_string::<i32>().iter().map(|text| text.map(limited).transpose());
+            Arc::new(texts.collect::<Result<StringArray>>()?)
         }
         PgType::Interval => {
             let intervals = column.as_primitive::<IntervalMonthDayNanoType>();

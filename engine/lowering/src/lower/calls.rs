@@ -50,7 +50,9 @@ pub(super) fn function(call: &tree::Call, mut args: Vec<Value>, ty: &PgType, con
             ]
         }
         ("nullif", _) => return conditionals::nullif(args, ty, context),
-        ("extract" | "date_part", [_, PgType::Timetz]) => return timetz_field(name, &args[0], &args[1], ty, context),
+        ("extract" | "date_part", [_, time]) if *time.unlimited() == PgType::Timetz => {
+            return timetz_field(name, &args[0], &args[1], ty, context);
+        }
         // Unlike `extract`, it knows the hour of a date.
         ("date_part", [_, PgType::Date]) => args[1] = convert(args[1].clone(), &TIMESTAMP, context)?,
         // The scale of a rounded decimal is part of its type, so it must not change when the digits become known.

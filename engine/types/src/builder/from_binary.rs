@@ -24,7 +24,7 @@ impl ColumnBuilder {
             Values::Float8(builder) => builder.append_value(f64::from_be_bytes(fixed(bytes)?)),
             Values::Decimal(builder, limits) => builder.append_value(decimal_from_binary(bytes, *limits)?),
             Values::Numeric(builder) => builder.append(&Numeric::from_binary(bytes)?.within(&self.ty)?),
-            Values::Text(builder) => match &self.ty {
+            Values::Text(builder) => match self.ty.unlimited() {
                 PgType::Uuid => builder.append_value(super::uuid_text(&fixed(bytes)?)),
                 PgType::Inet | PgType::Cidr | PgType::Macaddr => {
                     builder.append_value(super::network::from_binary(&self.ty, bytes)?);
@@ -35,7 +35,7 @@ impl ColumnBuilder {
                     let (us, west_s) = bytes.split_first_chunk().ok_or_else(insufficient)?;
                     let time =
                         super::TimeWithZone::from_binary(i64::from_be_bytes(*us), i32::from_be_bytes(fixed(west_s)?))?;
-                    builder.append_value(time.to_string());
+                    builder.append_value(self.limits.timetz(time).to_string());
                 }
                 PgType::Jsonb => match bytes.split_first() {
                     Some((1, text)) => append_string(&self.ty, utf8(text)?, builder)?,

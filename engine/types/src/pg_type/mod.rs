@@ -63,7 +63,7 @@ pub enum PgType {
     /// One of the user's own.
     Enum(Box<Enumeration>),
     Array(Box<PgType>),
-    /// `time`, `timestamp`, `timestamptz` or `interval` with limits: `timestamp(3)`, `interval day to hour`.
+    /// `time`, `timetz`, `timestamp`, `timestamptz` or `interval` with limits: `timestamp(3)`, `interval day to hour`.
     Limited(Box<PgType>, TimeLimits),
     /// A row whose fields are known. Their names may repeat. Clients see a `record`.
     Composite(Vec<(String, PgType)>),
@@ -237,7 +237,7 @@ impl PgType {
     /// Types that are text in Arrow only: each has texts of its own, and checks what it is given.
     pub fn has_own_text(&self) -> bool {
         use PgType::{Cidr, Enum, Inet, Json, Jsonb, Macaddr, Money, Range, Timetz, Uuid};
-        matches!(self, Enum(_) | Uuid | Inet | Cidr | Macaddr | Money | Timetz | Json | Jsonb | Range(_))
+        matches!(self.unlimited(), Enum(_) | Uuid | Inet | Cidr | Macaddr | Money | Timetz | Json | Jsonb | Range(_))
     }
 
     /// The name that `parse` reads whoever asks: of a user's own type, all there is to it.

@@ -74,6 +74,7 @@ fn parse_limited(name: &str) -> Option<PgType> {
         ("timetz", "") | ("time", "with time zone") if precision.is_none_or(|digits| digits >= 6) => {
             return Some(PgType::Timetz);
         }
+        ("timetz", "") | ("time", "with time zone") => PgType::Timetz,
         ("timestamp", "" | "without time zone") => PgType::Timestamp,
         ("timestamptz", "") | ("timestamp", "with time zone") => PgType::Timestamptz,
         _ => return None,
@@ -95,6 +96,7 @@ impl fmt::Display for PgType {
             PgType::Limited(ty, limits) => {
                 let (name, zone) = match **ty {
                     PgType::Time => ("time", " without time zone"),
+                    PgType::Timetz => ("time", " with time zone"),
                     PgType::Timestamp => ("timestamp", " without time zone"),
                     PgType::Timestamptz => ("timestamp", " with time zone"),
                     _ => ("interval", ""),
