@@ -145,6 +145,10 @@ impl<A> Halved<A> {
                 states[0] = nullif(&states[0], &is_null(&states[1])?)?;
                 states[1] = nullif(&states[1], &is_null(&states[0])?)?;
             }
+            // The flag says whether there was a row.
+            ("first_value" | "last_value", [_, DataType::Boolean]) => {
+                states[1] = zip(&is_null(&states[1])?, &BooleanArray::new_scalar(false), &states[1])?;
+            }
             ("count", _) | (_, [DataType::UInt64, ..]) => {
                 for state in states.iter_mut().filter(|state| state.null_count() > 0 && state.data_type().is_numeric())
                 {
