@@ -9,9 +9,8 @@
 //! - Rows that go without a removal (TRUNCATE, a restore, an asynchronous commit lost in a crash) change the table's `Basis`.
 
 use super::Transaction;
-use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
-use arrow::compute::cast;
-use arrow::row::{RowConverter, SortField};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use arrow::datatypes::{DataType, Int16Type, Int32Type, Int64Type};
 use definitions::TableDef;
 use proto::{ColumnId, CommitSeq, ReplicaId, TableId};
 use std::collections::{BTreeSet, HashMap};
@@ -27,7 +26,7 @@ const BATCH_ROWS_MAX: usize = 8192;
 /// Tables whose last removal is remembered. Dropped ones are among them.
 const REMOVALS_MAX: usize = 4096;
 
-/// The ids of its columns in ascending order, and then their values.
+/// For each of its columns in the order of their ids: the id, the length of the value, and the value.
 type Key = Box<[u8]>;
 
 /// What all transactions share.
@@ -75,9 +74,9 @@ struct Basis {
 impl Transaction {
     /// For each row of `values`, whether the cache lacks it. `columns` are those of a unique key of the table. The values
     /// have the types of these columns, or are integers of another width.
-    pub fn uncached_keys(&self, table: &TableDef, columns: &[ColumnId], values: &[ArrayRef]) -> BooleanArray {
+    pub fn uncached_keys(&self, table: &TableDef, columns: &[ColumnId], values: &[ArrayRef]) -> Vec<bool> {
         let Some((basis, keys)) = self.basis_of(table).zip(encoded(table, columns, values)) else {
-            return BooleanArray::from(vec![true; values.first().map_or(0, |column| column.len())]);
+            return vec![true; values.first().map_or(0, |column| column.len())];
         };
         let (cache, snapshot) = (self.cluster.key_cache.read(), self.snapshot().seq());
         let removed = cache.last_removal(table.id);
@@ -87,7 +86,7 @@ impl Transaction {
         let is_known = |key: &Key| {
             own.iter().chain(&shared).any(|known| known.keys.get(key).is_some_and(|seen| *seen <= snapshot))
         };
-        keys.iter().map(|key| Some(!key.as_ref().is_some_and(is_known))).collect()
+        keys.iter().map(|key| !key.as_ref().is_some_and(is_known)).collect()
     }
 
     /// Remembers keys that the transaction sees at its current snapshot. The arguments are those of `uncached_keys`.
@@ -187,25 +186,44 @@ impl KnownKeys {
     }
 }
 
-/// A row has no key if it has a NULL, or an integer that its column cannot hold. `None`: the values bypass the cache.
+/// The key of each row, if it can be cached. `None`: the values bypass the cache.
 fn encoded(table: &TableDef, columns: &[ColumnId], values: &[ArrayRef]) -> Option<Vec<Option<Key>>> {
-    if values.first()?.len() > BATCH_ROWS_MAX {
-        return None;
-    }
+    let rows_count = Some(values.first()?.len()).filter(|count| *count <= BATCH_ROWS_MAX)?;
     let mut pairs = columns.iter().copied().zip(values).collect::<Vec<_>>();
     pairs.sort_unstable_by_key(|(id, _)| *id);
-    let ids = pairs.iter().map(|(id, _)| id.0).chain([u32::MAX]).flat_map(u32::to_le_bytes).collect::<Vec<_>>();
-    let values = pairs.into_iter().map(|(id, values)| match table.column_by_id(id)?.ty.arrow() {
-        wanted if wanted == *values.data_type() => Some(Arc::clone(values)),
-        wanted if wanted.is_integer() && values.data_type().is_integer() => cast(values, &wanted).ok(),
-        _ => None,
-    });
-    let values = values.collect::<Option<Vec<ArrayRef>>>()?;
-    let fields = values.iter().map(|column| SortField::new(column.data_type().clone())).collect();
-    let rows = RowConverter::new(fields).ok()?.convert_columns(&values).ok()?;
-    let key = |at: usize| {
-        let is_whole = values.iter().all(|column| column.is_valid(at));
-        is_whole.then(|| [&ids[..], rows.row(at).data()].concat().into_boxed_slice())
+    for (id, values) in &pairs {
+        let (stored, given) = (table.column_by_id(*id)?.ty.arrow(), values.data_type());
+        if stored != *given && !(stored.is_signed_integer() && given.is_signed_integer()) {
+            return None;
+        }
+    }
+    let key = |row: usize| {
+        let mut key = Vec::with_capacity(16 * pairs.len());
+        pairs.iter().try_for_each(|(id, values)| append_value(&mut key, *id, values, row))?;
+        Some(key.into_boxed_slice())
     };
-    Some((0..rows.num_rows()).map(key).collect())
+    Some((0..rows_count).map(key).collect())
+}
+
+/// Integers of all widths are encoded alike. `None` for NULL, and for a type that is not cached.
+fn append_value(key: &mut Vec<u8>, id: ColumnId, values: &ArrayRef, row: usize) -> Option<()> {
+    let mut append = |value: &[u8]| {
+        key.extend_from_slice(&id.0.to_le_bytes());
+        key.extend_from_slice(&(value.len() as u32).to_le_bytes());
+        key.extend_from_slice(value);
+    };
+    match values.data_type() {
+        _ if values.is_null(row) => return None,
+        DataType::Int16 => append(&i64::from(values.as_primitive::<Int16Type>().value(row)).to_le_bytes()),
+        DataType::Int32 => append(&i64::from(values.as_primitive::<Int32Type>().value(row)).to_le_bytes()),
+        DataType::Int64 => append(&values.as_primitive::<Int64Type>().value(row).to_le_bytes()),
+        DataType::Utf8 => append(values.as_string::<i32>().value(row).as_bytes()),
+        DataType::Binary => append(values.as_binary::<i32>().value(row)),
+        DataType::BinaryView => append(values.as_binary_view().value(row)),
+        other => {
+            let (width, data) = (other.primitive_width()?, values.to_data());
+            append(&data.buffers()[0][(data.offset() + row) * width..][..width]);
+        }
+    }
+    Some(())
 }

@@ -131,10 +131,10 @@ async fn check_referred(session: &mut Session, keys: &Keys, mut rows: RecordBatc
     let is_cached = compares_stored_values(key, &referring, &referenced);
     if is_cached {
         let uncached = transaction.lock().await.uncached_keys(&referenced, &key.referenced, rows.columns());
-        if uncached.true_count() == 0 {
+        if !uncached.contains(&true) {
             return Ok(());
         }
-        rows = filter_record_batch(&rows, &uncached).map_err(internal)?;
+        rows = filter_record_batch(&rows, &BooleanArray::from(uncached)).map_err(internal)?;
     }
     let referred = KeyRows::of(session, &referring, &key.columns, &rows)?;
     if let Some(missing) = Box::pin(referred.missing_in(session, &referenced, &key.referenced)).await? {

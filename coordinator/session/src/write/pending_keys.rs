@@ -53,8 +53,8 @@ pub(super) struct Keys {
     /// At the commit only.
     pub deferred: bool,
     types: Vec<DataType>,
-    converter: RowConverter,
-    seen: HashSet<OwnedRow>,
+    /// `None` until there is a second row, which most statements do not have.
+    seen: Option<(RowConverter, HashSet<OwnedRow>)>,
     /// The columns of the key. For ON UPDATE CASCADE, those of the new key follow.
     batches: Vec<RecordBatch>,
 }
@@ -80,10 +80,15 @@ impl PendingKeys {
         let at = match self.keys.iter().rposition(|keys| keys.kind() == wanted && keys.types == types) {
             Some(at) => at,
             None => {
-                let converter =
-                    RowConverter::new(types.iter().cloned().map(SortField::new).collect()).map_err(internal)?;
-                let (seen, batches) = (HashSet::new(), Vec::new());
-                self.keys.push(Keys { table, key: key.clone(), event, deferred, types, converter, seen, batches });
+                self.keys.push(Keys {
+                    table,
+                    key: key.clone(),
+                    event,
+                    deferred,
+                    types,
+                    seen: None,
+                    batches: Vec::new(),
+                });
                 self.keys.len() - 1
             }
         };
@@ -98,7 +103,7 @@ impl PendingKeys {
             *batch = batch.project(&own).map_err(internal)?;
         }
         let has_room = |other: &Keys| {
-            other.kind() == keys.kind() && other.types == keys.types && other.seen.len() + keys.seen.len() <= KEYS_MAX
+            other.kind() == keys.kind() && other.types == keys.types && other.count() + keys.count() <= KEYS_MAX
         };
         match self.keys.iter().rposition(has_room) {
             Some(at) => keys.batches.iter().try_for_each(|batch| self.keys[at].add(batch.columns().to_vec()))?,
@@ -149,29 +154,46 @@ impl Keys {
         (self.table, self.key.oid, self.event, self.deferred)
     }
 
+    fn count(&self) -> usize {
+        self.seen.as_ref().map_or(self.batches.len(), |(_, seen)| seen.len())
+    }
+
     /// Keys with a NULL refer to nothing.
     fn add(&mut self, columns: Vec<ArrayRef>) -> Result<()> {
-        let own = &columns[..self.types.len()];
-        let rows = self.converter.convert_columns(own).map_err(internal)?;
-        let is_new = (0..rows.num_rows()).map(|row| {
-            let has_null = own.iter().any(|column| column.is_null(row));
-            Some(!has_null && self.seen.insert(rows.row(row).owned()))
-        });
+        let batch = RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|column| ("", column, true)));
+        let (batch, width) = (batch.map_err(internal)?, self.types.len());
+        let has_null = |row: usize| batch.columns()[..width].iter().any(|column| column.is_null(row));
+        let (converter, seen) = match &mut self.seen {
+            Some(known) => known,
+            None if self.batches.is_empty() && batch.num_rows() == 1 && !has_null(0) => {
+                self.batches.push(batch);
+                return Ok(());
+            }
+            unknown => {
+                let converter =
+                    RowConverter::new(self.types.iter().cloned().map(SortField::new).collect()).map_err(internal)?;
+                let first = self.batches.first().map(|first| converter.convert_columns(&first.columns()[..width]));
+                let seen = first.transpose().map_err(internal)?.iter().map(|rows| rows.row(0).owned()).collect();
+                unknown.insert((converter, seen))
+            }
+        };
+        let rows = converter.convert_columns(&batch.columns()[..width]).map_err(internal)?;
+        let is_new = (0..rows.num_rows()).map(|row| Some(!has_null(row) && seen.insert(rows.row(row).owned())));
         let is_new = is_new.collect::<BooleanArray>();
-        if self.seen.len() > KEYS_MAX {
+        if seen.len() > KEYS_MAX {
             let text = format!("a statement cannot refer to more than {KEYS_MAX} keys by \"{}\"", self.key.name);
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
         }
         if is_new.true_count() > 0 {
-            let batch = RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|column| ("", column, true)));
-            let batch = batch.map_err(internal)?;
             self.batches.push(filter_record_batch(&batch, &is_new).map_err(internal)?);
         }
         Ok(())
     }
 
     pub(super) fn rows(&self) -> Result<Option<RecordBatch>> {
-        let Some(first) = self.batches.first() else { return Ok(None) };
-        concat_batches(&first.schema(), &self.batches).map(Some).map_err(internal)
+        match &self.batches[..] {
+            [] | [_] => Ok(self.batches.first().cloned()),
+            [first, ..] => concat_batches(&first.schema(), &self.batches).map(Some).map_err(internal),
+        }
     }
 }
