@@ -9,7 +9,7 @@ use crate::names::bare;
 use proto::Result;
 use sqlparser::ast::{BinaryOperator, Expr as Written};
 use tree::signatures::{common_type, resolve_operator};
-use tree::{ArrayTest, Comparison, Constant, Expr, ExprKind};
+use tree::{ArrayTest, Comparison, Constant, Expr, ExprKind, Subquery, SubqueryKind};
 use types::{PgType, split_array};
 
 pub(super) fn comparison_of(symbol: &str) -> Option<Comparison> {
@@ -192,6 +192,16 @@ impl Binder<'_> {
         if let PgType::Array(_) = element {
             let message = format!("could not find array type for data type {}", type_name(&element));
             return Err(proto::Error::new(proto::SqlState::UNDEFINED_OBJECT, message));
+        }
+        // `= ANY (ARRAY(SELECT …))` is IN. As a join it costs the sum of both sides, and not their product.
+        if let (ArrayTest::Compare(op @ Comparison::Eq), false, ExprKind::Subquery(rows)) = (&test, all, &array.kind)
+            && matches!(rows.kind, SubqueryKind::Array)
+            && array.ty.innermost().1 == 1
+            && !element.has_fields()
+        {
+            let kind = SubqueryKind::Quantified { values: vec![self.convert(value, &value_type)?], op: *op, all };
+            let query = self.with_types(rows.query.clone(), &[element])?;
+            return Ok(Expr::condition(ExprKind::Subquery(Box::new(Subquery { kind, query }))));
         }
         let array_type = with_dimensions(&PgType::Array(Box::new(element)), array.ty.innermost().1);
         let array = if array.ty == PgType::Unknown { self.convert(array, &array_type)? } else { array };
