@@ -77,6 +77,7 @@ pub fn declared(def: &FunctionDef) -> Routine {
             _ => Volatility::Volatile,
         },
         strict: def.strict,
+        is_instance: false,
         source: (!def.has_environment()).then(|| def.body.clone()),
     }
 }

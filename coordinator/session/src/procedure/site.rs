@@ -100,6 +100,12 @@ impl Site {
             Source::Row(row) => field(&slot(*row), 0).unwrap_or_else(null),
             Source::Column { row, position } => field(&slot(*row), *position).unwrap_or_else(null),
         };
+        if let (given @ 1.., Some(declared @ 1..)) =
+            (value.ty.innermost().1, wanted.as_ref().map(|ty| ty.innermost().1))
+            && given > declared
+        {
+            return Err(types::other_dimensions(given, declared));
+        }
         Ok(Meaning::Expression(wanted.iter().fold(value, assigned), false))
     }
 

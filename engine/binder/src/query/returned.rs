@@ -36,6 +36,12 @@ impl Binder<'_> {
             return Err(mismatch(format!("Final statement returns too {amount} columns.")));
         }
         for (column, ty) in query.columns.iter().zip(&types) {
+            if let (given @ 1.., declared @ 1..) = (column.ty.innermost().1, ty.innermost().1)
+                && given != declared
+                && routine.is_instance
+            {
+                return Err(types::other_dimensions(given, declared));
+            }
             let is_assignable = cast_context(&column.ty, ty).is_some_and(|context| context <= Coercion::Assignment);
             if column.ty != PgType::Unknown && !column.ty.same_as(ty) && !is_assignable {
                 return Err(mismatch(format!("Actual return type is {}.", type_name(&column.ty))));

@@ -33,6 +33,8 @@ pub struct Routine {
     pub returns_set: bool,
     pub volatility: Volatility,
     pub strict: bool,
+    /// Its polymorphic types are replaced by those of one call.
+    pub is_instance: bool,
     /// The text of its body; `None` if it has a role or settings of its own, so that only the session can run it.
     pub source: Option<String>,
 }
@@ -81,7 +83,8 @@ impl Routine {
         if !self.is_polymorphic() {
             return Ok(self);
         }
-        let Routine { parameters, result, columns, .. } = Arc::make_mut(&mut self);
+        let Routine { parameters, result, columns, is_instance, .. } = Arc::make_mut(&mut self);
+        *is_instance = true;
         let mut results = columns.iter_mut().map(|(_, ty)| ty).collect::<Vec<_>>();
         match result {
             PgType::Composite(fields) => results.extend(fields.iter_mut().map(|(_, ty)| ty)),
