@@ -112,12 +112,15 @@ impl Context for Session {
         if let (Some((variables, values)), Statement::Query(query), false) = (passed, query, writes) {
             let query = Arc::new(InRoutine { query: (**query).clone(), variables });
             let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
-            let rows = if with_data { Some(query::rows(self, &plan, &values).await?.1) } else { None };
-            let pairs = plan.columns().into_iter().zip(plan.prepared.columns());
-            return Ok((
-                pairs.map(|(column, bound)| OutputColumn { ty: bound.declared.external(), ..column }).collect(),
-                rows,
-            ));
+            // Row values are stored as the texts that only a query for a client makes of them.
+            if !plan.columns().iter().any(|column| column.ty.has_fields()) {
+                let rows = if with_data { Some(query::rows(self, &plan, &values).await?.1) } else { None };
+                let pairs = plan.columns().into_iter().zip(plan.prepared.columns());
+                return Ok((
+                    pairs.map(|(column, bound)| OutputColumn { ty: bound.declared.external(), ..column }).collect(),
+                    rows,
+                ));
+            }
         }
         let (mut columns, rows): (Arc<[OutputColumn]>, _) = match with_data {
             true => rows_of_any(self, query).await.map(|(columns, rows)| (columns, Some(rows)))?,
