@@ -222,9 +222,10 @@ fn within_calls(plan: LogicalPlan) -> Result<Transformed<LogicalPlan>> {
 }
 
 fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
+    let is_numrange = |arg: &Expr| key_function_of(arg, schema) == Some(ranges::key_name(RangeType::Numeric));
     let extreme = |name: &str, args: &[Expr]| {
         let by_key = |arg: &Expr| key_function_of(arg, schema).is_some_and(|key| orders_only(key) || key == NESTED_KEY);
-        matches!(name, "min" | "max") && args.first().is_some_and(by_key)
+        matches!(name, "min" | "max") && args.first().is_some_and(|arg| by_key(arg) || is_numrange(arg))
     };
     let is_nested = |arg: &Expr| key_function_of(arg, schema) == Some(NESTED_KEY);
     Ok(match expr {
@@ -240,6 +241,11 @@ fn within_call(expr: Expr, schema: &DFSchema) -> Result<Transformed<Expr>> {
             if aggregate.func.name() == "percentile_disc" && extreme("min", &aggregate.params.args) =>
         {
             return Err(raise(Error::unsupported("percentile_disc of this type")));
+        }
+        Expr::AggregateFunction(aggregate)
+            if aggregate.func.name() == "mode" && aggregate.params.args.iter().any(is_numrange) =>
+        {
+            return Err(raise(Error::unsupported("mode of numrange values")));
         }
         Expr::AggregateFunction(aggregate)
             if aggregate.func.name() == "array_agg"
