@@ -203,9 +203,14 @@ fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &DataType) -
     if let DataType::Custom(name, _) = declared
         && let (schema, name) = object_name(name)
         && schema.is_none_or(|schema| schema == "pg_catalog")
-        && let Some(ty) = PgType::parse(&name).filter(PgType::is_polymorphic)
     {
-        return Ok(ty);
+        if let Some(ty) = PgType::parse(&name).filter(PgType::is_polymorphic) {
+            return Ok(ty);
+        }
+        if ["anyrange", "anymultirange", "anycompatiblerange", "anycompatiblemultirange"].contains(&name.as_str()) {
+            return Err(Error::unsupported(format!("a function that takes or returns {name}"))
+                .hint("Name a range type, or use anyelement."));
+        }
     }
     match table_of(session, catalog, declared).and_then(row_fields) {
         Some(fields) => Ok(PgType::Composite(fields)),
