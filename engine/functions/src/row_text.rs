@@ -93,6 +93,11 @@ pub fn reshaped(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
         }
         (DataType::List(_), DataType::List(item)) => {
             let (_, offsets, elements, nulls) = values.as_list::<i32>().clone().into_parts();
+            // Arrow would wrap each element in an array of its own.
+            let [given, declared] = [values.data_type(), to].map(|ty| crate::arrays::innermost(ty).1);
+            if given != declared && offsets[0] != offsets[values.len()] && !elements.data_type().is_null() {
+                return Err(crate::error::to_datafusion(types::other_dimensions(given, declared)));
+            }
             Ok(Arc::new(ListArray::try_new(Arc::clone(item), offsets, reshaped(&elements, item.data_type())?, nulls)?))
         }
         _ => Ok(cast(&convert(values, to, Zone::UTC, 0)?, to)?),

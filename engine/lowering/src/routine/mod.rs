@@ -17,9 +17,8 @@ pub use expression::{Computation, Expression};
 pub use frame::{Flow, Frame};
 pub use udf::{RoutineFunction, function};
 
-use arrow::array::{ArrayRef, AsArray};
+use arrow::array::ArrayRef;
 use datafusion::common::ScalarValue;
-use functions::arrays::innermost;
 use functions::error::from_datafusion;
 use functions::row_text::reshaped;
 use proto::Result;
@@ -30,13 +29,6 @@ use types::PgType;
 /// # Errors
 /// If they are not of that type.
 pub fn held_as(values: &ArrayRef, ty: &PgType) -> Result<ArrayRef> {
-    // Arrow would wrap each element in an array of its own.
-    if let Some(lists) = values.as_list_opt::<i32>() {
-        let (given, declared) = (innermost(values.data_type()).1, ty.innermost().1);
-        if declared > 0 && given != declared && lists.iter().flatten().any(|elements| !elements.is_empty()) {
-            return Err(types::other_dimensions(given, declared));
-        }
-    }
     reshaped(values, &ty.arrow()).map_err(from_datafusion)
 }
 
