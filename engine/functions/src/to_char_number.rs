@@ -223,7 +223,13 @@ pub fn float_text(value: f64, digits_max: usize, text: &str) -> Result<String, E
         return Ok(roman(value.round_ties_even() as i32, upper, template.fill));
     }
     if !value.is_finite() {
-        return number_text(&Numeric::from_f64(value), text);
+        let word = Numeric::from_f64(value);
+        if template.has_exponent {
+            return scientific(&word, &template);
+        }
+        // PostgreSQL counts the letters of the word as digits.
+        let places_max = digits_max.saturating_sub(word.abs().to_string().len());
+        return written(&template, |places| Ok((word.to_string(), places.min(places_max))));
     }
     if template.has_exponent {
         let places = template.places_behind().min(u16::MAX.into());
