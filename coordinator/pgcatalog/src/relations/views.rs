@@ -22,7 +22,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
 fn tables(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = classes(catalog).into_iter().filter(|class| matches!(class.kind, 'r' | 'p')).map(|class| {
         let (has_index, has_trigger) = match &class.what {
-            What::Table(table) => (!indexes(table).is_empty(), table.hypertable.is_some()),
+            What::Table(table) => (!indexes(table).is_empty(), super::model::has_triggers(table)),
             _ => (false, false),
         };
         fill.row([
