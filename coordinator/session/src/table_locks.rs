@@ -113,9 +113,11 @@ fn takes_rows_of(newest: &TableDef, known: &TableDef) -> bool {
 /// LOCK TABLE, against those who write or lock: who reads is never kept waiting.
 ///
 /// # Errors
-/// `25P01` outside of a block, `42P01` for a relation that does not exist, `42501`, `55P03`, `40P01`.
+/// `25P01` outside of a block or routine, `42P01` for a relation that does not exist, `42501`, `55P03`, `40P01`.
 pub(super) async fn run(session: &mut Session, lock: &Lock) -> Result<Outcome> {
-    session.block.check_open("LOCK TABLE")?;
+    if !session.functions.is_within_routine() {
+        session.block.check_open("LOCK TABLE")?;
+    }
     let mode = match lock.lock_mode {
         Some(LockTableMode::AccessShare) => Mode::AccessShare,
         Some(LockTableMode::RowShare) => Mode::RowShare,
