@@ -3,11 +3,13 @@
 
 use super::change::{CatalogChange, ColumnAlteration};
 use super::errors;
+use super::expressions::expressions;
 use super::state::CatalogState;
 use definitions::partition::{Bound, KeyItem, Partition};
 use definitions::{ChunkDef, ColumnDef, ColumnSource, ForeignKeyDef, KeyDef, KeyKind, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Schemes nest in the stored catalog, whose reader limits the depth.
@@ -86,6 +88,25 @@ impl CatalogState {
         keys.filter(move |(other, key)| key.references == root && !other.partition.inherited.contains_key(&key.oid))
     }
 
+    /// The partitions below a table that cannot simply go with it, the lowest first: something uses them, or they refer to it.
+    pub fn entangled_partitions(&self, table: TableId) -> Vec<TableId> {
+        let Some(def) = self.table_by_id(table).filter(|def| def.is_partitioned()) else { return Vec::new() };
+        let stored = self.tables().flat_map(|other| expressions(other)).map(|(_, stored)| stored);
+        let stored = stored.chain(self.domains.values().flat_map(|domain| domain.expressions()));
+        let materialized = self.tables().filter_map(|other| Some(&other.query.as_ref()?.query));
+        let queries = self.views().map(|view| &view.query).chain(materialized);
+        let mut used = self.functions.values().flat_map(|function| function.row_types()).collect::<BTreeSet<_>>();
+        for named in stored.map(|stored| stored.dependencies()).chain(queries.map(|query| query.dependencies())) {
+            used.extend(named.relations.keys().chain(&named.named).copied());
+        }
+        self.tree_ids(table)
+            .into_iter()
+            .skip(1)
+            .rev()
+            .filter(|id| used.contains(id) || def.referenced_by.contains(id))
+            .collect()
+    }
+
     pub(super) fn change_partition(&mut self, id: TableId, change: &PartitionChange) -> Result<()> {
         match change {
             PartitionChange::Attach { parent, bound } => {
@@ -150,8 +171,10 @@ impl CatalogState {
     /// Before a table is forgotten, it leaves its parent, and its partitions are forgotten.
     pub(super) fn forget_partitions(&mut self, id: TableId) {
         let Some(table) = self.table_by_id(id).filter(|table| !table.partition.is_empty()) else { return };
-        table.partition.children().into_iter().for_each(|child| self.forget_table(child));
+        let children = table.partition.children();
         self.detach(id).expect("a partition's ancestors exist");
+        self.edit_table(id).expect("it was found").partition.scheme = None;
+        children.into_iter().for_each(|child| self.forget_table(child));
     }
 
     fn set_entry(&mut self, parent: TableId, table: TableId, entry: Option<Partition>) -> Result<()> {
@@ -198,6 +221,9 @@ impl CatalogState {
         let parent = |table: &TableId| self.ancestors(*table).nth(1);
         match change {
             C::CreateTable(table) => table.keys.iter().try_for_each(|key| check_key(table, key)),
+            C::DropTable(table) if !self.entangled_partitions(*table).is_empty() => {
+                Err(errors::changed_meanwhile("a partition"))
+            }
             C::AddKey { table, key } => check_key(self.existing_table(*table)?, key),
             C::AddColumn { table, .. } if parent(table).is_some() => {
                 Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot add column to a partition"))

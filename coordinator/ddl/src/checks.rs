@@ -8,7 +8,7 @@ use binder::Definition;
 use catalog::CatalogState;
 use definitions::{CheckDef, TableDef};
 use proto::{ColumnId, Error, Result, SqlState};
-use sqlparser::ast::{CheckConstraint, ColumnDef as ColumnAst, ColumnOption, Expr, TableConstraint};
+use sqlparser::ast::{CheckConstraint, ColumnDef as ColumnAst, ColumnOption, TableConstraint};
 use syntax::parse::fold;
 use tree::Stored;
 
@@ -19,7 +19,7 @@ pub struct Wanted<'a> {
 }
 
 enum Condition<'a> {
-    Written(&'a Expr),
+    Written(&'a CheckConstraint),
     OfDomain(Stored),
 }
 
@@ -28,7 +28,7 @@ impl Wanted<'_> {
     /// Those of binding it.
     pub async fn bound(&self, session: &mut dyn Context, table: binder::DefinedTable<'_>) -> Result<Stored> {
         match &self.condition {
-            Condition::Written(condition) => bind(session, table, condition, Definition::Check).await,
+            Condition::Written(check) => bind(session, table, &check.expr, Definition::Check).await,
             Condition::OfDomain(condition) => Ok(condition.clone()),
         }
     }
@@ -47,7 +47,7 @@ pub fn of_column<'a>(
     let own = ast.options.iter().filter_map(|option| match &option.option {
         ColumnOption::Check(check) => {
             let name = option.name.as_ref().or(check.name.as_ref()).map(fold);
-            Some(Ok(Wanted { name, condition: Condition::Written(&check.expr) }))
+            Some(Ok(Wanted { name, condition: Condition::Written(check) }))
         }
         _ => None,
     });
@@ -59,8 +59,8 @@ pub fn of_column<'a>(
 
 /// `None`: another kind of constraint.
 pub fn of_constraint(constraint: &TableConstraint) -> Option<Wanted<'_>> {
-    let TableConstraint::Check(CheckConstraint { name, expr, .. }) = constraint else { return None };
-    Some(Wanted { name: name.as_ref().map(fold), condition: Condition::Written(expr) })
+    let TableConstraint::Check(check) = constraint else { return None };
+    Some(Wanted { name: check.name.as_ref().map(fold), condition: Condition::Written(check) })
 }
 
 /// Binds the constraint, and puts it among the table's.
@@ -68,6 +68,10 @@ pub fn of_constraint(constraint: &TableConstraint) -> Option<Wanted<'_>> {
 /// # Errors
 /// `42710` for a name that is taken, `42804` for what is no condition, `0A000` for a sub-query.
 pub async fn add(session: &mut dyn Context, table: &mut TableDef, wanted: Wanted<'_>) -> Result<CheckDef> {
+    if table.is_partitioned() && matches!(wanted.condition, Condition::Written(check) if check.no_inherit) {
+        let text = format!("cannot add NO INHERIT constraint to partitioned table \"{}\"", table.name);
+        return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, text));
+    }
     let condition = wanted.bound(session, of_table(table)).await?;
     let named = table.columns.iter().filter(|column| condition.reads(column.id));
     let named = named.map(|column| column.name.clone()).collect::<Vec<_>>();

@@ -99,9 +99,9 @@ async fn drop_tree(session: &mut dyn Context, table: &TableDef, cascade: bool) -
             referring.iter().map(|(_, other, key)| format!("constraint {key} on table {other}")).collect();
         catalog.check_unused(Object::Relation(table.id), &format!("table {}", table.name), constraints)?;
     }
-    for below in catalog.tree(table.id).into_iter().rev() {
-        drop_dependants(session, below.id, cascade).await?;
-        session.change(CatalogChange::DropTable(below.id)).await?;
+    for id in catalog.entangled_partitions(table.id).into_iter().chain([table.id]) {
+        drop_dependants(session, id, cascade).await?;
+        session.change(CatalogChange::DropTable(id)).await?;
     }
     Ok(())
 }

@@ -99,13 +99,13 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
         like.complete(session, &catalog, &mut table).await?;
     }
     let sequences = sequence::of_table(session, &catalog, &mut table, numbers)?;
+    if let Some(key) = &create.partition_by {
+        Box::pin(partition::divide(session, &mut table, key)).await?;
+    }
     for condition in conditions {
         checks::add(session, &mut table, condition).await?;
     }
 
-    if let Some(key) = &create.partition_by {
-        Box::pin(partition::divide(session, &mut table, key)).await?;
-    }
     let mut known = table.clone();
     for wanted in &references {
         let key = foreign_keys::resolved(session, &known, wanted).await?;

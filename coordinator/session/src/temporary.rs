@@ -67,11 +67,10 @@ pub(super) async fn run_on_commit(session: &mut Session) -> Result<()> {
     if session.temporary.on_commit.is_empty() {
         return Ok(());
     }
-    let catalog = session.catalog().await;
     let listed = std::mem::take(&mut session.temporary.on_commit);
     for (table, on_commit) in listed {
         // It may be gone, or never have been.
-        if catalog.table_by_id(table).is_none() {
+        if session.catalog().await.table_by_id(table).is_none() {
             continue;
         }
         match on_commit {
@@ -144,6 +143,10 @@ fn drop_one(transaction: &mut Transaction, relation: TableId) -> Result<()> {
         let catalog = transaction.catalog().clone();
         if let Some(reader) = reader(&catalog, id).filter(|reader| !waiting.contains(reader)) {
             waiting.push(reader);
+            continue;
+        }
+        if let Some(partition) = catalog.table_by_id(id).and_then(|table| table.partition.children().pop()) {
+            waiting.push(partition);
             continue;
         }
         waiting.pop();

@@ -52,6 +52,12 @@ impl Router<'_> {
 
     /// The rows of each table that stores some, with its columns.
     pub(crate) fn split(&self, rows: &RecordBatch) -> Result<Vec<(Arc<TableDef>, RecordBatch)>> {
+        // The rows have passed the rules of the partitions that the statement began with.
+        let now = &self.defined(self.table.id)?.partition;
+        if now.has_rules_below() && now.scheme != self.table.partition.scheme {
+            let text = format!("the partitions of \"{}\" were changed while it was being written to", self.table.name);
+            return Err(Error::new(SqlState::new("55006"), text));
+        }
         let mut parts = Vec::new();
         for (leaf, numbers) in grouped(self.leaves(rows)?) {
             let leaf = self.defined(leaf)?;

@@ -30,6 +30,9 @@ pub async fn create(session: &mut dyn Context, mut table: TableDef, create: &Cre
     check_persistence(&parent, &table, "create")?;
     let bound = bound(session, &parent, &table.name, written).await?;
     (table.columns, table.next_column) = (parent.columns.iter().map(inherited_column).collect(), parent.next_column);
+    if let Some(key) = &create.partition_by {
+        divide(session, &mut table, key).await?;
+    }
     for (at, column) in create.columns.iter().enumerate() {
         let name = fold(&column.name);
         if create.columns[..at].iter().any(|earlier| fold(&earlier.name) == name) {
@@ -43,9 +46,7 @@ pub async fn create(session: &mut dyn Context, mut table: TableDef, create: &Cre
             checks::add(session, &mut table, wanted).await?;
         }
     }
-    if let Some(key) = &create.partition_by {
-        divide(session, &mut table, key).await?;
-    }
+
     let id = table.id;
     session.change(CatalogChange::CreateTable(table)).await?;
     join(session, &parent, id, bound).await?;
