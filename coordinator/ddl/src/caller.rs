@@ -40,7 +40,8 @@ impl Caller<'_> {
         find(catalog, self.database, &self.usable_path(catalog), schema.as_deref(), name)
     }
 
-    pub(crate) fn find_chunk<'c>(
+    /// The chunk that a name means, with its hypertable.
+    pub fn find_chunk<'c>(
         &self,
         catalog: &'c CatalogState,
         (schema, name): &Name,

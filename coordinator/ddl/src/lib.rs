@@ -173,7 +173,11 @@ async fn check_exist(session: &mut dyn Context, names: &[(Option<String>, String
         schema.as_ref().is_some_and(|schema| schema.starts_with("_timescaledb_"))
             || pgcatalog::relation_exists(schema.as_deref(), name)
     };
-    match names.iter().find(|name| !is_system(name) && session.find(&catalog, name).is_none()) {
+    match names.iter().find(|name| {
+        !is_system(name)
+            && session.find(&catalog, name).is_none()
+            && session.caller().find_chunk(&catalog, name).is_none()
+    }) {
         Some(missing) => Err(no_relation(missing)),
         None => Ok(()),
     }

@@ -66,7 +66,10 @@ impl Catalog for Planner<'_> {
             table.primary_key()?.columns.iter().map(position).collect::<Option<Vec<_>>>()
         });
         let has_ctid = relation.table().is_some() && !matches!(relation, Relation::Changed { .. });
-        let schema = relation.table().map(|table| table.schema.clone());
+        let schema = relation.table().map(|table| match &table.hypertable {
+            Some(hypertable) if self.is_chunk(name) => hypertable.chunk_schema.clone(),
+            _ => table.schema.clone(),
+        });
         Ok(Some(binder::Relation { schema, columns, primary_key: primary_key.unwrap_or_default(), has_ctid }))
     }
 

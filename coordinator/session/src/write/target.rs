@@ -158,6 +158,9 @@ impl Target {
     pub async fn of_copy(session: &mut Session, name: &(Option<String>, String)) -> Result<Target> {
         session.check_writable("INSERT")?;
         let catalog = session.catalog().await;
+        if let Some((table, _)) = session.caller().find_chunk(&catalog, name) {
+            return Err(ddl::timescale::unchangeable_chunk(table));
+        }
         let table = table_of(session.find(&catalog, name).ok_or_else(|| not_changeable(name))?)?;
         let target = Target::inserting(Arc::clone(table), []);
         target.check_rights(session).await.map(|()| target)
