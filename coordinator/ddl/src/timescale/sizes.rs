@@ -25,7 +25,7 @@ fn total_bytes(host: &Host<'_>, chunks: &[Arc<ChunkDef>]) -> u64 {
 
 fn chunks_of(host: &mut Host<'_>, oid: Option<u32>) -> Result<Vec<Arc<ChunkDef>>> {
     let table = host.table(oid)?;
-    Ok(host.catalog().chunks(table.id).iter().cloned().collect())
+    Ok(host.catalog().chunks_in(table.id).cloned().collect())
 }
 
 fn number(bytes: u64) -> Value {
