@@ -287,14 +287,14 @@ impl Binder<'_> {
 
     /// `select` with an output for each column of the table.
     fn whole_rows(&mut self, mut select: Select, cells: Vec<Expr>, given: &Given) -> Result<Query> {
-        for (column, value) in given.columns.iter().zip(self.completed(cells, given)?) {
+        for (column, value) in given.columns.iter().zip(self.with_defaults(cells, given)?) {
             select.outputs.push(self.computed(&column.name, value));
         }
         Ok(selection(select))
     }
 
     /// A value for each column of the table: what `cells` give it, or its default.
-    pub(super) fn completed(&mut self, cells: Vec<Expr>, given: &Given) -> Result<Vec<Expr>> {
+    pub(super) fn with_defaults(&mut self, cells: Vec<Expr>, given: &Given) -> Result<Vec<Expr>> {
         let mut values: Vec<Option<Expr>> = vec![None; given.columns.len()];
         for (place, (&at, mut cell)) in given.positions.iter().zip(cells).enumerate() {
             if let Some(subscripts) = given.subscripts(place) {

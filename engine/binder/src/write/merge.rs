@@ -81,7 +81,7 @@ impl Binder<'_> {
         let width = self.width(&row.content)?;
         let given = Given::new(target, &written.columns, Vec::new(), width, Overriding::of_merge(written))?;
         let cells = self.cells(&row.content, &given)?;
-        let row = self.completed(cells, &given)?;
+        let row = self.with_defaults(cells, &given)?;
         let positions = given.positions;
         target.note_written(Right::Insert, positions);
         Ok(row)
