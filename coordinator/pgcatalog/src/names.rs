@@ -161,7 +161,7 @@ impl Catalogs {
     /// `to_regclass` and its kin.
     pub(super) fn find_object(&self, ty: &PgType, text: &str) -> Result<Option<i64>> {
         let plain = |relation, column| {
-            let name = Value::text(split_ident(text, true)?.pop().unwrap_or_default());
+            let name = Value::text(name_parts(text)?.pop().unwrap_or_default());
             Ok(self.lookup_value(relation, column, &name, "oid").and_then(|oid| oid.as_int()))
         };
         match ty {
@@ -224,7 +224,7 @@ impl Catalogs {
     }
 
     fn schema_and_name(&self, text: &str) -> Result<(Option<String>, String)> {
-        let (mut parts, system) = (split_ident(text, true)?, self.system());
+        let (mut parts, system) = (name_parts(text)?, self.system());
         let name = parts.pop().unwrap_or_default();
         match parts.pop() {
             Some(schema) if !system.has_privilege(&system.current_user(), "schema", &schema, "USAGE", false) => {
@@ -275,4 +275,9 @@ fn with_typmod(ty: PgType, typmod: i64) -> PgType {
         }
         other => other,
     }
+}
+
+/// The parts of a dotted name, each cut to 63 bytes as it would be in a statement.
+fn name_parts(text: &str) -> Result<Vec<String>> {
+    Ok(split_ident(text, true)?.iter().map(|part| part[..part.floor_char_boundary(63)].to_owned()).collect())
 }

@@ -78,8 +78,6 @@ impl Binder<'_> {
             Expr::Position { .. } => strong("position"),
             Expr::Substring { shorthand, .. } => strong(if *shorthand { "substr" } else { "substring" }),
             Expr::Overlay { .. } => strong("overlay"),
-            Expr::Ceil { .. } => strong("ceil"),
-            Expr::Floor { .. } => strong("floor"),
             Expr::Trim { trim_where, .. } => strong(trim_function(trim_where.as_ref())),
             Expr::BinaryOp { op: BinaryOperator::Overlaps, .. } => strong("overlaps"),
             Expr::Exists { negated: false, .. } => strong("exists"),

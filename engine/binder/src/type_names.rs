@@ -123,7 +123,7 @@ fn numeric(precision: u64, scale: i64) -> Result<PgType> {
 
 fn named(text: &str) -> Result<PgType> {
     let lower = text.to_ascii_lowercase();
-    let bare = lower.strip_prefix("pg_catalog.").unwrap_or(&lower);
+    let bare = lower.split_once(".pg_catalog.").map_or(lower.trim_start_matches("pg_catalog."), |(_, name)| name);
     let plain = match bare {
         "nvarchar" | "char varying" => "varchar",
         "jsonpath" => "text",

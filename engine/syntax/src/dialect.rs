@@ -92,8 +92,9 @@ impl Dialect for Postgres {
         true
     }
 
+    /// A subscript is read up to an operator that ranks with the colon, and may be any expression.
     fn prec_value(&self, precedence: Precedence) -> u8 {
-        BASE.prec_value(precedence)
+        if matches!(precedence, Precedence::Colon) { self.prec_unknown() } else { BASE.prec_value(precedence) }
     }
 
     fn identifier_quote_style(&self, identifier: &str) -> Option<char> {

@@ -58,6 +58,9 @@ pub fn uncut_tokens(sql: &str) -> Result<Vec<TokenWithSpan>, TokenizerError> {
     for token in &mut tokens {
         match &mut token.token {
             Token::Word(word) if FOREIGN_KEYWORDS.contains(&word.keyword) => word.keyword = Keyword::NoKeyword,
+            Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("analyse") => {
+                word.keyword = Keyword::ANALYZE;
+            }
             Token::EscapedStringLiteral(text)
             | Token::UnicodeStringLiteral(text)
             | Token::DollarQuotedString(DollarQuotedString { value: text, .. }) => {

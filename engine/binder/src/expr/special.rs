@@ -6,7 +6,7 @@ use crate::Binder;
 use crate::errors;
 use crate::names::trim_function;
 use proto::{Error, Result};
-use sqlparser::ast::{CastKind, CeilFloorKind, DateTimeField, Expr as Written};
+use sqlparser::ast::{CastKind, Expr as Written};
 use tree::signatures::functions;
 use tree::{Case, Comparison, Constant, Expr, ExprKind};
 use types::{PgType, TimeLimits};
@@ -141,7 +141,6 @@ impl Binder<'_> {
 
     /// The functions that SQL writes with keywords. Anything else is the syntax of another database.
     pub(super) fn special_syntax(&mut self, written: &Written) -> Result<Expr> {
-        let plain = CeilFloorKind::DateTimeField(DateTimeField::NoDateTime);
         match written {
             Written::AtTimeZone { timestamp, time_zone } => self.call_of("timezone", [&**time_zone, timestamp]),
             Written::Extract { field, expr, .. } => {
@@ -149,8 +148,6 @@ impl Binder<'_> {
                 let arguments = vec![Expr::constant(PgType::Unknown, unit), self.expression(expr)?];
                 self.call_by_name("extract", arguments)
             }
-            Written::Ceil { expr, field } if *field == plain => self.call_of("ceil", [&**expr]),
-            Written::Floor { expr, field } if *field == plain => self.call_of("floor", [&**expr]),
             Written::Position { expr, r#in } => self.call_of("position", [&**r#in, expr]),
             Written::Overlay { expr, overlay_what, overlay_from, overlay_for } => {
                 self.call_of("overlay", [&**expr, overlay_what, overlay_from].into_iter().chain(overlay_for.as_deref()))

@@ -116,6 +116,10 @@ impl Binder<'_> {
             (true, _) => {
                 return Err(errors::syntax("a column definition list is required for functions returning \"record\""));
             }
+            (false, false) if matches!(bound.ty, PgType::Composite(_)) && bound.call.function.name == "unnest" => {
+                let error = Error::unsupported("a column definition list for an array of rows");
+                return Err(error.hint("Name the columns without their types."));
+            }
             (false, false) => {
                 return Err(errors::syntax(
                     "a column definition list is only allowed for functions returning \"record\"",

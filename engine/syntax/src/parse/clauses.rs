@@ -77,5 +77,5 @@ pub fn deferrable(text: &str) -> Option<bool> {
 /// All texts are sorted so.
 fn bytewise(words: &mut Words<'_>) -> Option<Vec<Token>> {
     let name = words.take("COLLATE").then(|| words.relation())??.1;
-    matches!(name.as_str(), "C" | "POSIX").then(Vec::new)
+    matches!(name.as_str(), "C" | "POSIX" | "default").then(Vec::new)
 }

@@ -114,7 +114,7 @@ fn option_value(words: &mut Words<'_>) -> Option<String> {
     Some(number)
 }
 
-fn name_or_text(words: &mut Words<'_>) -> Option<String> {
+pub(super) fn name_or_text(words: &mut Words<'_>) -> Option<String> {
     let text = match words.peek()? {
         Token::SingleQuotedString(text) => text.clone(),
         _ => return words.name(),

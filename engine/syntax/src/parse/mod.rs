@@ -91,7 +91,7 @@ fn parse_whole(sql: &str) -> Result<Vec<Parsed>> {
 /// `edit` may change the tokens first, where PL/pgSQL's grammar differs from SQL's.
 fn parse_edited(sql: &str, edit: impl FnOnce(&mut Vec<TokenWithSpan>)) -> Result<Vec<Parsed>> {
     crate::check_depth(sql)?;
-    let mut tokens = uncut_tokens(sql).map_err(|e| syntax(e.message, position(sql, e.location)))?;
+    let mut tokens = uncut_tokens(sql).map_err(|error| unsupported::of_tokenizer(sql, error))?;
     let truncations = cut_names(&mut tokens);
     edit(&mut tokens);
     check_numbers(sql, &tokens)?;

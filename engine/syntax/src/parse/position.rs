@@ -106,6 +106,9 @@ pub(super) fn parser_error(sql: &str, tokens: &[TokenWithSpan], error: ParserErr
         }
         ParserError::ParserError(message) | ParserError::TokenizerError(message) => message,
     };
+    if message.starts_with("Found multiple") {
+        return Error::new(SqlState::SYNTAX_ERROR, "conflicting or redundant options");
+    }
     let number = |after: &str| {
         let rest = &message[message.rfind(after)? + after.len()..];
         rest.chars().take_while(char::is_ascii_digit).collect::<String>().parse::<u64>().ok()

@@ -1,11 +1,11 @@
 //! The error for a statement that we cannot read or run: `42601` if PostgreSQL's grammar refuses it too, and otherwise `0A000`
 //! with the name of the feature and a way round.
 
-use super::position::{byte_offset, end_of_input, near, syntax};
+use super::position::{byte_offset, end_of_input, near, position, syntax};
 use super::{Parsed, significant};
 use crate::grammar::{Verdict, judge};
 use proto::{Error, SqlState};
-use sqlparser::tokenizer::TokenWithSpan;
+use sqlparser::tokenizer::{TokenWithSpan, TokenizerError};
 
 const HINT: &str = "PostgreSQL accepts this statement. Leave out its optional clauses, or see the manual's page on SQL \
                     compatibility for the forms that work.";
@@ -29,6 +29,17 @@ pub(super) fn diagnose(sql: &str, tokens: &[TokenWithSpan], error: Error) -> Err
             Error { position: error.position, ..Error::unsupported(what).hint(HINT) }
         }
         Some(Verdict::Valid { .. }) | None => error,
+    }
+}
+
+/// The tokenizer knows no other escape character than the backslash, and refuses a few names of operators.
+pub(super) fn of_tokenizer(sql: &str, error: TokenizerError) -> Error {
+    if error.message.contains("valid binary operator") {
+        Error::unsupported("this operator").hint("Call a function that does the same.")
+    } else if error.message.contains("unicode") && sql.to_ascii_uppercase().contains("UESCAPE") {
+        Error::unsupported("UESCAPE").hint("Write the characters themselves.")
+    } else {
+        syntax(error.message, position(sql, error.location))
     }
 }
 

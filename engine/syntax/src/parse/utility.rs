@@ -99,7 +99,7 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
         return reset(words);
     }
     for tag in ["CHECKPOINT", "VACUUM", "ANALYZE", "REINDEX", "CLUSTER"] {
-        if words.take(tag) {
+        if words.take(tag) || (tag == "ANALYZE" && words.take("ANALYSE")) {
             words.skip_parentheses();
             let kinds = [("INDEX", "index"), ("SCHEMA", "schema"), ("DATABASE", "database"), ("SYSTEM", "database")];
             let kind =
@@ -115,7 +115,7 @@ fn block(mut words: Words<'_>) -> Option<Command> {
     let (mut language, mut text) = ("plpgsql".to_owned(), None);
     while !words.is_done() {
         if words.take("LANGUAGE") {
-            language = words.name()?;
+            language = database::name_or_text(&mut words)?;
             continue;
         }
         text = Some(match words.peek()? {

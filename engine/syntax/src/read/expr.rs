@@ -4,10 +4,12 @@ use super::call::call;
 use super::cursor::{Cursor, Read, is_any};
 use super::from::name_length;
 use super::query::{sees_subquery, subquery};
+use crate::dialect::Postgres;
 use crate::marks::{SYMMETRIC, function_of};
 use sqlparser::ast::{
-    BinaryOperator, CastKind, DataType, Expr, FunctionArguments, SetExpr, TrimWhereField, TypedString,
+    BinaryOperator, CastKind, DataType, Expr, FunctionArguments, SetExpr, TrimWhereField, TypedString, UnaryOperator,
 };
+use sqlparser::dialect::{Dialect, Precedence};
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
@@ -15,8 +17,8 @@ use sqlparser::tokenizer::Token;
 /// `None`: sqlparser reads the operand that comes next.
 pub(crate) fn prefix(parser: &mut Parser<'_>) -> Option<Read<Expr>> {
     use Keyword::{
-        ARRAY, CASE, CAST, CEIL, EXISTS, EXTRACT, FALSE, FLOOR, INTERVAL, NOT, NULL, OVERLAY, POSITION, SAFE_CAST,
-        SUBSTR, SUBSTRING, TRIM, TRUE, TRY_CAST,
+        ARRAY, CASE, CAST, EXISTS, EXTRACT, FALSE, INTERVAL, NOT, NULL, OVERLAY, POSITION, SAFE_CAST, SUBSTR,
+        SUBSTRING, TRIM, TRUE, TRY_CAST,
     };
     let keyword = match &parser.peek_token_ref().token {
         Token::Word(word) => word.keyword,
@@ -26,13 +28,15 @@ pub(crate) fn prefix(parser: &mut Parser<'_>) -> Option<Read<Expr>> {
     let is_call = parser.sees_at(1, "(");
     let read: fn(&mut Parser<'_>) -> Read<Expr> = match keyword {
         NOT if parser.sees("NOT EXISTS (") => exists,
+        NOT if parser.sees("NOT EXISTS") => negated_column,
         EXISTS if is_call => exists,
         ARRAY if is_call => array,
         TRIM if is_call => trim,
         SUBSTRING if is_call => substring,
         INTERVAL if !is_call || !sees_typed_literal(parser) => return None,
         CASE | NOT | NULL | TRUE | FALSE => return None,
-        CAST | TRY_CAST | SAFE_CAST | CEIL | FLOOR | EXTRACT | OVERLAY | POSITION | SUBSTR => return None,
+        CAST | TRY_CAST | SAFE_CAST | EXTRACT | OVERLAY | POSITION | SUBSTR => return None,
+        _ if is_call && parser.sees("XMLPARSE") => return Some(parser.stop()),
         _ if sees_typed_literal(parser) => typed_literal,
         _ if parser.sees_at(name_length(parser), "(") => |parser| call(parser).map(Expr::Function),
         _ => return None,
@@ -44,6 +48,13 @@ fn exists(parser: &mut Parser<'_>) -> Read<Expr> {
     let negated = parser.eat("NOT");
     parser.require("EXISTS")?;
     Ok(Expr::Exists { negated, subquery: subquery(parser)? })
+}
+
+/// `NOT exists`, where `exists` is a column.
+fn negated_column(parser: &mut Parser<'_>) -> Read<Expr> {
+    parser.require("NOT")?;
+    let operand = parser.parse_subexpr(Postgres.prec_value(Precedence::UnaryNot))?;
+    Ok(Expr::UnaryOp { op: UnaryOperator::Not, expr: Box::new(operand) })
 }
 
 fn array(parser: &mut Parser<'_>) -> Read<Expr> {

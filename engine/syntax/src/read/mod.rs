@@ -22,7 +22,7 @@ pub(crate) use from::is_table_alias;
 pub(crate) use query::is_label;
 pub(crate) use table::{partition_bound, skip_storage, table_command};
 
-use sqlparser::ast::{CopySource, Declare, DeclareType, Statement};
+use sqlparser::ast::{ContextModifier, CopySource, Declare, DeclareType, Ident, ObjectName, Set, Statement};
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -38,6 +38,11 @@ pub(crate) fn statement(parser: &mut Parser<'_>) -> Option<Read<Statement>> {
         copy_query
     } else if parser.sees("DECLARE") {
         declare
+    } else if parser.sees("SET") {
+        return setting(parser);
+    } else if parser.sees("ALTER AGGREGATE") || parser.sees("DROP COLLATION") {
+        // sqlparser would read these as statements about objects that we have.
+        return Some(parser.stop());
     } else if parser.sees("CALL") {
         call::statement
     } else {
@@ -78,6 +83,24 @@ fn copy_query(parser: &mut Parser<'_>) -> Read<Statement> {
         *source = CopySource::Query(query);
     }
     if rest.is_at_end() { Ok(statement) } else { rest.stop() }
+}
+
+/// `SET ROLE TO r` and `SET SCHEMA 's'`. `None` for any other SET.
+fn setting(parser: &mut Parser<'_>) -> Option<Read<Statement>> {
+    let scope = parser.sees("SET LOCAL").then_some(ContextModifier::Local);
+    let at = 1 + usize::from(scope.is_some() || parser.sees("SET SESSION"));
+    if parser.sees_at(at, "ROLE TO") {
+        (0..at + 2).for_each(|_| parser.advance_token());
+        let resets = parser.eat("DEFAULT") || parser.eat("NONE");
+        let role = (!resets).then(|| parser.parse_identifier()).transpose();
+        return Some(role.map(|role_name| Statement::Set(Set::SetRole { context_modifier: scope, role_name })));
+    }
+    let has_text = matches!(parser.peek_nth_token_ref(at + 1).token, Token::SingleQuotedString(_));
+    (has_text && parser.sees_at(at, "SCHEMA")).then_some(())?;
+    (0..=at).for_each(|_| parser.advance_token());
+    let variable = ObjectName::from(vec![Ident::new("search_path")]);
+    let values = parser.parse_expr().map(|schema| vec![schema]);
+    Some(values.map(|values| Statement::Set(Set::SingleAssignment { scope, hivevar: false, variable, values })))
 }
 
 fn declare(parser: &mut Parser<'_>) -> Read<Statement> {
