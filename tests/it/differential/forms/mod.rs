@@ -3,7 +3,8 @@
 //! between its definition and its use. Random statements cover windows, intervals, `real`, parameters and mistakes.
 //! Rows, types and SQLSTATEs must be PostgreSQL's, and no error may be internal.
 //!
-//! `SERIATIM_SEED` is the first seed, and `SERIATIM_ROUNDS` the number of seeds.
+//! `SERIATIM_SEED` is the first seed, and `SERIATIM_ROUNDS` the number of seeds. `SERIATIM_QUERIES` adds so many expressions to
+//! each case that run only as a query, which costs far less than all forms.
 
 mod grammar;
 mod outcome;
@@ -35,7 +36,7 @@ async fn every_form_gets_the_answers_of_postgres() {
     let (first, rounds) = (number("SERIATIM_SEED").unwrap_or(1), number("SERIATIM_ROUNDS").unwrap_or(ROUNDS));
     let [Host::Tcp(host)] = config.get_hosts() else { panic!("SERIATIM_REFERENCE names one host, by TCP") };
     let addr = format!("{host}:{}", config.get_ports().first().unwrap_or(&5432)).parse().unwrap();
-    let grammar = Grammar::read();
+    let (grammar, queries_count) = (Grammar::read(), number("SERIATIM_QUERIES").unwrap_or(0));
     let mut tally = Tally::default();
     for seed in first..first + rounds {
         println!("forms: SERIATIM_SEED={seed}, after {} statements", tally.compared);
@@ -44,7 +45,7 @@ async fn every_form_gets_the_answers_of_postgres() {
         let database = scratch.get_dbname().unwrap();
         let postgres = RawClient::login(addr, config.get_user().unwrap_or("postgres"), database).0;
         let ours = RawClient::login(cluster.sql_addr(), "postgres", "postgres").0;
-        Round { seed, grammar: &grammar, postgres, ours, tally: &mut tally }.run();
+        Round { seed, queries_count, grammar: &grammar, postgres, ours, tally: &mut tally }.run();
         // A long run would fill the disk.
         connect(&config).await.unwrap().run(&format!("DROP DATABASE {database} WITH (FORCE)")).await;
     }
@@ -76,6 +77,7 @@ impl Tally {
 /// The cases of one seed, in a fresh database on each server.
 struct Round<'a> {
     seed: u64,
+    queries_count: u64,
     grammar: &'a Grammar,
     postgres: RawClient,
     ours: RawClient,
@@ -139,6 +141,13 @@ impl Round<'_> {
                     placeholders.set_expected(ty, &expected.map(|answer| answer.rows).unwrap_or_default());
                 }
             }
+        }
+        for _ in 0..self.queries_count {
+            let drawn = self.grammar.draw(topic, dice);
+            let (_, expression) = drawn.split_once(": ").expect("an expression starts with its type");
+            let text = format!("SELECT id, {} FROM source", with_columns(expression, str::to_owned));
+            let (expected, found) = (ask(&mut self.postgres, &text, &[]), ask(&mut self.ours, &text, &[]));
+            self.compare(&format!("query, {topic}"), &expected, &found, &format!("in {used_in}: {text}"));
         }
         self.prepare(&placeholders.fill_all(AFTER));
     }

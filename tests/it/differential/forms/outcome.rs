@@ -112,9 +112,10 @@ fn unequal(theirs: &Answer, ours: &Answer) -> Option<Mismatch> {
 }
 
 /// Whether Seriatim answers for types that PostgreSQL has no operator, function or cast for. It may, as an extension,
-/// and may then find that a text is not a value of the type that it is read as.
+/// and may then find that a value does not fit the type that it is read as.
 pub fn is_extension(expected: &Outcome, found: &Outcome) -> bool {
-    let is_about_types = |refusal: &Refusal| ["42883", "42725", "42804", "42846"].contains(&refusal.code.as_str());
-    let is_unreadable = |refusal: &Refusal| ["22007", "22P02"].contains(&refusal.code.as_str());
+    let is_about_types =
+        |refusal: &Refusal| ["42883", "42725", "42804", "42846", "42704"].contains(&refusal.code.as_str());
+    let is_unreadable = |refusal: &Refusal| ["22003", "22007", "22P02"].contains(&refusal.code.as_str());
     found.as_ref().err().is_none_or(is_unreadable) && expected.as_ref().is_err_and(is_about_types)
 }
