@@ -362,7 +362,10 @@ fn shown_type(name: &str, ty: &DataType) -> PgType {
     match ty {
         DataType::List(_) if name == "int2vector" => PgType::Int2Vector,
         DataType::List(item) => PgType::Array(Box::new(shown_type(name, item.data_type()))),
-        DataType::Utf8 => PgType::Text,
+        // A range of times comes in UTC, as a time does.
+        DataType::Utf8 => {
+            PgType::parse(name.trim_start_matches('_')).filter(PgType::has_time_ranges).unwrap_or(PgType::Text)
+        }
         _ => PgType::parse(name.trim_start_matches('_')).unwrap(),
     }
 }
