@@ -115,7 +115,7 @@ fn takes_rows_of(newest: &TableDef, known: &TableDef) -> bool {
 /// # Errors
 /// `25P01` outside of a block or routine, `42P01` for a relation that does not exist, `42501`, `55P03`, `40P01`.
 pub(super) async fn run(session: &mut Session, lock: &Lock) -> Result<Outcome> {
-    if !session.functions.is_within_routine() {
+    if session.procedures_depth == 0 {
         session.block.check_open("LOCK TABLE")?;
     }
     let mode = match lock.lock_mode {

@@ -65,10 +65,6 @@ pub(super) struct Running {
 }
 
 impl Running {
-    pub fn is_within_routine(&self) -> bool {
-        self.depth > 0
-    }
-
     /// The last statement may have been cancelled between two of its parts.
     pub fn begin(&mut self) {
         (self.depth, self.is_definer, self.is_restricted) = (0, false, false);
