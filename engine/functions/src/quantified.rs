@@ -85,26 +85,13 @@ fn compare(call: &Call, quantifier: Quantifier) -> Result<ArrayRef> {
     let Some(ScalarValue::Utf8(Some(operator))) = call.scalar(2) else {
         return Err(raise(Error::internal("a comparison without an operator")));
     };
-    let kernel = match operator.as_str() {
-        "=" => cmp::eq,
-        "<>" => cmp::neq,
-        "<" => cmp::lt,
-        "<=" => cmp::lt_eq,
-        ">" => cmp::gt,
-        ">=" => cmp::gt_eq,
-        "~~" => compute::like,
-        "!~~" => compute::nlike,
-        "~~*" => compute::ilike,
-        "!~~*" => compute::nilike,
-        other => return Err(raise(Error::unsupported(format_args!("{other} before ANY or ALL")))),
-    };
     let offsets = lists.value_offsets();
     let rows: UInt32Array = (0..call.rows)
         .flat_map(|row| (offsets[row]..offsets[row + 1]).map(move |_| row as u32))
         .collect::<Vec<_>>()
         .into();
     let elements = lists.values().slice(offsets[0] as usize, rows.len());
-    let compared = kernel(&take(&canonical(&values), &rows, None)?, &canonical(&elements))?;
+    let compared = test_pairs(operator, &take(&canonical(&values), &rows, None)?, &canonical(&elements))?;
     let decisive = quantifier == Quantifier::Any;
     let result = |row: usize| {
         if lists.is_null(row) {
@@ -122,4 +109,34 @@ fn compare(call: &Call, quantifier: Quantifier) -> Result<ArrayRef> {
         result
     };
     Ok(Arc::new((0..call.rows).map(result).collect::<BooleanArray>()))
+}
+
+fn test_pairs(operator: &str, left: &ArrayRef, right: &ArrayRef) -> Result<BooleanArray> {
+    let kernel = match operator {
+        "=" => cmp::eq,
+        "<>" => cmp::neq,
+        "<" => cmp::lt,
+        "<=" => cmp::lt_eq,
+        ">" => cmp::gt,
+        ">=" => cmp::gt_eq,
+        "~~" => compute::like,
+        "!~~" => compute::nlike,
+        "~~*" => compute::ilike,
+        "!~~*" => compute::nilike,
+        "@>" => return containing(left, right),
+        "<@" => return containing(right, left),
+        other => return Err(raise(Error::unsupported(format_args!("{other} before ANY or ALL")))),
+    };
+    Ok(kernel(left, right)?)
+}
+
+/// Both sides are `jsonb`.
+fn containing(outer: &ArrayRef, inner: &ArrayRef) -> Result<BooleanArray> {
+    let (outer, inner) = (compute::cast(outer, &DataType::Utf8)?, compute::cast(inner, &DataType::Utf8)?);
+    let pairs = outer.as_string::<i32>().iter().zip(inner.as_string::<i32>());
+    pairs
+        .map(|(outer, inner)| {
+            outer.zip(inner).map(|(outer, inner)| types::jsonb_contains(outer, inner).map_err(raise)).transpose()
+        })
+        .collect()
 }

@@ -80,6 +80,7 @@ pub(super) fn quantified(
     let symbol = match op {
         ArrayTest::Compare(op) => Ok(op.symbol()),
         ArrayTest::Operator(op) if PATTERN_OPERATORS.contains(&op.name) && value.ty != PgType::Bytea => Ok(op.name),
+        ArrayTest::Operator(op) if op.implementation == "jsonb_contains" => Ok(op.name),
         ArrayTest::Operator(op) => Err(op.name),
     };
     if let Some(elements) = written_elements(array) {
