@@ -74,6 +74,13 @@ impl<'a> Given<'a> {
     ) -> Result<Given<'a>> {
         let (mut distinct, mut places, mut partial) = (Vec::new(), Vec::new(), std::collections::HashMap::new());
         for (at, name) in names.iter().enumerate() {
+            if let [column, field, ..] = &parts(name)[..]
+                && target.settable.iter().any(|(own, _)| own == column)
+            {
+                return Err(errors::mismatch(format!(
+                    "cannot assign to field \"{field}\" of column \"{column}\" because its type is not a composite type"
+                )));
+            }
             let name = parts(name).pop().unwrap_or_default();
             places.push(match subscripts.get(at).is_some_and(|own| !own.is_empty()) {
                 true => *partial.entry(name.clone()).or_insert(distinct.len()),
