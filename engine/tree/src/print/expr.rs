@@ -136,7 +136,8 @@ impl Printer<'_> {
         let mut elements = self.whole(array);
         // Without a cast, the rows of the sub-query would be taken for the elements.
         if matches!(&array.kind, ExprKind::Subquery(subquery) if subquery.kind == SubqueryKind::Scalar) {
-            elements = format!("({elements})::{}", self.ty(&array.ty));
+            let ty = self.ty(&array.ty);
+            elements = if self.pretty { format!("({elements})::{ty}") } else { format!("{elements}::{ty}") };
         }
         let (value, quantifier) = (self.operand(value, Precedence::Value), if all { "ALL" } else { "ANY" });
         Text::new(Precedence::Test, format!("{value} {symbol} {quantifier} ({elements})"))
