@@ -72,6 +72,7 @@ impl Constants {
         let is_plain = insert.on.is_none()
             && insert.returning.is_none()
             && insert.settings.is_none()
+            && insert.columns.iter().all(|name| name.0.len() == 1)
             && !(insert.overwrite || insert.replace_into || insert.ignore);
         let (TableObject::TableName(name), true) = (&insert.table, is_plain) else { return None };
         let name = Some(name).filter(|name| name.0.len() <= 2).map(object_name)?;
