@@ -146,9 +146,9 @@ impl CatalogState {
             }
             C::DropSequence(id) => self.drop_sequence(*id),
             C::Partition(table, change) => self.change_partition(*table, change),
-            C::CreateEnum(def) => self.create_enum(def),
-            C::AlterEnum(def) => self.alter_enum(def),
-            C::DropEnum(oid) => self.drop_enum(*oid),
+            C::CreateEnum(def) => self.create_type(def),
+            C::AlterEnum(def) => self.alter_type(def),
+            C::DropEnum(oid) => self.drop_type(*oid),
             C::PutDomain(def) => self.put_domain(def),
             C::DropDomain(oid) => self.drop_domain(*oid),
             C::CreateFunction(def) => self.create_function(def),
@@ -265,7 +265,7 @@ impl CatalogState {
             Some(found) => format!("{} {name}.{} depends on schema {name}", found.kind(), found.name()),
             None => format!("relation {id} depends on schema {name}"),
         };
-        let types = self.enums(database).filter(|own| own.schema == name);
+        let types = self.user_types(database).filter(|own| own.schema == name);
         let domains = self.domains(database).filter(|own| own.schema == name).map(|own| &own.name);
         let types = types.map(|own| &own.ty.name).chain(domains);
         let types = types.map(|own| format!("type {name}.{own} depends on schema {name}"));

@@ -2,7 +2,6 @@
 
 use super::chunks::ChunkKey;
 use super::domains::DomainDef;
-use super::enums::EnumDef;
 use super::expressions::Part;
 use super::functions::FunctionDef;
 use super::grants::{Grant, Securable};
@@ -13,6 +12,7 @@ use super::restore::{BackupId, Restorer};
 use super::rights::{DefaultGrant, Right};
 use super::sequences::{SequenceDef, SequencePosition};
 use super::state::CatalogState;
+use super::user_types::TypeDef;
 use super::view::ViewDef;
 use definitions::continuous::{ContinuousDef, Coverage};
 use definitions::policy::PolicyDef;
@@ -234,9 +234,9 @@ pub enum CatalogChange {
     },
     DropSequence(TableId),
 
-    CreateEnum(EnumDef),
+    CreateEnum(TypeDef),
     /// All of it anew, under its oid; also in the columns that have it.
-    AlterEnum(EnumDef),
+    AlterEnum(TypeDef),
     DropEnum(u32),
 
     /// New, or all of it anew under its oid.

@@ -55,7 +55,7 @@ impl CatalogState {
         }
         let namesake = self.find_domain(&def.database, &def.schema, &def.name);
         let is_taken = namesake.is_some_and(|other| other.oid != def.oid);
-        if is_taken || self.find_enum(&def.database, &def.schema, &def.name).is_some() {
+        if is_taken || self.find_user_type(&def.database, &def.schema, &def.name).is_some() {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.name));
         }
         Arc::make_mut(&mut self.domains).insert(def.oid, Arc::new(def.clone()));

@@ -6,7 +6,7 @@ use super::state::{CatalogState, Relation};
 use proto::{Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use tree::{Dependencies, Stored, replace_enum};
+use tree::{Dependencies, Stored, replace_type};
 use types::PgType;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -165,9 +165,9 @@ impl CatalogState {
                 argument.ty = PgType::Composite(fields);
             }
         }
-        for own in named.types.into_iter().filter_map(|oid| self.enumeration(oid)) {
-            current.arguments.iter_mut().for_each(|argument| replace_enum(&mut argument.ty, &own.ty));
-            current.columns.iter_mut().for_each(|(_, ty)| replace_enum(ty, &own.ty));
+        for own in named.types.into_iter().filter_map(|oid| self.type_by_oid(oid)) {
+            current.arguments.iter_mut().for_each(|argument| replace_type(&mut argument.ty, &own.ty));
+            current.columns.iter_mut().for_each(|(_, ty)| replace_type(ty, &own.ty));
         }
         Arc::new(current)
     }

@@ -22,7 +22,6 @@ mod chunks;
 mod continuous;
 mod dependents;
 mod domains;
-mod enums;
 pub mod errors;
 mod expressions;
 mod functions;
@@ -45,13 +44,13 @@ pub mod temporary;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod user_types;
 mod view;
 
 pub use change::{CatalogChange, ColumnAlteration, CommentTarget, NodeAlteration, RoleAlteration, SettingScope};
 pub use chunks::{ChunkIndex, ChunkKey, Slice};
 pub use dependents::{Dependent, Object};
 pub use domains::DomainDef;
-pub use enums::EnumDef;
 pub use expressions::{Part, expressions};
 pub use functions::{ArgumentDef, FunctionDef, row_fields};
 pub use grants::{Grant, Grants, Securable};
@@ -64,4 +63,5 @@ pub use restore::{BackupId, Restorer};
 pub use rights::{DATABASE_OWNER, DefaultGrant, Right, Rights, everybody, predefined};
 pub use sequences::{SequenceDef, SequencePosition, sequence_of};
 pub use state::{CatalogState, FIRST_USER_OID, Relation};
+pub use user_types::TypeDef;
 pub use view::ViewDef;

@@ -1,10 +1,10 @@
 //! What the name of a relation or a type means along a search path.
 
-use crate::{CatalogState, EnumDef, Relation, temporary};
+use crate::{CatalogState, Relation, TypeDef, temporary};
 use definitions::{ChunkDef, TableDef};
 use proto::{Error, Result};
 use std::sync::Arc;
-use types::{Enumeration, PgType};
+use types::{PgType, UserType};
 
 /// The table or view that a name means.
 pub fn find<'a>(
@@ -31,10 +31,10 @@ pub fn find_type(
     schema: Option<&str>,
     name: &str,
 ) -> Result<Option<PgType>> {
-    let of_enum = |def: &Arc<EnumDef>| PgType::Enum(Box::new(def.ty.clone()));
+    let of_type = |def: &Arc<TypeDef>| PgType::Enum(Box::new(def.ty.clone()));
     // `PgType::in_sql` spells an enum with its oid.
-    if let Some(spelled) = Enumeration::parse(name) {
-        return Ok(catalog.enumeration(spelled.oid).map(of_enum));
+    if let Some(spelled) = UserType::parse(name) {
+        return Ok(catalog.type_by_oid(spelled.oid).map(of_type));
     }
     schema.iter().try_for_each(|schema| catalog.check_usage(role, database, schema))?;
     let found = in_schemas(path, schema, |schema| match catalog.find_domain(database, schema, name) {
@@ -42,7 +42,7 @@ pub fn find_type(
             "the domain \"{name}\", which has constraints, outside of a column or a cast"
         )))),
         Some(domain) => Some(Ok(domain.ty.clone())),
-        None => catalog.find_enum(database, schema, name).map(of_enum).map(Ok),
+        None => catalog.find_user_type(database, schema, name).map(of_type).map(Ok),
     });
     found.transpose()
 }

@@ -2,7 +2,6 @@
 
 use super::chunks::ChunkIndex;
 use super::domains::DomainDef;
-use super::enums::EnumDef;
 use super::errors;
 use super::functions::FunctionDef;
 use super::grants::Grants;
@@ -11,6 +10,7 @@ use super::objects::{ColumnNames, Database, Extension, Grantee, NodeDef, Role, S
 use super::restore::{BackupId, Restorer};
 use super::rights::predefined_role;
 use super::sequences::SequenceDef;
+use super::user_types::TypeDef;
 use super::view::ViewDef;
 use definitions::TableDef;
 use proto::{ClusterId, CommitSeq, NodeName, ReplicaId, Result, TableId};
@@ -59,7 +59,7 @@ pub struct CatalogState {
     #[serde(default)]
     pub(super) sequences: Arc<BTreeMap<TableId, Arc<SequenceDef>>>,
     #[serde(default)]
-    pub(super) enums: Arc<BTreeMap<u32, Arc<EnumDef>>>,
+    pub(super) enums: Arc<BTreeMap<u32, Arc<TypeDef>>>,
     #[serde(default)]
     pub(super) domains: Arc<BTreeMap<u32, Arc<DomainDef>>>,
     /// Of what does not keep its own: class, oid and part, with the text.

@@ -2,7 +2,7 @@
 
 use catalog::search_path::{find, find_chunk, in_schemas};
 use catalog::temporary::with_own;
-use catalog::{CatalogState, DomainDef, EnumDef, Relation};
+use catalog::{CatalogState, DomainDef, Relation, TypeDef};
 use definitions::{ChunkDef, TableDef};
 use proto::{Error, Result, SqlState};
 use settings::Variables;
@@ -49,9 +49,13 @@ impl Caller<'_> {
         find_chunk(catalog, self.database, &self.usable_path(catalog), schema.as_deref(), name)
     }
 
-    pub(crate) fn find_enum<'c>(&self, catalog: &'c CatalogState, (schema, name): &Name) -> Option<&'c Arc<EnumDef>> {
+    pub(crate) fn find_user_type<'c>(
+        &self,
+        catalog: &'c CatalogState,
+        (schema, name): &Name,
+    ) -> Option<&'c Arc<TypeDef>> {
         in_schemas(&self.usable_path(catalog), schema.as_deref(), |schema| {
-            catalog.find_enum(self.database, schema, name)
+            catalog.find_user_type(self.database, schema, name)
         })
     }
 

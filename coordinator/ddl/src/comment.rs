@@ -107,8 +107,8 @@ pub async fn comment(
         }
         CommentObject::Type | CommentObject::Domain => {
             let (catalog, name) = (session.catalog().await, object_name(name));
-            let of_enum = session.caller().find_enum(&catalog, &name).map(|own| (own.ty.oid, own.owner.clone()));
-            let found = of_enum
+            let of_type = session.caller().find_user_type(&catalog, &name).map(|own| (own.ty.oid, own.owner.clone()));
+            let found = of_type
                 .or_else(|| session.caller().find_domain(&catalog, &name).map(|own| (own.oid, own.owner.clone())));
             let Some((oid, owner)) = found else {
                 let text = format!("type \"{}\" does not exist", name.1);

@@ -60,7 +60,7 @@ fn from_template(
         Error::new(SqlState::INVALID_CATALOG_NAME, format!("template database \"{name}\" does not exist"))
     })?;
     let is_empty = template.schemas.iter().all(|(name, schema)| name == "public" && schema.relations.is_empty())
-        && catalog.functions(name).count() + catalog.enums(name).count() + catalog.domains(name).count() == 0;
+        && catalog.functions(name).count() + catalog.user_types(name).count() + catalog.domains(name).count() == 0;
     if template.is_template && is_empty {
         return Ok(template.extensions.clone());
     }
@@ -250,7 +250,7 @@ pub async fn drop_schema(session: &mut dyn Context, name: &str, if_exists: bool,
             super::dependents::drop_dependents(session, Object::Routine(own.oid)).await?;
             session.change(CatalogChange::DropFunction(own.oid)).await?;
         }
-        for own in catalog.enums(&database).filter(|own| own.schema == name) {
+        for own in catalog.user_types(&database).filter(|own| own.schema == name) {
             super::dependents::drop_dependents(session, Object::Type(own.ty.oid)).await?;
             session.change(CatalogChange::DropEnum(own.ty.oid)).await?;
         }

@@ -10,7 +10,7 @@ use proto::{Error, Result, TableId};
 use sqlparser::ast::Statement;
 use std::collections::BTreeMap;
 use tree::{Reader, RelationName, StoredQuery, StoredRelation};
-use types::{Enumeration, PgType};
+use types::{PgType, UserType};
 
 /// Such a text names each relation by its oid, in this schema.
 const SCHEMA_OF_OIDS: &str = "\0";
@@ -125,8 +125,8 @@ impl Catalog for FormerCatalog<'_> {
         self.inner.user_type(schema, name)
     }
 
-    fn enumeration(&self, oid: u32) -> Option<Enumeration> {
-        self.inner.enumeration(oid)
+    fn type_by_oid(&self, oid: u32) -> Option<UserType> {
+        self.inner.type_by_oid(oid)
     }
 
     fn object(&self, ty: &PgType, name: &str) -> Result<u32> {

@@ -35,7 +35,6 @@ mod definition;
 mod dependents;
 mod domain;
 mod drop;
-mod enumeration;
 mod exclusion;
 mod foreign_keys;
 mod former_views;
@@ -66,6 +65,7 @@ mod tablespace;
 pub mod timescale;
 mod trigger;
 pub mod upgrade;
+mod user_type;
 mod validation;
 mod view;
 
@@ -210,7 +210,7 @@ pub async fn run(session: &mut dyn Context, statement: &Statement) -> Result<Opt
             comment::comment(session, object_type, object_name, comment.clone(), *if_exists).await?
         }
         Statement::CreateType { name, representation } => {
-            enumeration::create(session, name, representation.as_ref()).await?
+            user_type::create(session, name, representation.as_ref()).await?
         }
         Statement::CreateFunction(create) => function::create(session, create, false).await?,
         Statement::CreateTrigger(create) => trigger::create(session, create).await?,
@@ -224,7 +224,7 @@ pub async fn run(session: &mut dyn Context, statement: &Statement) -> Result<Opt
             function::drop(session, proc_desc, *if_exists, *drop_behavior, Some(true)).await?;
             "DROP PROCEDURE"
         }
-        Statement::AlterType(alter) => enumeration::alter(session, alter).await?,
+        Statement::AlterType(alter) => user_type::alter(session, alter).await?,
         Statement::DropDomain(drop) => domain::drop(session, drop).await?,
         Statement::Drop { object_type, if_exists, names, cascade, .. } => {
             drop_objects(session, *object_type, *if_exists, names, *cascade).await?
@@ -266,7 +266,7 @@ async fn drop_objects(
             ObjectType::Role | ObjectType::User => role::drop(session, &name.1, if_exists).await?,
             ObjectType::Index => index::drop(session, &name, if_exists).await?,
             ObjectType::Sequence => sequence::drop(session, &name, if_exists, cascade).await?,
-            ObjectType::Type => enumeration::drop(session, &name, if_exists, cascade).await?,
+            ObjectType::Type => user_type::drop(session, &name, if_exists, cascade).await?,
             other => return Err(Error::unsupported(format!("DROP {other}"))),
         }
     }

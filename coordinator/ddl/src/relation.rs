@@ -1,7 +1,7 @@
 //! ALTER VIEW, ALTER INDEX and what ALTER TABLE shares with them: another name, schema or owner.
 
 use super::columns::{checked_name, unserved};
-use super::{domain, enumeration, index, no_relation, skip_or};
+use super::{domain, index, no_relation, skip_or, user_type};
 use crate::Context;
 use catalog::{CatalogChange, Relation};
 use definitions::{CheckDef, ForeignKeyDef, IndexDef, KeyDef, TableDef};
@@ -25,7 +25,7 @@ pub async fn alter(
     };
     session.check_writable(tag)?;
     if kind == RelationKind::Type {
-        return enumeration::move_to(session, name, wanted).await;
+        return user_type::move_to(session, name, wanted).await;
     }
     if kind == RelationKind::Domain {
         domain::alter(session, name, wanted).await?;

@@ -4,8 +4,8 @@ use super::grant::{Privileges, checked_grantee, chosen, chosen_of, warn_not_pass
 use super::{drop, sequence};
 use crate::{Context, done};
 use catalog::{
-    CatalogChange, CatalogState, DefaultGrant, DomainDef, EnumDef, FunctionDef, Grant, Grantee, Object, Privilege,
-    Relation, Right,
+    CatalogChange, CatalogState, DefaultGrant, DomainDef, FunctionDef, Grant, Grantee, Object, Privilege, Relation,
+    Right, TypeDef,
 };
 use definitions::policy::PolicyDef;
 use proto::{Error, Result, SqlState};
@@ -168,8 +168,8 @@ fn changes_of_owner(catalog: &CatalogState, database: &str, role: &str, to: &str
     for own in catalog.functions(database).filter(|own| own.owner == role) {
         changes.push(CatalogChange::AlterFunction(FunctionDef { owner: to.to_owned(), ..own.as_ref().clone() }));
     }
-    for own in catalog.enums(database).filter(|own| own.owner == role) {
-        changes.push(CatalogChange::AlterEnum(EnumDef { owner: to.to_owned(), ..own.as_ref().clone() }));
+    for own in catalog.user_types(database).filter(|own| own.owner == role) {
+        changes.push(CatalogChange::AlterEnum(TypeDef { owner: to.to_owned(), ..own.as_ref().clone() }));
     }
     for own in catalog.domains(database).filter(|own| own.owner == role) {
         changes.push(CatalogChange::PutDomain(DomainDef { owner: to.to_owned(), ..own.as_ref().clone() }));
@@ -203,7 +203,7 @@ async fn drop_owned(session: &mut dyn Context, role: &str, cascade: bool) -> Res
     }
     let catalog = session.catalog().await;
     let functions = catalog.functions(&database).filter(|own| own.owner == role).map(|own| Object::Routine(own.oid));
-    let enums = catalog.enums(&database).filter(|own| own.owner == role).map(|own| Object::Type(own.ty.oid));
+    let enums = catalog.user_types(&database).filter(|own| own.owner == role).map(|own| Object::Type(own.ty.oid));
     for object in functions.chain(enums).filter(|_| cascade).collect::<Vec<_>>() {
         super::dependents::drop_dependents(session, object).await?;
     }
@@ -242,7 +242,7 @@ fn first_owned(catalog: &CatalogState, database: &str, role: &str) -> Option<Fou
 fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Vec<String>, Vec<CatalogChange>)> {
     let (found, own) = (catalog.database(database)?, Grantee::Role(role.to_owned()));
     let functions = catalog.functions(database).filter(|function| function.owner == role);
-    let enums = catalog.enums(database).filter(|own| own.owner == role);
+    let enums = catalog.user_types(database).filter(|own| own.owner == role);
     let domains = catalog.domains(database).filter(|own| own.owner == role);
     let mut changes = domains.map(|own| CatalogChange::DropDomain(own.oid)).collect::<Vec<_>>();
     changes.extend(functions.map(|function| CatalogChange::DropFunction(function.oid)));

@@ -7,7 +7,7 @@ use definitions::TableDef;
 use proto::TableId;
 use tree::Stored;
 use tree::print::{self, NamedRelation, Names, Owner, quote_ident};
-use types::{Enumeration, PgType};
+use types::{PgType, UserType};
 
 /// As `pg_get_expr`. Without a table, it is an expression of a domain.
 pub fn expression_text(
@@ -48,7 +48,7 @@ pub fn query_text(
         Relation::Table(table) => (&table.query.as_ref()?.query, &table.columns),
         Relation::Sequence(_) => return None,
     };
-    let Ok(stored) = query.bound() else { return Some(Enumeration::shown(&query.unbound()?.sql).into_owned()) };
+    let Ok(stored) = query.bound() else { return Some(UserType::shown(&query.unbound()?.sql).into_owned()) };
     // The columns of a materialized view are renamed as those of any table.
     let names = columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>();
     Some(print::query(stored, &names, &PathNames { catalog, database, path }, pretty))
@@ -72,13 +72,13 @@ impl PathNames<'_> {
     }
 
     fn type_name(&self, oid: u32) -> Option<String> {
-        let Some(own) = self.catalog.enums(self.database).find(|own| oid == own.ty.oid || oid == own.ty.array_oid)
+        let Some(own) = self.catalog.user_types(self.database).find(|own| oid == own.ty.oid || oid == own.ty.array_oid)
         else {
             return PgType::from_oid(oid).map(|ty| ty.to_string());
         };
         let (name, brackets) = (&own.ty.name, if oid == own.ty.oid { "" } else { "[]" });
         let has = |schema: &str| {
-            self.catalog.find_enum(self.database, schema, name).is_some()
+            self.catalog.find_user_type(self.database, schema, name).is_some()
                 || self.catalog.find_domain(self.database, schema, name).is_some()
         };
         Some(self.qualified(&own.schema, name, has) + brackets)

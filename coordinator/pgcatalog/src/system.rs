@@ -1,7 +1,7 @@
 //! What the catalogs are made from: the objects that exist, and the session that asks. It is synchronous, and blocks where it
 //! has to ask the data nodes.
 
-use catalog::{DomainDef, EnumDef, FunctionDef, Job, SequenceDef, SequencePosition};
+use catalog::{DomainDef, FunctionDef, Job, SequenceDef, SequencePosition, TypeDef};
 use cluster::txn::locks::Wanted;
 use cluster::txn::{ListedReplica, ListedTransaction};
 use definitions::{ChunkDef, Replica, TableDef};
@@ -190,7 +190,7 @@ pub trait SystemCatalog: Send + Sync {
     fn jobs(&self) -> Vec<(Arc<Job>, Option<History>)>;
     /// Whether `CREATE EXTENSION timescaledb` was run in this database.
     fn timescaledb(&self) -> bool;
-    fn enums(&self) -> Vec<Arc<EnumDef>>;
+    fn user_types(&self) -> Vec<Arc<TypeDef>>;
     /// Class, oid and part of what has a comment that no other method tells, and the comment.
     fn comments(&self) -> Vec<(String, u32, u32, String)> {
         Vec::new()

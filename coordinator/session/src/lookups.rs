@@ -7,7 +7,7 @@ use pgcatalog::SystemCatalog;
 use proto::{ColumnId, Result};
 use std::sync::Arc;
 use tree::{RelationName, StoredRelation};
-use types::{Enumeration, PgType};
+use types::{PgType, UserType};
 
 /// `last_value`, `log_cnt` and `is_called`.
 const SEQUENCE_COLUMNS_COUNT: u32 = 3;
@@ -26,7 +26,7 @@ impl binder::Catalog for StatementRelations {
         // An enum of the same name hides the domains of later schemas.
         let found = catalog::search_path::in_schemas(&self.search_path, schema, |schema| {
             let domain = self.catalog.find_domain(&self.database, schema, name);
-            (domain.is_some() || self.catalog.find_enum(&self.database, schema, name).is_some()).then_some(domain)
+            (domain.is_some() || self.catalog.find_user_type(&self.database, schema, name).is_some()).then_some(domain)
         });
         let Some(domain) = found.flatten() else { return Ok(None) };
         self.catalog.check_usage(&self.host.system.current_user(), &self.database, &domain.schema)?;
@@ -36,8 +36,8 @@ impl binder::Catalog for StatementRelations {
         Ok(Some(binder::Domain { name: domain.name.clone(), ty: domain.ty.clone(), nullable: domain.nullable, checks }))
     }
 
-    fn enumeration(&self, oid: u32) -> Option<Enumeration> {
-        self.catalog.enums(&self.database).map(|own| &own.ty).find(|own| own.oid == oid).cloned()
+    fn type_by_oid(&self, oid: u32) -> Option<UserType> {
+        self.catalog.user_types(&self.database).map(|own| &own.ty).find(|own| own.oid == oid).cloned()
     }
 
     fn routines(&self, schema: Option<&str>, name: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {

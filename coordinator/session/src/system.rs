@@ -6,7 +6,7 @@ use super::server::Shared;
 use super::{Session, privileges};
 use catalog::temporary::with_own;
 use catalog::{
-    CatalogState, DomainDef, EnumDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition,
+    CatalogState, DomainDef, Extension, FunctionDef, Grantee, Job, Right, SequenceDef, SequencePosition, TypeDef,
     everybody, predefined,
 };
 use cluster::txn::locks::Object;
@@ -272,8 +272,8 @@ impl SystemCatalog for System {
         self.catalog.domains(&self.database).cloned().collect()
     }
 
-    fn enums(&self) -> Vec<Arc<EnumDef>> {
-        self.catalog.enums(&self.database).cloned().collect()
+    fn user_types(&self) -> Vec<Arc<TypeDef>> {
+        self.catalog.user_types(&self.database).cloned().collect()
     }
 
     fn other_extensions(&self) -> Vec<(String, u32, String, String)> {

@@ -43,7 +43,7 @@ pub trait Catalog {
     }
 
     /// An enum with the name and the labels that it has now.
-    fn enumeration(&self, _oid: u32) -> Option<types::Enumeration> {
+    fn type_by_oid(&self, _oid: u32) -> Option<types::UserType> {
         None
     }
 

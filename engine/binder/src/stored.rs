@@ -239,7 +239,7 @@ pub(crate) fn renumber_ctes(query: &mut Query, known: &mut HashMap<CteRef, CteRe
 fn refresh(ty: &mut PgType, catalog: &dyn Catalog) {
     match ty {
         PgType::Enum(own) => {
-            if let Some(now) = catalog.enumeration(own.oid) {
+            if let Some(now) = catalog.type_by_oid(own.oid) {
                 **own = now;
             }
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use tree::json;
 use tree::stack::with_large_stack;
 use tree::{Dependencies, StoredQuery};
-use types::Enumeration;
+use types::UserType;
 
 /// Cloning and comparing are cheap.
 #[derive(Clone)]
@@ -101,7 +101,7 @@ impl ViewQuery {
     pub fn bound(&self) -> Result<&StoredQuery> {
         let message = match &self.0.form {
             Ok(Form::Bound(query)) => return Ok(query),
-            Ok(Form::Unbound(text)) => format!("the query {} could not be upgraded", Enumeration::shown(&text.sql)),
+            Ok(Form::Unbound(text)) => format!("the query {} could not be upgraded", UserType::shown(&text.sql)),
             Err(why) => format!("the stored query cannot be read: {why}"),
         };
         Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).hint("Define the view again."))

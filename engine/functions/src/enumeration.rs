@@ -8,7 +8,7 @@ use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ScalarUDF;
 use proto::Error;
 use std::sync::Arc;
-use types::Enumeration;
+use types::UserType;
 
 /// `enum_key(label, the type as it is spelled)`.
 pub const ENUM_KEY: &str = "enum_key";
@@ -24,7 +24,7 @@ fn two_texts(types: &[DataType]) -> Option<Overload> {
 
 fn key(call: &Call) -> Result<ArrayRef> {
     let ty = match call.scalar(1) {
-        Some(ScalarValue::Utf8(Some(spelled))) => Enumeration::parse(spelled),
+        Some(ScalarValue::Utf8(Some(spelled))) => UserType::parse(spelled),
         _ => None,
     };
     let ty = ty.ok_or_else(|| raise(Error::internal("enum_key without a type")))?;

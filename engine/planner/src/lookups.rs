@@ -7,7 +7,7 @@ use proto::Result;
 use resources::interrupt;
 use std::sync::Arc;
 use tree::{RelationName, StoredRelation};
-use types::{Enumeration, PgType};
+use types::{PgType, UserType};
 
 /// The catalog where there is no session.
 struct Empty;
@@ -88,8 +88,8 @@ impl Catalog for Planner<'_> {
         self.asked(format!("object {ty} {name}"), move |catalog| catalog.object(&ty, &name))
     }
 
-    fn enumeration(&self, oid: u32) -> Option<Enumeration> {
-        self.asked(format!("enum {oid}"), move |catalog| catalog.enumeration(oid))
+    fn type_by_oid(&self, oid: u32) -> Option<UserType> {
+        self.asked(format!("enum {oid}"), move |catalog| catalog.type_by_oid(oid))
     }
 
     fn routines(&self, schema: Option<&str>, name: &str) -> Result<Vec<(usize, Arc<binder::Routine>)>> {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::convert::Infallible;
 use std::fmt;
 use std::sync::Arc;
-use types::{Enumeration, PgType};
+use types::{PgType, UserType};
 
 /// Cloning and comparing are cheap.
 #[derive(Clone)]
@@ -92,7 +92,7 @@ impl Stored {
         let message = match &self.0.form {
             Form::Bound(tree) => return Ok(&tree.expr),
             Form::Unbound(text) => {
-                format!("the stored expression {} could not be upgraded", Enumeration::shown(text).replace('\0', ""))
+                format!("the stored expression {} could not be upgraded", UserType::shown(text).replace('\0', ""))
             }
             Form::Unreadable(why) => format!("a stored expression cannot be read: {why}"),
         };
@@ -194,11 +194,11 @@ impl Stored {
     ///
     /// # Errors
     /// As [`Stored::expr`] and [`RenamedLabel::apply`].
-    pub fn with_enum(&self, own: &Enumeration, renamed: Option<RenamedLabel>) -> Result<Stored> {
+    pub fn with_type(&self, own: &UserType, renamed: Option<RenamedLabel>) -> Result<Stored> {
         let mut expr = self.expr()?.clone();
         renamed.map_or(Ok(()), |renamed| renamed.apply(&mut expr))?;
         change_parts(&mut expr, |part| {
-            replace_enum(&mut part.ty, own);
+            replace_type(&mut part.ty, own);
             true
         });
         Stored::new(expr, self.columns())
@@ -241,11 +241,11 @@ impl RenamedLabel<'_> {
 }
 
 /// Gives every occurrence of the enum within `ty` its present name and labels.
-pub fn replace_enum(ty: &mut PgType, own: &Enumeration) {
+pub fn replace_type(ty: &mut PgType, own: &UserType) {
     match ty {
-        PgType::Enum(known) if known.oid == own.oid => Enumeration::clone_from(known, own),
-        PgType::Array(element) => replace_enum(element, own),
-        PgType::Composite(fields) => fields.iter_mut().for_each(|(_, ty)| replace_enum(ty, own)),
+        PgType::Enum(known) if known.oid == own.oid => UserType::clone_from(known, own),
+        PgType::Array(element) => replace_type(element, own),
+        PgType::Composite(fields) => fields.iter_mut().for_each(|(_, ty)| replace_type(ty, own)),
         _ => {}
     }
 }

@@ -21,7 +21,6 @@ pub mod calendar;
 pub mod datetime;
 mod decimal;
 mod digits;
-mod enumeration;
 mod float;
 mod identifier;
 mod interval;
@@ -40,6 +39,7 @@ pub mod range;
 mod record;
 mod session_zone;
 mod text;
+mod user_type;
 pub mod uuid_time;
 mod values;
 mod zone;
@@ -49,7 +49,6 @@ pub use binary::{ColumnBinary, write_binary};
 pub use builder::{ColumnBuilder, Datum};
 pub use datetime::{DateOrder, DateStyle, IntervalStyle, Styles, TimeContext, TimeWithZone};
 pub use decimal::{DecimalLimits, parse_decimal, write_decimal};
-pub use enumeration::Enumeration;
 pub use float::{parse_float4, parse_float8, write_float4, write_float8};
 pub use identifier::quote_ident;
 pub use interval::{format_interval, parse_interval, parse_interval_as, write_interval};
@@ -69,6 +68,7 @@ pub use plain::{parse_bool, parse_bytea, parse_uuid, utf8, uuid_text, write_byte
 pub use record::{record_fields, set_record_fields, write_record_binary};
 pub use session_zone::{Zone, is_finite};
 pub use text::{ColumnText, Formatter};
+pub use user_type::UserType;
 pub use zone::{NamedZone, Period, TimeZone, ZoneFiles};
 
 #[cfg(test)]

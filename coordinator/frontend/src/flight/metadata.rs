@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::str::FromStr;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
-use types::{Enumeration, PgType};
+use types::{PgType, UserType};
 
 /// The tables and views of users, for a query over `pg_class c` and `pg_namespace n`.
 const OF_USERS: &str = "c.relkind IN ('r', 'v', 'm') AND n.nspname NOT IN ('pg_catalog', 'information_schema', \
@@ -92,7 +92,7 @@ fn column_type(oid: u32, declared: &str, type_name: &str) -> Result<PgType> {
     }
     let dimensions = (declared.len() - declared.trim_end_matches("[]").len()) / 2;
     let name = type_name.strip_prefix('_').filter(|_| dimensions > 0).unwrap_or(type_name).to_owned();
-    let element = PgType::Enum(Box::new(Enumeration { oid, array_oid: 0, name, labels: Vec::new() }));
+    let element = PgType::Enum(Box::new(UserType { oid, array_oid: 0, name, labels: Vec::new() }));
     Ok((0..dimensions).fold(element, |element, _| PgType::Array(Box::new(element))))
 }
 

@@ -61,7 +61,7 @@ pub(super) fn triggers(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 fn commented(catalog: &dyn SystemCatalog) -> BTreeSet<u32> {
     let mut there = classes(catalog).iter().map(|class| class.oid).collect::<BTreeSet<_>>();
     there.extend(catalog.routines().iter().map(|own| own.oid));
-    there.extend(catalog.enums().iter().map(|own| own.ty.oid));
+    there.extend(catalog.user_types().iter().map(|own| own.ty.oid));
     there.extend(catalog.domains().iter().map(|own| own.oid));
     for table in catalog.tables() {
         there.extend(table.checks.iter().map(|check| check.oid));

@@ -9,7 +9,6 @@ mod constraints;
 mod continuous;
 mod dependencies;
 mod domains;
-mod enums;
 mod functions;
 mod index_rows;
 mod jobs;
@@ -23,6 +22,7 @@ mod sequences;
 mod standard;
 mod timescale;
 mod timescaledb_catalog;
+mod user_types;
 mod views;
 mod visible;
 

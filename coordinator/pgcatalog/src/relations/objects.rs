@@ -3,7 +3,7 @@
 use super::Maker;
 use super::model::{Class, Names, What, classes, indexes, schemas, system_schema_oid};
 use super::sequences::identity;
-use super::{attached, domains, enums, index_rows, oids, partitions};
+use super::{attached, domains, index_rows, oids, partitions, user_types};
 use crate::schema::{self, Filler, RelationDef};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
@@ -28,13 +28,13 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_rewrite" => attached::rewrites,
         "pg_type" => types,
         "pg_proc" => super::functions::procedures,
-        "pg_enum" => enums::labels,
+        "pg_enum" => user_types::labels,
         _ => return None,
     })
 }
 
 fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let mut rows = enums::types(fill, catalog);
+    let mut rows = user_types::types(fill, catalog);
     rows.extend(domains::types(fill, catalog, &rows));
     rows
 }

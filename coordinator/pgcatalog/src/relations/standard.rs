@@ -193,7 +193,7 @@ pub(super) fn data_type(ty: &PgType) -> String {
 /// The schema of a type, which for an array is that of its elements.
 pub(super) fn type_schema(catalog: &dyn SystemCatalog, ty: &PgType) -> Value {
     let PgType::Enum(own) = ty.innermost().0 else { return Value::text("pg_catalog") };
-    Value::opt_text(catalog.enums().iter().find(|def| def.ty.oid == own.oid).map(|def| &def.schema))
+    Value::opt_text(catalog.user_types().iter().find(|def| def.ty.oid == own.oid).map(|def| &def.schema))
 }
 
 fn column_row(fill: &Filler, catalog: &dyn SystemCatalog, class: &Class, at: usize, column: &Column) -> Row {

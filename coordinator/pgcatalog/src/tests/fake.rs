@@ -1,7 +1,7 @@
 //! The tutorial's cluster as a `SystemCatalog`, with one plain table and one view besides.
 
 use super::super::*;
-use catalog::EnumDef;
+use catalog::TypeDef;
 use definitions::{ChunkDef, ColumnDef, ColumnSource, Hypertable, SpaceDimension, TableDef};
 use proto::{ChunkId, ColumnId, NodeName, SlotSet, TableId, TimeRange, TimeSlicing};
 use std::sync::Arc;
@@ -241,7 +241,7 @@ impl SystemCatalog for Tutorial {
         self.timescaledb
     }
 
-    fn enums(&self) -> Vec<Arc<EnumDef>> {
+    fn user_types(&self) -> Vec<Arc<TypeDef>> {
         Vec::new()
     }
 

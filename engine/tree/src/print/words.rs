@@ -3,7 +3,7 @@
 use super::Printer;
 use crate::Constant;
 use types::quote_ident;
-use types::{Enumeration, PgType, split_array};
+use types::{PgType, UserType, split_array};
 
 pub(super) fn quote_literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
@@ -11,7 +11,7 @@ pub(super) fn quote_literal(text: &str) -> String {
 
 /// The text of an earlier release, without the marks that it has for the server.
 pub(super) fn unbound(text: &str) -> String {
-    Enumeration::shown(text).replace('\0', "")
+    UserType::shown(text).replace('\0', "")
 }
 
 impl Printer<'_> {

@@ -6,10 +6,10 @@
 
 mod spelling;
 
-use super::enumeration::Enumeration;
 use super::limits::TimeLimits;
 use super::numeric;
 use super::range::RangeType;
+use super::user_type::UserType;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, IntervalUnit, TimeUnit};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -61,7 +61,7 @@ pub enum PgType {
     Record,
     Unknown,
     /// One of the user's own.
-    Enum(Box<Enumeration>),
+    Enum(Box<UserType>),
     Array(Box<PgType>),
     /// `time`, `timetz`, `timestamp`, `timestamptz` or `interval` with limits: `timestamp(3)`, `interval day to hour`.
     Limited(Box<PgType>, TimeLimits),

@@ -1,8 +1,8 @@
 //! Type names as SQL spells them, read and written.
 
 use super::{PgType, TYPES};
-use crate::enumeration::Enumeration;
 use crate::limits::TimeLimits;
+use crate::user_type::UserType;
 use std::fmt;
 
 impl PgType {
@@ -12,7 +12,7 @@ impl PgType {
         if let Some(element) = name.strip_suffix("[]") {
             return Some(PgType::Array(Box::new(PgType::parse(element)?)));
         }
-        if let Some(own) = Enumeration::parse(name) {
+        if let Some(own) = UserType::parse(name) {
             return Some(PgType::Enum(Box::new(own)));
         }
         if let Some(limited) = parse_limited(name) {

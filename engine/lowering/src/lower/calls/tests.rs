@@ -26,7 +26,7 @@ fn example(function: &str, parameter: &str) -> PgType {
         "anyarray" | "anycompatiblearray" => integers(),
         _ if function == "array_concat" => integers(),
         "any" | "anyelement" | "anycompatible" => PgType::Int4,
-        "anyenum" => PgType::Enum(Box::new(types::Enumeration {
+        "anyenum" => PgType::Enum(Box::new(types::UserType {
             oid: 16_400,
             array_oid: 16_401,
             name: "e".to_owned(),

@@ -10,45 +10,45 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use tree::RenamedLabel;
 use tree::stack::with_large_stack;
-use tree::{Stored, replace_enum};
-use types::{Enumeration, PgType};
+use tree::{Stored, replace_type};
+use types::{PgType, UserType};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct EnumDef {
-    pub ty: Enumeration,
+pub struct TypeDef {
+    pub ty: UserType,
     pub database: String,
     pub schema: String,
     pub owner: String,
 }
 
 impl CatalogState {
-    pub fn enums<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<EnumDef>> {
+    pub fn user_types<'a>(&'a self, database: &'a str) -> impl Iterator<Item = &'a Arc<TypeDef>> {
         self.enums.values().filter(move |own| own.database == database)
     }
 
-    pub fn enumeration(&self, oid: u32) -> Option<&Arc<EnumDef>> {
+    pub fn type_by_oid(&self, oid: u32) -> Option<&Arc<TypeDef>> {
         self.enums.get(&oid)
     }
 
-    pub fn find_enum(&self, database: &str, schema: &str, name: &str) -> Option<&Arc<EnumDef>> {
+    pub fn find_user_type(&self, database: &str, schema: &str, name: &str) -> Option<&Arc<TypeDef>> {
         self.enums.values().find(|own| own.database == database && own.schema == schema && own.ty.name == name)
     }
 
     /// Tables with columns of the type, or of arrays of it.
-    pub fn tables_with_enum(&self, oid: u32) -> Vec<(String, String)> {
+    pub fn tables_with_type(&self, oid: u32) -> Vec<(String, String)> {
         let columns = self.tables.values().flat_map(|table| table.columns.iter().map(move |column| (table, column)));
-        let columns = columns.filter(|(_, column)| enum_of(&column.ty) == Some(oid));
+        let columns = columns.filter(|(_, column)| oid_of(&column.ty) == Some(oid));
         columns.map(|(table, column)| (table.name.clone(), column.name.clone())).collect()
     }
 
-    pub(super) fn create_enum(&mut self, def: &EnumDef) -> Result<()> {
+    pub(super) fn create_type(&mut self, def: &TypeDef) -> Result<()> {
         self.role(&def.owner)?;
         let schemas = &self.database(&def.database)?.schemas;
         if !schemas.contains_key(&def.schema) {
             return Err(errors::missing(SqlState::INVALID_SCHEMA_NAME, "schema", &def.schema));
         }
         let is_domain = self.find_domain(&def.database, &def.schema, &def.ty.name).is_some();
-        if is_domain || self.find_enum(&def.database, &def.schema, &def.ty.name).is_some() {
+        if is_domain || self.find_user_type(&def.database, &def.schema, &def.ty.name).is_some() {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.ty.name));
         }
         Arc::make_mut(&mut self.enums).insert(def.ty.oid, Arc::new(def.clone()));
@@ -56,10 +56,10 @@ impl CatalogState {
         Ok(())
     }
 
-    pub(super) fn alter_enum(&mut self, def: &EnumDef) -> Result<()> {
+    pub(super) fn alter_type(&mut self, def: &TypeDef) -> Result<()> {
         let before = self.enums.get(&def.ty.oid).cloned().ok_or_else(|| errors::changed_meanwhile("the type"))?;
         let is_renamed = before.ty.name != def.ty.name;
-        if is_renamed && self.find_enum(&def.database, &def.schema, &def.ty.name).is_some() {
+        if is_renamed && self.find_user_type(&def.database, &def.schema, &def.ty.name).is_some() {
             return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "type", &def.ty.name));
         }
         Arc::make_mut(&mut self.enums).insert(def.ty.oid, Arc::new(def.clone()));
@@ -70,19 +70,19 @@ impl CatalogState {
         let renamed = renamed.map(|(from, to)| RenamedLabel { oid, from, to });
         let uses_it = |stored: &Stored| stored.dependencies().types.contains(&oid);
         let has_it = |table: &definitions::TableDef| {
-            table.columns.iter().any(|column| enum_of(&column.ty) == Some(oid))
+            table.columns.iter().any(|column| oid_of(&column.ty) == Some(oid))
                 || expressions(table).iter().any(|(_, stored)| uses_it(stored))
         };
         let follow = |stored: &mut Stored| match uses_it(stored) {
-            true => stored.with_enum(&def.ty, renamed).map(|new| *stored = new),
+            true => stored.with_type(&def.ty, renamed).map(|new| *stored = new),
             false => Ok(()),
         };
         for table in Arc::make_mut(&mut self.tables).values_mut().filter(|table| has_it(table)).map(Arc::make_mut) {
-            table.columns.iter_mut().for_each(|column| replace_enum(&mut column.ty, &def.ty));
+            table.columns.iter_mut().for_each(|column| replace_type(&mut column.ty, &def.ty));
             expressions_mut(table).into_iter().try_for_each(|(_, stored)| follow(stored))?;
         }
         for domain in Arc::make_mut(&mut self.domains).values_mut().map(Arc::make_mut) {
-            replace_enum(&mut domain.ty, &def.ty);
+            replace_type(&mut domain.ty, &def.ty);
             domain.expressions_mut().try_for_each(follow)?;
         }
         let Some(renamed) = renamed else { return Ok(()) };
@@ -101,9 +101,9 @@ impl CatalogState {
         Ok(())
     }
 
-    pub(super) fn drop_enum(&mut self, oid: u32) -> Result<()> {
+    pub(super) fn drop_type(&mut self, oid: u32) -> Result<()> {
         let Some(def) = self.enums.get(&oid) else { return Err(errors::changed_meanwhile("the type")) };
-        let columns = self.tables_with_enum(oid).into_iter();
+        let columns = self.tables_with_type(oid).into_iter();
         let columns = columns.map(|(table, column)| format!("column {column} of table {table}"));
         self.check_unused(Object::Type(oid), &format!("type {}", def.ty.name), columns.collect())?;
         Arc::make_mut(&mut self.enums).remove(&oid);
@@ -111,10 +111,10 @@ impl CatalogState {
     }
 }
 
-fn enum_of(ty: &PgType) -> Option<u32> {
+fn oid_of(ty: &PgType) -> Option<u32> {
     match ty {
         PgType::Enum(own) => Some(own.oid),
-        PgType::Array(element) => enum_of(element),
+        PgType::Array(element) => oid_of(element),
         _ => None,
     }
 }

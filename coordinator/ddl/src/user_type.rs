@@ -3,7 +3,7 @@
 use super::columns::{checked_name, unserved};
 use super::{dependents, skip_or};
 use crate::Context;
-use catalog::{CatalogChange, EnumDef, Object};
+use catalog::{CatalogChange, Object, TypeDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use sqlparser::ast::{
@@ -12,7 +12,7 @@ use sqlparser::ast::{
 };
 use std::sync::Arc;
 use syntax::parse::{RelationChange, fold, object_name};
-use types::Enumeration;
+use types::UserType;
 
 /// PostgreSQL's limit, too.
 const LABEL_BYTES_MAX: usize = 63;
@@ -31,18 +31,18 @@ pub async fn create(
     };
     let (schema, name) = object_name(name);
     let schema = session.target_schema(schema.as_deref()).await?;
-    let mut own = Enumeration { oid: 0, array_oid: 0, name: checked_name(name)?, labels: Vec::new() };
+    let mut own = UserType { oid: 0, array_oid: 0, name: checked_name(name)?, labels: Vec::new() };
     for label in labels {
         let place = own.labels.len();
         insert(&mut own, place, &label.value)?;
     }
     (own.oid, own.array_oid) = (session.new_oid(), session.new_oid());
     let (database, owner) = (session.database().to_owned(), session.current_user().to_owned());
-    session.change(CatalogChange::CreateEnum(EnumDef { ty: own, database, schema, owner })).await?;
+    session.change(CatalogChange::CreateEnum(TypeDef { ty: own, database, schema, owner })).await?;
     Ok("CREATE TYPE")
 }
 
-fn insert(own: &mut Enumeration, place: usize, label: &str) -> Result<()> {
+fn insert(own: &mut UserType, place: usize, label: &str) -> Result<()> {
     if label.len() > LABEL_BYTES_MAX {
         let error = Error::new(SqlState::new("42602"), format!("invalid enum label \"{label}\""));
         return Err(error.detail(format!("Labels must be {LABEL_BYTES_MAX} bytes or less.")));
@@ -58,9 +58,9 @@ fn insert(own: &mut Enumeration, place: usize, label: &str) -> Result<()> {
     Ok(())
 }
 
-async fn found(session: &mut dyn Context, name: &(Option<String>, String)) -> Result<Arc<EnumDef>> {
+async fn found(session: &mut dyn Context, name: &(Option<String>, String)) -> Result<Arc<TypeDef>> {
     let catalog = session.catalog().await;
-    let def = session.caller().find_enum(&catalog, name).cloned().ok_or_else(|| {
+    let def = session.caller().find_user_type(&catalog, name).cloned().ok_or_else(|| {
         let shown = name.0.iter().chain([&name.1]).map(String::as_str).collect::<Vec<_>>().join(".");
         Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{shown}\" does not exist"))
     })?;
@@ -78,7 +78,7 @@ pub async fn move_to(
     wanted: &RelationChange,
 ) -> Result<&'static str> {
     session.check_writable("ALTER TYPE")?;
-    let mut altered = EnumDef::clone(&*found(session, name).await?);
+    let mut altered = TypeDef::clone(&*found(session, name).await?);
     match wanted {
         RelationChange::Rename(name) => altered.ty.name = checked_name(name.clone())?,
         RelationChange::SetOwner(owner) => altered.owner.clone_from(owner),
@@ -91,9 +91,9 @@ pub async fn move_to(
 pub async fn alter(session: &mut dyn Context, alter: &AlterType) -> Result<&'static str> {
     session.check_writable("ALTER TYPE")?;
     let def = found(session, &object_name(&alter.name)).await?;
-    let mut altered = EnumDef::clone(&def);
+    let mut altered = TypeDef::clone(&def);
     let own = &mut altered.ty;
-    let place = |own: &Enumeration, label: &str| {
+    let place = |own: &UserType, label: &str| {
         let found = own.labels.iter().position(|other| other == label);
         let text = format!("\"{label}\" is not an existing enum label");
         found.ok_or_else(|| Error::new(SqlState::INVALID_PARAMETER_VALUE, text))
@@ -118,7 +118,7 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterType) -> Result<&'sta
             insert(own, at, &to.value)?;
             // Rows, keys and partials store the label itself.
             let (catalog, object) = (session.catalog().await, Object::Type(own.oid));
-            if !catalog.tables_with_enum(own.oid).is_empty() {
+            if !catalog.tables_with_type(own.oid).is_empty() {
                 return Err(unserved("ALTER TYPE … RENAME VALUE of a type that columns have")
                     .hint("Add the new value, and update the rows that have the old one."));
             }
@@ -153,7 +153,7 @@ pub async fn drop(
         Err(error) if error.code == SqlState::UNDEFINED_OBJECT => return skip_or(session, if_exists, error),
         Err(error) => return Err(error),
     };
-    if cascade && !session.catalog().await.tables_with_enum(def.ty.oid).is_empty() {
+    if cascade && !session.catalog().await.tables_with_type(def.ty.oid).is_empty() {
         return Err(unserved("DROP TYPE … CASCADE of a type that columns have").hint("Drop the columns first."));
     }
     if cascade {

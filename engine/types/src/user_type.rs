@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Enumeration {
+pub struct UserType {
     pub oid: u32,
     /// Of its array type.
     pub array_oid: u32,
@@ -16,25 +16,25 @@ pub struct Enumeration {
 /// What the spelling of such a type begins with. A NUL ends a string on the wire, so no client can send one.
 const MARK: &str = "\0enum\0";
 
-impl Enumeration {
+impl UserType {
     /// The type with all that belongs to it, as one name: for the metadata of fields and for SQL that we write.
     pub fn spelled(&self) -> String {
         let labels = self.labels.iter().map(|label| format!("{label}\0")).collect::<String>();
         format!("{MARK}{}\0{}\0{}\0{labels}", self.oid, self.array_oid, self.name)
     }
 
-    pub fn parse(spelled: &str) -> Option<Enumeration> {
+    pub fn parse(spelled: &str) -> Option<UserType> {
         let mut parts = spelled.strip_prefix(MARK)?.strip_suffix('\0')?.split('\0');
         let (oid, array_oid) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-        Some(Enumeration { oid, array_oid, name: parts.next()?.to_owned(), labels: parts.map(str::to_owned).collect() })
+        Some(UserType { oid, array_oid, name: parts.next()?.to_owned(), labels: parts.map(str::to_owned).collect() })
     }
 
     /// SQL as a client may see it: with the names alone.
     pub fn shown(sql: &str) -> Cow<'_, str> {
-        Enumeration::shown_as(sql, &|_| None)
+        UserType::shown_as(sql, &|_| None)
     }
 
-    /// As [`Enumeration::shown`], with the names that `name_of` knows for the types' oids.
+    /// As [`UserType::shown`], with the names that `name_of` knows for the types' oids.
     pub fn shown_as<'a>(sql: &'a str, name_of: &dyn Fn(u32) -> Option<String>) -> Cow<'a, str> {
         let Some((before, rest)) = sql.split_once(&format!("\"{MARK}")) else { return Cow::Borrowed(sql) };
         let Some((spelled, after)) = rest.split_once("\0\"") else { return Cow::Borrowed(sql) };
@@ -43,7 +43,7 @@ impl Enumeration {
         let name = if name.chars().all(is_plain) { name.to_owned() } else { format!("\"{name}\"") };
         let oid = spelled.split('\0').next().and_then(|oid| oid.parse::<u32>().ok());
         let name = oid.and_then(name_of).unwrap_or(name);
-        Cow::Owned(format!("{before}{name}{}", Enumeration::shown_as(after, name_of)))
+        Cow::Owned(format!("{before}{name}{}", UserType::shown_as(after, name_of)))
     }
 
     /// Where the label stands.
@@ -67,10 +67,10 @@ mod tests {
     fn a_type_is_all_there_in_its_spelling() {
         for labels in [&["ok", "not ok", "a\"b[]"][..], &[""], &[]] {
             let labels = labels.iter().map(|label| (*label).to_owned()).collect();
-            let own = Enumeration { oid: 16_400, array_oid: 16_401, name: "My state".to_owned(), labels };
-            assert_eq!(Enumeration::parse(&own.spelled()).as_ref(), Some(&own));
+            let own = UserType { oid: 16_400, array_oid: 16_401, name: "My state".to_owned(), labels };
+            assert_eq!(UserType::parse(&own.spelled()).as_ref(), Some(&own));
             let sql = format!("'x'::\"{0}\" = ANY ('{{}}'::\"{0}\"[])", own.spelled().replace('"', "\"\""));
-            assert_eq!(Enumeration::shown(&sql), "'x'::\"My state\" = ANY ('{}'::\"My state\"[])");
+            assert_eq!(UserType::shown(&sql), "'x'::\"My state\" = ANY ('{}'::\"My state\"[])");
             for ty in [PgType::Enum(Box::new(own.clone())), PgType::Array(Box::new(PgType::Enum(Box::new(own))))] {
                 assert_eq!(PgType::from_field(&ty.field("c", true)).as_ref(), Some(&ty));
                 assert_eq!(PgType::parse(&ty.spelled()), Some(ty));

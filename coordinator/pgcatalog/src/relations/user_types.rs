@@ -14,7 +14,7 @@ const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
 pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let (schemas, roles) = (Names::schemas(catalog), Names::roles(catalog));
     let mut rows = Vec::new();
-    for own in catalog.enums() {
+    for own in catalog.user_types() {
         let common = |oid: u32, name: &str| {
             [
                 ("oid", int(oid)),
@@ -55,7 +55,7 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 pub(super) fn labels(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
-    for own in catalog.enums() {
+    for own in catalog.user_types() {
         rows.extend(own.ty.labels.iter().enumerate().map(|(place, label)| {
             fill.row([
                 // Nobody refers to a label by its oid.
