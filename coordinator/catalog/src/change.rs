@@ -234,6 +234,7 @@ pub enum CatalogChange {
     },
     DropSequence(TableId),
 
+    /// This and the next two are also the changes of range types.
     CreateEnum(TypeDef),
     /// All of it anew, under its oid; also in the columns that have it.
     AlterEnum(TypeDef),

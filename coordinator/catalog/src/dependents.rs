@@ -76,10 +76,10 @@ impl CatalogState {
         self.functions.values().filter(|def| def.row_types().any(|own| own == id)).map(|def| of_function(def)).collect()
     }
 
-    /// The functions and domains that are declared with an enum. They have a copy of it, and the logs of earlier releases drop
+    /// The functions and domains that are declared with a type. They have a copy of it, and the logs of earlier releases drop
     /// enums that such objects use, so applying a change does not look for them.
     pub fn declared_with(&self, oid: u32) -> Vec<Dependent> {
-        let is_it = |ty: &PgType| matches!(ty.innermost().0, PgType::Enum(own) if own.oid == oid);
+        let is_it = |ty: &PgType| ty.innermost().0.as_user_type().is_some_and(|own| own.oid == oid);
         let functions = self.functions.values().filter(|def| {
             let mut arguments = def.arguments.iter().map(|argument| &argument.ty);
             arguments.any(is_it) || (def.row_of.is_none() && def.columns.iter().any(|(_, ty)| is_it(ty)))

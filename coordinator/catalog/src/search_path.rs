@@ -31,8 +31,8 @@ pub fn find_type(
     schema: Option<&str>,
     name: &str,
 ) -> Result<Option<PgType>> {
-    let of_type = |def: &Arc<TypeDef>| PgType::Enum(Box::new(def.ty.clone()));
-    // `PgType::in_sql` spells an enum with its oid.
+    let of_type = |def: &Arc<TypeDef>| PgType::from(def.ty.clone());
+    // `PgType::in_sql` spells a user-defined type with its oid.
     if let Some(spelled) = UserType::parse(name) {
         return Ok(catalog.type_by_oid(spelled.oid).map(of_type));
     }

@@ -1,4 +1,4 @@
-//! Types that are lists of labels. Columns and stored expressions have a copy of their type, which changes with it.
+//! Enums and user-defined range types. Columns and stored expressions have a copy of their type, which changes with it.
 
 use super::dependents::Object;
 use super::errors;
@@ -113,7 +113,7 @@ impl CatalogState {
 
 fn oid_of(ty: &PgType) -> Option<u32> {
     match ty {
-        PgType::Enum(own) => Some(own.oid),
+        PgType::Enum(own) | PgType::UserRange(own) => Some(own.oid),
         PgType::Array(element) => oid_of(element),
         _ => None,
     }

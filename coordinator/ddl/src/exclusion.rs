@@ -157,8 +157,8 @@ fn type_of(stored: &Stored, place: &str) -> Result<PgType> {
 
 fn check_overlaps(ty: &PgType, method: &str) -> Result<()> {
     match ty {
-        PgType::Range(_) if matches!(method, "gist" | "spgist") => Ok(()),
-        PgType::Range(_) => {
+        PgType::Range(_) | PgType::UserRange(_) if matches!(method, "gist" | "spgist") => Ok(()),
+        PgType::Range(_) | PgType::UserRange(_) => {
             let message = "operator &&(anyrange,anyrange) is not a member of operator family \"range_ops\"";
             Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).hint("Write EXCLUDE USING gist."))
         }

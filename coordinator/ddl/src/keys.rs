@@ -219,7 +219,9 @@ pub fn check_type(ty: &PgType) -> Result<()> {
         .hint(
             "You must specify an operator class for the index or define a default operator class for the data type.",
         )),
-        PgType::Jsonb | PgType::Array(_) | PgType::Interval | PgType::Range(RangeType::Numeric) => {
+        _ if matches!(ty, PgType::Jsonb | PgType::Array(_) | PgType::Interval)
+            || ty.as_range() == Some(RangeType::Numeric) =>
+        {
             Err(unserved(&format!("a key over type {ty}")))
         }
         _ => Ok(()),

@@ -1,18 +1,19 @@
-//! CREATE, ALTER and DROP TYPE, of types that are lists of labels.
+//! CREATE, ALTER and DROP TYPE, of enums and range types.
 
-use super::columns::{checked_name, unserved};
+use super::columns::{checked_name, column_type, unserved};
 use super::{dependents, skip_or};
 use crate::Context;
-use catalog::{CatalogChange, Object, TypeDef};
+use catalog::{CatalogChange, CatalogState, Object, TypeDef};
 use proto::{Error, Result, SqlState};
 use service::Notice;
 use sqlparser::ast::{
     AlterType, AlterTypeAddValue, AlterTypeAddValuePosition, AlterTypeOperation, AlterTypeRenameValue, ObjectName,
-    UserDefinedTypeRepresentation as Representation,
+    UserDefinedTypeRangeOption as RangeOption, UserDefinedTypeRepresentation as Representation,
 };
 use std::sync::Arc;
 use syntax::parse::{RelationChange, fold, object_name};
 use types::UserType;
+use types::range::RangeType;
 
 /// PostgreSQL's limit, too.
 const LABEL_BYTES_MAX: usize = 63;
@@ -25,21 +26,55 @@ pub async fn create(
     representation: Option<&Representation>,
 ) -> Result<&'static str> {
     session.check_writable("CREATE TYPE")?;
-    let Some(Representation::Enum { labels }) = representation else {
-        return Err(unserved("CREATE TYPE of anything but an enum")
-            .hint("Use separate columns, a jsonb column, or a domain over a built-in type."));
-    };
     let (schema, name) = object_name(name);
     let schema = session.target_schema(schema.as_deref()).await?;
-    let mut own = UserType { oid: 0, array_oid: 0, name: checked_name(name)?, labels: Vec::new() };
-    for label in labels {
-        let place = own.labels.len();
-        insert(&mut own, place, &label.value)?;
+    let mut own = UserType { name: checked_name(name)?, ..UserType::default() };
+    match representation {
+        Some(Representation::Enum { labels }) => {
+            for (place, label) in labels.iter().enumerate() {
+                insert(&mut own, place, &label.value)?;
+            }
+        }
+        Some(Representation::Range { options }) => {
+            let catalog = session.catalog().await;
+            own.range = Some(range_type(session, &catalog, options)?);
+        }
+        _ => {
+            return Err(unserved("CREATE TYPE of anything but an enum or a range")
+                .hint("Use separate columns, a jsonb column, or a domain over a built-in type."));
+        }
     }
     (own.oid, own.array_oid) = (session.new_oid(), session.new_oid());
     let (database, owner) = (session.database().to_owned(), session.current_user().to_owned());
     session.change(CatalogChange::CreateEnum(TypeDef { ty: own, database, schema, owner })).await?;
     Ok("CREATE TYPE")
+}
+
+fn range_type(session: &dyn Context, catalog: &CatalogState, options: &[RangeOption]) -> Result<RangeType> {
+    let refused = |option: &str| unserved(&format!("a range type with {option}"));
+    let mut subtypes = Vec::new();
+    for option in options {
+        match option {
+            RangeOption::Subtype(written) => subtypes.push(column_type(session, catalog, written)?),
+            // `pg_dump` writes it for every range type.
+            RangeOption::MultirangeTypeName(_) => {}
+            RangeOption::SubtypeOpClass(_) => return Err(refused("SUBTYPE_OPCLASS")),
+            RangeOption::Collation(_) => return Err(refused("COLLATION")),
+            RangeOption::Canonical(_) => return Err(refused("CANONICAL")),
+            RangeOption::SubtypeDiff(_) => {
+                return Err(refused("SUBTYPE_DIFF").hint("Leave it out. It changes no result."));
+            }
+        }
+    }
+    let subtype = match &subtypes[..] {
+        [only] => only,
+        [] => return Err(Error::new(SqlState::SYNTAX_ERROR, "type attribute \"subtype\" is required")),
+        _ => return Err(Error::new(SqlState::SYNTAX_ERROR, "conflicting or redundant options")),
+    };
+    RangeType::CONTINUOUS.into_iter().find(|range| range.subtype().same_as(subtype)).ok_or_else(|| {
+        let names = RangeType::CONTINUOUS.map(|range| range.subtype().internal_name()).join(", ");
+        refused(&format!("the subtype {subtype}")).hint(format!("The subtype must be one of {names}."))
+    })
 }
 
 fn insert(own: &mut UserType, place: usize, label: &str) -> Result<()> {
@@ -100,6 +135,9 @@ pub async fn alter(session: &mut dyn Context, alter: &AlterType) -> Result<&'sta
     };
     match &alter.operation {
         AlterTypeOperation::Rename(rename) => own.name = checked_name(fold(&rename.new_name))?,
+        _ if own.range.is_some() => {
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, format!("{} is not an enum", own.name)));
+        }
         AlterTypeOperation::AddValue(AlterTypeAddValue { if_not_exists, value, position }) => {
             if *if_not_exists && own.labels.contains(&value.value) {
                 session.notice(Notice::notice(format!("enum label \"{}\" already exists, skipping", value.value)));

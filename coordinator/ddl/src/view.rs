@@ -212,7 +212,7 @@ pub fn columns_of(stored: &StoredQuery) -> Vec<ColumnDef> {
 
 /// An enum may have got further labels.
 fn is_same_type(old: &PgType, new: &PgType) -> bool {
-    old == new || (matches!(old.innermost().0, PgType::Enum(_)) && old.same_as(new))
+    old == new || (old.innermost().0.as_user_type().is_some() && old.same_as(new))
 }
 
 /// What uses the view keeps working: the columns there were stay as they are, and new ones come behind them.

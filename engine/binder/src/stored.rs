@@ -235,10 +235,10 @@ pub(crate) fn renumber_ctes(query: &mut Query, known: &mut HashMap<CteRef, CteRe
     }
 }
 
-/// Gives each enum in the type the name and the labels that it has now.
+/// Gives each user-defined type in `ty` the name and the labels that it has now.
 fn refresh(ty: &mut PgType, catalog: &dyn Catalog) {
     match ty {
-        PgType::Enum(own) => {
+        PgType::Enum(own) | PgType::UserRange(own) => {
             if let Some(now) = catalog.type_by_oid(own.oid) {
                 **own = now;
             }

@@ -39,7 +39,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 pub(super) fn keys(values: &ArrayRef, list: &Field) -> Result<ArrayRef> {
     match PgType::from_field(list).as_ref().map(|ty| ty.innermost().0) {
         Some(PgType::Jsonb) => mapped(values, documents),
-        Some(PgType::Range(RangeType::Numeric)) => {
+        Some(ty) if ty.as_range() == Some(RangeType::Numeric) => {
             mapped(values, |ranges| super::ranges::keys(ranges, RangeType::Numeric))
         }
         Some(PgType::Numeric(_)) => mapped(values, numerics),

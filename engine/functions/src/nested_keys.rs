@@ -120,7 +120,7 @@ pub fn key_function(ty: &PgType) -> Option<&'static str> {
         PgType::Enum(_) => Some(enumeration::ENUM_KEY),
         PgType::Money => Some(CENTS),
         PgType::Timetz => Some(TIMETZ_KEY),
-        PgType::Range(range) => Some(super::ranges::key_name(*range)),
+        PgType::Range(_) | PgType::UserRange(_) => ty.as_range().map(super::ranges::key_name),
         ty @ PgType::Array(_) if ty.innermost().1 > 1 => Some(NESTED_KEY),
         ty @ (PgType::Array(_) | PgType::Composite(_)) if has_keyed_part(ty) => Some(NESTED_KEY),
         _ => None,

@@ -1,17 +1,17 @@
 //! Functions and operators of the range types, which `types::range` computes. All range types are text in Arrow, so each
-//! function but the keys has a further, last argument: a NULL of the subtype.
+//! function but the keys has two further arguments: the code of its [`RangeType`], and a NULL of the subtype.
 
 use super::output::Output;
 use super::scalar::{Call, Function, Overload, raise, session_now};
 use super::{literal, text_form};
 use arrow::array::{ArrayRef, AsArray, BinaryArray, BooleanArray};
 use arrow::datatypes::DataType;
-use datafusion::common::Result;
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::ScalarUDF;
 use proto::Error;
 use std::sync::Arc;
 use types::range::{Point, Range, RangeType};
-use types::{Formatter, PgType};
+use types::{Formatter, PgType, UserType};
 
 /// The names of these functions, and no others, begin with it. The keys are an exception.
 pub const PREFIX: &str = "range_";
@@ -21,10 +21,13 @@ pub const CONSTRUCTOR: &str = "range_of";
 /// The function that gives bytes in the order of the ranges.
 pub fn key_name(ty: RangeType) -> &'static str {
     match ty {
-        RangeType::Int4 | RangeType::Int8 => "intrange_key",
+        RangeType::Int4 | RangeType::Int8 | RangeType::ContinuousInt4 | RangeType::ContinuousInt8 => "intrange_key",
         RangeType::Numeric => "numrange_key",
-        RangeType::Date => "daterange_key",
+        RangeType::Date | RangeType::ContinuousDate => "daterange_key",
         RangeType::Timestamp | RangeType::Timestamptz => "tsrange_key",
+        RangeType::Float8 => "floatrange_key",
+        RangeType::Time => "timerange_key",
+        RangeType::Uuid | RangeType::Text => "textrange_key",
     }
 }
 
@@ -33,12 +36,17 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     let text = |types: &[DataType]| Some(Overload::new(types, DataType::Utf8));
     let truth = |types: &[DataType]| Some(Overload::new(types, DataType::Boolean));
     let point = |types: &[DataType]| Some(Overload::new(types, types.last()?.clone()));
-    let of_text = |types: &[DataType]| Some(Overload::new([DataType::Utf8, types.last()?.clone()], DataType::Utf8));
+    let of_text = |types: &[DataType]| {
+        Some(Overload::new([DataType::Utf8, DataType::Int32, types.last()?.clone()], DataType::Utf8))
+    };
     let functions = [
-        Function::new(key_name(RangeType::Int8), bytes, |call| keys(&call.array(0)?, RangeType::Int8)),
+        Function::new(key_name(RangeType::Int8), bytes, |call| keys(&call.array(0)?, RangeType::ContinuousInt8)),
         Function::new(key_name(RangeType::Numeric), bytes, |call| keys(&call.array(0)?, RangeType::Numeric)),
-        Function::new(key_name(RangeType::Date), bytes, |call| keys(&call.array(0)?, RangeType::Date)),
+        Function::new(key_name(RangeType::Date), bytes, |call| keys(&call.array(0)?, RangeType::ContinuousDate)),
         Function::new(key_name(RangeType::Timestamp), bytes, |call| keys(&call.array(0)?, RangeType::Timestamptz)),
+        Function::new(key_name(RangeType::Float8), bytes, |call| keys(&call.array(0)?, RangeType::Float8)),
+        Function::new(key_name(RangeType::Time), bytes, |call| keys(&call.array(0)?, RangeType::Time)),
+        Function::new(key_name(RangeType::Text), bytes, |call| keys(&call.array(0)?, RangeType::Text)),
         Function::new(CONSTRUCTOR, text, constructed),
         Function::new("range_in", of_text, read).stable(),
         Function::new("range_out", text, shown).stable(),
@@ -69,8 +77,16 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 }
 
 fn range_type(call: &Call) -> Result<RangeType> {
-    let subtype = call.args.last().and_then(|null| PgType::from_arrow(&null.data_type()));
-    subtype.as_ref().and_then(RangeType::over).ok_or_else(|| raise(Error::internal("a range has no subtype")))
+    let found = match call.scalar(call.args.len() - 2) {
+        Some(ScalarValue::Int32(Some(code))) => RangeType::from_code(*code),
+        _ => None,
+    };
+    found.ok_or_else(|| raise(Error::internal("a range has no type")))
+}
+
+/// A type whose values are read and shown as those of the call are.
+fn nameless_type(call: &Call) -> Result<PgType> {
+    Ok(UserType { range: Some(range_type(call)?), ..UserType::default() }.into())
 }
 
 /// The value of an argument in each row. A constant is parsed once.
@@ -100,12 +116,12 @@ fn constructed(call: &Call) -> Result<ArrayRef> {
 }
 
 fn read(call: &Call) -> Result<ArrayRef> {
-    let (texts, ty) = (call.array(0)?, PgType::Range(range_type(call)?));
+    let (texts, ty) = (call.array(0)?, nameless_type(call)?);
     literal::parse_array(texts.as_string(), &ty, call.zone()?, session_now(call.config)).map_err(raise)
 }
 
 fn shown(call: &Call) -> Result<ArrayRef> {
-    text_form::to_text_as(&call.array(0)?, &PgType::Range(range_type(call)?), call.zone()?)
+    text_form::to_text_as(&call.array(0)?, &nameless_type(call)?, call.zone()?)
 }
 
 fn points(call: &Call, point: fn(RangeType, &Range) -> Option<Point>) -> Result<ArrayRef> {

@@ -65,7 +65,7 @@ impl Dependencies {
 
     pub fn note_type(&mut self, ty: &PgType) {
         match ty.innermost().0 {
-            PgType::Enum(own) => self.types.extend([own.oid]),
+            PgType::Enum(own) | PgType::UserRange(own) => self.types.extend([own.oid]),
             PgType::Composite(fields) => fields.iter().for_each(|(_, ty)| self.note_type(ty)),
             _ => {}
         }

@@ -240,10 +240,10 @@ impl RenamedLabel<'_> {
     }
 }
 
-/// Gives every occurrence of the enum within `ty` its present name and labels.
+/// Gives every occurrence of the type within `ty` its present name and labels.
 pub fn replace_type(ty: &mut PgType, own: &UserType) {
     match ty {
-        PgType::Enum(known) if known.oid == own.oid => UserType::clone_from(known, own),
+        PgType::Enum(known) | PgType::UserRange(known) if known.oid == own.oid => UserType::clone_from(known, own),
         PgType::Array(element) => replace_type(element, own),
         PgType::Composite(fields) => fields.iter_mut().for_each(|(_, ty)| replace_type(ty, own)),
         _ => {}

@@ -109,7 +109,7 @@ fn write_text(ty: &PgType, text: &str, out: &mut Vec<u8>) -> Result<()> {
         PgType::Uuid => out.extend_from_slice(&parse_uuid(text).map_err(|error| Error::internal(error.message))?),
         PgType::Inet | PgType::Cidr | PgType::Macaddr => network::write_binary(ty, text, out)?,
         PgType::Money => out.extend_from_slice(&parse_money(text)?.to_be_bytes()),
-        PgType::Range(ty) => ty.write_binary(&ty.parse(text, &TimeContext::UTC)?, out)?,
+        _ if let Some(ty) = ty.as_range() => ty.write_binary(&ty.parse(text, &TimeContext::UTC)?, out)?,
         PgType::Timetz => {
             let time = TimeWithZone::parse(text, &TimeContext::UTC)?;
             out.extend_from_slice(&time.us.to_be_bytes());

@@ -127,6 +127,7 @@ impl ColumnBuilder {
             | PgType::Money
             | PgType::Timetz
             | PgType::Range(_)
+            | PgType::UserRange(_)
             | PgType::Json
             | PgType::Jsonb
             | PgType::Record
@@ -225,7 +226,7 @@ impl ColumnBuilder {
             Values::Text(builder) if *self.ty.unlimited() == PgType::Timetz => {
                 builder.append_value(self.limits.timetz(TimeWithZone::parse(text, &self.context)?).to_string())
             }
-            Values::Text(builder) if let PgType::Range(ty) = self.ty => {
+            Values::Text(builder) if let Some(ty) = self.ty.as_range() => {
                 builder.append_value(ty.text(&ty.parse(text, &self.context)?, &Formatter::UTC));
             }
             Values::Text(builder) => append_string(&self.ty, text, builder)?,

@@ -82,7 +82,7 @@ fn write(column: &Column, row: usize, formatter: &Formatter, out: &mut Vec<u8>) 
         Values::Numeric(values) => values[row].write(out),
         Values::Text(values) => {
             let text = values.value(row);
-            if let PgType::Range(ty) = column.ty
+            if let Some(ty) = column.ty.as_range()
                 && ty.has_times()
                 && *formatter != Formatter::UTC
                 && let Ok(range) = ty.parse(text, &TimeContext::UTC)

@@ -84,15 +84,15 @@ async fn columns(session: &Session, gone: &CancellationToken) -> Result<HashMap<
     Ok(fields)
 }
 
-/// A column's type, from its oid, its declaration in SQL and its name in `pg_type`. What is not built in is an enum or an array
-/// of one, of which clients see only the name.
+/// A column's type, from its oid, its declaration in SQL and its name in `pg_type`. Clients see only the name of a
+/// user-defined type, so an enum stands for any.
 fn column_type(oid: u32, declared: &str, type_name: &str) -> Result<PgType> {
     if PgType::from_oid(oid).is_some() {
         return PgType::parse(declared).ok_or_else(|| Error::internal(format!("unknown type {declared} in a catalog")));
     }
     let dimensions = (declared.len() - declared.trim_end_matches("[]").len()) / 2;
     let name = type_name.strip_prefix('_').filter(|_| dimensions > 0).unwrap_or(type_name).to_owned();
-    let element = PgType::Enum(Box::new(UserType { oid, array_oid: 0, name, labels: Vec::new() }));
+    let element = PgType::Enum(Box::new(UserType { oid, name, ..UserType::default() }));
     Ok((0..dimensions).fold(element, |element, _| PgType::Array(Box::new(element))))
 }
 

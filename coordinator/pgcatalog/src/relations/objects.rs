@@ -28,6 +28,7 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_rewrite" => attached::rewrites,
         "pg_type" => types,
         "pg_proc" => super::functions::procedures,
+        "pg_range" => user_types::ranges,
         "pg_enum" => user_types::labels,
         _ => return None,
     })

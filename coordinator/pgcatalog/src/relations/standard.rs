@@ -181,7 +181,7 @@ fn columns(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 pub(super) fn data_type(ty: &PgType) -> String {
     match ty {
         PgType::Array(_) => "ARRAY".to_owned(),
-        PgType::Enum(_) => "USER-DEFINED".to_owned(),
+        PgType::Enum(_) | PgType::UserRange(_) => "USER-DEFINED".to_owned(),
         // Without its modifier.
         PgType::Varchar(_) => PgType::Varchar(None).to_string(),
         PgType::Bpchar(_) => PgType::Bpchar(None).to_string(),
@@ -192,7 +192,7 @@ pub(super) fn data_type(ty: &PgType) -> String {
 
 /// The schema of a type, which for an array is that of its elements.
 pub(super) fn type_schema(catalog: &dyn SystemCatalog, ty: &PgType) -> Value {
-    let PgType::Enum(own) = ty.innermost().0 else { return Value::text("pg_catalog") };
+    let Some(own) = ty.innermost().0.as_user_type() else { return Value::text("pg_catalog") };
     Value::opt_text(catalog.user_types().iter().find(|def| def.ty.oid == own.oid).map(|def| &def.schema))
 }
 

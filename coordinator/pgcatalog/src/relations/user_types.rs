@@ -1,14 +1,18 @@
-//! The user's own types in `pg_type` and `pg_enum`.
+//! The user's own types in `pg_type`, `pg_enum` and `pg_range`.
 
 use super::model::Names;
 use super::objects::int;
-use crate::schema::Filler;
+use crate::schema::{Filler, static_rows};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
+use types::PgType;
 
 /// PostgreSQL's oids of `…_in`, `…_out`, `…_recv` and `…_send`.
 const ENUM_FUNCTIONS: [u32; 4] = [3506, 3507, 3532, 3533];
+const RANGE_FUNCTIONS: [u32; 4] = [3834, 3835, 3836, 3837];
 const ARRAY_FUNCTIONS: [u32; 4] = [750, 751, 2400, 2401];
+const BTREE: &str = "403";
+const DEFAULT_COLLATION: u32 = 100;
 
 /// Each with its array type.
 pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
@@ -27,13 +31,17 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                 ("typtypmod", Value::Int(-1)),
             ]
         };
-        let label = [
-            ("typlen", Value::Int(4)),
-            ("typbyval", Value::Bool(true)),
-            ("typtype", Value::text("e")),
-            ("typcategory", Value::text("E")),
+        let (length, kind, category, storage, own_functions) = match own.ty.range {
+            Some(_) => (-1, "r", "R", "x", RANGE_FUNCTIONS),
+            None => (4, "e", "E", "p", ENUM_FUNCTIONS),
+        };
+        let scalar = [
+            ("typlen", Value::Int(length)),
+            ("typbyval", Value::Bool(length > 0)),
+            ("typtype", Value::text(kind)),
+            ("typcategory", Value::text(category)),
             ("typarray", int(own.ty.array_oid)),
-            ("typstorage", Value::text("p")),
+            ("typstorage", Value::text(storage)),
         ];
         let array = [
             ("typlen", Value::Int(-1)),
@@ -45,10 +53,28 @@ pub(super) fn types(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         // Drivers tell arrays by these.
         let functions =
             |oids: [u32; 4]| ["typinput", "typoutput", "typreceive", "typsend"].into_iter().zip(oids.map(int));
-        let (label, array) =
-            (label.into_iter().chain(functions(ENUM_FUNCTIONS)), array.into_iter().chain(functions(ARRAY_FUNCTIONS)));
-        rows.push(fill.row(common(own.ty.oid, &own.ty.name).into_iter().chain(label)));
+        let (scalar, array) =
+            (scalar.into_iter().chain(functions(own_functions)), array.into_iter().chain(functions(ARRAY_FUNCTIONS)));
+        rows.push(fill.row(common(own.ty.oid, &own.ty.name).into_iter().chain(scalar)));
         rows.push(fill.row(common(own.ty.array_oid, &format!("_{}", own.ty.name)).into_iter().chain(array)));
+    }
+    rows
+}
+
+pub(super) fn ranges(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for own in catalog.user_types() {
+        let Some(subtype) = own.ty.range.map(|range| range.subtype()) else { continue };
+        let name = format!("{}_ops", subtype.internal_name());
+        let class = static_rows("pg_opclass").find(|row| row[1] == BTREE && row[2] == name);
+        rows.push(fill.row([
+            ("rngtypid", int(own.ty.oid)),
+            ("rngsubtype", int(subtype.oid())),
+            // For a zero, `pg_dump` would name the multirange type `-`.
+            ("rngmultitypid", Value::Null),
+            ("rngcollation", int(if *subtype == PgType::Text { DEFAULT_COLLATION } else { 0 })),
+            ("rngsubopc", class.and_then(|row| row[0].parse().ok()).map_or(Value::Null, Value::Int)),
+        ]));
     }
     rows
 }

@@ -7,6 +7,7 @@ mod calls;
 mod comparisons;
 mod literals;
 mod operators;
+mod ranges;
 mod rows;
 mod special;
 mod subqueries;

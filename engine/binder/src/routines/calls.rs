@@ -94,7 +94,9 @@ fn is_variadic(given: &[Given]) -> bool {
 impl Binder<'_> {
     /// A call that a statement has written. `name` is what [`Binder::function_name`] makes of `written`.
     pub(crate) fn written_call(&mut self, written: &ast::ObjectName, name: &str, given: Vec<Given>) -> Result<Called> {
-        let Some((routine, passed)) = self.chosen_routine(written, &given)? else { return self.call(name, given) };
+        let Some((routine, passed)) = self.chosen_routine(written, &given)? else {
+            return self.builtin_or_constructor(written, name, given);
+        };
         match routine.kind {
             RoutineKind::Function => {}
             RoutineKind::Procedure => {

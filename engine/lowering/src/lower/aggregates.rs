@@ -190,9 +190,9 @@ fn order(call: &tree::Aggregate, function: &str, value: &Value, context: &Contex
 
 /// The key of a value whose text does not sort as the value does.
 fn order_key(value: &Value, ty: &PgType) -> Result<Option<Value>> {
-    match key_function(ty)
-        .is_some_and(|key| orders_only(key) || key == NESTED_KEY || matches!(ty, PgType::Jsonb | PgType::Range(_)))
-    {
+    match key_function(ty).is_some_and(|key| {
+        orders_only(key) || key == NESTED_KEY || matches!(ty, PgType::Jsonb | PgType::Range(_) | PgType::UserRange(_))
+    }) {
         true => Ok(comparable(vec![value.clone()], ty, true)?.pop()),
         false => Ok(None),
     }

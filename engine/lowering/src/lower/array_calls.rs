@@ -94,7 +94,7 @@ fn with_one_element_type(args: Vec<Value>, array: &PgType, context: &Context) ->
 fn keys(operands: Vec<Value>, context: &Context) -> Result<Vec<Value>> {
     let array = operands.first().and_then(|array| PgType::from_field(&array.field));
     let key = match array.as_ref().map(|array| array.innermost().0.unlimited()) {
-        Some(element @ (PgType::Composite(_) | PgType::Range(_))) => {
+        Some(element @ (PgType::Composite(_) | PgType::Range(_) | PgType::UserRange(_))) => {
             let key = |operand: Value| {
                 let key = if innermost(operand.data_type()).1 > 0 { ELEMENT_KEYS } else { NESTED_KEY };
                 Value::call(key, vec![operand, Value::literal(described(element))])

@@ -91,10 +91,12 @@ fn to_scalar(value: Value, from: &PgType, to: &PgType, coercion: Coercion, conte
             }
         }
         (PgType::Time | PgType::Timestamptz, PgType::Timetz) => Value::call("timetz_of", vec![value]),
-        (PgType::Range(range), _) if range.has_times() => {
-            through_text(ranges::called("range_out", vec![value], *range)?)
+        _ if let Some(range) = from.as_range().filter(|range| range.has_times()) => {
+            through_text(ranges::called("range_out", vec![value], range)?)
         }
-        (_, PgType::Range(range)) if range.has_times() => ranges::called("range_in", vec![value], *range),
+        _ if let Some(range) = to.as_range().filter(|range| range.has_times()) => {
+            ranges::called("range_in", vec![value], range)
+        }
         // A network loses the host. A cast to text adds the length of the network, unless it is the implicit one that
         // PostgreSQL lacks.
         (PgType::Inet, PgType::Cidr) => computed("network", vec![value], context),

@@ -114,11 +114,10 @@ pub(super) fn comparable(values: Vec<Value>, ty: &PgType, ordered: bool) -> Resu
 
 /// Whether values of the type, or the elements of such arrays, can be equal although Arrow tells them apart.
 pub(super) fn has_equality_key(ty: &PgType) -> bool {
-    use PgType::{Composite, Float4, Float8, Interval, Jsonb, Numeric, Range};
-    matches!(
-        ty.innermost().0.unlimited(),
-        Composite(_) | Numeric(_) | Jsonb | Interval | Float4 | Float8 | Range(RangeType::Numeric)
-    )
+    use PgType::{Composite, Float4, Float8, Interval, Jsonb, Numeric};
+    let element = ty.innermost().0.unlimited();
+    matches!(element, Composite(_) | Numeric(_) | Jsonb | Interval | Float4 | Float8)
+        || element.as_range() == Some(RangeType::Numeric)
 }
 
 /// The numbers with their literals in the one type of all the others, if no literal changes its value by that.

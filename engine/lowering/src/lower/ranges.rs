@@ -24,10 +24,15 @@ pub(super) fn function(call: &tree::Call, mut args: Vec<Value>, range: RangeType
         args.reverse();
         written.reverse();
     }
+    // The last argument of this form only tells the type.
+    if call.function.name == CONSTRUCTOR {
+        args.pop();
+        written.pop();
+    }
     match (call.function.implementation, written.as_slice()) {
         (CONSTRUCTOR, [_, _]) => args.push(Value::literal("[)")),
         ("range_contains_elem", [outer, element])
-            if range != RangeType::Numeric && element.as_column().is_some() && is_constant(outer) =>
+            if range.is_countable() && element.as_column().is_some() && is_constant(outer) =>
         {
             return between(&args[1], &args[0], range);
         }
@@ -38,7 +43,7 @@ pub(super) fn function(call: &tree::Call, mut args: Vec<Value>, range: RangeType
 
 /// Calls one of `functions::ranges`.
 pub(super) fn called(name: &str, mut args: Vec<Value>, range: RangeType) -> Result<Value> {
-    args.push(Value::null(range.subtype())?);
+    args.extend([Value::literal(range.code()), Value::null(range.subtype())?]);
     Value::call(name, args)
 }
 

@@ -36,7 +36,7 @@ use types::range::RangeType;
 /// Whether equal values are written alike, so that a key is needed only where they are sorted.
 pub fn orders_only(key: &str) -> bool {
     [INET_KEY, ENUM_KEY, CENTS, TIMETZ_KEY].contains(&key)
-        || [RangeType::Int8, RangeType::Date, RangeType::Timestamp].map(ranges::key_name).contains(&key)
+        || RangeType::CONTINUOUS.into_iter().any(|ty| ty != RangeType::Numeric && ranges::key_name(ty) == key)
 }
 
 /// The call of a type's `key_function`.

@@ -34,6 +34,10 @@ impl Printer<'_> {
             {
                 Text::value(format!("EXTRACT({unit} FROM {})", self.whole(time)))
             }
+            ("range_of", [args @ .., Expr { ty, .. }]) => {
+                let name = self.ty(ty);
+                Text::value(format!("{name}({})", self.list(args)))
+            }
             ("timezone", [zone, time]) => {
                 let (time, zone) = (self.operand(time, Precedence::Value), self.operand(zone, Precedence::Value));
                 Text::new(Precedence::Lowest, format!("{time} AT TIME ZONE {zone}"))

@@ -48,7 +48,9 @@ impl Printer<'_> {
     pub(super) fn ty(&self, ty: &PgType) -> String {
         let (element, dimensions) = ty.innermost();
         let name = match element {
-            PgType::Enum(own) => self.names.object(&PgType::Regtype, own.oid).unwrap_or_else(|| quote_ident(&own.name)),
+            PgType::Enum(own) | PgType::UserRange(own) => {
+                self.names.object(&PgType::Regtype, own.oid).unwrap_or_else(|| quote_ident(&own.name))
+            }
             // `character` has a length of one.
             PgType::Bpchar(None) => "bpchar".to_owned(),
             other => other.external().to_string(),

@@ -201,7 +201,7 @@ pub(super) fn category(ty: &PgType) -> Category {
         Oid | Regclass | Regtype | Regproc | Regprocedure | Regnamespace | Regrole => Category::Number,
         Record | Composite(_) | Void | Unknown | Polymorphic(_) => Category::Pseudo,
         Text | Varchar(_) | Bpchar(_) | Name => Category::String,
-        Range(_) => Category::Range,
+        Range(_) | UserRange(_) => Category::Range,
         Interval => Category::Timespan,
         Bytea | State(_) | Uuid | Macaddr | Json | Jsonb | Xid | Refcursor => Category::User,
     }

@@ -1,7 +1,6 @@
 //! The type of a parameter or result as the table declares it: which arguments it takes, and what it stands for in one call.
 
 use super::casts::{self, Category, Leniency, array_of};
-use types::range::RangeType;
 use types::{AggregateState, PgType};
 
 #[derive(Debug, Clone, PartialEq)]
@@ -49,6 +48,7 @@ pub(super) struct Bindings {
     same: Option<Bound>,
     compatible: Option<Bound>,
     first_state: Option<PgType>,
+    range: Option<PgType>,
 }
 
 struct Bound {
@@ -127,7 +127,7 @@ impl Pattern {
             (Pattern::Element(..), _) | (Pattern::Array(_), PgType::Array(_)) => true,
             (Pattern::Array(_), _) => argument.vector_element().is_some(),
             (Pattern::State(aggregates), PgType::State(_)) => aggregates.is_empty() || self.is_exact(argument),
-            (Pattern::State(_), PgType::Bytea) | (Pattern::Range, PgType::Range(_)) => true,
+            (Pattern::State(_), PgType::Bytea) | (Pattern::Range, PgType::Range(_) | PgType::UserRange(_)) => true,
             _ => false,
         }
     }
@@ -148,14 +148,15 @@ impl Bindings {
     /// whose arguments are all unknown stands for `text`.
     pub fn of(passed: &[(&Pattern, &PgType)], level: Leniency) -> Option<Bindings> {
         // An untyped literal does not tell its range type, and no range type converts to another.
-        let mut ranges = passed.iter().filter(|(pattern, _)| **pattern == Pattern::Range).peekable();
-        let level = if ranges.peek().is_some() {
-            ranges.find_map(|(_, ty)| ty.as_range()).map(|_| Leniency::None)?
-        } else {
-            level
-        };
+        let ranges = || passed.iter().filter(|(pattern, _)| **pattern == Pattern::Range).map(|(_, ty)| *ty);
+        let range = ranges().find(|ty| ty.as_range().is_some());
+        if !ranges().all(|ty| range.is_some_and(|range| *ty == PgType::Unknown || ty.same_as(range))) {
+            return None;
+        }
+        let level = if range.is_some() { Leniency::None } else { level };
         let state = passed.iter().find(|(pattern, _)| matches!(pattern, Pattern::State(_)));
-        let mut bindings = Bindings { first_state: state.map(|(_, ty)| as_state(ty)), ..Bindings::default() };
+        let mut bindings =
+            Bindings { first_state: state.map(|(_, ty)| as_state(ty)), range: range.cloned(), ..Bindings::default() };
         for (family, bound) in [(Family::Same, &mut bindings.same), (Family::Compatible, &mut bindings.compatible)] {
             let (mut elements, mut dimensions, mut is_enum) = (Vec::new(), 1, false);
             for &(pattern, argument) in passed {
@@ -168,7 +169,7 @@ impl Bindings {
                         elements.push(argument.vector_element().unwrap_or(argument.innermost().0));
                         dimensions = dimensions.max(argument.innermost().1);
                     }
-                    (Pattern::Range, PgType::Range(range)) if family == Family::Same => elements.push(range.subtype()),
+                    (Pattern::Range, _) if family == Family::Same => elements.push(range?.as_range()?.subtype()),
                     (Pattern::State(_), _) if family == Family::Same => elements.push(match argument {
                         PgType::State(state) => state.value.as_ref().unwrap_or(&PgType::Unknown),
                         _ => &PgType::Unknown,
@@ -225,7 +226,7 @@ impl Bindings {
             Pattern::Element(family, _) => self.bound(*family).map(|bound| bound.element.clone()),
             Pattern::Array(family) => self.bound(*family).map(|bound| array(bound, 0)),
             Pattern::DeeperArray(family) => self.bound(*family).map(|bound| array(bound, 1)),
-            Pattern::Range => RangeType::over(&self.same.as_ref()?.element).map(PgType::Range),
+            Pattern::Range => self.range.clone(),
             Pattern::State(aggregates) => match aggregates.first() {
                 None => self.first_state.clone(),
                 Some(aggregate) => {

@@ -30,7 +30,9 @@ impl ColumnBuilder {
                     builder.append_value(super::network::from_binary(&self.ty, bytes)?);
                 }
                 PgType::Money => builder.append_value(super::money_text(i64::from_be_bytes(fixed(bytes)?))),
-                PgType::Range(ty) => builder.append_value(ty.text(&ty.read_binary(bytes)?, &super::Formatter::UTC)),
+                _ if let Some(ty) = self.ty.as_range() => {
+                    builder.append_value(ty.text(&ty.read_binary(bytes)?, &super::Formatter::UTC))
+                }
                 PgType::Timetz => {
                     let (us, west_s) = bytes.split_first_chunk().ok_or_else(insufficient)?;
                     let time =

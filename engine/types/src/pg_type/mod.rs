@@ -74,7 +74,9 @@ pub enum PgType {
     Refcursor,
     /// Only the arguments and results of functions are declared so. No value has this type.
     Polymorphic(Polymorphic),
+    /// One of the six built-in range types.
     Range(RangeType),
+    UserRange(Box<UserType>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -183,7 +185,7 @@ impl PgType {
     pub fn oid(&self) -> u32 {
         match self {
             PgType::Array(element) => element.array_oid(),
-            PgType::Enum(ty) => ty.oid,
+            PgType::Enum(ty) | PgType::UserRange(ty) => ty.oid,
             scalar => scalar.row().1,
         }
     }
@@ -201,7 +203,7 @@ impl PgType {
         match self {
             // However many dimensions it has.
             PgType::Array(element) => element.array_oid(),
-            PgType::Enum(ty) => ty.array_oid,
+            PgType::Enum(ty) | PgType::UserRange(ty) => ty.array_oid,
             scalar => scalar.row().2,
         }
     }
@@ -226,7 +228,11 @@ impl PgType {
     }
 
     pub fn as_range(&self) -> Option<RangeType> {
-        if let PgType::Range(range) = self { Some(*range) } else { None }
+        if let PgType::Range(range) = self { Some(*range) } else { self.as_user_type()?.range }
+    }
+
+    pub fn as_user_type(&self) -> Option<&UserType> {
+        if let PgType::Enum(own) | PgType::UserRange(own) = self { Some(own) } else { None }
     }
 
     /// Whether it is a range of dates or timestamps, or an array of them. A session may show other texts than the column holds.
@@ -236,14 +242,15 @@ impl PgType {
 
     /// Types that are text in Arrow only: each has texts of its own, and checks what it is given.
     pub fn has_own_text(&self) -> bool {
-        use PgType::{Cidr, Enum, Inet, Json, Jsonb, Macaddr, Money, Range, Timetz, Uuid};
-        matches!(self.unlimited(), Enum(_) | Uuid | Inet | Cidr | Macaddr | Money | Timetz | Json | Jsonb | Range(_))
+        use PgType::{Cidr, Enum, Inet, Json, Jsonb, Macaddr, Money, Timetz, Uuid};
+        matches!(self.unlimited(), Enum(_) | Uuid | Inet | Cidr | Macaddr | Money | Timetz | Json | Jsonb)
+            || self.as_range().is_some()
     }
 
     /// The name that `parse` reads whoever asks: of a user's own type, all there is to it.
     pub fn spelled(&self) -> String {
         match self {
-            PgType::Enum(ty) => ty.spelled(),
+            PgType::Enum(ty) | PgType::UserRange(ty) => ty.spelled(),
             PgType::Array(element) => format!("{}[]", element.spelled()),
             other => other.to_string(),
         }
@@ -252,7 +259,7 @@ impl PgType {
     /// The same for SQL that we write ourselves.
     pub fn in_sql(&self) -> String {
         match self {
-            PgType::Enum(ty) => format!("\"{}\"", ty.spelled().replace('"', "\"\"")),
+            PgType::Enum(ty) | PgType::UserRange(ty) => format!("\"{}\"", ty.spelled().replace('"', "\"\"")),
             PgType::Array(element) => format!("{}[]", element.in_sql()),
             other => other.to_string(),
         }
@@ -312,7 +319,7 @@ impl PgType {
     pub fn same_as(&self, other: &PgType) -> bool {
         match (self.unlimited(), other.unlimited()) {
             (PgType::Array(left), PgType::Array(right)) => left.same_as(right),
-            (PgType::Enum(left), PgType::Enum(right)) => left.oid == right.oid,
+            (PgType::Enum(a), PgType::Enum(b)) | (PgType::UserRange(a), PgType::UserRange(b)) => a.oid == b.oid,
             (PgType::Range(left), PgType::Range(right)) => left == right,
             (PgType::Composite(left), PgType::Composite(right)) => {
                 left.len() == right.len() && left.iter().zip(right).all(|((_, left), (_, right))| left.same_as(right))
@@ -363,7 +370,7 @@ impl PgType {
     #[expect(clippy::len_without_is_empty, reason = "the width of a type, not of a collection")]
     pub fn len(&self) -> i16 {
         match self {
-            PgType::Array(_) => -1,
+            PgType::Array(_) | PgType::UserRange(_) => -1,
             PgType::Enum(_) => 4,
             scalar => scalar.row().5,
         }
@@ -374,7 +381,7 @@ impl PgType {
         match self {
             PgType::Array(element) if matches!(**element, PgType::Array(_)) => element.internal_name(),
             PgType::Array(element) => format!("_{}", element.internal_name()),
-            PgType::Enum(ty) => ty.name.clone(),
+            PgType::Enum(ty) | PgType::UserRange(ty) => ty.name.clone(),
             scalar => scalar.row().4.to_owned(),
         }
     }
@@ -425,6 +432,7 @@ impl PgType {
             | PgType::Money
             | PgType::Timetz
             | PgType::Range(_)
+            | PgType::UserRange(_)
             | PgType::Json
             | PgType::Jsonb
             | PgType::Record

@@ -13,7 +13,7 @@ impl PgType {
             return Some(PgType::Array(Box::new(PgType::parse(element)?)));
         }
         if let Some(own) = UserType::parse(name) {
-            return Some(PgType::Enum(Box::new(own)));
+            return Some(own.into());
         }
         if let Some(limited) = parse_limited(name) {
             return Some(limited);
@@ -89,7 +89,7 @@ impl fmt::Display for PgType {
             // However many dimensions it has.
             PgType::Array(element) if matches!(**element, PgType::Array(_)) => write!(f, "{element}"),
             PgType::Array(element) => write!(f, "{element}[]"),
-            PgType::Enum(ty) => f.write_str(&ty.name),
+            PgType::Enum(ty) | PgType::UserRange(ty) => f.write_str(&ty.name),
             PgType::Varchar(Some(n)) => write!(f, "character varying({n})"),
             PgType::Bpchar(Some(n)) => write!(f, "character({n})"),
             PgType::Numeric(Some((precision, scale))) => write!(f, "numeric({precision},{scale})"),

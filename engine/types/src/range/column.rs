@@ -1,12 +1,14 @@
 //! Converts between Arrow columns and ranges or their bounds. NULL is `None`.
 
 use super::forms::parse_brackets;
-use super::{Point, Range, RangeType};
+use super::{Point, Range, RangeType, float_of_rank, rank_of_float};
 use crate::TimeContext;
 use crate::numeric::{Numbers, NumericBuilder};
-use arrow::array::{ArrayRef, AsArray, Int64Array};
+use arrow::array::{ArrayRef, AsArray, Int64Array, StringArray};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, Date32Type, Int32Type, Int64Type, TimestampMicrosecondType};
+use arrow::datatypes::{
+    DataType, Date32Type, Float64Type, Int32Type, Int64Type, Time64MicrosecondType, TimestampMicrosecondType,
+};
 use proto::{Error, Result};
 use std::sync::Arc;
 
@@ -26,12 +28,25 @@ impl RangeType {
     /// # Errors
     /// For a column that holds anything else.
     pub fn points(self, column: &ArrayRef) -> Result<Vec<Option<Point>>> {
-        if self == RangeType::Numeric {
-            let numbers = Numbers::new(column)?;
-            return (0..column.len()).map(|row| Ok(numbers.get(row)?.map(Point::Numeric))).collect();
+        match self {
+            RangeType::Numeric => {
+                let numbers = Numbers::new(column)?;
+                (0..column.len()).map(|row| Ok(numbers.get(row)?.map(Point::Numeric))).collect()
+            }
+            RangeType::Uuid | RangeType::Text => {
+                let texts = held_as(column, &DataType::Utf8)?;
+                Ok(texts.as_string::<i32>().iter().map(|text| text.map(str::to_owned).map(Point::Text)).collect())
+            }
+            RangeType::Float8 => {
+                let floats = held_as(column, &DataType::Float64)?;
+                let point = |value: Option<f64>| value.map(rank_of_float).map(Point::Integer);
+                Ok(floats.as_primitive::<Float64Type>().iter().map(point).collect())
+            }
+            _ => {
+                let integers = held_as(column, &DataType::Int64)?;
+                Ok(integers.as_primitive::<Int64Type>().iter().map(|value| value.map(Point::Integer)).collect())
+            }
         }
-        let integers = held_as(column, &DataType::Int64)?;
-        Ok(integers.as_primitive::<Int64Type>().iter().map(|value| value.map(Point::Integer)).collect())
     }
 
     /// Makes a column of the subtype.
@@ -39,9 +54,22 @@ impl RangeType {
         let integer = |point: &Option<Point>| if let Some(Point::Integer(value)) = point { Some(*value) } else { None };
         let integers = || points.iter().map(integer).collect::<Int64Array>();
         match self {
-            RangeType::Int4 => Arc::new(integers().unary::<_, Int32Type>(|value| value as i32)),
-            RangeType::Int8 => Arc::new(integers()),
-            RangeType::Date => Arc::new(integers().unary::<_, Date32Type>(|days| days as i32)),
+            RangeType::Int4 | RangeType::ContinuousInt4 => {
+                Arc::new(integers().unary::<_, Int32Type>(|value| value as i32))
+            }
+            RangeType::Int8 | RangeType::ContinuousInt8 => Arc::new(integers()),
+            RangeType::Date | RangeType::ContinuousDate => {
+                Arc::new(integers().unary::<_, Date32Type>(|days| days as i32))
+            }
+            RangeType::Float8 => Arc::new(integers().unary::<_, Float64Type>(float_of_rank)),
+            RangeType::Time => Arc::new(integers().reinterpret_cast::<Time64MicrosecondType>()),
+            RangeType::Uuid | RangeType::Text => {
+                let texts = points.iter().map(|point| match point {
+                    Some(Point::Text(text)) => Some(text.as_str()),
+                    _ => None,
+                });
+                Arc::new(texts.collect::<StringArray>())
+            }
             RangeType::Timestamp | RangeType::Timestamptz => Arc::new(
                 integers().reinterpret_cast::<TimestampMicrosecondType>().with_data_type(self.subtype().arrow()),
             ),

@@ -4,12 +4,15 @@
 //! flags u8 | for each bound that it has: length i32, the binary form of the subtype
 //! ```
 
-use super::{DATA_EXCEPTION, Point, Range, RangeType};
-use crate::datetime::{parse_date, parse_timestamp, parse_timestamptz, write_date, write_timestamp, write_timestamptz};
+use super::{DATA_EXCEPTION, Point, Range, RangeType, float_of_rank, rank_of_float};
+use crate::datetime::{
+    parse_date, parse_time, parse_timestamp, parse_timestamptz, write_date, write_time, write_timestamp,
+    write_timestamptz,
+};
 use crate::digits::push_integer;
 use crate::numeric::Numeric;
-use crate::plain::{is_space, parse_integer};
-use crate::{ColumnBinary, ColumnBuilder, Formatter, TimeContext};
+use crate::plain::{is_space, parse_integer, parse_uuid, uuid_text};
+use crate::{ColumnBinary, ColumnBuilder, Formatter, TimeContext, parse_float8, write_float8};
 use proto::{Error, Result, SqlState};
 use std::borrow::Cow;
 
@@ -51,12 +54,16 @@ impl RangeType {
 
     fn parse_point(self, text: &str, context: &TimeContext) -> Result<Point> {
         Ok(Point::Integer(match self {
-            RangeType::Int4 => parse_integer::<i32>(text, "integer")?.into(),
-            RangeType::Int8 => parse_integer(text, "bigint")?,
+            RangeType::Int4 | RangeType::ContinuousInt4 => parse_integer::<i32>(text, "integer")?.into(),
+            RangeType::Int8 | RangeType::ContinuousInt8 => parse_integer(text, "bigint")?,
             RangeType::Numeric => return Numeric::parse(text).map(Point::Numeric),
-            RangeType::Date => parse_date(text, context)?.into(),
+            RangeType::Date | RangeType::ContinuousDate => parse_date(text, context)?.into(),
             RangeType::Timestamp => parse_timestamp(text, context)?,
             RangeType::Timestamptz => parse_timestamptz(text, context)?,
+            RangeType::Float8 => rank_of_float(parse_float8(text)?),
+            RangeType::Time => parse_time(text, context)?,
+            RangeType::Uuid => return Ok(Point::Text(uuid_text(&parse_uuid(text)?))),
+            RangeType::Text => return Ok(Point::Text(text.to_owned())),
         }))
     }
 
@@ -71,7 +78,7 @@ impl RangeType {
         out.push(b',');
         self.write_bound(range.upper(), formatter, &mut out);
         out.push(if range.includes_upper() { b']' } else { b')' });
-        String::from_utf8(out).expect("numbers and times are written as UTF-8")
+        String::from_utf8(out).expect("bounds are written as UTF-8")
     }
 
     fn write_bound(self, bound: Option<&Point>, formatter: &Formatter, out: &mut Vec<u8>) {
@@ -79,9 +86,14 @@ impl RangeType {
         match (bound, self) {
             (None, _) => {}
             (Some(Point::Numeric(value)), _) => value.write(out),
-            (Some(Point::Integer(days)), RangeType::Date) => write_date(*days as i32, &formatter.styles, out),
+            (Some(Point::Integer(days)), RangeType::Date | RangeType::ContinuousDate) => {
+                write_date(*days as i32, &formatter.styles, out)
+            }
             (Some(Point::Integer(us)), RangeType::Timestamp) => write_timestamp(*us, &formatter.styles, out),
             (Some(Point::Integer(us)), RangeType::Timestamptz) => write_timestamptz(*us, formatter, out),
+            (Some(Point::Integer(us)), RangeType::Time) => write_time(*us, out),
+            (Some(Point::Integer(rank)), RangeType::Float8) => write_float8(float_of_rank(*rank), out),
+            (Some(Point::Text(text)), _) => return write_text_bound(text, out),
             (Some(Point::Integer(value)), _) => push_integer(*value, out),
         }
         if out[start..].contains(&b' ') {
@@ -133,6 +145,13 @@ impl RangeType {
             out.extend(bound);
         }
         Ok(())
+    }
+}
+
+fn write_text_bound(text: &str, out: &mut Vec<u8>) {
+    match text.is_empty() || text.contains(|c: char| is_space(c) || "\"\\()[],".contains(c)) {
+        true => out.extend(format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")).into_bytes()),
+        false => out.extend_from_slice(text.as_bytes()),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The built-in range types and their operators. `forms` has the text and binary forms, and `column` converts whole columns.
+//! The range types and their operators. `forms` has the text and binary forms, and `column` converts whole columns.
 //!
 //! A column holds each range as the text that PostgreSQL prints in UTC and the ISO style, so that other programs can read the
 //! segments. The price is that each operator parses its operands. Equal ranges have equal texts, except those of `numeric`.
@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 const DATA_EXCEPTION: SqlState = SqlState::new("22000");
 
-/// A range type, named after the type of its bounds.
+/// How a range type holds its values, named after the type of its bounds. Several user-defined types may share one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum RangeType {
     Int4,
@@ -26,14 +26,24 @@ pub enum RangeType {
     Date,
     Timestamp,
     Timestamptz,
+    /// A continuous range keeps its bounds as they are given: `[1,2]` does not become `[1,3)`.
+    ContinuousInt4,
+    ContinuousInt8,
+    ContinuousDate,
+    Float8,
+    Time,
+    Uuid,
+    Text,
 }
 
 /// A value of a range's subtype.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Point {
-    /// An integer, or a date or a timestamp as Arrow counts it.
+    /// An integer, a date or a time as Arrow counts it, or the rank of a float among all floats.
     Integer(i64),
     Numeric(Numeric),
+    /// A text or a UUID.
+    Text(String),
 }
 
 /// A value of a range type. Unless it is empty, its lower cut is less than its upper cut.
@@ -54,33 +64,53 @@ enum Side {
 }
 
 impl RangeType {
-    /// The range type whose bounds have this type.
-    pub fn over(subtype: &PgType) -> Option<RangeType> {
-        Some(match subtype {
-            PgType::Int4 => RangeType::Int4,
-            PgType::Int8 => RangeType::Int8,
-            PgType::Numeric(_) => RangeType::Numeric,
-            PgType::Date => RangeType::Date,
-            PgType::Timestamp => RangeType::Timestamp,
-            PgType::Timestamptz => RangeType::Timestamptz,
-            _ => return None,
-        })
+    const DISCRETE: [RangeType; 3] = [RangeType::Int4, RangeType::Int8, RangeType::Date];
+    /// Those that a user-defined type can have.
+    pub const CONTINUOUS: [RangeType; 10] = [
+        RangeType::ContinuousInt4,
+        RangeType::ContinuousInt8,
+        RangeType::Numeric,
+        RangeType::Float8,
+        RangeType::ContinuousDate,
+        RangeType::Time,
+        RangeType::Timestamp,
+        RangeType::Timestamptz,
+        RangeType::Uuid,
+        RangeType::Text,
+    ];
+
+    /// Its number in plans and in the metadata of fields. These are stored, so new variants go last.
+    pub fn code(self) -> i32 {
+        self as i32
+    }
+
+    pub fn from_code(code: i32) -> Option<RangeType> {
+        RangeType::DISCRETE.into_iter().chain(RangeType::CONTINUOUS).find(|own| own.code() == code)
     }
 
     pub fn subtype(self) -> &'static PgType {
         match self {
-            RangeType::Int4 => &PgType::Int4,
-            RangeType::Int8 => &PgType::Int8,
+            RangeType::Int4 | RangeType::ContinuousInt4 => &PgType::Int4,
+            RangeType::Int8 | RangeType::ContinuousInt8 => &PgType::Int8,
             RangeType::Numeric => &PgType::Numeric(None),
-            RangeType::Date => &PgType::Date,
+            RangeType::Date | RangeType::ContinuousDate => &PgType::Date,
             RangeType::Timestamp => &PgType::Timestamp,
             RangeType::Timestamptz => &PgType::Timestamptz,
+            RangeType::Float8 => &PgType::Float8,
+            RangeType::Time => &PgType::Time,
+            RangeType::Uuid => &PgType::Uuid,
+            RangeType::Text => &PgType::Text,
         }
     }
 
     /// Whether its text depends on the session's zone or styles.
     pub fn has_times(self) -> bool {
-        matches!(self, RangeType::Date | RangeType::Timestamp | RangeType::Timestamptz)
+        matches!(self.subtype(), PgType::Date | PgType::Timestamp | PgType::Timestamptz)
+    }
+
+    /// Whether [`RangeType::least_and_greatest`] applies.
+    pub fn is_countable(self) -> bool {
+        self.has_times() || matches!(self.subtype(), PgType::Int4 | PgType::Int8)
     }
 
     /// The range between two bounds, in its canonical form. A missing bound is no limit.
@@ -120,17 +150,17 @@ impl RangeType {
 
     /// The ends of the integers that hold the subtype. Among dates and timestamps these are the infinities.
     fn extremes(self) -> (i64, i64) {
-        match self {
-            RangeType::Int4 | RangeType::Date => (i32::MIN.into(), i32::MAX.into()),
+        match self.subtype() {
+            PgType::Int4 | PgType::Date => (i32::MIN.into(), i32::MAX.into()),
             _ => (i64::MIN, i64::MAX),
         }
     }
 
-    /// The least and the greatest value within a range that is no `numrange`. If there is none, the first is the greater.
+    /// The least and the greatest value within a countable range. If there is none, the first is the greater.
     pub fn least_and_greatest(self, range: &Range) -> (i64, i64) {
         let (least, greatest) = self.extremes();
         let (first_finite, last_finite) = match self {
-            RangeType::Date => (DATE_MIN.into(), DATE_MAX.into()),
+            RangeType::Date | RangeType::ContinuousDate => (DATE_MIN.into(), DATE_MAX.into()),
             RangeType::Timestamp | RangeType::Timestamptz => (TIMESTAMP_MIN, greatest - 1),
             _ => (least, greatest),
         };
@@ -287,10 +317,21 @@ impl Cut {
         match point {
             Point::Integer(value) => key.extend((value ^ i64::MIN).to_be_bytes()),
             Point::Numeric(value) => value.trimmed().write_key(&mut key),
+            Point::Text(value) => key.extend(value.bytes().chain([0])),
         }
         key.push(u8::from(*side == Side::After));
         key
     }
+}
+
+/// An integer that sorts as PostgreSQL sorts floats: both zeros are equal, and NaN is the greatest.
+fn rank_of_float(value: f64) -> i64 {
+    let magnitude = if value.is_nan() { i64::MAX } else { value.abs().to_bits() as i64 };
+    if value < 0.0 { -magnitude } else { magnitude }
+}
+
+fn float_of_rank(rank: i64) -> f64 {
+    if rank == i64::MAX { f64::NAN } else { f64::from_bits(rank.unsigned_abs()).copysign(rank as f64) }
 }
 
 fn not_contiguous(operation: &str) -> Error {

@@ -25,12 +25,14 @@ fn example(function: &str, parameter: &str) -> PgType {
     match parameter.trim_start_matches("variadic ") {
         "anyarray" | "anycompatiblearray" => integers(),
         _ if function == "array_concat" => integers(),
+        "anyelement" if function == "range_of" => PgType::Timestamptz,
         "any" | "anyelement" | "anycompatible" => PgType::Int4,
         "anyenum" => PgType::Enum(Box::new(types::UserType {
             oid: 16_400,
             array_oid: 16_401,
             name: "e".to_owned(),
             labels: vec!["a".to_owned()],
+            range: None,
         })),
         "anyrange" => PgType::Range(types::range::RangeType::Timestamptz),
         "char" => PgType::Char,
