@@ -187,7 +187,7 @@ impl Points {
             );
             // An enum's name may not be on the search path; its column takes the text as it is.
             let cast = match column.ty.innermost().0 {
-                PgType::Enum(_) | PgType::UserRange(_) => String::new(),
+                PgType::Enum(_) => String::new(),
                 _ => format!("::{}", column.ty.in_sql()),
             };
             sources.push(format!("unnest(${}::{}[]){cast} AS {name}", arrays.len(), sent_as.in_sql()));
