@@ -5,8 +5,10 @@ use catalog::{CatalogState, FunctionDef, Privilege, Securable, temporary};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast::{Query, Statement};
 use std::sync::Arc;
+use syntax::parse::procedure::parse_block;
 use syntax::parse::{Command, Parsed, parse};
 use tree::Volatility;
+use types::{PgType, Polymorphic};
 
 /// As [`binder::Catalog::routines`].
 pub fn named(
@@ -70,6 +72,7 @@ pub fn declared(def: &FunctionDef) -> Routine {
         is_variadic: def.is_variadic,
         result: def.result(),
         columns: if has_names { def.columns.clone() } else { Vec::new() },
+        dimensions: result_dimensions(def),
         returns_set: def.returns_set,
         volatility: match def.volatility {
             'i' => Volatility::Immutable,
@@ -80,6 +83,15 @@ pub fn declared(def: &FunctionDef) -> Routine {
         is_instance: false,
         source: (!def.has_environment()).then(|| def.body.clone()),
     }
+}
+
+/// As [`Routine::dimensions`]. An output that `FOREACH … SLICE n` assigns has `n` dimensions.
+pub fn result_dimensions(def: &FunctionDef) -> Vec<Option<usize>> {
+    let is_array = |ty: &PgType| matches!(ty, PgType::Polymorphic(Polymorphic::Array | Polymorphic::CompatibleArray));
+    let has_variables = def.language == "plpgsql" && (def.has_out || def.names_columns);
+    let may_tell = has_variables && def.columns.iter().any(|(_, ty)| is_array(ty));
+    let block = if may_tell { parse_block(&def.body).ok() } else { None };
+    def.columns.iter().map(|(name, ty)| block.as_ref().filter(|_| is_array(ty))?.slice_into(name)).collect()
 }
 
 /// The body of a function in SQL, if that is one query that only reads and whose rows it returns.

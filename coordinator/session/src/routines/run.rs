@@ -86,9 +86,10 @@ fn instance(mut def: Arc<FunctionDef>, given: &[PgType], wanted: &[PgType]) -> R
         own.has_columns_of_call = true;
     }
     if def.is_polymorphic() {
+        let dimensions = ddl::routines::result_dimensions(&def);
         let FunctionDef { arguments, columns, .. } = Arc::make_mut(&mut def);
         let parameters = arguments.iter_mut().map(|own| &mut own.ty).collect();
-        instantiate(parameters, columns.iter_mut().map(|(_, ty)| ty).collect(), given)
+        instantiate(parameters, columns.iter_mut().map(|(_, ty)| ty).zip(dimensions).collect(), given)
             .ok_or_else(|| Error::new(SqlState::DATATYPE_MISMATCH, "could not determine polymorphic type"))?;
     }
     Ok(def)

@@ -30,6 +30,8 @@ pub struct Routine {
     pub result: PgType,
     /// The named columns of the result, if it has such.
     pub columns: Vec<(String, PgType)>,
+    /// For each column of the result, named or not: the dimensions of a polymorphic array, if the body tells them.
+    pub dimensions: Vec<Option<usize>>,
     pub returns_set: bool,
     pub volatility: Volatility,
     pub strict: bool,
@@ -83,12 +85,14 @@ impl Routine {
         if !self.is_polymorphic() {
             return Ok(self);
         }
-        let Routine { parameters, result, columns, is_instance, .. } = Arc::make_mut(&mut self);
+        let Routine { parameters, result, columns, dimensions, is_instance, .. } = Arc::make_mut(&mut self);
         *is_instance = true;
-        let mut results = columns.iter_mut().map(|(_, ty)| ty).collect::<Vec<_>>();
+        let dimensions = &*dimensions;
+        let told = || dimensions.iter().copied().chain(std::iter::repeat(None));
+        let mut results = columns.iter_mut().map(|(_, ty)| ty).zip(told()).collect::<Vec<_>>();
         match result {
-            PgType::Composite(fields) => results.extend(fields.iter_mut().map(|(_, ty)| ty)),
-            other => results.push(other),
+            PgType::Composite(fields) => results.extend(fields.iter_mut().map(|(_, ty)| ty).zip(told())),
+            other => results.push((other, told().next().flatten())),
         }
         let given = args.iter().map(|arg| arg.ty.clone()).collect::<Vec<_>>();
         instantiate(parameters.iter_mut().map(|own| &mut own.ty).collect(), results, &given).ok_or_else(|| {

@@ -156,6 +156,32 @@ pub struct CursorCall {
     pub arguments: Vec<(Option<String>, Expression)>,
 }
 
+impl Block {
+    /// The `n` of the first `FOREACH variable SLICE n`, for a variable that is declared outside of the block.
+    pub fn slice_into(&self, variable: &str) -> Option<usize> {
+        if self.declared.iter().any(|own| matches!(own, Declaration::Variable { name, .. } if name == variable)) {
+            return None;
+        }
+        let handlers = self.handlers.iter().flat_map(|(_, steps)| steps);
+        self.body.iter().chain(handlers).find_map(|step| step.slice_into(variable))
+    }
+}
+
+impl Step {
+    fn slice_into(&self, variable: &str) -> Option<usize> {
+        let within = |steps: &[Step]| steps.iter().find_map(|step| step.slice_into(variable));
+        match self {
+            Step::Block(block) => block.slice_into(variable),
+            Step::If(branches) => branches.iter().find_map(|(_, steps)| within(steps)),
+            Step::Loop { head, body, .. } => match &**head {
+                Head::Elements { into, slice, .. } if *slice > 0 && into.concat() == [variable] => Some(*slice),
+                _ => within(body),
+            },
+            _ => None,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

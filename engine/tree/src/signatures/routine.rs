@@ -1,6 +1,6 @@
 //! Users' functions and procedures: as candidates for a call, and as what a call names.
 
-use super::casts::Leniency;
+use super::casts::{Leniency, array_of};
 use super::pattern::{Bindings, Family, Pattern, Shape};
 use super::{Builtin, Kind, Parameter, Place, Returns, Signature, Volatility};
 use crate::Program;
@@ -141,15 +141,21 @@ fn pattern(declared: &PgType) -> Pattern {
 }
 
 /// Gives the polymorphic parameters and results of a routine the types of one call, whose arguments are converted already.
-/// Returns `None` if these do not determine a result.
-pub fn instantiate(parameters: Vec<&mut PgType>, results: Vec<&mut PgType>, given: &[PgType]) -> Option<()> {
+/// An array result may come with its number of dimensions. Returns `None` if the arguments do not determine a result.
+pub fn instantiate(
+    parameters: Vec<&mut PgType>,
+    results: Vec<(&mut PgType, Option<usize>)>,
+    given: &[PgType],
+) -> Option<()> {
     let patterns = parameters.iter().map(|ty| pattern(ty)).collect::<Vec<_>>();
     let bindings = Bindings::of(&patterns.iter().zip(given).collect::<Vec<_>>(), Leniency::None)?;
     for (ty, given) in parameters.into_iter().zip(given).filter(|(ty, _)| ty.is_polymorphic()) {
         *ty = given.without_modifiers();
     }
-    for ty in results.into_iter().filter(|ty| ty.is_polymorphic()) {
-        *ty = bindings.result(&pattern(ty))?.without_modifiers();
+    for (ty, dimensions) in results.into_iter().filter(|(ty, _)| ty.is_polymorphic()) {
+        let bound = bindings.result(&pattern(ty))?.without_modifiers();
+        let (element, deepest) = bound.innermost();
+        *ty = array_of(element.clone(), dimensions.unwrap_or(deepest).min(deepest));
     }
     Some(())
 }
