@@ -1,7 +1,7 @@
 //! Foreign keys where sessions meet, and in COPY. On a PostgreSQL the same holds (`SERIATIM_REFERENCE`).
 
 use crate::cluster::{Cluster, RawClient, Server, Session, Shape, error_of};
-use crate::locks::until_one_waits;
+use crate::locks::{begun, until_one_waits};
 use bytes::Bytes;
 use futures::SinkExt;
 use std::pin::pin;
@@ -109,5 +109,38 @@ async fn pipelined_inserts_are_checked() {
         let error = client.read_until('Z').into_iter().find(|message| message.tag == 'E');
         assert_eq!(error.and_then(|error| error.field('C')).as_deref(), code);
         assert_eq!(session.number("SELECT count(*) FROM readings").await, 3);
+    }
+}
+
+const PARTITIONED: &str = "CREATE TABLE devices (id integer PRIMARY KEY); INSERT INTO devices VALUES (1);
+    CREATE TABLE whole (device integer REFERENCES devices ON DELETE CASCADE DEFERRABLE, v integer) PARTITION BY LIST (v);
+    CREATE TABLE readings PARTITION OF whole FOR VALUES IN (1); INSERT INTO whole VALUES (1, 1)";
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_delete_reaches_a_partition_that_was_detached_meanwhile() {
+    let server = Server::start().await;
+    let (a, b) = (server.connect().await, server.connect().await);
+    a.run(PARTITIONED).await;
+    a.run("BEGIN; ALTER TABLE whole DETACH PARTITION readings").await;
+    let waiting = begun(b, "DELETE FROM devices");
+    until_one_waits(&a).await;
+    a.run("COMMIT").await;
+    assert_eq!(waiting.await.unwrap().1, "");
+    assert_eq!(a.number(LOST).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn no_row_escapes_a_deferred_check_with_its_partition() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run(PARTITIONED).await;
+    session.run("CREATE TABLE loose (v integer, device integer, other integer REFERENCES devices DEFERRABLE)").await;
+    session.run("CREATE TABLE wide (other integer, device integer, v integer) PARTITION BY LIST (v)").await;
+    for statements in [
+        "INSERT INTO whole VALUES (9, 1); ALTER TABLE whole DETACH PARTITION readings",
+        "INSERT INTO loose VALUES (1, 1, 9); ALTER TABLE wide ATTACH PARTITION loose DEFAULT",
+    ] {
+        session.run(&format!("BEGIN; SET CONSTRAINTS ALL DEFERRED; {statements}")).await;
+        assert_eq!(session.code("COMMIT").await, "23503", "{statements}");
     }
 }

@@ -295,7 +295,7 @@ impl RowRules {
         } else if let Some(new) = new {
             for key in self.table.foreign_keys.iter().filter(|key| self.may_set(&key.columns)) {
                 let columns = columns_of(&self.table, new, &key.columns)?;
-                self.pending.lock().note(self.table.id, key, KeyEvent::Referred, columns, at_commit)?;
+                self.pending.lock().note(&self.table, key, KeyEvent::Referred, columns, at_commit)?;
             }
         }
         if self.triggers.need_rows() {

@@ -66,7 +66,7 @@ pub(super) async fn take_away(
                 (KeyEvent::Updated, both)
             }
         };
-        session.pending_keys.lock().note(other.id, &key, event, taken, false)?;
+        session.pending_keys.lock().note(&other, &key, event, taken, false)?;
     }
     Ok(())
 }
@@ -103,11 +103,16 @@ pub(crate) async fn check_pending(session: &mut Session, at_commit: bool) -> Res
                 false => queue.push_back(keys),
             }
         }
-        let Some(keys) = queue.pop_front().or_else(|| checks.pop_front()) else { return Ok(()) };
+        let Some(mut keys) = queue.pop_front().or_else(|| checks.pop_front()) else { return Ok(()) };
         let Some(rows) = keys.rows()? else { continue };
+        keys.follow_columns(&*session.catalog().await);
         match keys.event {
             KeyEvent::Referred => check_referred(session, &keys, rows).await?,
             KeyEvent::Deleted | KeyEvent::Updated => Box::pin(react(session, &keys, &rows, at_commit)).await?,
+        }
+        if keys.has_partitions() {
+            let catalog = session.catalog().await;
+            keys.for_detached(&catalog)?.into_iter().for_each(|more| queue.push_front(more));
         }
         if isolated && !at_commit {
             session.pending_keys.lock().repeat_at_commit(keys)?;

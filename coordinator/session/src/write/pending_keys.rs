@@ -7,9 +7,12 @@ use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
 use arrow::compute::{concat_batches, filter_record_batch};
 use arrow::datatypes::DataType;
 use arrow::row::{OwnedRow, RowConverter, SortField};
-use definitions::{ForeignKeyDef, ReferenceAction};
+use catalog::CatalogState;
+use definitions::partition::Scheme;
+use definitions::{ForeignKeyDef, ReferenceAction, TableDef};
 use proto::{Error, Result, SqlState, TableId};
 use std::collections::HashSet;
+use std::sync::Arc;
 
 /// Different keys that one statement may refer to, of one foreign key.
 const KEYS_MAX: usize = 1_000_000;
@@ -48,6 +51,8 @@ pub(crate) struct PendingKeys {
 pub(super) struct Keys {
     /// The table that refers.
     pub table: TableId,
+    /// The partitions that it had when the keys were noted.
+    scheme: Option<Arc<Scheme>>,
     pub key: ForeignKeyDef,
     pub event: KeyEvent,
     /// At the commit only.
@@ -64,7 +69,7 @@ impl PendingKeys {
     /// `54000` for too many different keys.
     pub(super) fn note(
         &mut self,
-        table: TableId,
+        table: &TableDef,
         key: &ForeignKeyDef,
         event: KeyEvent,
         columns: Vec<ArrayRef>,
@@ -76,12 +81,13 @@ impl PendingKeys {
         }
         let deferred = at_commit || self.timing.defers(key) && !event.acts(key);
         let types = own.iter().map(|column| column.data_type().clone()).collect::<Vec<_>>();
-        let wanted = (table, key.oid, event, deferred);
+        let wanted = (table.id, key.oid, event, deferred, table.partition.scheme.as_ref());
         let at = match self.keys.iter().rposition(|keys| keys.kind() == wanted && keys.types == types) {
             Some(at) => at,
             None => {
                 self.keys.push(Keys {
-                    table,
+                    table: table.id,
+                    scheme: table.partition.scheme.clone(),
                     key: key.clone(),
                     event,
                     deferred,
@@ -131,10 +137,8 @@ impl PendingKeys {
     pub(super) fn hasten(&mut self) -> Result<()> {
         let due = self.keys.iter().filter(|keys| keys.deferred && !self.timing.defers(&keys.key));
         let due = due.filter(|keys| !keys.event.acts(&keys.key));
-        let due = due.map(|keys| Ok((keys.table, keys.key.clone(), keys.event, keys.rows()?)));
-        for (table, key, event, rows) in due.collect::<Result<Vec<_>>>()? {
-            rows.map_or(Ok(()), |rows| self.note(table, &key, event, rows.columns().to_vec(), false))?;
-        }
+        let due = due.map(|keys| Ok(Keys { deferred: false, ..keys.copy()? })).collect::<Result<Vec<_>>>()?;
+        self.keys.extend(due);
         Ok(())
     }
 
@@ -150,8 +154,54 @@ impl PendingKeys {
 }
 
 impl Keys {
-    fn kind(&self) -> (TableId, u32, KeyEvent, bool) {
-        (self.table, self.key.oid, self.event, self.deferred)
+    fn kind(&self) -> (TableId, u32, KeyEvent, bool, Option<&Arc<Scheme>>) {
+        (self.table, self.key.oid, self.event, self.deferred, self.scheme.as_ref())
+    }
+
+    fn copy(&self) -> Result<Keys> {
+        let (scheme, key, types) = (self.scheme.clone(), self.key.clone(), self.types.clone());
+        let mut copy = Keys { scheme, key, types, seen: None, batches: Vec::new(), ..*self };
+        self.batches.iter().try_for_each(|batch| copy.add(batch.columns().to_vec()))?;
+        Ok(copy)
+    }
+
+    /// ATTACH PARTITION may have given the table's columns other ids since the keys were noted.
+    pub(super) fn follow_columns(&mut self, catalog: &CatalogState) {
+        let table = catalog.table_by_id(self.table);
+        if let Some(key) = table.and_then(|table| table.foreign_keys.iter().find(|key| key.oid == self.key.oid)) {
+            self.key.columns.clone_from(&key.columns);
+        }
+    }
+
+    pub(super) fn has_partitions(&self) -> bool {
+        self.scheme.is_some()
+    }
+
+    /// The same keys for each partition that was detached since they were noted. It has kept its copy of the foreign key.
+    pub(super) fn for_detached(&self, catalog: &CatalogState) -> Result<Vec<Keys>> {
+        if catalog.table_by_id(self.table).is_some_and(|table| table.partition.scheme == self.scheme) {
+            return Ok(Vec::new());
+        }
+        let is_copy = |key: &&ForeignKeyDef| {
+            key.references == self.key.references
+                && key.referenced == self.key.referenced
+                && key.columns == self.key.columns
+        };
+        let (mut schemes, mut all) = (Vec::from_iter(self.scheme.as_ref()), Vec::new());
+        while let Some(scheme) = schemes.pop() {
+            for partition in scheme.partitions() {
+                let has_left = catalog.ancestors(partition.table).all(|above| above.id != self.table);
+                let detached = catalog.table_by_id(partition.table).filter(|_| has_left);
+                match detached.and_then(|table| table.foreign_keys.iter().find(is_copy)) {
+                    Some(key) => {
+                        let (table, scheme) = (partition.table, partition.scheme.clone());
+                        all.push(Keys { table, scheme, key: key.clone(), ..self.copy()? });
+                    }
+                    None => schemes.extend(partition.scheme.as_ref()),
+                }
+            }
+        }
+        Ok(all)
     }
 
     fn count(&self) -> usize {
