@@ -290,6 +290,17 @@ impl RowRules {
         new: Option<&RecordBatch>,
         at_commit: bool,
     ) -> Result<()> {
+        self.note_references(old, new, at_commit)?;
+        self.note_fired(old, new)
+    }
+
+    /// The first half of `written`. It includes the row triggers of partitions.
+    pub(super) fn note_references(
+        &self,
+        old: Option<&RecordBatch>,
+        new: Option<&RecordBatch>,
+        at_commit: bool,
+    ) -> Result<()> {
         if let Some(partitions) = &self.partitions {
             partitions.written(old, new, at_commit)?;
         } else if let Some(new) = new {
@@ -298,6 +309,11 @@ impl RowRules {
                 self.pending.lock().note(&self.table, key, KeyEvent::Referred, columns, at_commit)?;
             }
         }
+        Ok(())
+    }
+
+    /// The second half of `written`: keeps the rows for the table's own AFTER triggers and transition tables.
+    pub(super) fn note_fired(self: &Arc<Self>, old: Option<&RecordBatch>, new: Option<&RecordBatch>) -> Result<()> {
         if self.triggers.need_rows() {
             let memory = self.server.engine.memory("rows of triggers");
             self.fired.lock().note_rows(self, old, new, memory)?;

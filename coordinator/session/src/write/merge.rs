@@ -18,6 +18,7 @@ use arrow::datatypes::Int32Type;
 use binder::BoundWrite;
 use cluster::ingest::{Addresses, Met};
 use datafusion::scalar::ScalarValue;
+use definitions::TableDef;
 use futures::StreamExt;
 use planner::{PlanNode, Title};
 use proto::{ColumnId, Error, Result, SqlState};
@@ -149,15 +150,19 @@ pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[Scala
             };
             let mut new = (writing != Writing::Delete).then(|| part(0)).transpose()?;
             let mut old = (writing != Writing::Insert && needs_old(table)).then(|| part(1)).transpose()?;
-            let rules = rules.iter().find(|(of, _)| *of == writing).filter(|_| new.is_some() || old.is_some());
-            if let Some((_, rules)) = rules {
-                let left = rules.left(session, old.as_ref(), new).await?;
+            let found = rules.iter().find(|(of, _)| *of == writing).filter(|_| new.is_some() || old.is_some());
+            if let Some((_, of_event)) = found {
+                let left = of_event.left(session, old.as_ref(), new).await?;
                 new = (writing != Writing::Delete).then_some(left.rows);
                 if let Some(places) = left.places {
                     chosen = take_record_batch(&chosen, &places).map_err(internal)?;
                     old = old.map(|old| take_record_batch(&old, &places)).transpose().map_err(internal)?;
                 }
-                rules.written(old.as_ref(), new.as_ref(), false)?;
+                of_event.note_references(old.as_ref(), new.as_ref(), false)?;
+                match old.as_ref().zip(new.as_ref()).filter(|_| table.is_partitioned()) {
+                    Some((old, new)) => note_moves(session, table, &rules, old, new).await?,
+                    None => of_event.note_fired(old.as_ref(), new.as_ref())?,
+                }
             }
             count += chosen.num_rows() as u64;
             if writing != Writing::Insert && chosen.num_rows() > 0 {
@@ -182,8 +187,34 @@ pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[Scala
     Ok(Done { rows: count, kept })
 }
 
+/// Gives updated rows to the transition tables of a partitioned table. As in PostgreSQL, a row that MERGE moves to another
+/// partition counts as deleted and inserted.
+async fn note_moves(
+    session: &mut Session,
+    table: &TableDef,
+    rules: &[(Writing, Arc<RowRules>)],
+    old: &RecordBatch,
+    new: &RecordBatch,
+) -> Result<()> {
+    if !rules.iter().any(|(_, rules)| rules.triggers().need_rows()) {
+        return Ok(());
+    }
+    let catalog = session.catalog().await;
+    let router = session.server.cluster.router(&catalog, table)?;
+    let (from, to) = (router.leaves(old)?, router.leaves(new)?);
+    for (writing, rules) in rules {
+        let is_own = |row: &u32| (from[*row as usize] == to[*row as usize]) == (*writing == Writing::Update);
+        let places = (0..from.len() as u32).filter(is_own).collect::<UInt32Array>();
+        let own = |rows: &RecordBatch, unless: Writing| {
+            (*writing != unless).then(|| take_record_batch(rows, &places)).transpose().map_err(internal)
+        };
+        rules.note_fired(own(old, Writing::Insert)?.as_ref(), own(new, Writing::Delete)?.as_ref())?;
+    }
+    Ok(())
+}
+
 /// Whether the rows as they were are wanted.
-fn needs_old(table: &definitions::TableDef) -> bool {
+fn needs_old(table: &TableDef) -> bool {
     !table.triggers.is_empty() || table.partition.has_rules_below()
 }
 
