@@ -42,6 +42,16 @@ impl Object {
         }
     }
 
+    /// The parts of one table that use it.
+    pub fn dependents_in(self, table: &TableDef) -> Vec<Dependent> {
+        let dependent = |part: Part| Dependent {
+            described: part.described(table),
+            is_automatic: matches!((self, part), (Object::Column(..), Part::Check(_) | Part::Index(_) | Part::Key(_))),
+            removal: removal(table, part),
+        };
+        parts_using(table, self).into_iter().map(dependent).collect()
+    }
+
     /// Whether an expression of this table uses it.
     pub fn is_used_by(self, table: &TableDef, stored: &Stored) -> bool {
         self.is_among(stored.dependencies())
@@ -53,15 +63,7 @@ impl CatalogState {
     /// The parts of tables and of domains that use the object. A relation's own parts are not among them.
     pub fn dependent_parts(&self, object: Object) -> Vec<Dependent> {
         let tables = self.tables.values().filter(|table| object != Object::Relation(table.id));
-        let parts = tables.flat_map(|table| parts_using(table, object).into_iter().map(move |part| (table, part)));
-        let parts = parts.map(|(table, part)| Dependent {
-            described: part.described(table),
-            is_automatic: matches!(
-                (object, part),
-                (Object::Column(..), Part::Check(_) | Part::Index(_) | Part::Key(_))
-            ),
-            removal: removal(table, part),
-        });
+        let parts = tables.flat_map(|table| object.dependents_in(table));
         let domains = self.domains.values().filter_map(|domain| of_domain(domain, object));
         parts.chain(domains).chain(self.functions_of_rows(object)).collect()
     }

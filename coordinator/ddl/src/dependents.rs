@@ -6,6 +6,7 @@ use catalog::{CatalogChange, Object};
 use definitions::{ColumnDef, TableDef};
 use proto::Result;
 use service::Notice;
+use std::collections::BTreeSet;
 
 /// CASCADE of a column, a sequence, a type or a function.
 pub async fn drop_dependents(session: &mut dyn Context, object: Object) -> Result<()> {
@@ -46,8 +47,18 @@ pub async fn drop_parts(session: &mut dyn Context, object: Object) -> Result<()>
 /// `2BP01` when anything else depends on it, unless `cascade` is given.
 pub async fn drop_column(session: &mut dyn Context, table: &TableDef, column: &ColumnDef, cascade: bool) -> Result<()> {
     session.catalog().await.check_column_in_tree(table.id, column.id, "drop")?;
-    for table in super::partition::with_partitions(session, table.id).await {
-        release_column(session, &table, column, cascade).await?;
+    // Releasing a column searches the whole catalog. A partition that nothing else uses needs no such search.
+    let used = BTreeSet::from_iter(session.catalog().await.entangled_partitions(table.id));
+    for member in super::partition::with_partitions(session, table.id).await {
+        let member = super::partition::current(session, member.id).await?;
+        let parts = Object::Column(member.id, column.id).dependents_in(&member);
+        if member.id == table.id || used.contains(&member.id) || parts.iter().any(|part| !part.is_automatic) {
+            release_column(session, &member, column, cascade).await?;
+            continue;
+        }
+        for part in parts {
+            session.change(part.removal).await?;
+        }
     }
     session.change(CatalogChange::DropColumn { table: table.id, column: column.id }).await
 }
