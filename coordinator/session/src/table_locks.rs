@@ -12,6 +12,7 @@ use ddl::no_relation;
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{Error, Result, SqlState, TableId};
 use service::Outcome;
+use std::time::Duration;
 use syntax::ast::{Lock, LockTableMode};
 use syntax::parse::object_name;
 
@@ -47,6 +48,13 @@ impl Session {
                 Err(Error::new(SqlState::LOCK_NOT_AVAILABLE, text))
             }
         }
+    }
+
+    /// Takes a lock on a table that is no partition, unless that needs longer than `limit`. Returns whether it has the lock.
+    pub(crate) async fn lock_within(&mut self, table: TableId, mode: Mode, limit: Duration) -> bool {
+        let (term, locks) = (self.transaction_term().await, self.server.cluster.locks().clone());
+        let wanted = Wanted { owner: self.lock_owner(), object: Object::Table(table), mode, term };
+        locks.acquire(wanted, Some(limit)).await.is_ok()
     }
 
     /// Whether the current statement may take a new snapshot and catalog.

@@ -4,6 +4,7 @@
 mod laws;
 
 use crate::cluster::{Cluster, Member, Session, Shape, connect, scratch_dir};
+use crate::locks::{begun, until_one_waits};
 use std::cell::Cell;
 
 const REFRESH: &str = "CALL refresh_continuous_aggregate('hourly', NULL, NULL)";
@@ -98,6 +99,21 @@ async fn late_rows_and_retention_do_not_fail_each_other() {
     };
     tokio::join!(writers, retention);
     assert_eq!(session.value("SELECT sum(n) - 14400 FROM hourly").await, written.get().to_string());
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn the_first_late_row_and_retention_do_not_fail_each_other() {
+    let (mut cluster, _) = filled(Shape::Processes).await;
+    // A new leader knows of no recent writes.
+    cluster.kill(Member::Coordinator(0));
+    cluster.restart(Member::Coordinator(0));
+    let (writer, session) = (cluster.settled().await, cluster.connect().await);
+    writer.run("BEGIN; INSERT INTO raw VALUES ('2024-01-02', 1, 1)").await;
+    let retention = begun(session, "SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')");
+    until_one_waits(&writer).await;
+    writer.run("COMMIT").await;
+    assert_eq!(retention.await.unwrap().1, "");
+    assert_eq!(writer.value("SELECT sum(n) FROM hourly").await, "14401");
 }
 
 /// Writers count their rows in a plain table, in the same transaction.

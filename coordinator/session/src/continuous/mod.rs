@@ -5,7 +5,7 @@
 //! Invariants
 //! - Partials and the coverage that describes them change in one transaction.
 //! - One transaction at a time changes an aggregate: it locks the table of partials. Readers never wait. Writers wait only
-//!   while chunks that still receive rows are dropped.
+//!   while chunks are dropped.
 
 mod refresh;
 mod retention;

@@ -10,6 +10,10 @@ use planner::Maintenance;
 use proto::{ChunkId, Result, TableId, TimeRanges};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How long the drop of quiet chunks waits for the hypertable's writers. New writers queue behind it meanwhile.
+const WRITERS_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Some rows of an aggregate's source.
 struct Rows {
@@ -56,14 +60,41 @@ impl Session {
             }
         }
         self.notices.truncate(notices_count);
-        let mut catalog = Partials::lock(self, &views).await?;
-        // One more late row before the commit would fail it. The lock stops all ingest, so it is only taken where that is likely.
-        let is_contended =
-            source == table && !views.is_empty() && ids.iter().any(|id| self.cluster().is_being_written(*id));
-        if let Some(hypertable) = catalog.table_by_id(table).filter(|_| is_contended).cloned() {
-            self.lock_table(&hypertable, Mode::ShareRowExclusive, true).await?;
-            catalog = Partials::lock(self, &views).await?;
+        let catalog = Partials::lock(self, &views).await?;
+        // A late row before the commit would fail it. The lock against that stops all ingest, so it is only taken before the
+        // work where such a row is likely.
+        if let Some(hypertable) = catalog.table_by_id(table).filter(|_| source == table && !views.is_empty()) {
+            if !self.expects_late_rows(&ids) {
+                let start = self.transaction().lock().await.savepoint().await?;
+                self.archive_and_drop(table, &views, &ids, end).await?;
+                if commits == Commits::AsItGoes {
+                    self.lock_within(table, Mode::ShareRowExclusive, WRITERS_WAIT_MAX).await;
+                }
+                if !self.expects_late_rows(&ids) {
+                    return Ok(());
+                }
+                self.transaction().lock().await.rollback_to(start).await?;
+            }
+            self.lock_table(hypertable, Mode::ShareRowExclusive, true).await?;
+            Partials::lock(self, &views).await?;
         }
+        self.archive_and_drop(table, &views, &ids, end).await
+    }
+
+    fn expects_late_rows(&self, chunks: &BTreeSet<ChunkId>) -> bool {
+        chunks.iter().any(|id| self.server.cluster.is_being_written(*id))
+    }
+
+    /// The aggregates `views` are locked. The last of the chunks ends at `end`.
+    async fn archive_and_drop(
+        &mut self,
+        table: TableId,
+        views: &[TableId],
+        ids: &BTreeSet<ChunkId>,
+        end: i64,
+    ) -> Result<()> {
+        let catalog = self.catalog().await;
+        let source = catalog.aggregate_in(table).map_or(table, |own| own.view);
         let (dropped, others): (Vec<_>, Vec<_>) =
             catalog.chunks(table).iter().partition(|chunk| ids.contains(&chunk.id));
         let (going, staying) = match catalog.aggregate_in(table) {
@@ -77,7 +108,7 @@ impl Session {
             }
         };
         let mut changed = Vec::new();
-        for view in views {
+        for &view in views {
             let mut partials = Partials::open(self, view).await?;
             if partials.aggregate.source == source {
                 self.archive(&mut partials, &going, &staying).await?;
@@ -87,7 +118,7 @@ impl Session {
             changed.push(partials);
         }
         if !changed.is_empty() {
-            self.transaction().lock().await.note_archived(ids.into_iter());
+            self.transaction().lock().await.note_archived(ids.iter().copied());
         }
         for chunk in dropped {
             self.change(CatalogChange::DropChunk { table, chunk: chunk.id }).await?;
