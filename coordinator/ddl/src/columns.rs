@@ -203,10 +203,7 @@ fn type_of(ast: &DataType, user_type: &impl Fn(Option<&str>, &str) -> Result<Opt
         }
         other => spelled(&other.to_string()),
     };
-    let ty = ty.ok_or_else(|| {
-        let name = ast.to_string().to_lowercase();
-        Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist"))
-    })?;
+    let ty = ty.ok_or_else(|| binder::no_type(&ast.to_string().to_lowercase()))?;
     match ty {
         PgType::Void | PgType::Record | PgType::Polymorphic(_) | PgType::Unknown => {
             Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, format!("column has pseudo-type {ty}")))

@@ -33,6 +33,7 @@ mod system_columns;
 #[cfg(test)]
 mod tests;
 mod type_names;
+mod unsupported;
 mod validation;
 mod variables;
 mod whole_rows;
@@ -55,6 +56,7 @@ pub use routines::{
 };
 pub use stored::{bind_stored, store_query};
 pub use type_names::{builtin_type, interval_type, user_type_name};
+pub use unsupported::no_type;
 pub use validation::{Violation, are_comparable, bind_value, bind_violation};
 pub use variables::{Conflict, Variable, Variables};
 pub use write::*;

@@ -131,9 +131,7 @@ fn named(text: &str) -> Result<PgType> {
     };
     let plain = plain.replace("character varying", "varchar").replace("char varying", "varchar");
     let unquoted = if plain == "\"char\"" { plain.clone() } else { plain.replace('"', "") };
-    PgType::parse(&unquoted)
-        .filter(|ty| !ty.is_polymorphic())
-        .ok_or_else(|| Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{bare}\" does not exist")))
+    PgType::parse(&unquoted).filter(|ty| !ty.is_polymorphic()).ok_or_else(|| crate::no_type(bare))
 }
 
 /// The type of `INTERVAL '…'` with its fields and precision; `None` for none, and for units that SQL has not got there.

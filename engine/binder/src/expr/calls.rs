@@ -4,6 +4,7 @@ use crate::Binder;
 use crate::errors::{self, no_function, type_name};
 use crate::names::{folded, parts};
 use crate::scope::{Clause, Role};
+use crate::unsupported::with_hint;
 use proto::{Error, Result};
 use sqlparser::ast::{self, Expr as Written, FunctionArg, FunctionArgExpr, FunctionArguments};
 
@@ -195,7 +196,7 @@ impl Binder<'_> {
             resolved = choose(name, &given, form).map_err(|_| Unresolved::Ambiguous);
             given[0].value.ty = PgType::Unknown;
         }
-        let resolved = resolved.map_err(|why| no_function(&described(name, &given), why))?;
+        let resolved = resolved.map_err(|why| with_hint(no_function(&described(name, &given), why), name))?;
         self.apply(resolved, given.into_iter().map(|given| given.value).collect(), variadic)
     }
 

@@ -1,0 +1,50 @@
+//! Hints for the better-known types and functions of PostgreSQL that do not exist here. Their errors have the codes of any unknown name.
+
+use proto::{Error, SqlState};
+
+/// Each hint, with the names of the types and functions that it is for.
+const HINTS: [(&str, &str); 8] = [
+    (
+        "Multiranges are not supported. Use an array of ranges, or a row for each range.",
+        "datemultirange int4multirange int8multirange multirange nummultirange tsmultirange tstzmultirange \
+         range_agg",
+    ),
+    ("This aggregate is not supported. Take max(lower(…)) and min(upper(…)) instead.", "range_intersect_agg"),
+    (
+        "Full-text search is not supported. Use ILIKE or a regular expression.",
+        "tsquery tsvector array_to_tsvector json_to_tsvector jsonb_to_tsvector phraseto_tsquery plainto_tsquery \
+         setweight to_tsquery to_tsvector ts_headline ts_rank ts_rank_cd websearch_to_tsquery",
+    ),
+    (
+        "Geometric types are not supported. Store each coordinate in a column.",
+        "box circle line lseg path point polygon",
+    ),
+    ("Bit strings are not supported. Use an integer, bytea or boolean[].", "bit varbit"),
+    (
+        "XML is not supported. Store documents as text or jsonb.",
+        "xml query_to_xml table_to_xml xml_is_well_formed xmlagg xmlcomment xpath xpath_exists",
+    ),
+    (
+        "Large objects are not supported. Use a bytea column.",
+        "lo_creat lo_create lo_export lo_from_bytea lo_get lo_import lo_open lo_put lo_unlink",
+    ),
+    (
+        "It is built into PostgreSQL, but Seriatim does not support it.",
+        "abbrev cash_words current_query inet_merge is_normalized macaddr8 normalize pg_snapshot setseed timeofday \
+         to_ascii txid_current_snapshot txid_snapshot txid_status",
+    ),
+];
+
+/// The error for the name of a type that does not exist.
+pub fn no_type(name: &str) -> Error {
+    // `bit varying(8)` is known by its first word.
+    let word = name.trim_start_matches("pg_catalog.").split([' ', '(']).next().unwrap_or(name);
+    with_hint(Error::new(SqlState::UNDEFINED_OBJECT, format!("type \"{name}\" does not exist")), word)
+}
+
+pub(crate) fn with_hint(error: Error, name: &str) -> Error {
+    match HINTS.iter().find(|(_, names)| names.split(' ').any(|own| own == name)) {
+        Some((hint, _)) => error.hint(*hint),
+        None => error,
+    }
+}
