@@ -12,6 +12,7 @@ use tokio_postgres::config::Host;
 pub const TABLES: &str = "
 CREATE SCHEMA \"Plant\";
 CREATE TYPE state AS ENUM ('on', 'off');
+CREATE TYPE timerange AS RANGE (SUBTYPE = time);
 CREATE SEQUENCE tickets START 5;
 CREATE DOMAIN percent AS int DEFAULT 50 CHECK (VALUE >= 0) CHECK (VALUE <= 100);
 CREATE TABLE devices (id serial PRIMARY KEY, name text NOT NULL UNIQUE, state state DEFAULT 'on', ip inet,

@@ -1,4 +1,4 @@
-//! Ranges in binary, and exclusion constraints under COPY and concurrent writers. The same holds on PostgreSQL.
+//! Ranges in binary, and exclusion constraints under COPY and concurrent writers. All but the refusals holds on PostgreSQL too.
 
 use crate::cluster::{Server, Session, error_of};
 use crate::locks::{begun, until_one_waits};
@@ -67,5 +67,21 @@ async fn a_writer_waits_only_for_a_conflicting_row_at_every_isolation_level() {
             assert_eq!(a.number("SELECT count(*) FROM bookings WHERE room = 1 AND hours @> 2").await, 1);
             a.run("DELETE FROM bookings").await;
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn what_ranges_lack_is_named() {
+    let server = Server::start().await;
+    let session = server.connect().await;
+    for (sql, code, hint) in [
+        ("CREATE TABLE t (a int4multirange)", "42704", "Multiranges"),
+        ("SELECT range_agg(int4range(1, 2))", "42883", "Multiranges"),
+        ("CREATE TYPE r AS RANGE (SUBTYPE = inet)", "0A000", "uuid"),
+        ("CREATE TYPE r AS RANGE (SUBTYPE = float8, SUBTYPE_DIFF = float8mi)", "0A000", "Leave it out"),
+    ] {
+        let error = session.client.batch_execute(sql).await.unwrap_err();
+        let error = error.as_db_error().unwrap();
+        assert!(error.code().code() == code && error.hint().unwrap().contains(hint), "{sql}: {error}");
     }
 }
