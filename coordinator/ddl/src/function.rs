@@ -370,7 +370,7 @@ fn returned(
         "void" => return Ok(Returned::default()),
         "trigger" if language == "plpgsql" => return Ok(Returned::default()),
         "record" => return Ok(Returned { columns: vec![(name.to_owned(), PgType::Record)], ..Returned::default() }),
-        "trigger" => return Err(Error::unsupported(format!("functions that return {ty}"))),
+        "trigger" | "event_trigger" => return Err(Error::unsupported(format!("functions that return {ty}"))),
         _ => {}
     }
     Ok(match (type_of(session, catalog, ty)?, table_of(session, catalog, ty)) {

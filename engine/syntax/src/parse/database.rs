@@ -100,6 +100,18 @@ pub(super) fn extension(mut words: Words<'_>) -> Option<Command> {
     Some(Command::Sql(Statement::CreateExtension(create)))
 }
 
+/// `CREATE [OR REPLACE] [TRUSTED] [PROCEDURAL] LANGUAGE name` without a handler, which PostgreSQL reads as CREATE EXTENSION.
+pub(super) fn language(mut words: Words<'_>) -> Option<Command> {
+    words.take("CREATE").then_some(())?;
+    let if_not_exists = words.take_all(&["OR", "REPLACE"]);
+    words.take("TRUSTED");
+    words.take("PROCEDURAL");
+    words.take("LANGUAGE").then_some(())?;
+    let name = quoted(words.name()?);
+    let create = CreateExtension { name, if_not_exists, cascade: false, schema: None, version: None };
+    words.is_done().then_some(Command::Sql(Statement::CreateExtension(create)))
+}
+
 /// A name that is not folded again.
 fn quoted(name: String) -> Ident {
     Ident::with_quote('"', name)

@@ -46,6 +46,9 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<Command> {
     if words.take_all(&["CREATE", "EXTENSION"]) {
         return database::extension(words);
     }
+    if let Some(command) = database::language(Words { ..words }) {
+        return Some(command);
+    }
     if words.take_all(&["ALTER", "DEFAULT", "PRIVILEGES"]) {
         return rights::default_privileges(words);
     }
