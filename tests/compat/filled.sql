@@ -179,3 +179,48 @@ CREATE TABLE gauges (id integer, level integer DEFAULT doubled(4) CHECK (doubled
 INSERT INTO gauges (id, level) VALUES (1, 3);
 CREATE VIEW doubled_gauges AS SELECT id, doubled(level) AS n, rank() OVER (ORDER BY level) FROM gauges WHERE id IN (SELECT 1);
 ALTER TABLE gauges RENAME level TO reading;
+
+-- Partitions, ranges, exclusion constraints, transition tables, uuid hypertables, and continuous aggregates of joined values.
+-- > SELECT * FROM metered_cost
+-- > SELECT tgenabled, pg_get_triggerdef(oid), doubled_up(1, 'c') FROM pg_trigger WHERE tgrelid = 'watched'::regclass ORDER BY tgname
+-- > SELECT time_bucket('1 day', id), sum(n), (SELECT count(*) FROM show_chunks('uuid_events')) FROM uuid_events GROUP BY 1 ORDER BY 1
+-- > SELECT during, (SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE contype = 'x') FROM room_bookings ORDER BY during
+-- > SELECT * FROM compat_checked ORDER BY n
+-- > SELECT tableoid::regclass::text, id FROM parted WHERE day > '2020-01-01' ORDER BY id
+-- > SELECT at, reloptions, pg_get_viewdef(oid) LIKE '%USING (id)%' FROM opening_pairs, pg_class WHERE relname = 'opening_pairs'
+-- > SELECT open, pg_typeof(open), open @> time '14:00' FROM opening_hours
+CREATE TABLE tariff (id int PRIMARY KEY, price int);
+CREATE TABLE metered (at timestamptz NOT NULL, tariff int, kwh int, note text);
+SELECT 1 FROM create_hypertable('metered', 'at');
+INSERT INTO tariff VALUES (1, 3);
+INSERT INTO metered VALUES ('2025-01-01 03:00+00', 1, 5, 'a'), ('2025-01-01 09:00+00', 1, 6, 'b');
+CREATE MATERIALIZED VIEW metered_cost WITH (timescaledb.continuous) AS SELECT time_bucket('1 day', at) AS day, sum(kwh * price), avg(price), last(price, at), max(kwh + price), (array_agg(kwh ORDER BY at DESC))[1] AS newest FROM metered JOIN tariff t ON t.id = tariff GROUP BY 1;
+ALTER MATERIALIZED VIEW metered_cost ADD COLUMN notes text GENERATED ALWAYS AS (string_agg(note, ',' ORDER BY at DESC)) STORED;
+SELECT 1 FROM add_continuous_aggregate_policy('metered_cost', NULL, NULL, interval '1 hour', initial_start => '2100-01-01', buckets_per_batch => 3);
+SELECT count(*) FROM drop_chunks('metered', older_than => timestamptz '2026-01-01');
+CREATE TABLE watched (id int);
+CREATE FUNCTION watch() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM FROM fresh; RETURN NULL; END';
+CREATE TRIGGER watch_rows AFTER UPDATE ON watched REFERENCING OLD TABLE AS gone NEW TABLE AS fresh EXECUTE FUNCTION watch();
+CREATE TRIGGER watch_all AFTER TRUNCATE ON watched EXECUTE FUNCTION watch();
+ALTER TABLE watched DISABLE TRIGGER watch_all;
+CREATE FUNCTION doubled_up(a anyelement, c refcursor) RETURNS anyarray LANGUAGE sql AS 'SELECT ARRAY[a, a]';
+CREATE TABLE uuid_events (id uuid PRIMARY KEY, n int) WITH (tsdb.hypertable, tsdb.partition_column = 'id', tsdb.chunk_interval = '1 day');
+INSERT INTO uuid_events SELECT to_uuidv7_boundary(timestamptz '2025-01-01+00' + n * interval '12 hours'), n FROM generate_series(0, 3) n;
+SELECT merge_chunks(array_agg(c)) FROM show_chunks('uuid_events') c;
+SELECT alter_job(job_id, scheduled => false, job_name => 'named') FROM timescaledb_information.jobs WHERE hypertable_name = 'uuid_events';
+CREATE TABLE room_bookings (room integer, during tstzrange, EXCLUDE USING gist (room WITH =, during WITH &&) WHERE (room > 0));
+INSERT INTO room_bookings VALUES (1, '[2024-01-01 00:00+00,2024-01-02 00:00+00)'), (1, '[2024-01-02 00:00+00,)');
+CREATE DOMAIN compat_positive AS integer CHECK (VALUE > 0);
+CREATE VIEW compat_checked AS SELECT n::compat_positive AS n, uuid_generate_v5(uuid_ns_dns(), n::text) AS id FROM generate_series(1, 2) n;
+CREATE TABLE parted (id int, day date, note text, CHECK (id > 0)) PARTITION BY RANGE (day);
+CREATE TABLE parted_old PARTITION OF parted FOR VALUES FROM (MINVALUE) TO ('2025-01-01') PARTITION BY LIST (lower(note));
+CREATE TABLE parted_old_a PARTITION OF parted_old FOR VALUES IN ('a', NULL);
+CREATE TABLE parted_new PARTITION OF parted (UNIQUE (id)) DEFAULT PARTITION BY HASH (id);
+CREATE TABLE parted_new_0 PARTITION OF parted_new FOR VALUES WITH (MODULUS 1, REMAINDER 0);
+INSERT INTO parted VALUES (1, '2024-01-01', 'A'), (2, '2025-06-01', 'b');
+CREATE TABLE opening (id int, at timetz(1));
+INSERT INTO opening VALUES (1, '10:00:00.26+02');
+CREATE VIEW opening_pairs WITH (security_invoker) AS WITH w (id) AS MATERIALIZED (SELECT 1) SELECT * FROM opening JOIN w USING (id);
+CREATE TYPE hours AS RANGE (SUBTYPE = time);
+CREATE TABLE opening_hours (open hours DEFAULT hours('6:00', '14:00', '[]'));
+INSERT INTO opening_hours DEFAULT VALUES;
