@@ -188,12 +188,14 @@ fn quantified_operator(parser: &mut Parser<'_>) -> Option<BinaryOperator> {
 }
 
 fn quantified(parser: &mut Parser<'_>, left: Box<Expr>, compare_op: BinaryOperator) -> Read<Expr> {
+    use BinaryOperator::{PGILikeMatch, PGLikeMatch, PGNotILikeMatch, PGNotLikeMatch};
     let (is_all, is_some) = (parser.sees("ALL"), parser.sees("SOME"));
     parser.advance_token();
     let right = Box::new(if sees_subquery(parser) {
         let (is_doubled, query) = (parser.sees("( ("), subquery(parser)?);
-        // As an extension, the query of `ANY ((SELECT …))` gives the array.
-        match is_doubled && matches!(*query.body, SetExpr::Select(_)) {
+        // As an extension, the query of `LIKE ANY ((SELECT …))` gives the array.
+        let is_like = matches!(compare_op, PGLikeMatch | PGNotLikeMatch | PGILikeMatch | PGNotILikeMatch);
+        match is_like && is_doubled && matches!(*query.body, SetExpr::Select(_)) {
             true => Expr::Nested(Box::new(Expr::Subquery(query))),
             false => Expr::Subquery(query),
         }
