@@ -177,6 +177,7 @@ fn table_sample(parser: &mut Parser<'_>) -> Read<TableSampleKind> {
     let name = parser.choose([("BERNOULLI", TableSampleMethod::Bernoulli), ("SYSTEM", TableSampleMethod::System)]);
     parser.require("(")?;
     let quantity = Some(TableSampleQuantity { parenthesized: true, value: parser.parse_expr()?, unit: None });
+    parser.eat("PERCENT");
     parser.require(")")?;
     let modifier = TableSampleModifier::TableSample;
     let sample = TableSample { modifier, name, quantity, seed: None, bucket: None, offset: None };

@@ -35,7 +35,12 @@ pub(crate) fn is_label(parser: &Parser<'_>) -> bool {
 /// Whether a query in parentheses comes next. `((SELECT 1) UNION …)` is one, and `((SELECT 1) + 1)` is not.
 pub(super) fn sees_subquery(parser: &Parser<'_>) -> bool {
     let mut open = parser.ahead().take_while(|token| matches!(token, Token::LParen)).count();
-    if open == 0 || !["SELECT", "WITH", "TABLE", "VALUES ("].iter().any(|start| parser.sees_at(open, start)) {
+    // Unless a name follows, `table` and `with` are columns.
+    let starts: &[&str] = match parser.peek_nth_token_ref(open + 1).token {
+        Token::Word(_) => &["SELECT", "WITH", "TABLE", "VALUES ROW"],
+        _ => &["SELECT", "VALUES ("],
+    };
+    if open == 0 || !starts.iter().any(|start| parser.sees_at(open, start)) {
         return false;
     }
     let (mut tokens, mut depth) = (parser.ahead().skip(open).peekable(), open);
@@ -221,7 +226,13 @@ fn select(parser: &mut Parser<'_>) -> Read<Box<Select>> {
 }
 
 fn sees_reserved_column(parser: &Parser<'_>) -> bool {
-    is_clause(&parser.peek_token_ref().token) && is_any(&parser.peek_nth_token_ref(1).token, &[",", ".", "AS", "FROM"])
+    let continues_column = match &parser.peek_nth_token_ref(1).token {
+        Token::Plus | Token::Minus => !parser.sees_any(&["WHERE", "HAVING"]),
+        Token::DoubleColon | Token::Div | Token::Mod | Token::StringConcat | Token::Arrow | Token::LongArrow => true,
+        Token::Neq | Token::Lt | Token::LtEq | Token::Gt | Token::GtEq | Token::LBracket => true,
+        next => is_any(next, &[",", ".", "*", "=", "AS", "FROM", "IS", "IN"]),
+    };
+    is_clause(&parser.peek_token_ref().token) && continues_column
 }
 
 fn select_into(parser: &mut Parser<'_>) -> Read<SelectInto> {
@@ -269,7 +280,7 @@ fn limits_and_locks(parser: &mut Parser<'_>, query: &mut Query) -> Read<()> {
             limit = Some(parser.parse_limit()?);
         } else if offset.is_none() && parser.eat("OFFSET") {
             offset = Some(parser.parse_offset()?);
-        } else if query.fetch.is_none() && (parser.eat("FETCH FIRST") || parser.eat("FETCH NEXT")) {
+        } else if query.fetch.is_none() && parser.eat("FETCH") {
             query.fetch = Some(fetch(parser)?);
         } else if parser.eat("FOR") {
             query.locks.extend(locks(parser)?);
@@ -285,6 +296,7 @@ fn limits_and_locks(parser: &mut Parser<'_>, query: &mut Query) -> Read<()> {
 }
 
 fn fetch(parser: &mut Parser<'_>) -> Read<Fetch> {
+    let _ = parser.eat("FIRST") || parser.eat("NEXT");
     let quantity = (!parser.sees_any(&["ROW", "ROWS"])).then(|| parser.parse_expr()).transpose()?;
     let percent = parser.eat("PERCENT");
     let _ = parser.eat("ROW") || parser.eat("ROWS");

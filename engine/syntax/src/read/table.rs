@@ -24,6 +24,8 @@ pub(super) fn create(parser: &mut Parser<'_>) -> Read<Statement> {
 
 pub(crate) fn table_command(parser: &mut Parser<'_>) -> Read<Command> {
     parser.require("CREATE")?;
+    // This is an extension. A table that exists is still an error, so no rows are lost.
+    parser.eat("OR REPLACE");
     let (temporary, unlogged) = (is_temporary(parser), parser.eat("UNLOGGED"));
     parser.require("TABLE")?;
     let (if_not_exists, name) = (parser.eat("IF NOT EXISTS"), parser.parse_object_name(false)?);

@@ -32,6 +32,7 @@ pub(super) fn write(parser: &mut Parser<'_>) -> Read<Statement> {
 
 fn insert(parser: &mut Parser<'_>, insert_token: AttachedToken) -> Read<Statement> {
     let into = parser.eat("INTO");
+    let has_table_keyword = !parser.sees("TABLE (") && parser.eat("TABLE");
     let table = TableObject::TableName(parser.parse_object_name(false)?);
     let explicit = parser.eat("AS");
     let has_alias = explicit || !parser.sees_any(&["(", "VALUES", "SELECT", "WITH", "TABLE", "DEFAULT", "OVERRIDING"]);
@@ -61,7 +62,7 @@ fn insert(parser: &mut Parser<'_>, insert_token: AttachedToken) -> Read<Statemen
         assignments: Vec::new(),
         partitioned: None,
         after_columns: Vec::new(),
-        has_table_keyword: false,
+        has_table_keyword,
         on: conflict.map(OnInsert::OnConflict),
         returning: returning(parser)?,
         output: None,
