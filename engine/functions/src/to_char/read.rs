@@ -252,12 +252,11 @@ impl Values {
             Field::Zone | Field::Offset => {
                 let is_name = |c: char| c.is_ascii_alphanumeric() || "+-:/_".contains(c);
                 let end = from.rest.find(|c| !is_name(c)).unwrap_or(from.rest.len());
-                // As the name of a zone, an offset would have the opposite sign.
-                let written = Some(&from.rest[..end]).filter(|text| text.starts_with(char::is_alphabetic));
-                self.zone = Some(written.and_then(|text| TimeZone::parse_argument(text).ok()).ok_or_else(|| {
-                    proto::Error::unsupported(format!("reading anything but the name of a known zone with \"{name}\""))
-                        .hint("Read an offset with TZH:TZM.")
-                })?);
+                // The sign may have been taken for a separator.
+                let lacks_sign = from.skipped > 0 && from.rest.starts_with(|c: char| c.is_ascii_digit());
+                let sign = from.last.filter(|last| lacks_sign && matches!(last, '+' | '-'));
+                let written = sign.into_iter().chain(from.rest[..end].chars()).collect::<String>();
+                self.zone = Some(TimeZone::parse_argument(&written)?);
                 from.rest = &from.rest[end..];
             }
             Field::MonthName => set(&mut self.month, from.name(name, MONTHS)? as i64 + 1, name)?,
