@@ -72,10 +72,11 @@ pub fn differs_from_arrow(from: &DataType, to: &DataType, zone: Zone) -> bool {
         (Class::Numeric, Class::Numeric) => *to == NUMERIC || !matches!(from, DataType::Decimal128(..)),
         // Arrow stumbles over the infinities.
         (Class::Timestamptz | Class::Timestamp, Class::Date | Class::Time) => true,
+        (Class::Timestamp, Class::Timestamptz) => true,
         (Class::Float, Class::Float) => *from == DataType::Float64 && *to == DataType::Float32,
         (Class::Date, Class::Timestamp | Class::Timestamptz) => true,
         (Class::Time, Class::Interval) | (Class::Interval, Class::Time) => true,
-        (Class::Timestamptz, Class::Timestamp) | (Class::Timestamp, Class::Timestamptz) => !zone.is_utc(),
+        (Class::Timestamptz, Class::Timestamp) => !zone.is_utc(),
         _ => false,
     }
 }
