@@ -159,7 +159,9 @@ fn answer<'a>(
                 let outer = std::mem::replace(&mut session.functions.reading, Reading::AsOf(host.own));
                 let answer = match runs_sql {
                     Callee::Routine(oid) => with_large_stack_async(Box::pin(routine(session, oid, &call, known))).await,
-                    Callee::Builtin(_) => with_large_stack_async(Box::pin(routines::crosstab(session, &call))).await,
+                    Callee::Builtin(_) => {
+                        with_large_stack_async(Box::pin(routines::crosstab(session, &call, &host.catalogs))).await
+                    }
                 };
                 session.functions.reading = outer;
                 host.system.reread_settings(session);

@@ -5,6 +5,7 @@ use super::{RUNNING_MAX, only_reads};
 use crate::Session;
 use crate::procedure::{self, Answer};
 use arrow::array::{AsArray, RecordBatch};
+use pgcatalog::Catalogs;
 use planner::Memory;
 use proto::{Error, Result, SqlState};
 use semantics::host::{self, HostCall};
@@ -20,7 +21,9 @@ type TextRow = Vec<Option<String>>;
 type Categories = HashMap<String, usize>;
 
 /// The result of all calls so far.
-struct Pivot {
+struct Pivot<'a> {
+    types: &'a [PgType],
+    catalogs: &'a Catalogs,
     columns: Vec<ColumnBuilder>,
     context: TimeContext,
     memory: Memory,
@@ -28,10 +31,11 @@ struct Pivot {
 
 /// # Errors
 /// Those of the queries, and PostgreSQL's for queries that do not fit the result's columns.
-pub async fn crosstab(session: &mut Session, call: &HostCall) -> Result<host::Answer> {
+pub async fn crosstab(session: &mut Session, call: &HostCall, catalogs: &Catalogs) -> Result<host::Answer> {
     let context = session.times()?;
     let columns = call.columns.iter().map(|ty| ColumnBuilder::new(ty, context, 0)).collect();
-    let mut pivot = Pivot { columns, context, memory: session.server.engine.memory("rows of crosstab") };
+    let memory = session.server.engine.memory("rows of crosstab");
+    let mut pivot = Pivot { types: &call.columns, catalogs, columns, context, memory };
     let queries = call.arguments.iter().filter_map(|(values, _)| values.as_string_opt::<i32>()).collect::<Vec<_>>();
     let mut counts = Vec::with_capacity(call.rows_count);
     for row in 0..call.rows_count {
@@ -115,7 +119,7 @@ fn check_shape(source: &Answer, categories: Option<&Categories>, result: &[PgTyp
     }
 }
 
-impl Pivot {
+impl Pivot<'_> {
     /// Returns how many rows it has added. Without categories, the values of a row fill its columns from the left.
     fn add(&mut self, source: &Answer, categories: Option<&Categories>) -> Result<usize> {
         let (mut current, mut values_count, mut rows_count) = (TextRow::new(), 0, 0);
@@ -144,8 +148,9 @@ impl Pivot {
 
     fn append(&mut self, row: &[Option<String>]) -> Result<()> {
         self.memory.grow(row.iter().map(|text| VALUE_BYTES + text.as_ref().map_or(0, String::len)).sum())?;
-        for (column, text) in self.columns.iter_mut().zip(row) {
+        for ((column, ty), text) in self.columns.iter_mut().zip(self.types).zip(row) {
             match text {
+                Some(name) if ty.is_object() => column.append_str(&self.catalogs.object_oid(ty, name)?.to_string())?,
                 Some(text) => column.append_str(text)?,
                 None => column.append_null(),
             }
