@@ -110,6 +110,15 @@ impl Names for PathNames<'_> {
         })
     }
 
+    fn builtin(&self, name: &str) -> Option<String> {
+        tree::signatures::is_of_extension(name).then(|| {
+            match self.catalog.functions(self.database).any(|own| own.name == name) {
+                true => in_schema("pg_catalog", name, false),
+                false => self.qualified("public", name, |schema| schema == "public"),
+            }
+        })
+    }
+
     fn object(&self, ty: &PgType, oid: u32) -> Option<String> {
         match ty {
             PgType::Regclass => {

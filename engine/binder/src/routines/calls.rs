@@ -12,7 +12,7 @@ use crate::{Binder, BoundQuery, Environment, Variables, bind_expression};
 use proto::{Error, Result, SqlState};
 use sqlparser::ast;
 use std::sync::Arc;
-use tree::signatures::{CallForm, Chosen, Overload, Passed, Unresolved, functions, resolve_call};
+use tree::signatures::{CallForm, Chosen, Overload, Passed, Unresolved, functions, is_of_extension, resolve_call};
 use tree::{Body, Call, Expr, ExprKind, Function, Query, Select, Volatility};
 use types::PgType;
 
@@ -132,7 +132,17 @@ impl Binder<'_> {
         let builtins = if schema.is_none() { functions(&name) } else { &[] };
         let form = CallForm { variadic: is_variadic(given), ..CallForm::default() };
         let overloads = found.iter().map(overload).collect::<Vec<_>>();
-        let (position, passed) = match resolve_call(builtins, &overloads, &signature_arguments(given), form) {
+        let mut chosen = resolve_call(builtins, &overloads, &signature_arguments(given), form);
+        // A user's function hides that of an extension with the same parameters.
+        if let Ok(Chosen::Builtin(builtin)) = &chosen
+            && is_of_extension(&name)
+            && let Ok(Chosen::Routine(position, passed)) =
+                resolve_call(&[], &overloads, &signature_arguments(given), form)
+            && passed.iter().zip(&builtin.arguments).all(|((_, own), (_, other))| own.same_as(other))
+        {
+            chosen = Ok(Chosen::Routine(position, passed));
+        }
+        let (position, passed) = match chosen {
             Ok(Chosen::Routine(position, passed)) => (position, passed),
             Err(why @ Unresolved::Ambiguous) => return Err(no_function(&described(&name, given), why)),
             Ok(Chosen::Builtin(_)) | Err(_) => return Ok(None),

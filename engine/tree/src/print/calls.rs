@@ -44,7 +44,8 @@ impl Printer<'_> {
             }
             (name, args) => {
                 let args = if call.variadic { args } else { without_defaults(function, args, CallForm::default()) };
-                Text::value(format!("{}({})", quote_ident(name), self.arguments(args, call.variadic)))
+                let name = self.names.builtin(name).unwrap_or_else(|| quote_ident(name));
+                Text::value(format!("{name}({})", self.arguments(args, call.variadic)))
             }
         }
     }

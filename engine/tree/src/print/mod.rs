@@ -35,6 +35,11 @@ pub trait Names {
     fn object(&self, _: &PgType, _oid: u32) -> Option<String> {
         None
     }
+
+    /// A built-in function that needs a schema.
+    fn builtin(&self, _name: &str) -> Option<String> {
+        None
+    }
 }
 
 /// Knows no names.

@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 type Index = HashMap<&'static str, Vec<Signature>>;
 
 pub(super) const OPERATOR_FILE: &str = include_str!("operators.txt");
+const EXTENSION_FILE: &str = include_str!("extensions.txt");
 
 pub(super) const FUNCTION_FILES: [&str; 16] = [
     include_str!("math.txt"),
@@ -25,7 +26,7 @@ pub(super) const FUNCTION_FILES: [&str; 16] = [
     include_str!("admin.txt"),
     include_str!("session.txt"),
     include_str!("catalog.txt"),
-    include_str!("extensions.txt"),
+    EXTENSION_FILE,
 ];
 
 /// The word before the name. A scalar function has none.
@@ -43,6 +44,12 @@ static FUNCTIONS: LazyLock<Index> = LazyLock::new(|| index(&FUNCTION_FILES));
 /// The signatures of a function, in the order of the table. An unknown name has none.
 pub fn functions(name: &str) -> &'static [Signature] {
     FUNCTIONS.get(name).map_or(&[], Vec::as_slice)
+}
+
+/// Whether PostgreSQL has the function only after CREATE EXTENSION, and then in `public`. Users may have their own instead.
+pub fn is_of_extension(name: &str) -> bool {
+    static EXTENSIONS: LazyLock<Index> = LazyLock::new(|| index(&[EXTENSION_FILE]));
+    EXTENSIONS.contains_key(name)
 }
 
 pub(super) fn operators(symbol: &str) -> &'static [Signature] {
