@@ -144,3 +144,30 @@ async fn no_row_escapes_a_deferred_check_with_its_partition() {
         assert_eq!(session.code("COMMIT").await, "23503", "{statements}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_truncate_reaches_a_partition_that_was_attached_or_detached_meanwhile() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let session = cluster.connect().await;
+    session.run(PARTITIONED).await;
+    for change in ["DETACH PARTITION readings", "ATTACH PARTITION readings DEFAULT"] {
+        session.run(&format!("BEGIN; ALTER TABLE whole {change}")).await;
+        let waiting = begun(cluster.connect().await, "TRUNCATE devices CASCADE");
+        until_one_waits(&session).await;
+        session.run("COMMIT").await;
+        assert_eq!(waiting.await.unwrap().1, "");
+        assert_eq!(session.number(LOST).await, 0, "{change}");
+        session.run("INSERT INTO devices VALUES (1); DROP TABLE readings; CREATE TABLE readings AS SELECT 1 AS device, 1 AS v").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn an_old_snapshot_attaches_no_row_whose_key_went() {
+    let cluster = Cluster::start(Shape::Embedded).await;
+    let (a, b) = (cluster.connect().await, cluster.connect().await);
+    a.run(PARTITIONED).await;
+    a.run("INSERT INTO devices VALUES (2); CREATE TABLE loose AS SELECT 2 AS device, 2 AS v").await;
+    b.run("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM devices").await;
+    a.run("DELETE FROM devices WHERE id = 2").await;
+    assert_eq!(b.code("ALTER TABLE whole ATTACH PARTITION loose DEFAULT; COMMIT").await, "40001");
+}

@@ -173,6 +173,8 @@ pub async fn check_rows(session: &mut dyn Context, table: &TableDef, key: &Forei
         return Ok(());
     }
     let referenced = catalog.table_by_id(key.references).ok_or_else(|| Error::internal("the other table was there"))?;
+    // Whoever removes keys waits for the lock above. This one only fails a snapshot that shows keys which are gone.
+    session.exclude_writers(referenced, Mode::AccessShare).await?;
     let (columns, references) = (key.columns.clone(), key.references);
     let violation = Violation::Dangling { columns, references, referenced: key.referenced.clone() };
     let Some(values) = validation::find(session, table, violation).await? else { return Ok(()) };
@@ -214,16 +216,34 @@ pub async fn drop_referring(session: &mut dyn Context, table: TableId, among: &[
     Ok(())
 }
 
+/// Before a table loses rows without a DELETE: if foreign keys refer to it, keeps its writers and those of the referring tables out.
+pub async fn lock_referring(session: &mut dyn Context, table: TableId) -> Result<()> {
+    let mut locked = Vec::new();
+    loop {
+        // A partition that is detached during a wait becomes one more such table.
+        let catalog = session.catalog().await;
+        let mut tables = catalog.keys_referring_to(table).map(|(other, _)| other).collect::<Vec<_>>();
+        tables.retain(|other| !locked.contains(&other.id));
+        let (Some(own), false) = (catalog.table_by_id(table), tables.is_empty()) else { return Ok(()) };
+        tables.insert(0, own);
+        for next in tables {
+            session.exclude_writers(next, Mode::ShareRowExclusive).await?;
+            locked.push(next.id);
+        }
+    }
+}
+
 /// The tables that TRUNCATE empties too.
 ///
 /// # Errors
 /// `0A000` when another table refers to one of these, unless `cascade` is given; then `42501` when the role may not
 /// truncate that table.
 pub async fn truncated_with(session: &mut dyn Context, tables: &mut Vec<TableId>, cascade: bool) -> Result<()> {
-    let catalog = session.catalog().await;
     let mut next = 0;
     while let Some(table) = tables.get(next).copied() {
         next += 1;
+        lock_referring(session, table).await?;
+        let catalog = session.catalog().await;
         for (other, name, _) in referring_to_rows(&catalog, table) {
             if tables.contains(&other) {
                 continue;

@@ -288,6 +288,7 @@ pub(super) async fn detach(session: &mut dyn Context, parent: &TableDef, name: &
 
 /// After the tree has lost the rows of a partition, no row may refer to them.
 async fn check_references(session: &mut dyn Context, root: TableId, partition: &str) -> Result<()> {
+    foreign_keys::lock_referring(session, root).await?;
     let catalog = session.catalog().await;
     let keys = catalog.keys_referring_to(root).collect::<Vec<_>>();
     for (other, key) in keys {
