@@ -200,8 +200,13 @@ pub fn verify(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> {
     let table = host.table(args.oid("relation"))?;
     host.check_owner(&table)?;
     let mut rows = Vec::new();
-    for chunk in host.catalog().chunks(table.id).iter() {
-        let name = table.hypertable.as_ref().map_or(Value::Null, |hypertable| Value::text(chunk.name(hypertable)));
+    let catalog = host.catalog();
+    for chunk in catalog.chunks_in(table.id) {
+        let name = match (&table.hypertable, catalog.table_by_id(chunk.table)) {
+            (Some(hypertable), _) => Value::text(chunk.name(hypertable)),
+            (None, Some(partition)) if table.is_partitioned() => Value::text(partition.name.as_str()),
+            (None, _) => Value::Null,
+        };
         let verified = host.wait(host.session.cluster().verify(ChunkKey::of(chunk)));
         for (node, digest) in verified.digests {
             let (count, problem) = match digest {
