@@ -171,3 +171,25 @@ async fn an_old_snapshot_attaches_no_row_whose_key_went() {
     a.run("DELETE FROM devices WHERE id = 2").await;
     assert_eq!(b.code("ALTER TABLE whole ATTACH PARTITION loose DEFAULT; COMMIT").await, "40001");
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_new_foreign_key_and_a_removal_of_keys_wait_for_each_other() {
+    const ADD: &str = "ALTER TABLE readings ADD FOREIGN KEY (device) REFERENCES devices";
+    let server = Server::start().await;
+    let session = server.connect().await;
+    for (first, second, code) in [
+        (ADD, "DELETE FROM devices", "23503"),
+        ("DELETE FROM devices", ADD, "23503"),
+        (ADD, "TRUNCATE devices", "0A000"),
+        ("TRUNCATE devices", ADD, "23503"),
+    ] {
+        session.run("CREATE TABLE devices (id integer PRIMARY KEY); INSERT INTO devices VALUES (1)").await;
+        session.run("CREATE TABLE readings AS SELECT 1 AS device").await;
+        session.run(&format!("BEGIN; {first}")).await;
+        let waiting = begun(server.connect().await, second);
+        until_one_waits(&session).await;
+        session.run("COMMIT").await;
+        assert_eq!(waiting.await.unwrap().1, code, "{first}; {second}");
+        session.run("DROP TABLE readings, devices").await;
+    }
+}

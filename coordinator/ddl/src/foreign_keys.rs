@@ -78,6 +78,10 @@ pub async fn resolved(
         let text = format!("permission denied for table {}", referenced.name);
         return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, text));
     }
+    if referenced.id != table.id {
+        // Its writers do not know of this foreign key, and would remove keys unchecked.
+        session.lock_tables(&[referenced], Mode::ShareRowExclusive).await?;
+    }
     let invalid = |text: String| Error::new(SqlState::new("42830"), text);
     let missing = |name: &str| {
         let text = format!("column \"{name}\" referenced in foreign key constraint does not exist");
@@ -217,20 +221,35 @@ pub async fn drop_referring(session: &mut dyn Context, table: TableId, among: &[
 }
 
 /// Before a table loses rows without a DELETE: if foreign keys refer to it, keeps its writers and those of the referring tables out.
+///
+/// # Errors
+/// Of locks; `40001` if the snapshot is too old to show all referring tables.
 pub async fn lock_referring(session: &mut dyn Context, table: TableId) -> Result<()> {
+    let catalog = session.catalog().await;
+    let Some(root) = catalog.table_by_id(catalog.root_of(table)).cloned() else { return Ok(()) };
+    // Either mode keeps new foreign keys away.
+    let mode = if root.referenced_by.is_empty() { Mode::RowExclusive } else { Mode::ShareRowExclusive };
+    session.lock_tables(&[&*root], mode).await?;
     let mut locked = Vec::new();
     loop {
         // A partition that is detached during a wait becomes one more such table.
         let catalog = session.catalog().await;
         let mut tables = catalog.keys_referring_to(table).map(|(other, _)| other).collect::<Vec<_>>();
         tables.retain(|other| !locked.contains(&other.id));
-        let (Some(own), false) = (catalog.table_by_id(table), tables.is_empty()) else { return Ok(()) };
-        tables.insert(0, own);
+        if tables.is_empty() {
+            break;
+        }
         for next in tables {
             session.exclude_writers(next, Mode::ShareRowExclusive).await?;
             locked.push(next.id);
         }
     }
+    let transaction = session.transaction();
+    let redefined = transaction.lock().await.redefined(root.id);
+    if redefined.is_some_and(|(known, newest)| !newest.referenced_by.is_subset(&known.referenced_by)) {
+        return Err(cluster::txn::redefined(&root.name));
+    }
+    Ok(())
 }
 
 /// The tables that TRUNCATE empties too.
