@@ -4,11 +4,11 @@ use super::relations::{TIMESCALEDB_COMMENT, TIMESCALEDB_VERSION};
 
 /// Name, version and comment.
 pub const AVAILABLE: &[(&str, &str, &str)] = &[
-    ("btree_gin", "1.3", "operator classes of plain types for GIN indexes"),
-    ("btree_gist", "1.7", "operator classes of plain types for GiST indexes"),
+    ("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
+    ("btree_gist", "1.7", "support for indexing common datatypes in GiST"),
     ("pgcrypto", "1.3", "cryptographic functions"),
     ("plpgsql", "1.0", "PL/pgSQL procedural language"),
-    ("tablefunc", "1.0", "pivot tables with crosstab"),
+    ("tablefunc", "1.0", "functions that manipulate whole tables, including crosstab"),
     ("timescaledb", TIMESCALEDB_VERSION, TIMESCALEDB_COMMENT),
     ("timescaledb_toolkit", "1.18.0", "hyperfunctions"),
     ("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
