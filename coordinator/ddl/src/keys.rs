@@ -109,7 +109,18 @@ pub fn of_table(
     if primary.len() > 1 {
         return Err(errors::several_primary_keys(&table.name));
     }
-    for key in primary.into_iter().chain(others) {
+    // As in PostgreSQL, constraints over the same columns make one key, under the first name that is given.
+    let mut distinct = primary;
+    for key in others {
+        let repeats =
+            |earlier: &Wanted| earlier.columns == key.columns && ![earlier.kind, key.kind].contains(&KeyKind::Index);
+        match distinct.iter().position(repeats) {
+            Some(at) if distinct[at].name.is_none() => distinct[at].name = key.name,
+            Some(_) => {}
+            None => distinct.push(key),
+        }
+    }
+    for key in distinct {
         let key = resolved(session, catalog, table, key)?;
         table.add_key(key);
     }
