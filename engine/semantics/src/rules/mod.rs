@@ -14,6 +14,7 @@ pub mod numerics;
 pub mod optimizer;
 pub mod order;
 mod sets_after_sort;
+mod sorted_union;
 mod volatile_filters;
 pub mod windows;
 

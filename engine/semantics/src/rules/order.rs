@@ -5,7 +5,7 @@
 //!
 //! An order is seen by the client and by LIMIT, by aggregates that collect (`array_agg`), by DISTINCT ON, and by window
 //! functions without an ORDER BY of their own. Choosing rows and columns passes the question on; joins, groups, other sorts and set
-//! operations answer it with no.
+//! operations answer it with no. The exception is a UNION ALL whose rows go straight to the client or to a LIMIT.
 //!
 //! The operator of `InOrder` only asks for its input in one stream and in that order, which also has data nodes hand out
 //! rows instead of what is made of them. [`settled`] takes it out of a plan that was cut.
@@ -86,6 +86,14 @@ enum Seen {
 }
 
 fn seen_by(plan: LogicalPlan, seen: Seen) -> Result<LogicalPlan> {
+    // Numbering the rows would keep a condition above from reaching the scans, and a correlated sub-query from becoming a join.
+    if let LogicalPlan::Union(union) = &plan
+        && seen == Seen::Last
+        && super::sorted_union::is_sorted(&plan)
+        && plan.all_out_ref_exprs().is_empty()
+    {
+        return seen_by(super::sorted_union::in_sequence(union)?, seen);
+    }
     if let LogicalPlan::Sort(sort) = plan {
         let input = Arc::new(seen_by(Arc::unwrap_or_clone(sort.input), Seen::No)?);
         return Ok(match seen {
