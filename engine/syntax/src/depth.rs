@@ -30,10 +30,10 @@ pub fn check_depth(sql: &str) -> Result<(), Error> {
     let Ok(tokens) = crate::bare_tokens(sql) else {
         return Ok(());
     };
-    let mut depth = Depth { open: Vec::new(), chain: 0, below: 0, sets: 0 };
+    let mut depth = Depth { open: Vec::new(), chain: 0, below: 0, sets: 0, links: 0, outer_links: Vec::new() };
     for token in &tokens {
         depth.token(token);
-        if depth.below + depth.chain > DEPTH_MAX {
+        if depth.below + depth.chain > DEPTH_MAX || depth.links > LINKS_MAX {
             return Err(too_deep());
         }
         if depth.sets > SETS_MAX {
@@ -45,6 +45,10 @@ pub fn check_depth(sql: &str) -> Result<(), Error> {
 
 /// SELECTs that one statement may join by UNION, EXCEPT and INTERSECT.
 const SETS_MAX: usize = 100;
+/// The words of operators that `Depth::chain` misses. They mostly stand side by side, so their limit is higher.
+const LINKS: &[&str] = &["IN", "XOR", "DISTINCT", "SIMILAR", "OPERATOR"];
+/// It allows a comparison for each column of the widest table.
+const LINKS_MAX: usize = 2000;
 
 /// Upper bound of the depth at the current token.
 struct Depth {
@@ -56,23 +60,28 @@ struct Depth {
     below: usize,
     /// UNION and its kin so far: they nest to the left, SELECT by SELECT.
     sets: usize,
+    /// `LINKS` since the last comma, with those before each open bracket.
+    links: usize,
+    outer_links: Vec<usize>,
 }
 
 impl Depth {
     fn token(&mut self, token: &Token) {
         match token {
             Token::LParen | Token::LBracket | Token::LBrace => {
+                self.outer_links.push(self.links);
                 self.open.push(self.chain + 1);
                 self.below += self.chain + 1;
                 self.chain = 0;
             }
             Token::RParen | Token::RBracket | Token::RBrace => {
+                self.links = self.outer_links.pop().unwrap_or(0);
                 let surroundings = self.open.pop().unwrap_or(0);
                 self.below -= surroundings;
                 self.chain = surroundings.saturating_sub(1);
             }
-            Token::Comma => self.chain = 0,
-            Token::SemiColon => (self.chain, self.sets) = (0, 0),
+            Token::Comma => (self.chain, self.links) = (0, self.outer_links.last().copied().unwrap_or(0)),
+            Token::SemiColon => (self.chain, self.sets, self.links) = (0, 0, 0),
             Token::Word(word) if word.quote_style.is_none() => self.word(&word.value),
             Token::Word(_) | Token::Number(..) | Token::Whitespace(_) | Token::Period | Token::Placeholder(_) => {}
             Token::SingleQuotedString(_) => {}
@@ -105,6 +114,7 @@ impl Depth {
         ];
         const SETS: &[&str] = &["UNION", "EXCEPT", "INTERSECT"];
         self.sets += usize::from(SETS.iter().any(|set| word.eq_ignore_ascii_case(set)));
+        self.links += usize::from(LINKS.iter().any(|link| word.eq_ignore_ascii_case(link)));
         if CLAUSES.iter().any(|clause| word.eq_ignore_ascii_case(clause)) {
             self.chain = 0;
         } else if OPERATORS.iter().any(|operator| word.eq_ignore_ascii_case(operator)) {
@@ -128,6 +138,10 @@ mod tests {
             [chain(5000), brackets(5000), chain(450), unions(5000), format!("SELECT {}true", "NOT ".repeat(5000))]
         {
             assert_eq!(check_depth(&deep).unwrap_err().code, SqlState::STATEMENT_TOO_COMPLEX);
+        }
+        for link in [" IN (true, false)", " XOR 1", " OR a IS DISTINCT FROM b"] {
+            assert!(check_depth(&format!("SELECT a{}", link.repeat(1600))).is_ok());
+            assert!(check_depth(&format!("SELECT a{}", link.repeat(5000))).is_err());
         }
         for fine in [chain(300), brackets(300), list, rows, unions(50), (unions(1) + ";").repeat(200)] {
             assert!(check_depth(&fine).is_ok());
