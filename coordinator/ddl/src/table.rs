@@ -1,17 +1,17 @@
 //! CREATE and TRUNCATE TABLE.
 
-use super::columns::{bind_values, checked_name, column, numbered, unserved};
+use super::columns::{bind_values, checked_name, column, column_type, numbered, unserved};
 use super::like::Like;
 use super::partition;
 use super::{check_exist, checks, foreign_keys, keys, not_changeable, sequence, skip_or};
 use crate::timescale::{Host, NewHypertable, with_host};
 use crate::{Context, done};
-use catalog::{CatalogChange, Privilege, Relation, SequenceDef, temporary};
+use catalog::{CatalogChange, CatalogState, Privilege, Relation, SequenceDef, temporary};
 use definitions::{ColumnDef, ColumnSource, TableDef};
 use proto::{ColumnId, Error, Result, SqlState, TableId};
 use service::{Notice, Outcome};
 use sqlparser::ast::{
-    CascadeOption, CreateTable, OnCommit, Statement, TableConstraint, Truncate, TruncateIdentityOption,
+    CascadeOption, CreateTable, DataType, OnCommit, Statement, TableConstraint, Truncate, TruncateIdentityOption,
 };
 use std::sync::Arc;
 use syntax::parse::{LikeTable, TableOption, fold, object_name};
@@ -61,6 +61,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<O
     if let Some(query) = &create.query {
         let query = Statement::Query(query.clone());
         let (output, rows) = session.select(&query, create.with_data.as_ref().is_none_or(|with| with.data)).await?;
+        check_declared(session, &catalog, create, &output)?;
         (columns, filling) = (columns_of_query(create, &output)?, rows);
     } else {
         for ast in &create.columns {
@@ -136,6 +137,23 @@ fn columns_of_query(create: &CreateTable, output: &[service::OutputColumn]) -> R
     }
     let name = |n: usize| create.columns.get(n).map_or_else(|| output[n].name.clone(), |given| fold(&given.name));
     Ok(output.iter().enumerate().map(|(n, column)| new_column(id_at(n), &name(n), &column.ty)).collect())
+}
+
+/// A column that CREATE TABLE AS lists with a type must be the query's own.
+fn check_declared(
+    session: &dyn Context,
+    catalog: &CatalogState,
+    create: &CreateTable,
+    output: &[service::OutputColumn],
+) -> Result<()> {
+    for (written, given) in create.columns.iter().zip(output).filter(|(own, _)| own.data_type != DataType::Unspecified)
+    {
+        if fold(&written.name) != given.name || column_type(session, catalog, &written.data_type)? != given.ty {
+            let error = Error::unsupported("CREATE TABLE AS with column definitions that differ from the query's");
+            return Err(error.hint("List only the names, and cast the values in the query."));
+        }
+    }
+    Ok(())
 }
 
 /// The table, and then the sequences that belong to it.

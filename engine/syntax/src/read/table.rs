@@ -58,7 +58,9 @@ pub(crate) fn table_command(parser: &mut Parser<'_>) -> Read<Command> {
         parser.parse_identifier()?;
     }
     let mut executed = None;
-    if needs_query {
+    // As an extension, the list may repeat the names and types of the query's columns.
+    let is_plain = table.constraints.is_empty() && table.columns.iter().all(|column| column.options.is_empty());
+    if needs_query || (is_plain && table.partition_of.is_none() && parser.sees("AS")) {
         parser.require("AS")?;
         if parser.eat("EXECUTE") {
             let name = fold(&parser.parse_identifier()?);
