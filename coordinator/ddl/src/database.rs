@@ -14,8 +14,13 @@ use service::Notice;
 use settings::{check_settable, needs_superuser};
 use sqlparser::ast::{AlterSchema, AlterSchemaOperation, CreateExtension, DropExtension, Owner, SchemaName};
 use std::collections::BTreeMap;
+use std::time::Duration;
 use syntax::parse::SettingChange;
 use syntax::parse::{DatabaseOption, fold, object_name};
+
+/// A session ends a moment after its client has disconnected, so DROP DATABASE waits for up to a second.
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
+const EXIT_POLLS_MAX: usize = 50;
 
 pub async fn create(
     session: &mut dyn Context,
@@ -124,6 +129,12 @@ pub async fn change_setting(session: &mut dyn Context, name: &str, change: &Sett
 pub async fn drop(session: &mut dyn Context, name: &str, if_exists: bool) -> Result<()> {
     session.caller().check_no_block("DROP DATABASE")?;
     session.check_writable("DROP DATABASE")?;
+    for _ in 0..EXIT_POLLS_MAX {
+        if name == session.database() || session.sessions_count(name) == 0 {
+            break;
+        }
+        tokio::time::sleep(EXIT_POLL_INTERVAL).await;
+    }
     let catalog = session.catalog().await;
     let database = match catalog.database(name) {
         Ok(database) => database,
