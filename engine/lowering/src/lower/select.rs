@@ -6,10 +6,12 @@ use super::query::Unsorted;
 use super::value::Value;
 use super::{from, function_rows, grouping, nodes, set_returning, windows};
 use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TreeNode};
 use datafusion::logical_expr::{Distinct, DistinctOn, Expr, LogicalPlan, LogicalPlanBuilder, SortExpr};
 use std::collections::HashSet;
 use std::sync::Arc;
-use tree::{ColumnRef, Computed};
+use tree::{ColumnRef, Computed, ExprKind, Volatility};
+use types::PgType;
 
 /// DISTINCT ON sorts by itself and returns no keys, unless the caller `needs_keys`.
 pub(super) fn select(select: &tree::Select, query: &tree::Query, needs_keys: bool, around: Around) -> Result<Unsorted> {
@@ -144,6 +146,45 @@ fn first_rows(
     }
     outputs.truncate(shown);
     let order = (!order.is_empty()).then_some(order);
-    let distinct = DistinctOn::try_new(keys, list(outputs), order, Arc::new(input.plan))?;
-    Ok(LogicalPlan::Distinct(Distinct::On(distinct)))
+    let distinct = |kept: Vec<Expr>| {
+        DistinctOn::try_new(keys, kept, order, Arc::new(input.plan)).map(Distinct::On).map(LogicalPlan::Distinct)
+    };
+    // Behind a grouping, the select list may have calls of gap filling, which must see all rows.
+    if select.grouping.is_some() || !select.outputs.iter().any(|output| is_deferred(&output.value)) {
+        return distinct(list(outputs));
+    }
+    let (mut names, mut kept, mut results) = (Names::new(around), Vec::new(), Vec::new());
+    let mut keep = |expr: Expr| {
+        let (expr, column) = names.aliased(expr, "first");
+        kept.push(expr);
+        column
+    };
+    for ((expr, name), output) in outputs.into_iter().zip(&select.outputs) {
+        let result = if is_deferred(&output.value) && expr.any_column_refs() && !expr.contains_outer() {
+            let over_kept = expr.transform_up(|part| match part {
+                Expr::Column(_) => Ok(Transformed::yes(keep(part))),
+                _ => Ok(Transformed::no(part)),
+            });
+            over_kept?.data
+        } else {
+            keep(expr)
+        };
+        results.push((result, name));
+    }
+    nodes::projected(distinct(kept)?, list(results))
+}
+
+/// Whether DISTINCT ON computes this output only for the rows that it keeps. Making a `numeric` of floats, as in
+/// `round(value::numeric, 2)`, costs far more than choosing the rows.
+fn is_deferred(value: &tree::Expr) -> bool {
+    let (mut reads_floats, mut reads_others) = (false, false);
+    value.visit(&mut |part| match part.kind {
+        ExprKind::Column(_) if matches!(part.ty, PgType::Float4 | PgType::Float8) => reads_floats = true,
+        ExprKind::Column(_) | ExprKind::Subquery(_) => reads_others = true,
+        _ => {}
+    });
+    matches!(value.ty, PgType::Numeric(_))
+        && reads_floats
+        && !reads_others
+        && value.volatility() != Volatility::Volatile
 }
