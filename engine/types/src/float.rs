@@ -3,6 +3,8 @@
 use super::digits::push_padded;
 use super::plain::trim;
 use proto::{Error, Result, SqlState};
+use std::fmt::LowerExp;
+use std::str::FromStr;
 
 /// Decimal digits that a `real` and a `double precision` hold for sure.
 pub const FLOAT4_DIGITS: i8 = 6;
@@ -37,7 +39,7 @@ pub fn write_float8(value: f64, out: &mut Vec<u8>) {
         let text = buffer.format_finite(value);
         out.extend_from_slice(text.strip_suffix(".0").unwrap_or(text).as_bytes());
     } else {
-        write_extreme(value, |_| float8_digits(value), out);
+        write_extreme(value, |_| shortest_digits(value, f64::MANTISSA_DIGITS), out);
     }
 }
 
@@ -75,7 +77,7 @@ pub fn write_float4(value: f32, out: &mut Vec<u8>) {
         let text = buffer.format_finite(value);
         out.extend_from_slice(text.strip_suffix(".0").unwrap_or(text).as_bytes());
     } else {
-        write_extreme(f64::from(value), |_| float4_digits(value), out);
+        write_extreme(f64::from(value), |_| shortest_digits(value, f32::MANTISSA_DIGITS), out);
     }
 }
 
@@ -105,24 +107,14 @@ fn write_extreme(value: f64, exponential: impl Fn(f64) -> String, out: &mut Vec<
 
 /// The shortest digits. Rust and ryu take a decimal that lies exactly halfway to the neighbouring float where it would
 /// round back to this one; PostgreSQL does not, and goes on to the next longer one.
-fn float8_digits(value: f64) -> String {
-    let text = format!("{value:e}");
-    if !is_halfway(&text, f64::MANTISSA_DIGITS) {
-        return text;
-    }
-    let longer = (0..=f64::DIGITS as usize + 2).map(|digits| format!("{value:.digits$e}"));
-    let fits = |text: &String| text.parse() == Ok(value) && !is_halfway(text, f64::MANTISSA_DIGITS);
-    longer.into_iter().find(fits).unwrap_or(text)
-}
-
-fn float4_digits(value: f32) -> String {
-    let text = format!("{value:e}");
-    if !is_halfway(&text, f32::MANTISSA_DIGITS) {
-        return text;
-    }
-    let longer = (0..=f32::DIGITS as usize + 3).map(|digits| format!("{value:.digits$e}"));
-    let fits = |text: &String| text.parse() == Ok(value) && !is_halfway(text, f32::MANTISSA_DIGITS);
-    longer.into_iter().find(fits).unwrap_or(text)
+/// Of two decimals that are equally near, PostgreSQL takes the even one, as Rust does only when it is given a precision.
+fn shortest_digits<F: LowerExp + FromStr + PartialEq>(value: F, mantissa_bits: u32) -> String {
+    let shortest = format!("{value:e}");
+    let places = shortest.bytes().take_while(|byte| *byte != b'e').filter(u8::is_ascii_digit).count() - 1;
+    let rounded = |places: usize| format!("{value:.places$e}");
+    let longer = (places + 1..=f64::DIGITS as usize + 2).map(rounded);
+    let fits = |text: &String| text.parse::<F>().is_ok_and(|read| read == value) && !is_halfway(text, mantissa_bits);
+    [rounded(places), shortest.clone()].into_iter().chain(longer).find(fits).unwrap_or(shortest)
 }
 
 /// Halfway between two floats is an odd number of one bit more than the mantissa, times a power of two. With at most 17
