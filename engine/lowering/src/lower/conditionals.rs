@@ -45,7 +45,9 @@ pub(super) fn nullif(args: Vec<Value>, ty: &PgType, context: &Context) -> Result
     let ([first, _], [left, right]) = (args.as_slice(), keys.as_slice()) else {
         return Err(raise(Error::internal("nullif has two arguments")));
     };
-    if are_unchanged(&args, &keys) && left.data_type() == right.data_type() && !left.data_type().is_nested() {
+    // DataFusion's function tells -0 from 0, which its `=` does not. CASE would compute a volatile value twice.
+    let needs_operator = left.data_type().is_nested() || (left.data_type().is_floating() && !first.expr.is_volatile());
+    if are_unchanged(&args, &keys) && left.data_type() == right.data_type() && !needs_operator {
         return registered("nullif", args, ty, context);
     }
     let null = Expr::Literal(ScalarValue::try_from(first.data_type())?, None);
