@@ -193,3 +193,16 @@ async fn a_new_foreign_key_and_a_removal_of_keys_wait_for_each_other() {
         session.run("DROP TABLE readings, devices").await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_writer_that_waited_for_a_truncate_goes_on() {
+    let server = Server::start().await;
+    let (a, b) = (server.connect().await, server.connect().await);
+    a.run(PARTITIONED).await;
+    a.run("BEGIN; TRUNCATE devices CASCADE; INSERT INTO devices VALUES (2)").await;
+    let waiting = begun(b, "BEGIN; INSERT INTO whole VALUES (2, 1); COMMIT");
+    until_one_waits(&a).await;
+    a.run("COMMIT").await;
+    assert_eq!(waiting.await.unwrap().1, "");
+    assert_eq!(a.number("SELECT count(*) FROM whole").await, 1);
+}

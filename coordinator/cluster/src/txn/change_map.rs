@@ -204,11 +204,11 @@ impl Transaction {
         self.archived.extend(chunks.map(|chunk| (chunk, seen)));
     }
 
-    /// Whether another transaction has merged or split chunks of the table that this one still sees, or turned them into history.
+    /// Whether another transaction has merged, split, truncated or dropped chunks of the table that this one still sees.
     pub fn sees_replaced_chunks(&self, table: TableId) -> bool {
         let newest = self.cluster.catalog();
-        newest.rewritten() > self.base.rewritten()
-            && self.base.chunks(table).iter().any(|chunk| !newest.chunks(table).contains(chunk))
+        !Arc::ptr_eq(&newest, &self.base)
+            && self.base.chunks_in(table).any(|chunk| !newest.chunks(chunk.table).contains(chunk))
     }
 
     /// Before a refresh: its snapshot's commits become durable, for a crash must not take back rows that partials count.
