@@ -35,18 +35,23 @@ impl Binder<'_> {
             let amount = if query.columns.len() < types.len() { "few" } else { "many" };
             return Err(mismatch(format!("Final statement returns too {amount} columns.")));
         }
-        for (column, ty) in query.columns.iter().zip(&types) {
-            if let (given @ 1.., declared @ 1..) = (column.ty.innermost().1, ty.innermost().1)
-                && given != declared
-                && routine.is_instance
-            {
-                return Err(types::other_dimensions(given, declared));
-            }
+        let mut first_types = types.clone();
+        for (column, ty) in query.columns.iter().zip(&mut first_types) {
             let is_assignable = cast_context(&column.ty, ty).is_some_and(|context| context <= Coercion::Assignment);
             if column.ty != PgType::Unknown && !column.ty.same_as(ty) && !is_assignable {
                 return Err(mismatch(format!("Actual return type is {}.", type_name(&column.ty))));
             }
+            if let (given @ 1.., declared @ 1..) = (column.ty.innermost().1, ty.innermost().1)
+                && given != declared
+            {
+                if routine.is_instance {
+                    return Err(types::other_dimensions(given, declared));
+                }
+                // Reading its text lets NULL and an empty array pass, and refuses any other value.
+                *ty = PgType::Text;
+            }
         }
+        let query = self.with_types(query, &first_types)?;
         self.with_types(query, &types)
     }
 }

@@ -127,7 +127,7 @@ impl Layout {
         let Some((bucket_key, bucket)) = grouping.keys.iter().find_map(|key| Some((key.clone(), bucket_of(key)?)))
         else {
             let error = Error::new(
-                SqlState::new("XX000"),
+                SqlState::FEATURE_NOT_SUPPORTED,
                 "continuous aggregate view must include a valid time bucket function",
             );
             return Err(to_datafusion(error.hint("Group by time_bucket() of the time column, with constant arguments. An offset of days needs a time zone; one of months is an origin.")));
