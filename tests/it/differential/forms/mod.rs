@@ -156,8 +156,8 @@ impl Round<'_> {
         self.tally.compared += 1;
         if let Some(mismatch) = mismatch(expected, found) {
             let example = format!("  SERIATIM_SEED={}: {}\n  {script}", self.seed, mismatch.details);
+            println!("{case}: {}\n{example}", mismatch.symptom);
             if is_other_bad_value(expected, found) {
-                println!("{case}: {}\n{example}", mismatch.symptom);
                 self.tally.other_bad_values += 1;
                 return;
             }
