@@ -36,7 +36,7 @@ impl Catalog for Tables {
 }
 
 fn bind_at(sql: &str, time: TimeContext) -> Result<BoundQuery> {
-    let query = syntax::parser(sql).unwrap().parse_query().unwrap();
+    let syntax::ast::Statement::Query(query) = syntax::statements(sql).unwrap().remove(0) else { panic!("{sql}") };
     bind_query(&query, &[], &Environment { catalog: &Tables, time, database: "db", variables: crate::Variables::NONE })
 }
 

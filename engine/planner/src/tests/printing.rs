@@ -3,15 +3,18 @@
 use super::cluster::Cluster;
 use crate::QueryContext;
 use std::convert::Infallible;
-use tree::{Coercion, Expr, ExprKind, Query, Rows, StoredQuery};
+use tree::{Body, Coercion, Expr, ExprKind, FromItem, Query, Rows, StoredQuery};
 use types::PgType;
 
-/// The tree without what printing may change: names within it, the context of casts, and the nesting of AND and OR.
+/// The tree without what printing may change: names within it, the spelling of joins, the context of casts, and the nesting of AND and OR.
 fn meaning(stored: &StoredQuery) -> Query {
     let mut query = stored.query.clone();
     query.visit_queries_mut(&mut |query| {
         query.introduced_mut().into_iter().for_each(|column| column.name.clear());
         query.with.iter_mut().for_each(|cte| cte.name.clear());
+        if let Body::Select(select) = &mut query.body {
+            select.from.iter_mut().for_each(forget_spelling);
+        }
         for source in query.sources_mut() {
             source.name.clear();
             if let Rows::Stored { has_alias, .. } = &mut source.rows {
@@ -37,6 +40,14 @@ fn meaning(stored: &StoredQuery) -> Query {
         });
     }
     query
+}
+
+fn forget_spelling(item: &mut FromItem) {
+    if let FromItem::Join(join) = item {
+        join.spelling = None;
+        forget_spelling(&mut join.left);
+        forget_spelling(&mut join.right);
+    }
 }
 
 /// A written cast of an array constructor is one of each element, and a constant needs none to its own type.
