@@ -12,7 +12,7 @@ pub mod runtime {
     /// Four tests share the machine.
     const TEST_MAX: Duration = Duration::from_secs(600);
     /// Of all scripts, beside three other runs of them.
-    const SCRIPTS_MAX: Duration = Duration::from_secs(1500);
+    const SCRIPTS_MAX: Duration = Duration::from_secs(2100);
     /// They take many minutes as a whole.
     const KILLPOINTS_MAX: Duration = Duration::from_secs(1500);
     /// As long as it is told to.
