@@ -17,7 +17,7 @@ FROM functions WHERE prokind IN ('f', 'p')
 UNION ALL
 SELECT format('owner of type %s', oid::regtype), NULL, ARRAY[format('ALTER %s %s OWNER TO %s',
     CASE typtype WHEN 'd' THEN 'DOMAIN' ELSE 'TYPE' END, oid::regtype, typowner::regrole)], NULL
-FROM types WHERE typtype IN ('e', 'd');
+FROM types WHERE typtype IN ('e', 'd', 'r');
 
 -- step: privileges
 SELECT format('privileges on %s', object), relation, format('REVOKE ALL ON %s FROM PUBLIC', object) || array_remove(array_agg(

@@ -15,7 +15,8 @@ sequences AS (
         format('SELECT last_value AS n FROM %s', seqrelid::regclass), false, true, '')::text FROM '<n>(.*)</n>') AS last
     FROM pg_sequence s JOIN relations c ON c.oid = seqrelid),
 functions AS (
-    SELECT * FROM pg_proc WHERE pronamespace IN (SELECT oid FROM schemas) AND ('pg_proc'::regclass, oid) NOT IN (TABLE members)),
+    SELECT * FROM pg_proc WHERE pronamespace IN (SELECT oid FROM schemas) AND ('pg_proc'::regclass, oid) NOT IN (TABLE members)
+        AND oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_proc'::regclass AND deptype = 'i')),
 types AS (
     SELECT * FROM pg_type t
     WHERE typnamespace IN (SELECT oid FROM schemas) AND ('pg_type'::regclass, oid) NOT IN (TABLE members)

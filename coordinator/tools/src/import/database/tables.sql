@@ -31,11 +31,14 @@ FROM pg_extension WHERE extname NOT IN ('plpgsql', 'pg_stat_statements') ORDER B
 SELECT format('type %s', t.oid::regtype), NULL, ARRAY[CASE typtype
     WHEN 'e' THEN format('CREATE TYPE %s AS ENUM (%s)', t.oid::regtype,
         (SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid))
+    WHEN 'r' THEN (SELECT format('CREATE TYPE %s AS RANGE (SUBTYPE = %s%s%s)', t.oid::regtype, rngsubtype::regtype,
+            ', CANONICAL = ' || nullif(rngcanonical::text, '-'), CASE WHEN NOT opcdefault THEN format(', SUBTYPE_OPCLASS = %I', opcname) END)
+        FROM pg_range JOIN pg_opclass o ON o.oid = rngsubopc WHERE rngtypid = t.oid)
     ELSE format('CREATE DOMAIN %s AS %s%s%s%s', t.oid::regtype, format_type(typbasetype, typtypmod),
         ' DEFAULT ' || pg_get_expr(typdefaultbin, 0), CASE WHEN typnotnull THEN ' NOT NULL' END,
         (SELECT string_agg(format(' CONSTRAINT %I %s', conname, pg_get_constraintdef(oid)), '' ORDER BY conname)
          FROM pg_constraint WHERE contypid = t.oid AND contype = 'c')) END],
-    CASE WHEN typtype NOT IN ('e', 'd') THEN 'of types there are enums and domains' END
+    CASE WHEN typtype = 'c' THEN 'composite types are not supported' END
 FROM types t ORDER BY t.oid;
 
 -- step: sequences
