@@ -117,6 +117,11 @@ pub const CRATES: &[Crate] = &[
         ],
     },
     Crate {
+        name: "plpgsql",
+        folder: "coordinator/plpgsql",
+        edges: &["proto", "types", "syntax", "tree", "binder", "catalog"],
+    },
+    Crate {
         name: "session",
         folder: "coordinator/session",
         edges: &[
@@ -140,6 +145,7 @@ pub const CRATES: &[Crate] = &[
             "jobs",
             "pgcatalog",
             "ddl",
+            "plpgsql",
         ],
     },
     Crate {
@@ -227,6 +233,7 @@ const WITHOUT_DATAFUSION: &[&str] = &[
     "consensus",
     "catalog",
     "cluster",
+    "plpgsql",
     "tools",
 ];
 

@@ -1,11 +1,11 @@
 //! OPEN, FETCH and MOVE. A cursor variable holds the name of one of the session's cursors.
 
-use super::body::Opening;
 use super::operations::Ready;
 use super::run::Run;
 use crate::Session;
 use crate::cursor::{Declared, Opener};
 use datafusion::scalar::ScalarValue;
+use plpgsql::body::Opening;
 use proto::{Error, Result, SqlState};
 use service::Outcome;
 use syntax::parse::Direction;
@@ -52,7 +52,7 @@ impl Run<'_> {
         Ok(name)
     }
 
-    /// The arguments are those of [`Operation::Fetch`](super::body::Operation::Fetch).
+    /// The arguments are those of [`Operation::Fetch`](plpgsql::body::Operation::Fetch).
     pub async fn fetch(
         &mut self,
         session: &mut Session,

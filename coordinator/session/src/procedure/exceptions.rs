@@ -1,8 +1,8 @@
 //! EXCEPTION: it catches errors by the names of their conditions, and rolls back what its block has done.
 
-use super::body::{Guard, Operation};
 use super::run::Run;
 use crate::{Session, savepoint};
+use plpgsql::body::{Guard, Operation};
 use proto::{Error, Result, SqlState};
 
 impl Run<'_> {

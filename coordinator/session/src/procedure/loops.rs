@@ -1,6 +1,5 @@
 //! Loops over the rows of a statement or a cursor, and over the elements of an array.
 
-use super::body::Over;
 use super::operations::records_of;
 use super::run::Run;
 use super::statement::Statement;
@@ -11,6 +10,7 @@ use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use lowering::routine::null;
 use planner::Memory;
+use plpgsql::body::Over;
 use proto::{Error, Result, SqlState};
 use std::collections::VecDeque;
 use syntax::parse::Direction;

@@ -2,8 +2,7 @@
 //!
 //! The life of a body:
 //! 1. `parse::procedure` reads its statements. An SQL statement among them is parsed when it is first reached.
-//! 2. `compile` and `compile_loops` turn them into a [`Body`]: steps over slots (`tree::program`), a `site` for each expression, and an operation
-//!    for each thing that only a session can do.
+//! 2. The crate `plpgsql` compiles them to steps over slots.
 //! 3. If it needs no session, `pure` binds all its expressions, and the engine runs it over whole batches, on any node.
 //! 4. Otherwise `run` executes it for one row, within the transaction of its caller. `values` binds each expression when it is
 //!    first reached, so a body may use a table that it creates. `operations` runs each SQL `statement`, `exceptions` catches
@@ -13,10 +12,7 @@
 //! - The engine's `Frame` gives each step its meaning, however the body is run.
 //! - What is bound is kept until the catalog, the role, the search path, the zone or the type of a variable changes.
 
-mod body;
-mod compile;
-mod compile_loops;
-mod compiler;
+mod compiled;
 mod cursors;
 mod exceptions;
 mod loops;
@@ -24,7 +20,6 @@ mod operations;
 mod pure;
 mod rows;
 mod run;
-mod site;
 mod statement;
 mod trigger;
 mod values;
@@ -37,9 +32,10 @@ pub use values::Scope;
 use super::Session;
 use super::dispatch::done;
 use arrow::array::ArrayRef;
-use body::Body;
 use catalog::FunctionDef;
+use compiled::Compiled;
 use datafusion::scalar::ScalarValue;
+use plpgsql::compile;
 use proto::Result;
 use run::Run;
 use service::Outcome;
@@ -53,17 +49,17 @@ const BODIES_MAX: usize = 1000;
 
 /// By the oids of their functions.
 #[derive(Default)]
-pub(super) struct Bodies(HashMap<u32, (Arc<FunctionDef>, Arc<Body>)>);
+pub(super) struct Bodies(HashMap<u32, (Arc<FunctionDef>, Arc<Compiled>)>);
 
 impl Bodies {
-    fn of(&mut self, def: &Arc<FunctionDef>) -> Result<Arc<Body>> {
+    fn of(&mut self, def: &Arc<FunctionDef>) -> Result<Arc<Compiled>> {
         if let Some((_, body)) = self.0.get(&def.oid).filter(|(known, _)| Arc::ptr_eq(known, def) || known == def) {
             return Ok(Arc::clone(body));
         }
         if self.0.len() >= BODIES_MAX {
             self.0.clear();
         }
-        let body = Arc::new(compile::function(def)?);
+        let body = Arc::new(Compiled::new(compile::function(def)?));
         self.0.insert(def.oid, (Arc::clone(def), Arc::clone(&body)));
         Ok(body)
     }
@@ -74,7 +70,7 @@ impl Bodies {
 /// # Errors
 /// Those of the block and of its statements.
 pub(super) async fn run(session: &mut Session, block: &str) -> Result<Outcome> {
-    let body = compile::anonymous(&parse_block(block)?);
+    let body = Compiled::new(compile::anonymous(&parse_block(block)?));
     session.begin_procedure().await;
     let (run, is_nested) = (Run::new(&body, Vec::new())?, session.procedures_depth > 0);
     if is_nested {

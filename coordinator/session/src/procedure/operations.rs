@@ -1,11 +1,10 @@
 //! The steps that only a session can do: SQL statements, savepoints and notices.
 
 use super::Scope;
-use super::body::{Operation, Sql};
 use super::exceptions::diagnostic;
 use super::run::Run;
-use super::site::parameter_type;
 use super::statement::{Answer, Statement, held_type, nameless};
+use crate::block::Ending;
 use crate::cursor::Opener;
 use crate::parse_memory::{counted, parse_counted};
 use crate::{Session, savepoint};
@@ -15,6 +14,8 @@ use binder::Variables;
 use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use lowering::routine::held_as;
+use plpgsql::body::{Operation, Sql};
+use plpgsql::site::parameter_type;
 use proto::{Error, Result, SqlState};
 use service::{Notice, OutputColumn, Severity};
 use std::sync::Arc;
@@ -71,9 +72,10 @@ impl Run<'_> {
                 self.fetch(session, *cursor, *direction, *count, *row).await?
             }
             Operation::Close { cursor } => session.cursors.close(&self.open_name(*cursor)?)?,
-            Operation::EndTransaction { ending, chain } => {
+            Operation::EndTransaction { commits, chain } => {
+                let ending = if *commits { Ending::Commit } else { Ending::Rollback };
                 self.sites.forget_session();
-                Box::pin(session.end_within_procedure(*ending, *chain)).await?;
+                Box::pin(session.end_within_procedure(ending, *chain)).await?;
             }
             Operation::ReturnNext(output) => self.return_next(session, output)?,
             Operation::ReturnQuery(sql) => {
@@ -184,9 +186,10 @@ impl Run<'_> {
         self.sites.forget_session();
         let engine = &session.server.engine;
         let (statements, variables, values) = match sql {
-            Sql::Written { sql, visible, statement } => {
-                let statements =
-                    statement.get_or_init(|| statements_of(counted(engine, &sql.text, || sql.parse()))).clone()?;
+            Sql::Written { sql, visible, number } => {
+                let statements = self.body.statements[*number]
+                    .get_or_init(|| statements_of(counted(engine, &sql.text, || sql.parse())))
+                    .clone()?;
                 let variables = self.body.variables(*visible, |slot| parameter_type(&self.types[slot]));
                 let values = self.parameters(&variables, *visible)?;
                 (statements, variables, values)

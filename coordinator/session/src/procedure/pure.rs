@@ -1,13 +1,12 @@
 //! Binds a body that needs no session as a whole, so that the engine can run it over batches.
 
-use super::body::{Body, Operation, Output, Sql, Visible};
-use super::compile;
-use super::compiler::failure;
-use super::site::{Meaning, Site, Source, Wanted, parameter_type};
 use crate::routines::plain_query;
 use binder::{Environment, bind_query, bind_type};
 use catalog::FunctionDef;
 use functions::sequences::is_of_sequences;
+use plpgsql::body::{Body, Operation, Output, Sql, Visible};
+use plpgsql::site::{Meaning, Site, Source, Wanted, parameter_type};
+use plpgsql::{compile, failure};
 use proto::SqlState;
 use std::ops::ControlFlow;
 use std::sync::Arc;

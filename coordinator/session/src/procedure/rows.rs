@@ -1,6 +1,5 @@
 //! The result of a function: RETURN NEXT, RETURN QUERY, and the one row of a function that returns no set.
 
-use super::body::Output;
 use super::run::Run;
 use super::statement::Answer;
 use super::values::Scope;
@@ -11,6 +10,7 @@ use datafusion::scalar::ScalarValue;
 use functions::error::to_error;
 use lowering::routine::held_as;
 use planner::{Engine, Memory};
+use plpgsql::body::Output;
 use proto::{Error, Result, SqlState};
 use types::PgType;
 

@@ -1,6 +1,6 @@
 //! Executes a body for one row, on its session.
 
-use super::body::Body;
+use super::compiled::Compiled;
 use super::loops::Loop;
 use super::rows::Rows;
 use super::values::Sites;
@@ -19,7 +19,7 @@ const WORK_PER_YIELD: usize = 4096;
 const WORK_OF_OTHER_STEP: usize = 128;
 
 pub(super) struct Run<'a> {
-    pub body: &'a Body,
+    pub body: &'a Compiled,
     pub frame: Frame,
     /// Those that the slots have now.
     pub types: Vec<PgType>,
@@ -37,7 +37,7 @@ pub(super) struct Run<'a> {
 impl<'a> Run<'a> {
     /// # Errors
     /// For an input that is not of its slot's type.
-    pub fn new(body: &'a Body, inputs: Vec<ScalarValue>) -> Result<Run<'a>> {
+    pub fn new(body: &'a Compiled, inputs: Vec<ScalarValue>) -> Result<Run<'a>> {
         let types = body.slots.iter().map(|slot| slot.ty.clone()).collect::<Vec<_>>();
         let frame = Frame::new(inputs.into_iter().map(ColumnarValue::Scalar).collect(), &types, 1)?;
         let (guards, caught, loops, rows) = Default::default();

@@ -1,10 +1,10 @@
 //! The function of one trigger, compiled for its table and its event, with its WHEN condition.
 
-use super::body::{Body, Output};
+use super::compiled::Compiled;
 use super::operations::records;
+use super::pure;
 use super::run::Run;
 use super::values::{Epoch, Scope};
-use super::{compile, pure};
 use crate::Session;
 use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch};
 use arrow::datatypes::DataType;
@@ -14,6 +14,8 @@ use datafusion::scalar::ScalarValue;
 use definitions::{TableDef, TriggerDef};
 use functions::error::to_error;
 use lowering::routine::{Computation, Expression, Frame, Routine, held_as, null};
+use plpgsql::body::{Body, Output};
+use plpgsql::compile;
 use proto::{Error, Result};
 use std::sync::Arc;
 use tree::program::field;
@@ -23,7 +25,7 @@ use types::PgType;
 
 #[derive(Clone)]
 pub struct TriggerBody {
-    body: Arc<Body>,
+    body: Arc<Compiled>,
     /// The type of NEW and OLD, which are the first two slots.
     row: PgType,
     /// The values of the slots after them.
@@ -56,7 +58,7 @@ impl TriggerBody {
         let inputs = inputs.chain(special.iter().map(|(name, ty, _)| (*name, ty.clone()))).collect();
         let tables = [(&trigger.old_table, RelationName::OLD_TABLE), (&trigger.new_table, RelationName::NEW_TABLE)];
         let tables = tables.into_iter().filter_map(|(name, rows)| Some((name.clone()?, rows))).collect();
-        let body = Arc::new(Body { tables, ..compile::trigger(def, inputs, &row)? });
+        let body = Arc::new(Compiled::new(Body { tables, ..compile::trigger(def, inputs, &row)? }));
         let column = |column: StoredColumn| {
             let position = table.columns.iter().position(|own| own.id == column.id);
             let record = Expr::new(row.clone(), ExprKind::Parameter(usize::from(column.old)));

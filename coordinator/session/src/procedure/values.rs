@@ -1,8 +1,6 @@
 //! The values of a body's expressions on a session. Each is bound when it is first reached, and kept for later runs.
 
-use super::body::Body;
 use super::run::Run;
-use super::site::Meaning;
 use crate::query::{self, QueryPlan};
 use crate::relations::{LocalRelations, StatementRelations};
 use crate::{Session, host};
@@ -15,6 +13,8 @@ use futures::StreamExt;
 use lowering::Surroundings;
 use lowering::routine::{Computation, Expression, Frame, held_as, null};
 use planner::QueryContext;
+use plpgsql::body::Body;
+use plpgsql::site::Meaning;
 use proto::{Error, Result, SqlState};
 use std::sync::{Arc, Weak};
 use types::{PgType, Styles};
@@ -175,7 +175,7 @@ impl Run<'_> {
             self.sites.epoch = Some(Epoch::of(session).await);
         }
         let epoch = self.sites.epoch.clone().expect("it was just made");
-        let known = self.body.sites[site].bound.lock().clone().filter(|bound| {
+        let known = self.body.bound[site].lock().clone().filter(|bound| {
             bound.epoch.is_like(&epoch)
                 && (!bound.reads_clock || bound.epoch.now_us == epoch.now_us)
                 && bound.types.iter().all(|(slot, ty)| self.types[*slot] == *ty)
@@ -184,7 +184,7 @@ impl Run<'_> {
             Some(bound) => bound,
             None => Arc::new(Box::pin(bind(session, self.body, site, &self.types, epoch)).await?),
         };
-        *self.body.sites[site].bound.lock() = Some(Arc::clone(&bound));
+        *self.body.bound[site].lock() = Some(Arc::clone(&bound));
         let same = self.sites.used[site].take().filter(|used| Arc::ptr_eq(&used.bound, &bound));
         let computation = same.and_then(|used| used.computation).or_else(|| match &bound.form {
             Form::Expression(expression, _) => Some(Computation::new(Arc::clone(expression))),

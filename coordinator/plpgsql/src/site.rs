@@ -1,11 +1,8 @@
 //! An expression of a body, and how it is bound.
 
-use super::body::{Body, Visible};
-use super::values::Bound;
+use crate::body::{Body, Visible};
 use binder::{BoundQuery, Environment, Variables, bind_expression, bind_type};
-use parking_lot::Mutex;
 use proto::{Error, Result, SqlState};
-use std::sync::Arc;
 use syntax::ast;
 use syntax::parse::object_name;
 use syntax::parse::procedure::{Expression, TypeName};
@@ -13,15 +10,13 @@ use tree::program::{assigned, field, output_text};
 use tree::{Expr, ExprKind, RelationName};
 use types::PgType;
 
-pub(super) struct Site {
+pub struct Site {
     pub source: Source,
     pub wanted: Wanted,
     pub visible: Visible,
-    /// What a session has bound it to most recently.
-    pub bound: Mutex<Option<Arc<Bound>>>,
 }
 
-pub(super) enum Source {
+pub enum Source {
     /// As the body has it.
     Written(Expression),
     Constant(Expr),
@@ -37,7 +32,7 @@ pub(super) enum Source {
 }
 
 /// The type that the value is converted to.
-pub(super) enum Wanted {
+pub enum Wanted {
     /// That of a slot, or of a field of it.
     Target(usize, Option<String>),
     Condition,
@@ -49,7 +44,7 @@ pub(super) enum Wanted {
     Own,
 }
 
-pub(super) enum Meaning {
+pub enum Meaning {
     /// With whether a constant was `'now'` or the like.
     Expression(Expr, bool),
     /// It needs a query, with these variables as its parameters.
@@ -57,10 +52,6 @@ pub(super) enum Meaning {
 }
 
 impl Site {
-    pub fn new(source: Source, wanted: Wanted, visible: Visible) -> Site {
-        Site { source, wanted, visible, bound: Mutex::default() }
-    }
-
     pub fn sets_type(&self) -> bool {
         matches!(self.wanted, Wanted::Declared(_) | Wanted::Own)
     }
@@ -192,6 +183,6 @@ fn field_type(record: &str, ty: &PgType, name: &str) -> Result<PgType> {
 }
 
 /// The type of a variable as a parameter of a plan, which holds every `numeric` in one form.
-pub(super) fn parameter_type(ty: &PgType) -> PgType {
+pub fn parameter_type(ty: &PgType) -> PgType {
     if matches!(ty.innermost().0, PgType::Numeric(_)) { ty.without_modifiers() } else { ty.clone() }
 }

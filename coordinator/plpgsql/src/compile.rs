@@ -1,14 +1,12 @@
 //! Compiles the statements of a block to steps. It resolves the names of targets, and needs no catalog.
 
-use super::body::{Body, Guard, Opening, Operation, Output, Slot, Sql};
-use super::compiler::{Around, BoundCursor, Compiler, LATER, Returns};
-use super::site::{Source, Wanted};
-use crate::block::Ending;
+use crate::body::{Body, Guard, Opening, Operation, Output, Slot, Sql};
+use crate::compiler::{Around, BoundCursor, Compiler, LATER, Returns};
+use crate::site::{Source, Wanted};
 use binder::Conflict;
 use catalog::FunctionDef;
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
-use std::sync::OnceLock;
 use syntax::parse::procedure::{
     Block, Declaration, Expression, Preferred, Query, Step as Written, TypeName, parse_block,
 };
@@ -16,13 +14,13 @@ use tree::Expr;
 use tree::program::{Raise, Step, Target};
 use types::PgType;
 
-pub(super) fn anonymous(block: &Block) -> Body {
+pub fn anonymous(block: &Block) -> Body {
     Compiler::new(None, []).finish(block, "function")
 }
 
 /// # Errors
 /// `42601` for a body that is no block.
-pub(super) fn function(def: &FunctionDef) -> Result<Body> {
+pub fn function(def: &FunctionDef) -> Result<Body> {
     let arguments = def.arguments.iter().map(|argument| (argument.name.as_str(), argument.ty.clone()));
     let mut compiler = Compiler::new(Some(&def.name), arguments);
     compiler.body.columns = def.columns.iter().map(|(_, ty)| ty.clone()).collect();
@@ -53,7 +51,7 @@ pub(super) fn function(def: &FunctionDef) -> Result<Body> {
 ///
 /// # Errors
 /// `42601` for a body that is no block.
-pub(super) fn trigger(def: &FunctionDef, inputs: Vec<(&str, PgType)>, row: &PgType) -> Result<Body> {
+pub fn trigger(def: &FunctionDef, inputs: Vec<(&str, PgType)>, row: &PgType) -> Result<Body> {
     let trigger_arguments = inputs.len().checked_sub(1);
     let mut compiler = Compiler::new(Some(&def.name), inputs);
     compiler.body.trigger_arguments = trigger_arguments;
@@ -254,8 +252,7 @@ impl Compiler {
                 }
             }
             Written::EndTransaction { commits, chain } => {
-                let ending = if *commits { Ending::Commit } else { Ending::Rollback };
-                self.operation(Operation::EndTransaction { ending, chain: *chain });
+                self.operation(Operation::EndTransaction { commits: *commits, chain: *chain });
             }
             Written::RowCount(variable) => self.assign(self.target(variable)?, Source::Slot(self.body.row_count)),
         }
@@ -351,7 +348,7 @@ impl Compiler {
 
     pub fn sql(&mut self, query: &Query) -> Sql {
         match query {
-            Query::Sql(sql) => Sql::Written { sql: sql.clone(), visible: self.visible, statement: OnceLock::new() },
+            Query::Sql(sql) => self.written(sql.clone(), self.visible),
             Query::Text(text, using) => {
                 let text = self.text(Source::Written(text.clone()), Some("query string argument of EXECUTE is null"));
                 Sql::Computed { text, using: using.iter().map(|value| self.computed(value)).collect() }

@@ -1,7 +1,7 @@
 //! The state of compiling one body, and the pieces that `compile` builds statements from: slots, targets, sites and jumps.
 
-use super::body::{Body, Operation, Slot, Visible};
-use super::site::{Site, Source, Wanted};
+use crate::body::{Body, Operation, Slot, Sql, Visible};
+use crate::site::{Site, Source, Wanted};
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
 use syntax::parse::procedure::{self, Expression, Name};
@@ -10,9 +10,9 @@ use tree::program::{Step, Target};
 use types::PgType;
 
 /// The target of a jump that is filled in later.
-pub(super) const LATER: usize = usize::MAX;
+pub const LATER: usize = usize::MAX;
 
-pub(super) struct Compiler {
+pub struct Compiler {
     pub body: Body,
     pub visible: Visible,
     /// The label of the block, or the name of the function, that new variables belong to.
@@ -28,7 +28,7 @@ pub(super) struct Compiler {
 
 /// A cursor that is declared with its query.
 #[derive(Clone)]
-pub(super) struct BoundCursor {
+pub struct BoundCursor {
     /// Slots that only the query sees.
     pub arguments: Vec<usize>,
     pub visible: Visible,
@@ -37,7 +37,7 @@ pub(super) struct BoundCursor {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Returns {
+pub enum Returns {
     Void,
     Value,
     /// The values of the OUT arguments.
@@ -47,7 +47,7 @@ pub(super) enum Returns {
 
 /// A loop, a block, or the part of a block that EXCEPTION guards.
 #[derive(Default)]
-pub(super) struct Around {
+pub struct Around {
     pub label: Option<String>,
     /// Where CONTINUE goes on. Only a loop has it.
     pub head: Option<usize>,
@@ -179,8 +179,13 @@ impl Compiler {
     }
 
     pub fn site(&mut self, source: Source, wanted: Wanted) -> usize {
-        self.body.sites.push(Site::new(source, wanted, self.visible));
+        self.body.sites.push(Site { source, wanted, visible: self.visible });
         self.body.sites.len() - 1
+    }
+
+    pub fn written(&mut self, sql: procedure::Sql, visible: Visible) -> Sql {
+        self.body.statements_count += 1;
+        Sql::Written { sql, visible, number: self.body.statements_count - 1 }
     }
 
     /// Its number among the operations.
@@ -200,6 +205,6 @@ impl Compiler {
     }
 }
 
-pub(super) fn failure(error: Error) -> Step {
+pub fn failure(error: Error) -> Step {
     Step::Fail { code: error.code.as_str().to_owned(), message: error.message, hint: error.hint }
 }

@@ -1,18 +1,14 @@
 //! A compiled body.
 
-use super::site::Site;
-use super::statement::Statement;
-use crate::block::Ending;
+use crate::site::Site;
 use binder::{Conflict, Variable, Variables};
-use proto::Result;
-use std::sync::{Arc, OnceLock};
 use syntax::parse::{Direction, procedure};
 use tree::RelationName;
 use tree::program::{Raise, Step};
 use types::PgType;
 
 #[derive(Default)]
-pub(super) struct Body {
+pub struct Body {
     /// The arguments come first, so `$1` is the first slot.
     pub slots: Vec<Slot>,
     /// The arguments and the OUT variables, which `$1 …` name.
@@ -21,6 +17,8 @@ pub(super) struct Body {
     /// The expressions of the steps.
     pub sites: Vec<Site>,
     pub operations: Vec<Operation>,
+    /// How many [`Sql::Written`] the operations have.
+    pub statements_count: usize,
     /// The types of the function's result.
     pub columns: Vec<PgType>,
     /// Where the result is at the end, and at a RETURN NEXT without a value.
@@ -34,7 +32,7 @@ pub(super) struct Body {
     pub tables: Vec<(String, RelationName)>,
 }
 
-pub(super) struct Slot {
+pub struct Slot {
     /// It is empty for an intermediate value.
     pub name: String,
     /// The name of its function, or the label of its block.
@@ -51,10 +49,10 @@ pub(super) struct Slot {
 }
 
 /// The innermost variable that is visible at some place. Its [`Slot::outer`] leads to the others.
-pub(super) type Visible = Option<usize>;
+pub type Visible = Option<usize>;
 
 #[derive(Clone)]
-pub(super) enum Output {
+pub enum Output {
     /// One for each column.
     Slots(Vec<usize>),
     /// A record with a field for each column.
@@ -69,7 +67,7 @@ impl Default for Output {
 
 /// What a [`Step::Session`] does. `row` is a slot that gets a row of the result as a record; `cursor` is a slot that has the
 /// name of a cursor, and `guard` is an operation.
-pub(super) enum Operation {
+pub enum Operation {
     Run {
         sql: Sql,
         row: Option<usize>,
@@ -96,7 +94,7 @@ pub(super) enum Operation {
         cursor: usize,
     },
     EndTransaction {
-        ending: Ending,
+        commits: bool,
         chain: bool,
     },
     ReturnNext(Output),
@@ -120,7 +118,7 @@ pub(super) enum Operation {
     },
 }
 
-pub(super) enum Over {
+pub enum Over {
     Query(Sql),
     Cursor(Opening),
     /// The parts of the array in a slot that have `slice` dimensions.
@@ -131,14 +129,14 @@ pub(super) enum Over {
     },
 }
 
-pub(super) struct Opening {
+pub struct Opening {
     pub cursor: usize,
     pub scrollable: Option<bool>,
     pub sql: Sql,
 }
 
 #[derive(Default)]
-pub(super) struct Guard {
+pub struct Guard {
     /// Names of conditions, and the step at which their handler begins.
     pub handlers: Vec<(Vec<String>, usize)>,
     /// The slots of SQLSTATE and SQLERRM.
@@ -146,9 +144,9 @@ pub(super) struct Guard {
     pub message: usize,
 }
 
-pub(super) enum Sql {
-    /// It is parsed when it is first reached.
-    Written { sql: procedure::Sql, visible: Visible, statement: OnceLock<Result<Arc<[Statement]>>> },
+pub enum Sql {
+    /// It is parsed when it is first reached. The written statements of a body are numbered from zero.
+    Written { sql: procedure::Sql, visible: Visible, number: usize },
     /// Of EXECUTE: the slots of its text and of its parameters.
     Computed { text: usize, using: Vec<usize> },
 }

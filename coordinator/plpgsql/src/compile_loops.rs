@@ -1,10 +1,9 @@
 //! Compiles loops, the jumps out of loops and blocks, and the calls of bound cursors.
 
-use super::body::{Opening, Operation, Over, Sql};
-use super::compiler::{Around, BoundCursor, Compiler, LATER};
-use super::site::{Source, Wanted};
+use crate::body::{Opening, Operation, Over};
+use crate::compiler::{Around, BoundCursor, Compiler, LATER};
+use crate::site::{Source, Wanted};
 use proto::{Error, Result, SqlState};
-use std::sync::OnceLock;
 use syntax::parse::procedure::{CursorCall, Expression, Head, Step as Written, TypeName};
 use tree::program::{Range, Step, Target};
 use types::PgType;
@@ -90,7 +89,7 @@ impl Compiler {
                 .ok_or_else(|| wrong(format!("parameter \"{own}\" of cursor \"{name}\" needs exactly one value")))?;
             self.set(slot, Source::Written(value.clone()));
         }
-        Ok(Opening { cursor, scrollable, sql: Sql::Written { sql: query, visible, statement: OnceLock::new() } })
+        Ok(Opening { cursor, scrollable, sql: self.written(query, visible) })
     }
 
     /// EXIT or CONTINUE.
