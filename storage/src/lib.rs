@@ -41,7 +41,6 @@ pub mod log;
 pub mod manifest;
 pub mod store;
 pub mod verify;
-pub mod vfs;
 
 mod decimals;
 mod deletes;
@@ -60,4 +59,4 @@ pub use projection::ScanColumn;
 pub use reserve::{RESERVE_BYTES, Reserve};
 pub use store::{ChunkScan, ExportHead, Frames, Import, ScanRequest, Store, StoreOptions};
 pub use verify::{Problem, verify};
-pub use vfs::{Fault, RealVfs, SimVfs, Vfs};
+pub use vfs::{self, Fault, RealVfs, SimVfs, Vfs};

@@ -12,7 +12,9 @@ pub struct Crate {
 /// From the bottom up. The root package is the only one that sees everything.
 pub const CRATES: &[Crate] = &[
     Crate { name: "proto", folder: "proto", edges: &[] },
-    Crate { name: "storage", folder: "storage", edges: &["proto"] },
+    Crate { name: "vfs", folder: "storage/vfs", edges: &[] },
+    Crate { name: "encodings", folder: "storage/encodings", edges: &[] },
+    Crate { name: "storage", folder: "storage", edges: &["proto", "vfs", "encodings"] },
     Crate { name: "types", folder: "engine/types", edges: &["proto"] },
     Crate { name: "syntax", folder: "engine/syntax", edges: &["proto", "types"] },
     Crate { name: "tree", folder: "engine/tree", edges: &["proto", "types"] },
@@ -196,7 +198,7 @@ const CONFINED: &[(&str, &[&str])] = &[
     ("tonic", &["proto"]),
     ("prost", &["proto"]),
     ("pgwire", &["frontend"]),
-    ("parquet", &["storage", "tools"]),
+    ("parquet", &["encodings", "storage", "tools"]),
 ];
 
 /// Widely used crates that some of ours must do without.
@@ -223,6 +225,8 @@ pub fn crate_edges(tree: &Tree) -> Vec<String> {
 /// These depend on DataFusion neither directly nor through a crate of ours, and nor do their tests.
 const WITHOUT_DATAFUSION: &[&str] = &[
     "proto",
+    "vfs",
+    "encodings",
     "storage",
     "types",
     "syntax",

@@ -13,7 +13,7 @@ const HOMES: &[Home] = &[
     Home { words: &["rand::", "thread_rng", "Uuid::new_v4"], homes: &["proto/src/env.rs"] },
     Home {
         words: &["std::fs", "File::open", "File::create", "OpenOptions", "tokio::fs"],
-        homes: &["storage/src/vfs", "coordinator/bin/", "coordinator/tools/", "engine/resources/src/spill.rs"],
+        homes: &["storage/vfs/", "coordinator/bin/", "coordinator/tools/", "engine/resources/src/spill.rs"],
     },
     Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/src/wire/"] },
     Home { words: &["PostgreSqlDialect", "Tokenizer::new", "Parser::parse_sql"], homes: &["engine/syntax/src/"] },

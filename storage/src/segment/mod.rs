@@ -7,7 +7,7 @@
 //!   do not even read the column when the whole segment is older,
 //! - each Arrow field keeps its `PARQUET:field_id`; columns are found by it, never by name. `columns` tells how columns
 //!   whose stored type differs (floats as decimals, intervals as bytes) say so,
-//! - `packed_column` writes integers in Parquet's own packing, at widths that zstd compresses best,
+//! - `encodings` writes integers in Parquet's own packing, at widths that zstd compresses best,
 //! - texts that repeat lie in one dictionary for each row group, all others plainly, page by page,
 //! - text columns of many values that rows are not sorted by have bloom filters,
 //! - `series` puts a directory of the series between row groups and page index,
@@ -17,11 +17,7 @@
 
 mod blocks;
 mod columns;
-mod hybrid;
 mod matching;
-mod packed;
-mod packed_column;
-mod page;
 mod pages;
 mod prune;
 mod read;
@@ -35,6 +31,7 @@ mod texts;
 mod write;
 
 pub(crate) use columns::{comparable, storable};
+pub(crate) use encodings::PAGE_ROWS;
 pub(crate) use matching::matches;
 pub(crate) use prune::Selection;
 pub(crate) use read::{SegmentScan, last_rows, selected, tells_last};
@@ -68,7 +65,6 @@ use std::sync::{Arc, OnceLock, Weak};
 pub(crate) const ROW_GROUP_ROWS: usize = 256 << 10;
 /// Rows that go through memory at once when a whole segment is read.
 pub(crate) const READ_ROWS: usize = 64 << 10;
-pub(crate) const PAGE_ROWS: usize = 8 << 10;
 /// What a byte of metadata or directory becomes in memory, roughly.
 const DECODED_FACTOR: u64 = 4;
 pub(crate) const SEQ_COLUMN: &str = "__seq";

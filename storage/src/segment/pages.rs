@@ -5,15 +5,15 @@
 use super::OpenSegment;
 use super::blocks::BlockReader;
 use super::columns::{Stored, restore, restored_type, unscale};
-use super::hybrid;
 use super::matching::{by_code, matches};
-use super::packed::{self, SLACK_BYTES};
-use super::page::{self, Kind};
 use super::texts::{Page, joined, plain_texts, texts_of};
 use crate::error::{Result, StorageError};
 use arrow::array::{ArrayData, ArrayRef, BooleanArray, BooleanBufferBuilder, make_array};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
 use arrow::datatypes::{ArrowNativeType, DataType, TimeUnit};
+use encodings::hybrid;
+use encodings::packed::{self, SLACK_BYTES};
+use encodings::page::{self, Kind};
 use parquet::basic::{Encoding, Type};
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::reader::ChunkReader;

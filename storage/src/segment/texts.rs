@@ -1,11 +1,11 @@
 //! Texts of a page: themselves, or as places in the dictionary of their row group, from which they are made for the rows that
 //! are wanted only.
 
-use super::hybrid::{self, Run};
 use crate::error::Result;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, DictionaryArray, StringArray, UInt32Array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::{concat, filter, take};
+use encodings::hybrid::{self, Run};
 use parquet::basic::Encoding;
 use std::sync::Arc;
 

@@ -2,7 +2,6 @@
 
 use super::blocks::BlockWriter;
 use super::columns::{set_properties, store, told_schema};
-use super::packed_column::{ColumnPacker, packable};
 use super::slices::{Sliced, slice};
 use super::sort::sorted_rows;
 use super::{PAGE_ROWS, ROW_GROUP_ROWS, SEQ_COLUMN, SegmentRecord, file_name, parquet_error, series};
@@ -11,6 +10,7 @@ use crate::vfs::Vfs;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch, UInt32Array};
 use arrow::compute::{concat, max, min, take};
 use arrow::datatypes::{DataType, Field, Schema};
+use encodings::packed_column::{ColumnPacker, packable};
 use parquet::arrow::arrow_writer::{ArrowRowGroupWriterFactory, ArrowWriterOptions, compute_leaves};
 use parquet::arrow::{ARROW_SCHEMA_META_KEY, ArrowWriter, encode_arrow_schema};
 use parquet::basic::{Compression, Encoding, ZstdLevel};

@@ -3,7 +3,7 @@
 use super::Fault;
 use super::SimVfs;
 use super::disk::{Change, Disk, Inode, split};
-use crate::vfs::{DirLock, Vfs, VfsFile};
+use crate::{DirLock, Vfs, VfsFile};
 use parking_lot::Mutex;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -17,7 +17,7 @@ const DEPTH_MAX: usize = 8;
 
 /// What a page holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Kind {
+pub enum Kind {
     Dictionary { values: usize },
     Data { rows: usize, nulls: usize, encoding: Encoding, levels: usize },
 }
@@ -38,7 +38,7 @@ type Fields = [Option<i64>; 9];
 ///
 /// # Errors
 /// What is wrong with it.
-pub(super) fn read(bytes: &[u8], compression: Compression) -> Decoded<(Kind, Vec<u8>)> {
+pub fn read(bytes: &[u8], compression: Compression) -> Decoded<(Kind, Vec<u8>)> {
     let mut input = Thrift(bytes);
     let header = input.header()?;
     let size = |size: i64| usize::try_from(size).map_err(|_| "a page of a negative size".to_owned());

@@ -5,7 +5,7 @@
 //! varint n, odd:  n / 2 groups of eight values, packed
 //! ```
 
-use super::packed::put_varint;
+use crate::packed::put_varint;
 use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
 
@@ -15,7 +15,7 @@ const RUN_BYTES_MIN: usize = 4;
 const VALUES_MAX: usize = 1 << 24;
 
 /// A stretch of values.
-pub(super) enum Run<'a> {
+pub enum Run<'a> {
     Repeated {
         value: u32,
         count: usize,
@@ -31,7 +31,8 @@ pub(super) enum Run<'a> {
 ///
 /// # Errors
 /// What is wrong with the bytes.
-pub(super) fn decode(
+#[inline]
+pub fn decode(
     mut bytes: &[u8],
     width: usize,
     count: usize,
@@ -71,7 +72,8 @@ pub(super) fn decode(
 }
 
 /// The value at a place among packed ones.
-pub(super) fn packed_value(bytes: &[u8], width: usize, at: usize) -> u32 {
+#[inline]
+pub fn packed_value(bytes: &[u8], width: usize, at: usize) -> u32 {
     let bit = at * width;
     let last = bytes.len().min(bit / 8 + 5);
     let word = bytes[bit / 8..last].iter().rev().fold(0u64, |word, byte| word << 8 | u64::from(*byte));
@@ -79,7 +81,7 @@ pub(super) fn packed_value(bytes: &[u8], width: usize, at: usize) -> u32 {
 }
 
 /// Fills `out` with the values of a width that `bytes` begin with. Quickest when eight more bytes follow them.
-pub(super) fn unpack(bytes: &[u8], width: usize, out: &mut [u32]) {
+pub fn unpack(bytes: &[u8], width: usize, out: &mut [u32]) {
     macro_rules! by_width {
         ($($width:literal)*) => {
             match width {
@@ -110,7 +112,7 @@ fn unpack_groups<const WIDTH: usize>(bytes: &[u8], out: &mut [u32]) -> usize {
 }
 
 /// Definition levels of a column that may be NULL and has no other levels: which values are there.
-pub(super) fn decode_validity(bytes: &[u8], count: usize) -> Result<BooleanBuffer, String> {
+pub fn decode_validity(bytes: &[u8], count: usize) -> Result<BooleanBuffer, String> {
     let mut valid = BooleanBufferBuilder::new(count);
     decode(bytes, 1, count, |run| {
         match run {
@@ -123,7 +125,7 @@ pub(super) fn decode_validity(bytes: &[u8], count: usize) -> Result<BooleanBuffe
 }
 
 /// The inverse of `decode_validity`.
-pub(super) fn encode_validity(valid: &BooleanBuffer, out: &mut Vec<u8>) {
+pub fn encode_validity(valid: &BooleanBuffer, out: &mut Vec<u8>) {
     let packed = valid.sliced();
     let bytes = &packed.as_slice()[..valid.len().div_ceil(8)];
     let mut at = 0;

@@ -1,9 +1,9 @@
 //! A column of integers as the pages of one row group, ready to be spliced into a Parquet file: what the parquet crate
 //! would write, but packed as `packed` chooses and compressed for symbols instead of repetitions.
 
-use super::PAGE_ROWS;
-use super::hybrid::encode_validity;
-use super::packed::{Packing, encode};
+use crate::PAGE_ROWS;
+use crate::hybrid::encode_validity;
+use crate::packed::{Packing, encode};
 use arrow::array::{Array, ArrayRef};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::DataType;
@@ -27,7 +27,7 @@ const HASH_LOG_SYMBOLS: u32 = 6;
 const HASH_LOG_REPETITIONS: u32 = 13;
 
 /// Packs columns one after another, with the same compressors.
-pub(super) struct ColumnPacker {
+pub struct ColumnPacker {
     symbols: Compressor<'static>,
     repetitions: Compressor<'static>,
 }
@@ -46,7 +46,7 @@ const MANNERS: [Manner; 3] = [
 ];
 
 /// Whether a column of the stored type can be packed.
-pub(super) fn packable(data_type: &DataType) -> bool {
+pub fn packable(data_type: &DataType) -> bool {
     use DataType::*;
     match data_type {
         Int8 | Int16 | Int32 | Int64 | Date32 | Time64(_) | Timestamp(..) => true,
@@ -69,7 +69,7 @@ struct Pages {
 impl ColumnPacker {
     /// # Errors
     /// When there is no memory for it.
-    pub(super) fn new() -> io::Result<ColumnPacker> {
+    pub fn new() -> io::Result<ColumnPacker> {
         let compressor = |hash_log| -> io::Result<Compressor<'static>> {
             let mut compressor = Compressor::new(1)?;
             compressor.set_parameter(CParameter::Strategy(Strategy::ZSTD_fast))?;
@@ -81,11 +81,7 @@ impl ColumnPacker {
     }
 
     /// The rows of one row group.
-    pub(super) fn column(
-        &mut self,
-        description: &ColumnDescPtr,
-        array: &ArrayRef,
-    ) -> Result<(Bytes, ColumnCloseResult)> {
+    pub fn column(&mut self, description: &ColumnDescPtr, array: &ArrayRef) -> Result<(Bytes, ColumnCloseResult)> {
         let narrow = description.physical_type() == Type::INT32;
         let mut pages = Pages {
             bytes: Vec::new(),

@@ -10,7 +10,7 @@
 //! close to the entropy (TSBS: 0.32 bytes for a metric instead of 0.41). Which one is better is tried per column.
 
 /// A page ends in so many bytes that are not part of it, so that it can be read in whole words.
-pub(super) const SLACK_BYTES: usize = 16;
+pub const SLACK_BYTES: usize = 16;
 const MINI_BLOCKS: usize = 4;
 /// Values of a mini-block; short pages take the shorter, not to be mostly padding.
 const MINI_LONG: usize = 256;
@@ -19,13 +19,13 @@ const MINI_SHORT: usize = 32;
 const VALUES_MAX: u64 = 1 << 24;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Packing {
+pub enum Packing {
     Bits,
     Bytes,
 }
 
 /// Appends the values. `narrow`: they are 32 bits wide, and so are their differences.
-pub(super) fn encode(values: &[i64], narrow: bool, packing: Packing, out: &mut Vec<u8>) {
+pub fn encode(values: &[i64], narrow: bool, packing: Packing, out: &mut Vec<u8>) {
     let mini = if values.len() > MINI_LONG * MINI_BLOCKS { MINI_LONG } else { MINI_SHORT };
     put_varint(out, (mini * MINI_BLOCKS) as u64);
     put_varint(out, MINI_BLOCKS as u64);
@@ -96,7 +96,7 @@ fn pack(values: impl Iterator<Item = u64>, width: usize, count: usize, out: &mut
 ///
 /// # Errors
 /// What is wrong with the bytes.
-pub(super) fn decode<T: Copy + Default>(padded: &[u8], value: impl Fn(i64) -> T + Copy) -> Result<Vec<T>, String> {
+pub fn decode<T: Copy + Default>(padded: &[u8], value: impl Fn(i64) -> T + Copy) -> Result<Vec<T>, String> {
     let mut input = Input { padded, at: 0 };
     let (block, minis) = (input.varint()?, input.varint()?);
     let (count, first) = (input.varint()?, unzigzag(input.varint()?));
@@ -213,7 +213,7 @@ impl<'a> Input<'a> {
             }
             1..=31 if values <= MINI_LONG => {
                 let mut above = [0; MINI_LONG];
-                super::hybrid::unpack(&self.padded[start..], width, &mut above[..values]);
+                crate::hybrid::unpack(&self.padded[start..], width, &mut above[..values]);
                 sum.add_up(above.iter().map(|above| u64::from(*above)), out)
             }
             1..=57 => {
@@ -238,7 +238,7 @@ impl<'a> Input<'a> {
     }
 }
 
-pub(super) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
+pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);
         value >>= 7;

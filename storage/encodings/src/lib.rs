@@ -1,0 +1,15 @@
+//! The encodings of Parquet's pages that `storage` reads and writes itself, because that is quicker than the parquet crate.
+//!
+//! It turns bytes into values and back. It knows nothing of files, segments or transactions.
+//!
+//! Invariants
+//! - What it writes is plain Parquet, which any reader can decode.
+//! - Malformed bytes give an error, never a panic.
+
+pub mod hybrid;
+pub mod packed;
+pub mod packed_column;
+pub mod page;
+
+/// The rows of a full page.
+pub const PAGE_ROWS: usize = 8 << 10;
