@@ -118,6 +118,14 @@ impl CatalogState {
                 self.note_backup(*id);
                 Ok(())
             }
+            C::ForgetBackup(id) => {
+                Arc::make_mut(&mut self.backups).retain(|other| other != id);
+                Ok(())
+            }
+            C::SetLastBackup(time_us) => {
+                self.last_backup_us = Some(*time_us);
+                Ok(())
+            }
             C::BeginRestore(backup) => self.begin_restore(backup),
             C::ContinueRestore(restorer) => self.check_restorer(*restorer),
             C::EndRestore => self.check_restoring().map(|()| self.restoring = false),

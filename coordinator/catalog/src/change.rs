@@ -332,6 +332,10 @@ pub enum CatalogChange {
     },
     /// The snapshot of this backup is older than this commit.
     NoteBackup(BackupId),
+    /// No later backup needs to build on this one.
+    ForgetBackup(BackupId),
+    /// A backup with all chunks was completed at this time.
+    SetLastBackup(i64),
     /// All definitions become those of a backup, as `CatalogState::fitted` made them.
     BeginRestore(Box<CatalogState>),
     /// Changes nothing, but is refused unless this session's restore is under way. It is part of each later commit of a restore.

@@ -31,6 +31,11 @@ impl CatalogState {
         &self.backups
     }
 
+    /// When the last backup was completed, manual or scheduled. One that left chunks out does not count.
+    pub fn last_backup_us(&self) -> Option<i64> {
+        self.last_backup_us
+    }
+
     pub(super) fn note_backup(&mut self, id: BackupId) {
         let backups = Arc::make_mut(&mut self.backups);
         if backups.len() == BACKUPS_MAX {
@@ -88,7 +93,7 @@ impl CatalogState {
             let error = Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes");
             return Err(error.hint("Add data nodes before the restore."));
         }
-        (backup.restorer, backup.backups) = (Some(restorer), Arc::default());
+        (backup.restorer, backup.backups, backup.last_backup_us) = (Some(restorer), Arc::default(), None);
         let fitting = |factor: u16| factor.max(self.default_replication_factor()).min(nodes.len() as u16);
         backup.replication_factor = Some(fitting(backup.default_replication_factor()));
         // Who might use every node there may use every node here.

@@ -42,6 +42,9 @@ pub struct CatalogState {
     /// The latest backups that were made of this cluster, the oldest first.
     #[serde(default)]
     pub(super) backups: Arc<Vec<BackupId>>,
+    /// When the last backup with all chunks was completed.
+    #[serde(default)]
+    pub(super) last_backup_us: Option<i64>,
     /// When a chunk last lost commits, by `ReplicaChange::Rewind`.
     #[serde(default)]
     pub(super) rewound: CommitSeq,
@@ -170,6 +173,7 @@ impl CatalogState {
             restoring: false,
             restorer: None,
             backups: Arc::default(),
+            last_backup_us: None,
             rewound: CommitSeq::ZERO,
             settings: Arc::default(),
             databases: Arc::new(databases.into_iter().map(|database| (database.name.clone(), database)).collect()),
