@@ -1,6 +1,6 @@
 //! The contract between front ends and SQL: connect, prepare, execute, cancel; and how a client proves who it is: `access`
 //! rules, `scram` passwords, `login` for each call of Flight and HTTP, `audit` who came and went. `input` checks what
-//! clients send, whatever their protocol.
+//! clients send, whatever their protocol, and `statistics` counts their statements.
 //!
 //! A front end knows messages, formats and connections; SQL knows statements, transactions and roles. Neither knows the
 //! other: front ends call [`Connector`] and [`SqlSession`], `session` implements them, and tests put a fake there. So this
@@ -28,6 +28,7 @@ mod outcome;
 pub mod scram;
 mod sql_session;
 mod statement;
+pub mod statistics;
 pub mod tokens;
 
 pub use cancel::Cancels;

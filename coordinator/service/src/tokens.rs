@@ -85,7 +85,8 @@ fn string(text: &str, escapes: bool) -> usize {
     text.len()
 }
 
-fn comment(text: &str) -> usize {
+/// The length of the block comment at the beginning.
+pub(crate) fn comment(text: &str) -> usize {
     let (mut depth, mut at) = (0, 0);
     while at < text.len() {
         match &text.as_bytes()[at..] {

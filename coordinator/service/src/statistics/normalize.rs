@@ -1,0 +1,260 @@
+//! Statements without their constants. Two statements count as the same if they differ only in constants, white space,
+//! comments and the case of unquoted words.
+//!
+//! Every execution passes here, so this is one scan of the bytes that allocates nothing. The result is only shown to
+//! people, and never parsed. Unlike PostgreSQL, it cannot tell which table a name means.
+
+use crate::tokens::comment;
+use std::fmt::Write;
+use std::ops::Range;
+
+/// Statements that agree in so many tokens count as the same. This bounds the cost of a long VALUES list.
+const TOKENS_MAX: usize = 4096;
+const TEXT_BYTES_MAX: usize = 4096;
+const FNV_OFFSET: u64 = 0xcbf2_9ce4_8422_2325;
+const FNV_PRIME: u64 = 0x0100_0000_01b3;
+
+/// In statements that begin with these, NULL, TRUE and FALSE are values and not options.
+const WITH_VALUES: &[&str] = &["select", "insert", "update", "delete", "merge", "with", "values", "call", "prepare"];
+/// A minus after one of these is a sign.
+const BEFORE_SIGN: &[&str] = &["select", "where", "and", "or", "between", "when", "then", "else", "limit", "to"];
+const TYPES_WITH_MODIFIERS: &[&str] =
+    &["numeric", "decimal", "varchar", "varying", "char", "character", "bit", "time", "timestamp", "timestamptz"];
+
+/// Identifies the normalized statement. It is never 0, and does not depend on the process.
+pub fn query_id(sql: &str) -> i64 {
+    let add = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME);
+    let hash = tokens(sql).fold(FNV_OFFSET, |hash, (kind, range)| {
+        let (hash, bytes) = (add(hash, kind as u8), &sql.as_bytes()[range]);
+        match kind {
+            Kind::Constant => hash,
+            Kind::Word => bytes.iter().map(u8::to_ascii_lowercase).fold(hash, add),
+            Kind::Parameter | Kind::Name | Kind::Symbol => bytes.iter().copied().fold(hash, add),
+        }
+    });
+    hash.max(1).cast_signed()
+}
+
+/// The text with `$n` for each constant, numbered after the statement's own parameters.
+pub(super) fn normalized(sql: &str) -> String {
+    let parameters = tokens(sql).filter(|(kind, _)| *kind == Kind::Parameter);
+    let highest = parameters.filter_map(|(_, range)| sql[range][1..].parse::<u16>().ok()).max();
+    let (mut text, mut copied, mut number) = (String::new(), 0, u32::from(highest.unwrap_or(0)));
+    for (kind, range) in tokens(sql) {
+        if kind == Kind::Constant {
+            number += 1;
+            let _ = write!(text, "{}${number}", &sql[copied..range.start]);
+        } else {
+            text.push_str(&sql[copied..range.end]);
+        }
+        copied = range.end;
+    }
+    text[..text.floor_char_boundary(TEXT_BYTES_MAX)].trim().to_owned()
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Constant,
+    Parameter,
+    Word,
+    /// A quoted identifier, the position of a column, or a type modifier.
+    Name,
+    Symbol,
+}
+
+fn tokens(sql: &str) -> impl Iterator<Item = (Kind, Range<usize>)> {
+    let last = (Kind::Symbol, "");
+    Scanner { sql, at: 0, first: "", last, depth: 0, positions_depth: None, in_modifiers: false }.take(TOKENS_MAX)
+}
+
+struct Scanner<'a> {
+    sql: &'a str,
+    at: usize,
+    /// The statement's first word.
+    first: &'a str,
+    last: (Kind, &'a str),
+    /// Of parentheses and brackets.
+    depth: i32,
+    /// The depth of the open GROUP BY or ORDER BY list.
+    positions_depth: Option<i32>,
+    in_modifiers: bool,
+}
+
+impl Iterator for Scanner<'_> {
+    type Item = (Kind, Range<usize>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let sql = self.sql;
+        let start = self.at + blanks(&sql[self.at..]);
+        let (kind, length) = self.token(&sql[start..])?;
+        self.at = start + length;
+        let text = &sql[start..self.at];
+        match text {
+            "(" | "[" => {
+                self.depth += 1;
+                self.in_modifiers = text == "(" && is_one_of(self.last.1, TYPES_WITH_MODIFIERS);
+            }
+            ")" | "]" => {
+                self.positions_depth = self.positions_depth.filter(|depth| *depth < self.depth);
+                self.depth -= 1;
+                self.in_modifiers = false;
+            }
+            _ if kind != Kind::Word => {}
+            _ if self.first.is_empty() => self.first = text,
+            _ if is_one_of(text, &["by"]) && is_one_of(self.last.1, &["group", "order"]) => {
+                self.positions_depth = Some(self.depth);
+            }
+            _ if is_one_of(text, &["select", "returning"]) => self.positions_depth = None,
+            _ => {}
+        }
+        self.last = (kind, text);
+        Some((kind, start..self.at))
+    }
+}
+
+impl Scanner<'_> {
+    /// The kind and the length of the token that `rest` begins with.
+    fn token(&self, rest: &str) -> Option<(Kind, usize)> {
+        let bytes = rest.as_bytes();
+        Some(match bytes {
+            [] | [b';'] => return None,
+            [b'\'', ..] => (Kind::Constant, string(rest, 1, false)),
+            [b'e' | b'E', b'\'', ..] => (Kind::Constant, string(rest, 2, true)),
+            [b'b' | b'B' | b'x' | b'X' | b'n' | b'N', b'\'', ..] => (Kind::Constant, string(rest, 2, false)),
+            [b'u' | b'U', b'&', b'\'', ..] => (Kind::Constant, string(rest, 3, false)),
+            [b'"', ..] => (Kind::Name, rest[1..].find('"').map_or(rest.len(), |end| end + 2)),
+            [b'$', b'0'..=b'9', ..] => (Kind::Parameter, run(bytes, 1, |byte| byte.is_ascii_digit())),
+            [b'$', ..] => dollar_string(rest).map_or((Kind::Symbol, 1), |length| (Kind::Constant, length)),
+            [b'-', b'0'..=b'9' | b'.', ..] if self.expects_operand() => (Kind::Constant, number(bytes, 1)),
+            [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => {
+                let length = number(bytes, 0);
+                (
+                    if self.in_modifiers || self.is_position(&rest[length..]) { Kind::Name } else { Kind::Constant },
+                    length,
+                )
+            }
+            [first, ..] if is_in_word(*first) => {
+                let length = run(bytes, 1, |byte| is_in_word(byte) || byte == b'$');
+                let is_value = is_one_of(&rest[..length], &["null", "true", "false"])
+                    && is_one_of(self.first, WITH_VALUES)
+                    && !is_one_of(self.last.1, &["is", "not", "as", "."]);
+                (if is_value { Kind::Constant } else { Kind::Word }, length)
+            }
+            _ => (Kind::Symbol, 1),
+        })
+    }
+
+    fn expects_operand(&self) -> bool {
+        match self.last {
+            (Kind::Symbol, symbol) => !matches!(symbol, ")" | "]"),
+            (_, word) => is_one_of(word, BEFORE_SIGN),
+        }
+    }
+
+    /// Whether the number before `after` is a whole item of GROUP BY or ORDER BY.
+    fn is_position(&self, after: &str) -> bool {
+        self.positions_depth == Some(self.depth)
+            && is_one_of(self.last.1, &["by", ","])
+            && after.trim_start().bytes().next().is_none_or(|next| is_in_word(next) || b",);".contains(&next))
+    }
+}
+
+fn is_one_of(word: &str, words: &[&str]) -> bool {
+    words.iter().any(|other| word.eq_ignore_ascii_case(other))
+}
+
+fn is_in_word(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || byte == b'_' || !byte.is_ascii()
+}
+
+/// Where the bytes that `belongs` accepts end, from `start` on.
+fn run(bytes: &[u8], start: usize, belongs: impl Fn(u8) -> bool) -> usize {
+    start + bytes[start..].iter().take_while(|byte| belongs(**byte)).count()
+}
+
+/// The length of the white space and comments at the beginning.
+fn blanks(text: &str) -> usize {
+    let (bytes, mut at) = (text.as_bytes(), 0);
+    loop {
+        at = match &bytes[at..] {
+            [first, ..] if first.is_ascii_whitespace() => at + 1,
+            [b'-', b'-', ..] => run(bytes, at, |byte| !matches!(byte, b'\n' | b'\r')),
+            [b'/', b'*', ..] => at + comment(&text[at..]),
+            _ => return at,
+        };
+    }
+}
+
+fn number(bytes: &[u8], start: usize) -> usize {
+    let end = run(bytes, start, |byte| byte.is_ascii_digit() || byte == b'.');
+    match &bytes[end..] {
+        [b'e' | b'E', b'0'..=b'9' | b'+' | b'-', ..] => run(bytes, end + 2, |byte| byte.is_ascii_digit()),
+        _ => end,
+    }
+}
+
+/// Where the string ends whose content begins at `at`. A doubled quote and a quote on a later line continue it.
+fn string(text: &str, mut at: usize, has_escapes: bool) -> usize {
+    let bytes = text.as_bytes();
+    while let Some(found) = bytes.get(at..).and_then(|rest| memchr::memchr2(b'\'', b'\\', rest)) {
+        at += found + 1;
+        if bytes[at - 1] == b'\\' {
+            at += usize::from(has_escapes);
+            continue;
+        }
+        let next = at + blanks(&text[at..]);
+        if bytes.get(next) != Some(&b'\'') {
+            return at;
+        }
+        at = next + 1;
+    }
+    text.len()
+}
+
+fn dollar_string(text: &str) -> Option<usize> {
+    let tag = text.get(..=run(text.as_bytes(), 1, is_in_word)).filter(|tag| tag.ends_with('$'))?;
+    Some(text[tag.len()..].find(tag).map_or(text.len(), |end| end + 2 * tag.len()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CASES: [(&str, &str); 7] = [
+        ("SELECT a1 -1, -2.5e-3, (a) - .5, $2 FROM t;", "SELECT a1 -$3, $4, (a) - $5, $2 FROM t"),
+        ("SELECT 'it''s', E'\\'é''\\'', '\\', $é$ ' $é$, x'1f', U&'a'", "SELECT $1, $2, $3, $4, $5, $6"),
+        ("SELECT E'a'\n'\\'secret' /* ' */, \"'é\" -- '\n, 'x'", "SELECT $1 /* ' */, \"'é\" -- '\n, $2"),
+        ("SELECT NULL, true WHERE a IS NOT NULL", "SELECT $1, $2 WHERE a IS NOT NULL"),
+        (
+            "SELECT a GROUP BY 1, f(a, 7), 2 ORDER BY 9 * a LIMIT 5",
+            "SELECT a GROUP BY 1, f(a, $1), 2 ORDER BY $2 * a LIMIT $3",
+        ),
+        ("SELECT round(a::numeric(10, 2), 1)", "SELECT round(a::numeric(10, 2), $1)"),
+        ("ALTER ROLE a PASSWORD 'x'", "ALTER ROLE a PASSWORD $1"),
+    ];
+
+    #[test]
+    fn constants_become_parameters() {
+        for (sql, expected) in CASES {
+            assert_eq!(normalized(sql), expected);
+        }
+    }
+
+    #[test]
+    fn a_text_that_is_cut_anywhere_can_be_scanned() {
+        for (sql, _) in CASES {
+            for (at, _) in sql.char_indices() {
+                assert!(!normalized(&sql[..at]).contains("secret"));
+                assert_ne!(query_id(&sql[at..]), 0);
+            }
+        }
+    }
+
+    #[test]
+    fn spelling_and_constants_do_not_change_the_id() {
+        assert_eq!(query_id("SELECT a FROM t WHERE b=-1"), query_id("select A /* x */ from t\nwhere b = 22"));
+        assert_ne!(query_id("SELECT \"a\""), query_id("SELECT \"A\""));
+        assert_ne!(query_id("SELECT a b"), query_id("SELECT ab"));
+        assert_ne!(query_id("SELECT a, b ORDER BY 1"), query_id("SELECT a, b ORDER BY 2"));
+    }
+}
