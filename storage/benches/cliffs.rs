@@ -197,7 +197,7 @@ fn rows(divisor: u64) -> Cliff {
     )
 }
 
-/// Numbers of chunks, and what a store keeps of each. Most stay in the log: the manifest is replaced with every seal.
+/// Numbers of chunks, and what a store keeps of each. Most stay in the log: every seal takes several fsyncs.
 fn chunks(divisor: u64) -> Cliff {
     const PER_TXN: u32 = 500;
     let total = (70_000 / divisor as u32 / PER_TXN + 1) * PER_TXN;

@@ -28,8 +28,8 @@
 //! Choices a successor may wonder about
 //! - Parquet with a `__seq` column, instead of an own format: any tool reads our files, and delta-packed commit numbers
 //!   take almost nothing. Would change: a measurement that decoding is the bottleneck of single-series queries.
-//! - One JSON manifest replaced as a whole: simple to make atomic and to read. Would change: tens of thousands of chunks
-//!   on one node, when a seal rewrites megabytes.
+//! - The manifest and its edits are JSON, which a human can read in need. Would change: millions of segments on one node, when a
+//!   start spends seconds on parsing it.
 //! - Keys are searched in segments by time and value ranges, without an index: rows in time order read nothing. Would
 //!   change: many rows added out of order to a table with a key.
 //! - Rows are removed where they are, by position, instead of by key: the writer pays nothing while rows are read, and

@@ -8,7 +8,7 @@
 //! c4   `prepare` sent to one of several             d3   behind it
 //! c5   all votes are in, nothing is logged          d4   the vote is sent, no more is heard
 //! c6   the decision is proposed, not committed      d5   `commit` has come in
-//! c7   it is committed, nobody is told              d6   before the manifest is renamed
+//! c7   it is committed, nobody is told              d6   before the manifest's witness is renamed
 //! c8   the client is answered                       d7   behind it, before the directory's fsync
 //! c9   `commit` told to one of several              d8   committed, not acknowledged
 //! c10  all have acknowledged, `Done` is not noted   d9   in recovery: log copied; replayed; asked for what is in doubt

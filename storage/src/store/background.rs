@@ -5,6 +5,7 @@ use super::state::{Chunk, State};
 use super::{Core, Store};
 use crate::error::{Result, StorageError};
 use crate::log::Lsn;
+use crate::manifest::Edit;
 use crossbeam::channel::Receiver;
 use proto::ReplicaId;
 use std::collections::HashSet;
@@ -127,7 +128,7 @@ impl Core {
     fn trim_log(&self) -> Result<()> {
         let needed = self.state.lock().log_needed(None).unwrap_or_else(|| self.log.end());
         match needed.0.saturating_sub(self.log.start().0) > self.options.log_segment_bytes_max {
-            true => self.replace_manifest(&mut self.durable.lock(), None, |_| {}),
+            true => self.edit_manifest(&mut self.durable.lock(), None, Edit::default()),
             false => Ok(()),
         }
     }

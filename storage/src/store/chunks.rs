@@ -3,8 +3,9 @@
 use super::Store;
 use crate::deletes;
 use crate::error::{Result, StorageError};
+use crate::manifest::Edit;
 use proto::{ChunkStats, CommitSeq, ReplicaId};
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 
 impl Store {
     /// Sizes of chunks; those that never had rows here are left out. Rows are those that the latest commit left.
@@ -64,19 +65,13 @@ impl Store {
         let core = &self.core;
         core.check()?;
         let mut durable = core.durable.lock();
-        let fresh = chunks.iter().copied().filter(|id| !durable.dropped.contains(*id)).collect::<HashSet<_>>();
+        let fresh = chunks.iter().copied().filter(|id| !durable.dropped.contains(*id)).collect::<BTreeSet<_>>();
         if fresh.is_empty() {
             return Ok(());
         }
+        let edit = Edit { dropped: fresh.iter().copied().collect(), ..Edit::default() };
         // It is done to make room.
-        core.with_reserve(|| {
-            core.replace_manifest(&mut durable, None, |manifest| {
-                fresh.iter().for_each(|id| {
-                    manifest.dropped.insert(*id);
-                    manifest.chunks.remove(id);
-                });
-            })
-        })?;
+        core.with_reserve(|| core.edit_manifest(&mut durable, None, edit.clone()))?;
         let mut files = Vec::new();
         {
             let mut state = core.state.lock();

@@ -12,6 +12,7 @@ use super::state::{Chunk, State};
 use super::{Core, Store};
 use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part, PartDeletes, PartView};
 use crate::error::{Result, SYNC, StorageError};
+use crate::manifest::{ChunkEdit, Edit, Replaced};
 use crate::projection::{Projection, ScanColumn};
 use crate::segment::{self, OpenSegment, READ_ROWS, SEQ, Segment, SegmentRecord, SegmentRows, SegmentScan, Shape};
 use arrow::array::AsArray;
@@ -205,17 +206,17 @@ impl Core {
         };
         self.vfs.sync_dir(&dir).map_err(StorageError::io(SYNC, &dir))?;
         let old = merging.inputs.iter().map(|input| input.record.number).collect::<BTreeSet<_>>();
-        let replaced = self.replace_manifest(&mut durable, None, |manifest| {
-            let chunk = manifest.chunks.get_mut(&id).expect("a chunk with segments is listed");
-            if merging.asked {
-                chunk.layout = merging.layout.clone();
-            }
-            chunk.segments.retain(|record| !old.contains(&record.number));
-            chunk.segments.extend(merged.segment.clone());
-            chunk.deletes = deletes_file.clone();
-            chunk.horizon = chunk.horizon.max(merged.left_out);
-        });
-        if let Err(error) = replaced {
+        let listed = durable.chunks.get(&id).expect("a chunk with segments is listed");
+        let layout = if merging.asked { &merging.layout } else { &listed.layout };
+        let compacted = ChunkEdit {
+            removed: old.iter().copied().collect(),
+            added: merged.segment.iter().cloned().collect(),
+            deletes: Some(Replaced { by: deletes_file.clone() }),
+            horizon: merged.left_out,
+            ..ChunkEdit::new(id, layout.clone())
+        };
+        let edit = Edit { chunks: vec![compacted], ..Edit::default() };
+        if let Err(error) = self.edit_manifest(&mut durable, None, edit) {
             if error.is_disk_full() {
                 deletes_file.iter().for_each(|file| drop(self.vfs.remove(&dir.join(file.file_name(id)))));
             }

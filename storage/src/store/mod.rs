@@ -1,7 +1,7 @@
 //! The store of one node: transactions in, visible rows out. Synchronous; every method may block on the disk.
 //!
 //! ```text
-//! <dir>/LOCK  FORMAT  MANIFEST  log/<start>.log  segments/<chunk>-<number>.parquet  segments/<chunk>-<number>.deletes
+//! <dir>/LOCK  FORMAT  MANIFEST  VERSION-<version>  log/<start>.log  segments/<chunk>-<number>.parquet  segments/<chunk>-<number>.deletes
 //! ```
 //! Invariants
 //! - A committed row is in exactly one place: in a segment when its commit record lies before the chunk's
@@ -26,6 +26,7 @@ mod chunks;
 mod commit;
 mod conflicts;
 mod discard;
+mod listing;
 mod merge;
 mod open;
 mod record;
@@ -46,7 +47,7 @@ pub use scan::{ChunkScan, ScanRequest};
 
 use crate::error::{Result, StorageError};
 use crate::log::{Log, Lsn};
-use crate::manifest::Manifest;
+use crate::manifest::{Edit, ManifestFile};
 use crate::reserve::{RESERVE_BYTES, Reserve};
 use crate::segment::{OpenFiles, OpenSegment, Segment};
 use crate::vfs::{DirLock, Vfs};
@@ -141,7 +142,7 @@ struct Core {
     /// The next free number of a segment or deletes file.
     numbers: AtomicU64,
     /// The manifest on the disk.
-    durable: Mutex<Manifest>,
+    durable: Mutex<ManifestFile>,
     state: Mutex<State>,
     /// Where in the log the youngest commit lies that was not waited for; 0 when there is none.
     unsynced: AtomicU64,
@@ -211,7 +212,7 @@ impl Store {
             }
             None => {}
         }
-        self.core.replace_manifest(&mut durable, None, |manifest| manifest.identity = Some(identity.clone()))?;
+        self.core.edit_manifest(&mut durable, None, Edit { identity: Some(identity.clone()), ..Edit::default() })?;
         self.core.state.lock().identity = Some(identity);
         Ok(())
     }
@@ -230,7 +231,9 @@ impl Store {
             None => self.core.with_reserve(|| {
                 self.core.log.mark()?;
                 // The mark vouches for all before it, and the manifest for the mark.
-                self.core.replace_manifest(&mut self.core.durable.lock(), None, |_| {})
+                let mut durable = self.core.durable.lock();
+                self.core.edit_manifest(&mut durable, None, Edit::default())?;
+                durable.checkpoint()
             }),
         }
     }
@@ -306,52 +309,6 @@ impl Core {
             if fatal(error) {
                 self.poison(error.to_string())
             }
-        })
-    }
-
-    /// Makes a changed manifest durable. `leaving` are the rows that are about to leave the delta: those of the chunk
-    /// whose commit record lies before the position.
-    fn replace_manifest(
-        &self,
-        durable: &mut Manifest,
-        leaving: Option<(ReplicaId, Lsn)>,
-        change: impl FnOnce(&mut Manifest),
-    ) -> Result<()> {
-        let mut manifest = durable.clone();
-        manifest.version += 1;
-        manifest.segment_next = self.numbers.load(Ordering::SeqCst);
-        let (log_end, horizons) = {
-            let state = self.state.lock();
-            manifest.epoch_max = state.epoch_max;
-            manifest.commit_seq_max = state.commit_seq_max;
-            manifest.committed = state.ended.committed();
-            manifest.vacuumed = state.vacuumed;
-            let log_end = self.log.end();
-            manifest.log_needed = state.log_needed(leaving).unwrap_or(log_end).min(log_end);
-            manifest.log_end = log_end;
-            (log_end, state.chunks.iter().map(|(id, chunk)| (*id, chunk.horizon)).collect::<Vec<_>>())
-        };
-        change(&mut manifest);
-        for (id, horizon) in horizons {
-            manifest.chunks.entry(id).and_modify(|chunk| chunk.horizon = chunk.horizon.max(horizon));
-        }
-        manifest.exact_horizons = true;
-        // The manifest names positions of the log. Were the log's unsynced tail lost in a power cut, later records would
-        // come to lie before them, and be taken for sealed.
-        self.sync_log(log_end)?;
-        match manifest.save(self.vfs.as_ref(), &self.dir) {
-            Ok(()) => *durable = manifest,
-            Err(error) => {
-                if !error.is_disk_full() {
-                    self.poison(error.to_string());
-                }
-                return Err(error);
-            }
-        }
-        // Not the disk's own error: the manifest is durable, so nobody may take back the files it lists.
-        self.log.truncate_before(durable.log_needed).map_err(|error| {
-            self.poison(error.to_string());
-            StorageError::Poisoned(error.to_string())
         })
     }
 

@@ -10,7 +10,7 @@ use crate::delta::DeltaRows;
 use crate::error::{Result, SYNC, StorageError};
 use crate::failpoint;
 use crate::log::{Log, LogOptions, Lsn};
-use crate::manifest::{FORMAT_VERSION, FORMAT_VERSION_MIN, Manifest};
+use crate::manifest::{FORMAT_VERSION, FORMAT_VERSION_MIN, Manifest, ManifestFile, Stored};
 use crate::reserve::Reserve;
 use crate::segment::{OpenFiles, Segment};
 use crate::vfs::{DirLock, Vfs, read_all};
@@ -37,7 +37,7 @@ pub(super) fn open(
 ) -> Result<Store> {
     vfs.create_dir(dir).map_err(StorageError::io("create", dir))?;
     let lock = lock(vfs.as_ref(), dir)?;
-    let manifest = load_or_make(vfs.as_ref(), rng, dir)?;
+    let manifest = ManifestFile::open(Arc::clone(&vfs), dir, load_or_make(vfs.as_ref(), rng, dir)?)?;
     let segments_dir = dir.join(SEGMENTS_DIR);
     let there = vfs.list(&segments_dir).map_err(StorageError::io("list", &segments_dir))?;
     let there = there.into_iter().collect::<HashSet<_>>();
@@ -98,9 +98,9 @@ fn lock(vfs: &dyn Vfs, dir: &Path) -> Result<Box<dyn DirLock>> {
 }
 
 /// A directory without a manifest is new, unless it has a log: that is made only after the manifest.
-fn load_or_make(vfs: &dyn Vfs, rng: &dyn Rng, dir: &Path) -> Result<Manifest> {
+fn load_or_make(vfs: &dyn Vfs, rng: &dyn Rng, dir: &Path) -> Result<Stored> {
     let format = dir.join(FORMAT_FILE);
-    if let Some(manifest) = Manifest::load(vfs, dir)? {
+    if let Some(stored) = Stored::read(vfs, dir)? {
         let file = vfs.open(&format).map_err(StorageError::io("open", &format))?;
         let bytes = read_all(file.as_ref()).map_err(StorageError::io("read", &format))?;
         let text = String::from_utf8_lossy(&bytes);
@@ -118,7 +118,7 @@ fn load_or_make(vfs: &dyn Vfs, rng: &dyn Rng, dir: &Path) -> Result<Manifest> {
             vfs.rename(&new, &format).map_err(StorageError::io("rename", &new))?;
             vfs.sync_dir(dir).map_err(StorageError::io(SYNC, dir))?;
         }
-        return Ok(manifest);
+        return Ok(stored);
     }
     let (log, segments) = (dir.join(LOG_DIR), dir.join(SEGMENTS_DIR));
     vfs.create_dir(&log).map_err(StorageError::io("create", &log))?;
@@ -132,9 +132,7 @@ fn load_or_make(vfs: &dyn Vfs, rng: &dyn Rng, dir: &Path) -> Result<Manifest> {
         vfs.remove(&format).map_err(StorageError::io("remove", &format))?;
     }
     write_format(vfs, &format)?;
-    let manifest = Manifest::new(rng.next_u64());
-    manifest.save(vfs, dir)?;
-    Ok(manifest)
+    Manifest::new(rng.next_u64()).save(vfs, dir)
 }
 
 fn write_format(vfs: &dyn Vfs, path: &Path) -> Result<()> {

@@ -12,10 +12,10 @@ use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part};
 use crate::delta::DeltaBlock;
 use crate::error::{Result, SYNC, StorageError};
 use crate::log::Lsn;
-use crate::manifest::ChunkRecord;
+use crate::manifest::{ChunkEdit, Edit, Replaced};
 use crate::segment::{self, Segment, SegmentRecord, SegmentRows, Shape};
 use proto::metrics::METRICS;
-use proto::{ChunkLayout, CommitSeq, ReplicaId};
+use proto::{ChunkLayout, ReplicaId};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -155,25 +155,14 @@ impl Core {
             self.remove_written(&written);
             return Ok(false);
         }
-        let replaced = self.replace_manifest(&mut durable, Some((id, before)), |manifest| {
-            let layout = sealing.layout.clone();
-            let empty = ChunkRecord {
-                layout,
-                sealed_before: before,
-                segments: Vec::new(),
-                deletes: None,
-                horizon: CommitSeq::ZERO,
-                caught_up: CommitSeq::ZERO,
-            };
-            let chunk = manifest.chunks.entry(id).or_insert(empty);
-            chunk.layout = sealing.layout.clone();
-            chunk.sealed_before = before;
-            chunk.segments.extend(written.segments.iter().cloned());
-            if sealing.deletes_due {
-                chunk.deletes = written.deletes_file.clone();
-            }
-        });
-        if let Err(error) = replaced {
+        let sealed = ChunkEdit {
+            sealed_before: Some(before),
+            added: written.segments.clone(),
+            deletes: sealing.deletes_due.then(|| Replaced { by: written.deletes_file.clone() }),
+            ..ChunkEdit::new(id, sealing.layout.clone())
+        };
+        let edit = Edit { chunks: vec![sealed], ..Edit::default() };
+        if let Err(error) = self.edit_manifest(&mut durable, Some((id, before)), edit) {
             if error.is_disk_full() {
                 self.remove_written(&written);
             }

@@ -1,4 +1,4 @@
-//! Taking an export in. Frames become segments that nobody lists; at the end one replacement of the manifest lists them all,
+//! Taking an export in. Frames become segments that nobody lists; at the end one edit of the manifest lists them all,
 //! with the removals and how far the replica has caught up. So a crash leaves what was before or what came after.
 //!
 //! Invariants
@@ -10,7 +10,7 @@ use super::identity::{self, Group};
 use crate::deletes::{self, ChunkDeletes, Part, PartDeletes};
 use crate::delta::bounds;
 use crate::error::{Result, SYNC, StorageError};
-use crate::manifest::ChunkRecord;
+use crate::manifest::{ChunkRecord, Edit};
 use crate::segment::{self, OpenSegment, Segment, SegmentRecord, SegmentRows, Shape, comparable};
 use crate::store::state::{Chunk, Phase, State};
 use crate::store::{Core, Store};
@@ -296,8 +296,8 @@ impl Import {
         let record = ChunkRecord { layout, sealed_before, segments, deletes, horizon, caught_up };
         let former = durable.chunks.get(&id).into_iter().flat_map(|former| former.file_names(id));
         let former = former.filter(|name| record.file_names(id).all(|kept| kept != *name)).collect::<Vec<_>>();
-        let listing = |manifest: &mut crate::manifest::Manifest| drop(manifest.chunks.insert(id, record.clone()));
-        if let Err(error) = core.replace_manifest(&mut durable, Some((id, sealed_before)), listing) {
+        let listing = Edit { imported: vec![(id, record.clone())], ..Edit::default() };
+        if let Err(error) = core.edit_manifest(&mut durable, Some((id, sealed_before)), listing) {
             // After any other failure the manifest on the disk may list the new files.
             self.unlisted.retain(|_| error.is_disk_full());
             return Err(error);

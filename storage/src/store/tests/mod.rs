@@ -17,6 +17,7 @@ mod short_series;
 mod transactions;
 
 use super::*;
+use crate::manifest::Manifest;
 use crate::projection::ScanColumn;
 use crate::vfs::SimVfs;
 use arrow::array::{Array, AsArray, Float64Array, Int64Array, RecordBatch, StringArray, TimestampMicrosecondArray};

@@ -257,14 +257,14 @@ fn other_formats_are_refused_by_name_and_the_last_one_is_left_behind() {
     let vfs = SimVfs::new(1);
     drop(open(&vfs));
     let format = Path::new(DIR).join("FORMAT");
-    for other in ["1", "5"] {
+    for other in ["1", "6"] {
         vfs.set_contents(&format, format!("seriatim storage {other}\n").as_bytes());
         let error = try_open(&vfs).err().unwrap();
-        assert!(matches!(&error, StorageError::Format { found, expected: 4, .. } if found == other), "{error}");
+        assert!(matches!(&error, StorageError::Format { found, expected: 5, .. } if found == other), "{error}");
     }
     vfs.set_contents(&format, b"seriatim storage 3\n");
     drop(open(&vfs));
-    assert_eq!(read_all(vfs.open(&format).unwrap().as_ref()).unwrap(), b"seriatim storage 4\n");
+    assert_eq!(read_all(vfs.open(&format).unwrap().as_ref()).unwrap(), b"seriatim storage 5\n");
 }
 
 /// Such a chunk kept the log of the whole node: it was pinned again before each pin ended.

@@ -119,13 +119,15 @@ fn left(acknowledged: &[u64]) -> usize {
     acknowledged.iter().filter(|number| !removed(number)).count() * 40
 }
 
-/// All files of the directory but the lock.
+/// All files of the directory whose contents matter.
 fn files(vfs: &SimVfs) -> Vec<PathBuf> {
     let dirs = [DIR.to_owned(), format!("{DIR}/{LOG_DIR}"), format!("{DIR}/{SEGMENTS_DIR}")];
     let files = dirs
         .iter()
         .flat_map(|dir| vfs.list(Path::new(dir)).unwrap().into_iter().map(move |name| Path::new(dir).join(name)));
-    files.filter(|path| !path.ends_with("LOCK") && !path.ends_with("RESERVE")).collect()
+    files
+        .filter(|path| !path.ends_with("LOCK") && !path.ends_with("RESERVE") && !name(path).starts_with("VERSION"))
+        .collect()
 }
 
 fn kind(path: &Path) -> &'static str {
