@@ -17,6 +17,7 @@
 //! A read is one `DataNode::execute` per node, whose stream the caller may drop at any time; of a join whose rows go from
 //! node to node, some of these publish rows, and other nodes take them by `Publisher::fetch`.
 
+pub mod budget;
 pub mod data_node;
 pub mod env;
 pub mod error;
