@@ -49,6 +49,7 @@ pub mod floats;
 mod frame_aggregate;
 mod frame_queue;
 pub mod gapfill;
+pub mod greatest;
 pub mod hash;
 mod histogram;
 pub mod hyperfunctions;

@@ -93,6 +93,7 @@ impl Registry {
             enumeration::functions(),
             first_of_group::functions(),
             gapfill::functions(),
+            super::greatest::functions(),
             super::hash::functions(),
             crate::hyperfunctions::scalars(),
             as_of::functions(),

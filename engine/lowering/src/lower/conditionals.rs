@@ -7,6 +7,7 @@ use super::value::Value;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::Expr;
 use datafusion::logical_expr::expr::Case;
+use functions::greatest;
 use functions::scalar::raise;
 use proto::Error;
 use types::PgType;
@@ -18,8 +19,13 @@ pub(super) fn coalesce(args: Vec<Value>, ty: &PgType, context: &Context) -> Resu
 /// `name` is `greatest` or `least`.
 pub(super) fn extreme(name: &str, args: Vec<Value>, ty: &PgType, context: &Context) -> Result<Value> {
     let values = alike(args, ty)?;
-    // Keys tell only which of these numbers are equal, and either of two equal ones may be the result.
     if matches!(ty, PgType::Numeric(_) | PgType::Float4 | PgType::Float8) {
+        // Equal decimals of one scale are the same.
+        let name = match name {
+            _ if !greatest::takes(values[0].data_type()) => name,
+            "greatest" => greatest::GREATEST,
+            _ => greatest::LEAST,
+        };
         return registered(name, values, ty, context);
     }
     let keys = comparable(values.clone(), ty, true)?;
