@@ -128,7 +128,7 @@ pub async fn materialized_view(
     };
     let options = continuous::Options::parse(options)?;
     if !create.materialized {
-        let error = Error::new(SqlState::new("XX000"), "cannot create continuous aggregate with CREATE VIEW");
+        let error = Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot create continuous aggregate with CREATE VIEW");
         return Err(error.hint("Use CREATE MATERIALIZED VIEW to create a continuous aggregate."));
     }
     match options.continuous {
