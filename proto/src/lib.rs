@@ -22,6 +22,7 @@ pub mod data_node;
 pub mod env;
 pub mod error;
 pub mod flight;
+pub mod footprint;
 pub mod ids;
 pub mod ipc;
 pub mod metrics;

@@ -13,7 +13,13 @@ const HOMES: &[Home] = &[
     Home { words: &["rand::", "thread_rng", "Uuid::new_v4"], homes: &["proto/src/env.rs"] },
     Home {
         words: &["std::fs", "File::open", "File::create", "OpenOptions", "tokio::fs"],
-        homes: &["storage/vfs/", "coordinator/bin/", "coordinator/tools/", "engine/resources/src/spill.rs"],
+        homes: &[
+            "storage/vfs/",
+            "coordinator/bin/",
+            "coordinator/tools/",
+            "engine/resources/src/spill.rs",
+            "engine/resources/src/spool/file.rs",
+        ],
     },
     Home { words: &["tonic::", "prost::", "arrow_flight::"], homes: &["proto/src/wire/"] },
     Home { words: &["PostgreSqlDialect", "Tokenizer::new", "Parser::parse_sql"], homes: &["engine/syntax/src/"] },

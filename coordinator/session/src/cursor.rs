@@ -230,9 +230,7 @@ impl Cursors {
             }
             let (memory, mut rows) = (memory(), Vec::new());
             while let Some(batch) = cursor.stream.next().await {
-                let batch = batch?;
-                memory.grow(batch.get_array_memory_size())?;
-                rows.push(batch);
+                rows.push(memory.hold(&batch?)?);
             }
             // The memory is taken as long as there are rows in it.
             let rows = futures::stream::iter(rows).map(move |batch| {

@@ -67,7 +67,7 @@ impl Scroll {
         while !self.ended && self.count < count {
             match self.stream.next().await.transpose()? {
                 Some(batch) => {
-                    self.memory.grow(batch.get_array_memory_size())?;
+                    let batch = self.memory.hold(&batch)?;
                     self.count += batch.num_rows() as u64;
                     self.read.push(batch);
                 }

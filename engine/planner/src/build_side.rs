@@ -5,7 +5,7 @@
 //! As an operator it yields its input's rows, in one partition. Whoever else wants the rows awaits [`CollectedExec::head`];
 //! whoever only wants to learn them, and must not start the work, [`Collected::seen`].
 
-use arrow::array::{Array, RecordBatch};
+use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{DataFusionError, Result, Statistics};
@@ -24,6 +24,7 @@ use futures::future::{BoxFuture, Shared, WeakShared};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use proto::Error;
+use resources::bytes_of;
 use std::fmt;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -160,7 +161,7 @@ impl Head {
     /// Of rows that are all there are.
     pub fn bytes_count(&self) -> usize {
         match &self.seen {
-            Seen::All(rows) => bytes(rows),
+            Seen::All(rows) => bytes_of(rows),
             Seen::TooMany => 0,
         }
     }
@@ -172,7 +173,7 @@ impl Head {
             Seen::All(rows) => Some(rows),
             Seen::TooMany => None,
         };
-        memory.try_grow(in_hand.chain(all).map(bytes).sum())?;
+        memory.try_grow(in_hand.chain(all).map(bytes_of).sum())?;
         Ok(Head { seen, begun: Arc::new(Mutex::new(begun)), _memory: Arc::new(memory) })
     }
 }
@@ -183,17 +184,13 @@ async fn head(input: Arc<dyn ExecutionPlan>, rows_max: usize, context: &Arc<Task
     let (mut batches, mut rows_count, mut bytes_count) = (Vec::new(), 0, 0);
     while let Some(batch) = stream.try_next().await? {
         rows_count += batch.num_rows();
-        bytes_count += bytes(&batch);
+        bytes_count += bytes_of(&batch);
         batches.push(batch);
         if rows_count > rows_max || bytes_count > BYTES_MAX {
             return Head::of(Seen::TooMany, Some(Begun { batches, rest: stream }), context);
         }
     }
     Head::of(Seen::All(concat_batches(&schema, &batches)?), None, context)
-}
-
-fn bytes(batch: &RecordBatch) -> usize {
-    batch.columns().iter().map(|column| column.to_data().get_slice_memory_size().unwrap_or(0)).sum()
 }
 
 impl DisplayAs for CollectedExec {

@@ -1,11 +1,13 @@
 //! The memory of long statements: their syntax trees and their plans. Neither asks before it allocates, so each is estimated
 //! and reserved first. It is a budget of its own, so that long statements and running queries cannot starve each other.
 
-use arrow::array::Array;
+use arrow::array::{Array, RecordBatch};
 use datafusion::common::ScalarValue;
 use datafusion::execution::memory_pool::{GreedyMemoryPool, MemoryConsumer, MemoryPool, MemoryReservation};
 use functions::error::from_datafusion;
+use proto::footprint::{bytes_of, detached};
 use proto::{Error, Result, SqlState};
+use resources::spool::COLUMN_BYTES;
 use std::sync::Arc;
 
 /// With less, a list of 100,000 items would be refused.
@@ -30,6 +32,15 @@ impl Memory {
     /// `OUT_OF_MEMORY` when there is not as much left.
     pub fn grow(&self, bytes: usize) -> Result<()> {
         self.0.try_grow(bytes).map_err(from_datafusion)
+    }
+
+    /// Counts rows, and returns the batch to keep in their place.
+    ///
+    /// # Errors
+    /// As `grow`.
+    pub fn hold(&self, rows: &RecordBatch) -> Result<RecordBatch> {
+        self.grow(bytes_of(rows) + rows.num_columns() * COLUMN_BYTES)?;
+        detached(rows)
     }
 }
 

@@ -3,6 +3,7 @@
 //! `memory` is what all queries of a process share, `unread` counts the rows that wait for their reader, and `spill` says where
 //! the rest goes. `admission` decides who computes next. `cooperative` lets joins be stopped in their middle, and `interrupt` and
 //! `abandon` let planning and loops be. `workers` are the threads that queries run on.
+//! A `spool` keeps the rows that a statement needs later, in memory or on disk.
 //!
 //! It knows no SQL and no tables.
 //!
@@ -16,10 +17,12 @@ pub mod cooperative;
 pub mod interrupt;
 pub mod memory;
 pub mod spill;
+pub mod spool;
 pub mod unread;
 pub mod workers;
 
 pub use admission::{Admission, AdmissionControl};
 pub use spill::Spill;
+pub use spool::Spool;
 pub use unread::{Unread, bytes_of};
 pub use workers::{Task, Workers};

@@ -1,13 +1,15 @@
 //! Rows that were made before anybody took them, as for a cursor that is fetched from now and then, or a client that reads
 //! slowly. They count as memory of queries, and they are few: a query for which nobody asks costs its process about a megabyte.
 
-use arrow::array::{Array, RecordBatch};
+use arrow::array::RecordBatch;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReservation};
 use datafusion::physical_plan::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::TryStreamExt;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
+
+pub use proto::footprint::bytes_of;
 
 /// What may wait in one place. A batch that is larger waits by itself.
 const ROOM_BYTES: usize = 256 << 10;
@@ -48,11 +50,6 @@ impl Unread {
 
 fn units(bytes: usize) -> u32 {
     bytes.min(ROOM_BYTES).div_ceil(UNIT_BYTES) as u32
-}
-
-/// What the rows take, of buffers that may hold others too.
-pub fn bytes_of(batch: &RecordBatch) -> usize {
-    batch.columns().iter().map(|column| column.to_data().get_slice_memory_size().unwrap_or(0)).sum()
 }
 
 #[cfg(test)]

@@ -39,6 +39,7 @@ impl PreparedStatement {
     pub(super) async fn bind(&self, mut rows: BatchStream) -> Result<()> {
         let (mut bound, mut bytes) = (Vec::new(), 0);
         while let Some(batch) = rows.try_next().await? {
+            let batch = proto::footprint::detached(&batch)?;
             bytes += batch.get_array_memory_size();
             if bytes > BOUND_BYTES_MAX {
                 let text = format!("parameters of a query cannot have more than {BOUND_BYTES_MAX} bytes");
@@ -192,6 +193,7 @@ async fn execute(sql_session: &mut dyn SqlSession, sql: &str, bound: &[RecordBat
                 let (mut bytes, may_wait) = (0, only_reads(&tag) && number == last);
                 ran.wrote |= !only_reads(&tag);
                 while let Some(batch) = stream.try_next().await? {
+                    let batch = proto::footprint::detached(&batch)?;
                     bytes += batch.get_array_memory_size();
                     ran.rows_count += batch.num_rows() as u64;
                     ran.head.push(batch);

@@ -210,7 +210,7 @@ async fn answer(outcome: Outcome, outputs: Outputs, memory: Memory, kept_count: 
                 let is_kept = answer.rows_count < kept_count && batch.num_rows() > 0;
                 answer.rows_count += batch.num_rows();
                 if is_kept {
-                    answer.memory.grow(batch.get_array_memory_size())?;
+                    let batch = answer.memory.hold(&batch)?;
                     answer.batches.push(batch);
                 }
             }

@@ -464,7 +464,7 @@ fn bytes_of(value: &ScalarValue) -> usize {
     match value {
         ScalarValue::Utf8(Some(text)) => text.len(),
         ScalarValue::Binary(Some(bytes)) => bytes.len(),
-        ScalarValue::List(list) => list.value(0).get_array_memory_size(),
+        ScalarValue::List(list) => proto::footprint::array_bytes(list.value(0).as_ref()),
         _ => 0,
     }
 }

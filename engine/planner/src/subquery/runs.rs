@@ -90,6 +90,7 @@ impl Runs {
                 let message = "more than one row returned by a subquery used as an expression";
                 return Err(raise(Error::new(SqlState::CARDINALITY_VIOLATION, message)));
             }
+            let batch = proto::footprint::detached(&batch).map_err(raise)?;
             memory.try_grow(batch.get_array_memory_size())?;
             batches.push(batch);
         }

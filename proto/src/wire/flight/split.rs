@@ -1,36 +1,14 @@
 //! Splits the batches of a result into messages by the bytes of their rows. Clients refuse large messages, and equal numbers of
 //! rows do not bound a message when a few rows are much longer than the rest.
 
-use arrow::array::{Array, AsArray, RecordBatch};
+use arrow::array::RecordBatch;
 
 /// Clients take 4 MiB unless they were told otherwise.
 const MESSAGE_BYTES_MAX: usize = 2 << 20;
 
 /// The rows in their order, in slices that each fit into a message. A row that is too long by itself is sent alone.
 pub(super) fn split(batch: RecordBatch) -> Vec<RecordBatch> {
-    let (mut messages, mut pending) = (Vec::new(), vec![batch]);
-    while let Some(rows) = pending.pop() {
-        let bytes = rows.columns().iter().map(|array| bytes_of(array.as_ref())).sum::<usize>();
-        if bytes <= MESSAGE_BYTES_MAX || rows.num_rows() < 2 {
-            messages.push(rows);
-        } else {
-            let half = rows.num_rows() / 2;
-            pending.extend([rows.slice(half, rows.num_rows() - half), rows.slice(0, half)]);
-        }
-    }
-    messages
-}
-
-/// The bytes of a slice's own rows. The buffers that it shares with other slices may be much larger.
-fn bytes_of(array: &dyn Array) -> usize {
-    match array.as_list_opt::<i32>() {
-        Some(lists) => {
-            let offsets = lists.value_offsets();
-            let (start, end) = (offsets[0] as usize, offsets[lists.len()] as usize);
-            size_of_val(offsets) + bytes_of(lists.values().slice(start, end - start).as_ref())
-        }
-        None => array.to_data().get_slice_memory_size().unwrap_or_else(|_| array.get_buffer_memory_size()),
-    }
+    crate::footprint::slices(batch, MESSAGE_BYTES_MAX)
 }
 
 #[cfg(test)]

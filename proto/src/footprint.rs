@@ -1,0 +1,111 @@
+//! The memory of rows. A slice shares the buffers of its batch, and all columns of a batch from the wire share one buffer, so
+//! Arrow's own figures count the same bytes many times. Whoever keeps rows takes them [`detached`] and counts [`bytes_of`].
+
+use crate::{Error, Result};
+use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, RecordBatchOptions, StructArray, UInt32Array};
+use arrow::compute::take;
+use arrow::datatypes::DataType;
+use arrow::error::ArrowError;
+use std::sync::Arc;
+
+/// A column may keep this many bytes of other rows alive, beyond as many as it has itself.
+const SLACK_BYTES: usize = 1024;
+/// A view holds a value up to this length itself.
+const INLINE_BYTES_MAX: usize = 12;
+
+/// The bytes of the batch's own rows, without other rows in the same buffers.
+pub fn bytes_of(batch: &RecordBatch) -> usize {
+    batch.columns().iter().map(|column| array_bytes(column.as_ref())).sum()
+}
+
+/// As [`bytes_of`], for one column.
+pub fn array_bytes(array: &dyn Array) -> usize {
+    let of_views = |views: &[u128]| {
+        let lengths = views.iter().map(|view| *view as u32 as usize);
+        size_of_val(views) + lengths.filter(|length| *length > INLINE_BYTES_MAX).sum::<usize>()
+    };
+    match array.data_type() {
+        DataType::List(_) => {
+            let lists = array.as_list::<i32>();
+            let offsets = lists.value_offsets();
+            let (start, end) = (offsets[0] as usize, offsets[lists.len()] as usize);
+            size_of_val(offsets) + array_bytes(lists.values().slice(start, end - start).as_ref())
+        }
+        DataType::Struct(_) => array.as_struct().columns().iter().map(|field| array_bytes(field.as_ref())).sum(),
+        DataType::BinaryView => of_views(&array.as_binary_view().views()[..]),
+        DataType::Utf8View => of_views(&array.as_string_view().views()[..]),
+        _ => array.to_data().get_slice_memory_size().unwrap_or_else(|_| array.get_buffer_memory_size()),
+    }
+}
+
+/// The same rows. A column whose buffers are mostly not its own is copied, so that it does not keep them alive.
+///
+/// # Errors
+/// Never for the types of SQL.
+pub fn detached(batch: &RecordBatch) -> Result<RecordBatch> {
+    let columns = batch.columns().iter().map(detached_array).collect::<Result<Vec<_>, ArrowError>>();
+    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+    let own = columns.and_then(|columns| RecordBatch::try_new_with_options(batch.schema(), columns, &options));
+    own.map_err(|error| Error::internal(error.to_string()))
+}
+
+fn detached_array(array: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    let held = array.get_buffer_memory_size();
+    if held <= SLACK_BYTES || held <= SLACK_BYTES + 2 * array_bytes(array.as_ref()) {
+        return Ok(Arc::clone(array));
+    }
+    // It copies everything but the values of views.
+    let copy = take(array.as_ref(), &UInt32Array::from_iter_values(0..array.len() as u32), None)?;
+    let own: ArrayRef = match array.data_type() {
+        DataType::BinaryView => Arc::new(copy.as_binary_view().gc()),
+        DataType::Utf8View => Arc::new(copy.as_string_view().gc()),
+        DataType::List(_) => {
+            let (item, offsets, values, nulls) = copy.as_list::<i32>().clone().into_parts();
+            Arc::new(ListArray::try_new(item, offsets, detached_array(&values)?, nulls)?)
+        }
+        DataType::Struct(fields) if !fields.is_empty() => {
+            let columns = copy.as_struct().columns().iter().map(detached_array).collect::<Result<_, ArrowError>>()?;
+            Arc::new(StructArray::try_new(fields.clone(), columns, copy.nulls().cloned())?)
+        }
+        _ => copy,
+    };
+    Ok(own)
+}
+
+/// The rows in their order, in slices of at most `bytes_max`. A row that is longer is alone in its slice.
+pub fn slices(batch: RecordBatch, bytes_max: usize) -> Vec<RecordBatch> {
+    let (mut slices, mut pending) = (Vec::new(), vec![batch]);
+    while let Some(rows) = pending.pop() {
+        if rows.num_rows() < 2 || bytes_of(&rows) <= bytes_max {
+            slices.push(rows);
+        } else {
+            let half = rows.num_rows() / 2;
+            pending.extend([rows.slice(half, rows.num_rows() - half), rows.slice(0, half)]);
+        }
+    }
+    slices
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use arrow::array::{BinaryViewArray, StringArray};
+    use arrow::buffer::OffsetBuffer;
+    use arrow::datatypes::Field;
+
+    #[test]
+    fn a_slice_neither_counts_nor_keeps_the_rest_of_its_batch() {
+        let texts = || (0..1000).map(|n| format!("{n:0100}"));
+        let views: ArrayRef = Arc::new(BinaryViewArray::from_iter_values(texts().map(String::into_bytes)));
+        let item = Arc::new(Field::new_list_field(DataType::BinaryView, true));
+        let lists = ListArray::new(item, OffsetBuffer::from_lengths([1; 1000]), Arc::clone(&views), None);
+        let columns: [ArrayRef; 3] = [Arc::new(StringArray::from_iter_values(texts())), views, Arc::new(lists)];
+        for column in columns {
+            let slice = RecordBatch::try_from_iter([("c", column)]).unwrap().slice(500, 10);
+            assert!((1000..1300).contains(&bytes_of(&slice)));
+            let own = detached(&slice).unwrap();
+            assert_eq!(own, slice);
+            assert!(own.get_array_memory_size() < 4000);
+        }
+    }
+}
