@@ -8,6 +8,7 @@ use catalog::{Privilege, Relation as Found, Securable};
 use definitions::TableDef;
 use definitions::policy::PolicyCommand;
 use pgcatalog::SystemCatalog;
+use planner::target::SYSTEM_COLUMNS;
 use planner::{Relation, Restricted};
 use proto::Result;
 use std::sync::Arc;
@@ -25,8 +26,13 @@ impl StatementRelations {
         let table = if let Found::Table(table) = found { Some(table) } else { None };
         let guarded = table.filter(|table| !sees_all_rows && self.catalog.is_under_policies(role, table));
         let object = Securable::Relation(found.id());
-        let mut hidden =
-            if self.catalog.may(role, found.id(), Privilege::Select) { Vec::new() } else { found.column_names() };
+        let mut hidden = Vec::new();
+        if !self.catalog.may(role, found.id(), Privilege::Select) {
+            hidden = found.column_names();
+            let system =
+                SYSTEM_COLUMNS.into_iter().filter(|(name, ..)| table.is_some_and(|it| it.column(name).is_none()));
+            hidden.extend(system.map(|(name, _, id)| (id, name.to_owned())));
+        }
         hidden.retain(|(id, _)| !self.catalog.may_on(role, object, Privilege::Select, Some(*id)));
         let hides_rows = guarded.is_some() || matches!(found, Found::View(view) if view.is_barrier);
         if !hides_rows && hidden.is_empty() {

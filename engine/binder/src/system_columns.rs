@@ -37,6 +37,13 @@ impl Binder<'_> {
 }
 
 impl SystemColumn {
+    /// A statement that has named it needs SELECT on the whole target, because no grant on columns covers it.
+    pub fn note_read(&self, target: &mut tree::Target) {
+        if self.named.is_named.get() {
+            target.needs.push((tree::Right::Select, vec![proto::ColumnId::CTID]));
+        }
+    }
+
     /// Has the session compute this `tableoid` for the rows that were written, if RETURNING reads it.
     pub fn compute_for(&self, returning: &mut Option<Returning>) {
         if let Some(returning) = returning

@@ -78,9 +78,9 @@ impl HypertableProvider {
 
     fn with(name: RelationName, table: Arc<TableDef>, address: &[(&str, ColumnId)]) -> HypertableProvider {
         let address = address.iter().map(|(name, id)| (*name, PgType::Int8, *id));
-        let named = [("ctid", PgType::Text, ColumnId::CTID), ("\0tableoid", PgType::Oid, ColumnId::TABLE_OID)];
-        let system =
-            address.chain(named.into_iter().filter(|_| matches!(name, RelationName::WithCtid(_)))).collect::<Vec<_>>();
+        let system = address
+            .chain(crate::target::SYSTEM_COLUMNS.into_iter().filter(|_| matches!(name, RelationName::WithCtid(_))))
+            .collect::<Vec<_>>();
         let columns = table
             .columns
             .iter()

@@ -16,6 +16,10 @@ use types::PgType;
 pub const ADDRESS: [(&str, ColumnId); 3] =
     [("\0chunk", ColumnId::CHUNK), ("\0part", ColumnId::PART), ("\0row", ColumnId::ROW)];
 
+/// The further columns of a table that is read with its `ctid`.
+pub const SYSTEM_COLUMNS: [(&str, types::PgType, ColumnId); 2] =
+    [("ctid", types::PgType::Text, ColumnId::CTID), ("\0tableoid", types::PgType::Oid, ColumnId::TABLE_OID)];
+
 /// Values of one column that a target's scan is limited to.
 #[derive(Debug, Clone)]
 pub struct Narrowing {

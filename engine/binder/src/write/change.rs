@@ -74,6 +74,8 @@ impl Binder<'_> {
         };
         if let (Some(scanned), FromItem::Source(source)) = (&scanned, &mut from) {
             scanned.add_to(source);
+            scanned.ctid.note_read(&mut target.bound);
+            scanned.table_oid.note_read(&mut target.bound);
         }
         let is_joined = others.is_some();
         if let Some(mut right) = others {

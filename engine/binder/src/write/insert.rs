@@ -156,13 +156,12 @@ impl Binder<'_> {
         };
         let mut names = target.names();
         // RETURNING carries it if it reads it.
-        if target.bound.views.is_empty() {
-            self.system_column(&mut names, "xmax", types::PgType::Xid);
-        }
+        let xmax = target.bound.views.is_empty().then(|| self.system_column(&mut names, "xmax", types::PgType::Xid));
         let table_oid =
             target.bound.views.is_empty().then(|| self.system_column(&mut names, "tableoid", types::PgType::Oid));
         self.level().namespace = names;
         let mut returning = self.returning(written.returning.as_deref(), &mut target)?;
+        xmax.iter().chain(&table_oid).for_each(|column| column.note_read(&mut target.bound));
         table_oid.iter().for_each(|column| column.compute_for(&mut returning));
         let action = Action::Insert(Box::new(Insert { rows, conflict }));
         Ok(Write { with: Vec::new(), target: target.bound, action, returning })
