@@ -58,6 +58,9 @@ async fn apply(session: &mut dyn Context, table: &TableDef, options: &TimescaleO
         let compression = compression.resolve(table)?;
         session.change(CatalogChange::SetCompression { table: table.id, compression }).await?;
     }
+    if let Some(notice) = CompressionOptions::sparse_index_notice(options) {
+        session.notice(notice);
+    }
     if let Some(interval) = options.text(OptionKey::CompressChunkInterval)? {
         types::parse_interval(interval)?;
         let hint = "A chunk need not fit into memory, so set timescaledb.chunk_interval to that length instead.";

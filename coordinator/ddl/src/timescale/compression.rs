@@ -31,6 +31,14 @@ impl CompressionOptions {
         Ok((index.is_some() || read != CompressionOptions::default()).then_some(read))
     }
 
+    /// Tells whoever asks for a sparse index that it changes nothing.
+    pub(crate) fn sparse_index_notice(options: &TimescaleOptions) -> Option<service::Notice> {
+        options.text(OptionKey::SparseIndex).ok().flatten().filter(|list| !list.trim().is_empty())?;
+        let detail = "Segments choose their own sparse indexes: minimums and maximums, and bloom filters for text columns with many values.";
+        let hint = "To skip more rows by a column, name it in timescaledb.segmentby or timescaledb.orderby.";
+        Some(service::Notice::notice("the option sparse_index has no effect").detail(detail).hint(hint))
+    }
+
     /// The hypertable's compression from now on; `None` when it is switched off. Any setting switches it on. What was not said
     /// stays as it was, and rows within a segment are in the order of time at last.
     ///

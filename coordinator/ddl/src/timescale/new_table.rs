@@ -75,6 +75,9 @@ impl NewHypertable {
         host.dispatch(&Arguments::named("create_hypertable", &arguments))?;
         let (table, hypertable) = host.hypertable(Some(table.id.0))?;
         let compression = CompressionOptions::parse(&table, options)?.unwrap_or_default().resolve(&table)?;
+        if let Some(notice) = CompressionOptions::sparse_index_notice(options) {
+            host.notice(notice);
+        }
         if compression.is_none() {
             return Ok(());
         }

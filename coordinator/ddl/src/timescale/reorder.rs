@@ -31,7 +31,7 @@ pub fn remove_policy(host: &mut Host<'_>, args: &Arguments) -> Result<Vec<Row>> 
 fn skip_policy(host: &mut Host<'_>, args: &Arguments) -> Result<()> {
     let (table, _) = host.hypertable(args.oid("hypertable"))?;
     host.check_owner(&table)?;
-    let message = format!("hypertable \"{}\" needs no reorder policy, skipping", host.name_of(&table));
+    let message = format!("reorder policies have no effect on hypertable \"{}\", skipping", host.name_of(&table));
     host.notice(about_order(&table, &message));
     Ok(())
 }
@@ -40,6 +40,6 @@ fn about_order(table: &TableDef, message: &str) -> Notice {
     let columns = table.layout().sort.into_iter().filter_map(|id| table.column_by_id(id));
     let order = columns.map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ");
     Notice::notice(message)
-        .detail(format!("Segments are always sorted by ({order})."))
+        .detail(format!("Rows are sorted when they are sealed: by ({order}), or by time first if series are short. No index changes that."))
         .hint("The options timescaledb.segmentby and timescaledb.orderby choose another order.")
 }
