@@ -9,7 +9,7 @@
 //! c5   all votes are in, nothing is logged          d4   the vote is sent, no more is heard
 //! c6   the decision is proposed, not committed      d5   `commit` has come in
 //! c7   it is committed, nobody is told              d6   before the manifest's witness is renamed
-//! c8   the client is answered                       d7   behind it, before the directory's fsync
+//! c8   the client is answered                       d7   after it, before the log is cut
 //! c9   `commit` told to one of several              d8   committed, not acknowledged
 //! c10  all have acknowledged, `Done` is not noted   d9   in recovery: log copied; replayed; asked for what is in doubt
 //! c11  own snapshot written, log not cut

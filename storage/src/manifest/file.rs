@@ -83,7 +83,9 @@ impl ManifestFile {
         stored.edits_bytes += (EDIT_HEADER_BYTES + payload.len()) as u64;
         stored.manifest.apply(edit);
         let is_due = stored.edits_bytes > stored.checkpoint_bytes.max(EDITS_BYTES_MIN);
+        failpoint::pass("d6");
         self.confirm()?;
+        failpoint::pass("d7");
         if is_due { self.checkpoint() } else { Ok(()) }
     }
 
@@ -109,7 +111,6 @@ impl ManifestFile {
         let version = self.stored.manifest.version;
         let name = |version: u64| self.dir.join(format!("{WITNESS_PREFIX}{version}"));
         let path = name(version);
-        failpoint::pass("d6");
         let moved = match self.stored.witness {
             Some(former) if former == version => Ok(()),
             Some(former) => self.vfs.rename(&name(former), &path).map_err(StorageError::io("rename", &path)),
@@ -120,7 +121,6 @@ impl ManifestFile {
             Err(error) if error.is_disk_full() => {}
             Err(error) => return Err(error),
         }
-        failpoint::pass("d7");
         self.vfs.sync_dir(&self.dir).map_err(StorageError::io(SYNC, &self.dir))
     }
 }

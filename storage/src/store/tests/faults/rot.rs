@@ -74,7 +74,12 @@ fn a_flipped_bit_anywhere_is_found_and_never_changes_an_answer() {
                 let context = format!("round {round}, bit {bit} of {}", path.display());
                 vfs.flip_bit(path, bit);
                 assert!(!crate::verify(&vfs, Path::new(DIR)).is_empty() || kind(path) == "format file", "{context}");
-                assert!(is_found_out(&vfs, &expected, &[path], &context), "{context}: went unnoticed");
+                // The file is then upgraded again, and the manifest has its own format version.
+                let is_older_format = vfs.contents(path).unwrap() == b"seriatim storage 4\n";
+                assert!(
+                    is_found_out(&vfs, &expected, &[path], &context) || is_older_format,
+                    "{context}: went unnoticed"
+                );
                 vfs.kill_process();
                 vfs.set_contents(path, &whole);
                 counts.add(*region);
