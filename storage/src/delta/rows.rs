@@ -1,5 +1,5 @@
 //! Rows of one write, or of several: an immutable Arrow batch. Unsorted; sealing sorts them. The arrays of a write point into
-//! its bytes, nothing is copied.
+//! one copy of its bytes.
 
 use crate::deletes::is_address;
 use crate::error::{Result, StorageError};
@@ -41,7 +41,10 @@ impl DeltaRows {
     /// `BadWrite` for bytes that are no batch, or a batch that does not fit the layout; `Unsupported` for a column type
     /// that cannot be sealed.
     pub(crate) fn decode(body: &Bytes, layout: &ChunkLayout) -> Result<DeltaRows> {
-        let batch = proto::ipc::decode_body(body.clone()).map_err(|error| StorageError::BadWrite(error.message))?;
+        // The body is a slice of a message or a log file, and would keep all of that in memory. A copy is also aligned, so that
+        // Arrow does not copy some of the columns and keep the original for the others.
+        let batch = proto::ipc::decode_body(Bytes::copy_from_slice(body))
+            .map_err(|error| StorageError::BadWrite(error.message))?;
         let schema = batch.schema();
         let ids = schema.fields().iter().map(|field| {
             if !storable(field.data_type()) {
