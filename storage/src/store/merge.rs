@@ -28,6 +28,10 @@ use std::time::Duration;
 const SIZE_FACTOR: u64 = 4;
 /// Segments below it count as equally small.
 const SMALL_BYTES: u64 = 1 << 20;
+/// The same in a chunk that is being filled. There the result of a compaction would be rewritten for every few tiny segments.
+const FILLING_SMALL_BYTES: u64 = 16 << 10;
+/// For so long after a seal, or after the first rows since, a chunk counts as being filled.
+const FILLING_TIME: Duration = Duration::from_secs(60);
 /// A segment is rewritten when one in so many of its rows is removed for good.
 const REMOVED_PART: u64 = 5;
 /// A chunk with more segments is merged even if somebody may hold addresses of its rows.
@@ -123,19 +127,20 @@ impl Core {
     /// `None` when nothing is due.
     fn mergeable(&self, id: ReplicaId) -> Result<Option<Merging>> {
         let now = self.clock.elapsed();
-        let (layout, segments, deletes, horizon) = {
+        let (layout, segments, deletes, horizon, small_bytes) = {
             let state = self.state.lock();
             let Some(chunk) = state.chunks.get(&id).filter(|chunk| chunk.damage.is_none() && !chunk.unmergeable) else {
                 return Ok(None);
             };
             let horizon = state.horizon(now, self.options.snapshot_age_max);
-            if chunk.held(now) || due(&chunk.segments, &chunk.deletes, horizon, &self.options).is_empty() {
+            let small_bytes = if now < chunk.delta_since + FILLING_TIME { FILLING_SMALL_BYTES } else { SMALL_BYTES };
+            if chunk.held(now) || due(&chunk.segments, &chunk.deletes, horizon, small_bytes, &self.options).is_empty() {
                 return Ok(None);
             }
             let claimed = claimed(&state, id);
             let free = |segment: &&Arc<Segment>| !claimed.contains(&Part::segment(segment.record.number));
             let segments = chunk.segments.iter().filter(free).cloned().collect::<Vec<_>>();
-            (chunk.layout.clone(), segments, Arc::clone(&chunk.deletes), horizon)
+            (chunk.layout.clone(), segments, Arc::clone(&chunk.deletes), horizon, small_bytes)
         };
         let mut shapes: Vec<(Shape, Vec<Arc<Segment>>)> = Vec::new();
         for segment in segments {
@@ -145,7 +150,7 @@ impl Core {
                 None => shapes.push((shape, vec![segment])),
             }
         }
-        let chosen = shapes.iter().map(|(_, same)| due(same, &deletes, horizon, &self.options));
+        let chosen = shapes.iter().map(|(_, same)| due(same, &deletes, horizon, small_bytes, &self.options));
         let Some(chosen) = chosen.into_iter().find(|chosen| !chosen.is_empty()) else { return Ok(None) };
         let inputs = chosen.iter().map(|segment| segment.open(self.vfs.as_ref(), &self.files, &ScanTally::default()));
         let inputs = inputs.collect::<Result<Vec<_>>>()?;
@@ -340,6 +345,7 @@ fn due(
     segments: &[Arc<Segment>],
     deletes: &ChunkDeletes,
     horizon: CommitSeq,
+    small_bytes: u64,
     options: &super::StoreOptions,
 ) -> Vec<Arc<Segment>> {
     let worn = segments.iter().find(|segment| {
@@ -353,7 +359,7 @@ fn due(
     let mut sized = segments.iter().collect::<Vec<_>>();
     sized.sort_by_key(|segment| segment.record.raw_bytes);
     for (at, smallest) in sized.iter().enumerate() {
-        let (bytes_max, mut bytes) = (smallest.record.raw_bytes.max(SMALL_BYTES) * SIZE_FACTOR, 0);
+        let (bytes_max, mut bytes) = (smallest.record.raw_bytes.max(small_bytes) * SIZE_FACTOR, 0);
         let run = sized[at..].iter().take_while(|segment| {
             bytes += segment.record.raw_bytes;
             segment.record.raw_bytes <= bytes_max && bytes <= options.segment_bytes_max as u64

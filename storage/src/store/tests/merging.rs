@@ -235,3 +235,15 @@ fn a_failed_merge_takes_nothing_back_that_the_manifest_may_list() {
     }
     assert!(failed > 1, "the fault struck {failed} times");
 }
+
+#[test]
+fn a_chunk_that_is_being_filled_is_not_rewritten_for_a_few_tiny_segments() {
+    let vfs = SimVfs::new(1);
+    let (store, clock) = open_with_clock(&vfs);
+    insert(&store, 1, 1, 1, &(1..=40).flat_map(batch).collect::<Vec<_>>()).unwrap();
+    store.seal(ReplicaId(1)).unwrap();
+    seal_many(&store, 2..=4);
+    assert_eq!(store.merge_due().unwrap(), 0);
+    clock.0.store(AGE, Ordering::SeqCst);
+    assert_eq!((store.merge_due().unwrap(), stats(&store)), (1, (4300, 1)));
+}
