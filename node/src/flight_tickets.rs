@@ -37,7 +37,7 @@ impl Offers {
         let mut kept = self.kept.lock();
         kept.retain(|_, offer| offer.until > now);
         let bytes = kept.values().map(|offer| offer.fragment.plan.len()).sum::<usize>() + offer.fragment.plan.len();
-        if kept.len() >= OFFERS_MAX || bytes > BYTES_MAX {
+        if kept.len() >= OFFERS_MAX || bytes > proto::budget::share(32, 0..=BYTES_MAX) {
             return Err(Error::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, "too many results wait to be fetched"));
         }
         kept.insert(offer.ticket, Kept { until: now + offer.lifetime, fragment: offer.fragment, rows });

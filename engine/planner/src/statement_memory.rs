@@ -50,9 +50,9 @@ pub(crate) struct StatementMemory {
 }
 
 impl StatementMemory {
-    /// As large as the memory of queries, and no less than 512 MiB.
+    /// As large as the memory of queries, and no less than 512 MiB unless that is more than a quarter of the process's budget.
     pub fn new(query_memory_bytes: usize) -> StatementMemory {
-        let bytes_max = query_memory_bytes.max(BUDGET_BYTES_MIN);
+        let bytes_max = query_memory_bytes.max(proto::budget::share(4, 0..=BUDGET_BYTES_MIN));
         StatementMemory { pool: Arc::new(GreedyMemoryPool::new(bytes_max)), bytes_max }
     }
 

@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 /// Rows in one `stage` call, as columns. Large enough that a call's cost vanishes, small enough that a few of them on
 /// their way do not fill memory.
-const BLOCK_BYTES: usize = 8 << 20;
+fn block_bytes() -> usize {
+    proto::budget::share(256, 1 << 20..=8 << 20)
+}
 
 /// What is left of a message for one body beside its frame.
 const BODY_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
@@ -33,7 +35,7 @@ impl Blocks {
     /// A write for one of the chunk's replicas.
     pub(crate) fn add(&mut self, chunk: &ChunkDef, rank: usize, node: &NodeName, write: ChunkWrite) {
         let blocks = self.0.entry((rank, node.clone())).or_default();
-        let open = blocks.pop_if(|(_, bytes)| *bytes + write.body.len() <= BLOCK_BYTES);
+        let open = blocks.pop_if(|(_, bytes)| *bytes + write.body.len() <= block_bytes());
         let new = || (Block { rank, node: node.clone(), is_replicated: true, writes: Vec::new() }, 0);
         let (mut block, mut bytes) = open.unwrap_or_else(new);
         block.is_replicated &= chunk.replicas.len() > 1;
@@ -78,7 +80,7 @@ impl Blocks {
 impl Block {
     /// Whether a call has room for these changes, too.
     pub(crate) fn has_room_for(&self, writes: &[ChunkWrite]) -> bool {
-        self.writes.iter().chain(writes).map(|write| write.body.len()).sum::<usize>() <= BLOCK_BYTES
+        self.writes.iter().chain(writes).map(|write| write.body.len()).sum::<usize>() <= block_bytes()
     }
 }
 
@@ -97,7 +99,7 @@ pub(super) fn checked_body(body: Bytes) -> Result<Bytes> {
 /// The rows cut so that each piece is about a block at most, or a single row.
 fn pieces(rows: &RecordBatch) -> Vec<RecordBatch> {
     let bytes = slice_bytes(rows);
-    if bytes <= BLOCK_BYTES || rows.num_rows() < 2 {
+    if bytes <= block_bytes() || rows.num_rows() < 2 {
         return vec![rows.clone()];
     }
     let (first, second) = (rows.num_rows() / 2, rows.num_rows() - rows.num_rows() / 2);

@@ -145,7 +145,7 @@ impl KeyCache {
         for (table, mut more) in known.tables {
             more.keys.values_mut().for_each(|seen| *seen = seq);
             let removed = self.last_removal(table);
-            self.known.add(table, more, removed, SHARED_BYTES_MAX);
+            self.known.add(table, more, removed, proto::budget::share(64, 0..=SHARED_BYTES_MAX));
         }
     }
 

@@ -93,7 +93,7 @@ impl CompleteResults {
     }
 
     fn make_room(&mut self, bytes: usize) {
-        while (self.by_ticket.len() >= RESULTS_MAX || self.bytes + bytes > BYTES_MAX)
+        while (self.by_ticket.len() >= RESULTS_MAX || self.bytes + bytes > proto::budget::share(32, 0..=BYTES_MAX))
             && let Some((_, ticket)) = self.by_rank.pop_first()
         {
             self.remove(&ticket);

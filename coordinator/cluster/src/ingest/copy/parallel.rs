@@ -1,11 +1,12 @@
 //! A COPY stream on all cores: the session splits it into blocks of whole records, blocking threads parse them, and the
 //! batches come back in the order of the data, so that the first error is the one PostgreSQL would give.
 //!
-//! Bounded: no more blocks are under way than there are cores, and the session waits for the oldest before it takes more
-//! of the client's bytes. Dropping it leaves at most those blocks to run to their end, for nobody.
+//! Bounded: no more blocks are under way than there are cores, or than the memory budget has room for. The session then waits for
+//! the oldest before it takes more of the client's bytes. Dropping it leaves at most those blocks to run to their end, for nobody.
 
 use super::{Block, BlockParser, CopyOptions, LineSplitter};
 use arrow::array::RecordBatch;
+use proto::budget::{self, Buffered};
 use proto::{Error, Result};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,7 +14,9 @@ use tokio::task::JoinHandle;
 use types::{PgType, TimeContext};
 
 /// Clients send lines or a few KiB at a time; a block should be worth a thread's while and give a batch of some size.
-const BLOCK_BYTES_MIN: usize = 2 << 20;
+fn block_bytes_min() -> usize {
+    budget::share(512, 512 << 10..=2 << 20)
+}
 
 pub struct ParallelParser {
     splitter: LineSplitter,
@@ -24,7 +27,7 @@ pub struct ParallelParser {
     workers_max: usize,
     /// Parsers without work; their builders keep their memory.
     idle: Vec<BlockParser>,
-    under_way: VecDeque<JoinHandle<Result<Parsed>>>,
+    under_way: VecDeque<(JoinHandle<Result<Parsed>>, Buffered)>,
 }
 
 /// A block's batches, and the parser, free again.
@@ -43,7 +46,7 @@ impl ParallelParser {
         workers_max: usize,
     ) -> Result<ParallelParser> {
         assert!(workers_max > 0, "somebody must parse");
-        let splitter = LineSplitter::new(&options).with_block_bytes_min(BLOCK_BYTES_MIN);
+        let splitter = LineSplitter::new(&options).with_block_bytes_min(block_bytes_min());
         let options = Arc::new(options);
         let first = BlockParser::new(Arc::clone(&options), &columns, context, table)?;
         Ok(ParallelParser {
@@ -64,10 +67,10 @@ impl ParallelParser {
     /// What PostgreSQL gives for the data, with its `CONTEXT`.
     pub async fn push(&mut self, bytes: &[u8]) -> Result<Vec<RecordBatch>> {
         let Some(block) = self.splitter.push(bytes)? else { return Ok(Vec::new()) };
-        let ready = match self.under_way.len() < self.workers_max {
-            true => Vec::new(),
-            false => self.oldest().await?,
-        };
+        let mut ready = Vec::new();
+        while self.under_way.len() >= if Buffered::has_room() { self.workers_max } else { 1 } {
+            ready.extend(self.oldest().await?);
+        }
         self.start(block)?;
         Ok(ready)
     }
@@ -94,17 +97,20 @@ impl ParallelParser {
             Some(parser) => parser,
             None => BlockParser::new(Arc::clone(&self.options), &self.columns, self.context, &self.table)?,
         };
-        self.under_way.push_back(tokio::task::spawn_blocking(move || {
+        // The text, and about as much for its columns.
+        let buffered = Buffered::new(2 * block.bytes.len());
+        let parsing = tokio::task::spawn_blocking(move || {
             let mut batches = Vec::new();
             parser.parse(&block, &mut batches)?;
             batches.extend(parser.take()?);
             Ok((parser, batches))
-        }));
+        });
+        self.under_way.push_back((parsing, buffered));
         Ok(())
     }
 
     async fn oldest(&mut self) -> Result<Vec<RecordBatch>> {
-        let oldest = self.under_way.front_mut().expect("the caller has seen that there is one");
+        let (oldest, _) = self.under_way.front_mut().expect("the caller has seen that there is one");
         let parsed = oldest.await;
         self.under_way.pop_front();
         let (parser, batches) = parsed.unwrap_or_else(|e| Err(Error::internal(format!("parsing stopped: {e}"))))?;
