@@ -60,6 +60,7 @@ mod lifecycle;
 mod link;
 mod locks;
 mod long_statements;
+mod memory;
 mod mixed_load;
 mod overload;
 mod paused;

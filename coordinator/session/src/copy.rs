@@ -13,6 +13,7 @@ use arrow::compute::filter_record_batch;
 use binder::{BoundQuery, Environment, bind_copy_condition};
 use bytes::Bytes;
 use catalog::Relation;
+use cluster::ingest::ScatteredRows;
 use cluster::ingest::copy::{BinaryParser, BinaryWriter, CopyDirection, CopyForm, CopyWriter, ParallelParser};
 use cluster::txn::locks::Mode;
 use definitions::{ColumnDef, ColumnSource, TableDef};
@@ -237,6 +238,7 @@ struct Target {
     context: TimeContext,
     transaction: SharedTransaction,
     hidden_keys: HiddenKeys,
+    scattered: ScatteredRows,
     rows_count: u64,
 }
 
@@ -273,11 +275,30 @@ impl Target {
             rules.begin_copy(session).await?;
         }
         let (transaction, hidden_keys) = (session.transaction(), session.block.hidden_keys.clone());
-        Ok(Target { table, columns, defaults, filter, rules, context, transaction, hidden_keys, rows_count: 0 })
+        let scattered = ScatteredRows::new(&table);
+        Ok(Target {
+            scattered,
+            table,
+            columns,
+            defaults,
+            filter,
+            rules,
+            context,
+            transaction,
+            hidden_keys,
+            rows_count: 0,
+        })
     }
 
     async fn store(&mut self, batch: &RecordBatch) -> Result<()> {
-        let mut batch = self.completed(batch)?;
+        let batch = self.completed(batch)?;
+        for batch in self.scattered.push(batch) {
+            self.write(batch?).await?;
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, mut batch: RecordBatch) -> Result<()> {
         if let Some((places, defaults)) = &self.defaults {
             batch = RowCoercion::new(&self.table, self.context).replaced(
                 &batch,
@@ -312,7 +333,10 @@ impl Target {
         whole.map_err(|error| Error::internal(error.to_string()))
     }
 
-    async fn finish(self) -> Result<u64> {
+    async fn finish(mut self) -> Result<u64> {
+        if let Some(batch) = self.scattered.take() {
+            self.write(batch?).await?;
+        }
         if self.table.checks_keys() {
             let settled = self.transaction.lock().await.flush().await;
             settled.map_err(|error| self.hidden_keys.conceal(error))?;

@@ -4,6 +4,7 @@ use super::Session;
 use super::query;
 use super::write::RowCoercion;
 use catalog::CatalogChange;
+use cluster::ingest::ScatteredRows;
 use cluster::txn::locks::Mode;
 use definitions::TableDef;
 use futures::StreamExt;
@@ -48,9 +49,9 @@ impl Session {
     }
 
     /// Returns how many there are.
-    pub(crate) async fn store_rows(&mut self, table: &TableDef, mut rows: service::RowStream) -> Result<u64> {
+    pub(crate) async fn store_rows(&mut self, table: &TableDef, rows: service::RowStream) -> Result<u64> {
         let (coercion, transaction) = (RowCoercion::new(table, self.times()?), self.transaction());
-        let mut count = 0;
+        let (mut rows, mut count) = (ScatteredRows::new(table).gather(rows), 0);
         while let Some(batch) = rows.next().await {
             count += transaction.lock().await.write(table, coercion.fit(&batch?)?).await?;
         }

@@ -5,6 +5,7 @@
 //!
 //! A batch's way: `check` (NOT NULL, the table's schema) → `computed_keys` → `route` (one pass: time slice × hash slot → chunk) →
 //! `blocks` (Arrow IPC bodies, bounded, by node) → `Staging` (to the nodes, a bounded number at a time).
+//! Before that, a load gathers rows that are `scattered` over many chunks into larger batches.
 //! Rows to be removed come as the addresses a scan gave them and go the same way (`removal`).
 //! Where a row's chunk does not exist yet, `NewChunks` makes it: one for all transactions that need it at once.
 
@@ -16,6 +17,7 @@ mod new_chunks;
 mod partitions;
 mod removal;
 mod route;
+mod scattered;
 mod staging;
 
 pub(crate) use blocks::{Block, Blocks};
@@ -25,5 +27,6 @@ pub(crate) use new_chunks::{NewChunks, Site};
 pub use partitions::{Router, reordered};
 pub use removal::{Addresses, Met};
 pub use route::route;
+pub use scattered::ScatteredRows;
 pub use staging::is_node_failure;
 pub(crate) use staging::{Stage, Staging};

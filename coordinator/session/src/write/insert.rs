@@ -17,6 +17,7 @@ use crate::relations::LocalRelations;
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use binder::BoundWrite;
+use cluster::ingest::ScatteredRows;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use definitions::policy::PolicyCommand;
@@ -232,7 +233,10 @@ pub(super) async fn store(session: &mut Session, table: &TableDef, rows: RecordB
 async fn source_rows(session: &mut Session, plan: &InsertPlan, params: &[ScalarValue]) -> Result<RowStream> {
     let (evaluator, schema) = match &plan.source {
         Source::Constants(_) => return Err(Error::internal("constants are read from their statement")),
-        Source::Query(query) => return Ok(query::rows(session, query, params).await?.1),
+        Source::Query(query) => {
+            let (_, rows) = query::rows(session, query, params).await?;
+            return Ok(ScatteredRows::new(&plan.target.table).gather(rows));
+        }
         Source::Row(evaluator, schema) => (evaluator, schema),
     };
     let inputs = params.iter().zip(schema.fields()).map(|(value, field)| value.cast_to(field.data_type())?.to_array());
