@@ -2,7 +2,7 @@
 //! `--config`; a flag wins over the environment, the environment over the file.
 
 use crate::group::GroupArgs;
-use crate::memory::{QueryMemory, WriteMemory};
+use crate::memory::{Budget, QueryMemory, WriteMemory};
 use crate::replication::Replication;
 use crate::security::{self, CertCommand, MemberTls, SqlTls};
 use crate::sql::SqlClient;
@@ -105,6 +105,9 @@ pub struct Demo {
     /// Stop after the tutorial instead of waiting for psql
     #[arg(long)]
     pub exit: bool,
+
+    #[command(flatten)]
+    pub budget: Budget,
 }
 
 #[derive(clap::Args)]
@@ -150,6 +153,9 @@ pub struct Sql {
 
     #[command(flatten)]
     pub tls: SqlTls,
+
+    #[command(flatten)]
+    pub budget: Budget,
 
     #[command(flatten)]
     pub query_memory: QueryMemory,
@@ -299,6 +305,9 @@ pub struct Node {
     pub tls: MemberTls,
 
     #[command(flatten)]
+    pub budget: Budget,
+
+    #[command(flatten)]
     pub query_memory: QueryMemory,
 
     #[command(flatten)]
@@ -416,8 +425,9 @@ mod tests {
 
     #[test]
     fn memory_can_be_told() {
-        let file = "write-memory-mib = 100\nquery-memory-mib = 200";
+        let file = "write-memory-mib = 100\nquery-memory-mib = 200\nmemory = \"2GiB\"";
         let Command::Node(node) = merged("seriatim node --data-dir d", file).command else { panic!("another command") };
+        assert_eq!(node.budget.bytes(), 2 << 30);
         assert_eq!((node.write_memory.bytes(), node.query_memory.bytes()), (100 << 20, 200 << 20));
         assert!(args(words("seriatim node --data-dir d --write-memory-mib 1")).is_err());
     }

@@ -13,7 +13,6 @@ use proto::wire::{GrpcNode, serve_node};
 use proto::{DataNode, NodeAddress, NodeName, Publisher, Publishers};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
-use storage::StoreOptions;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
@@ -37,7 +36,7 @@ impl LocalNodes {
             let node_options = NodeOptions {
                 engine: EngineOptions { memory_bytes: options.query_memory_bytes / share, spill: None },
                 spill_bytes_max: options.spill_bytes_max / share as u64,
-                store: StoreOptions { delta_bytes_max: options.write_memory_bytes / share, ..StoreOptions::default() },
+                store: crate::memory::store_options(options.write_memory_bytes, share),
                 ..NodeOptions::default()
             };
             let (vfs, clock, rng) = (world.vfs.clone(), world.clock.clone(), world.rng.clone());

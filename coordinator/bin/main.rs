@@ -102,6 +102,11 @@ fn run(args: Args) -> anyhow::Result<()> {
         Command::Verify(verify) => return inspect::verify(verify),
         Command::DumpSegment(dump) => return inspect::dump_segment(dump),
         Command::Cert(cert) => return security::certificates(cert),
+        Command::Demo(demo) => demo.budget.apply(),
+        Command::Embedded(embedded) => embedded.sql.budget.apply(),
+        Command::Server(server) => server.sql.budget.apply(),
+        Command::Coordinator(coordinator) => coordinator.sql.budget.apply(),
+        Command::Node(node) => node.budget.apply(),
         _ => {}
     }
     if !matches!(args.command, Command::Sql(_) | Command::Import(_) | Command::Backup(_) | Command::Restore(_)) {

@@ -1,19 +1,43 @@
-//! How much memory a process may take, and how much of the disk when that is used up: the flags, and what is right for the
-//! machine without them.
+//! How much memory a process may take, and how much of the disk when that is used up: the budget, and the flags that take their
+//! defaults from it. Caches and buffers ask `proto::budget` for their shares.
 
 use crate::machine;
+use anyhow::{Context, bail, ensure};
+use proto::budget;
+use storage::StoreOptions;
 
 pub const SPILL_MIB: u64 = 8192;
 
-const QUERY_MEMORY_BYTES_MAX: usize = 2 << 30;
-/// Where the system does not say how much memory there is.
-const WRITE_MEMORY_BYTES_UNKNOWN: usize = 512 << 20;
-const MEMORY_BYTES_MIN: usize = 64 << 20;
+/// The program's own code and an idle process take a good part of this.
+const BUDGET_BYTES_MIN: usize = 256 << 20;
+/// More memory is of more use as the operating system's cache of segments.
+const DEFAULT_BUDGET_BYTES_MAX: usize = 8 << 30;
+/// A restart replays what write memory held, so more would mostly make that slower.
+const DEFAULT_WRITE_BYTES_MAX: usize = 1 << 30;
+
+#[derive(clap::Args)]
+pub struct Budget {
+    /// Memory for the whole process, such as 4GiB; at least 256MiB. All other limits of memory follow from it [default: three
+    /// quarters of the machine's memory, at most 8GiB]
+    #[arg(long, env = "SERIATIM_MEMORY", value_name = "SIZE", value_parser = budget_bytes)]
+    memory: Option<usize>,
+}
+
+impl Budget {
+    /// It comes before everything that takes a share.
+    pub fn apply(&self) {
+        budget::set(self.bytes());
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.memory.unwrap_or_else(|| default_budget_bytes(machine::memory_bytes()))
+    }
+}
 
 #[derive(clap::Args)]
 pub struct QueryMemory {
     /// Memory for sorts, joins, aggregates and unread results of all queries of this process, in MiB; the nodes of `embedded`
-    /// share as much again [default: a quarter of the machine's memory, at least 64, at most 2048]
+    /// and `server` have as much again [default: a quarter of --memory]
     #[arg(long, env = "SERIATIM_QUERY_MEMORY_MIB", value_name = "MIB")]
     query_memory_mib: Option<usize>,
 
@@ -27,7 +51,7 @@ impl QueryMemory {
     pub fn bytes(&self) -> usize {
         match self.query_memory_mib {
             Some(mib) => mib << 20,
-            None => default_query_memory_bytes(machine::memory_bytes()),
+            None => default_query_memory_bytes(),
         }
     }
 
@@ -39,7 +63,7 @@ impl QueryMemory {
 #[derive(clap::Args)]
 pub struct WriteMemory {
     /// Memory for rows that are not in segment files yet, those of open transactions included, in MiB; `embedded` shares
-    /// it among its nodes [default: an eighth of the machine's memory, at least 64, at most 1024]
+    /// it among its nodes [default: a quarter of --memory, at most 1024]
     #[arg(long, env = "SERIATIM_WRITE_MEMORY_MIB", value_name = "MIB", value_parser = clap::value_parser!(u32).range(16..=1 << 20))]
     write_memory_mib: Option<u32>,
 }
@@ -48,21 +72,52 @@ impl WriteMemory {
     pub fn bytes(&self) -> usize {
         match self.write_memory_mib {
             Some(mib) => (mib as usize) << 20,
-            None => default_write_memory_bytes(machine::memory_bytes()),
+            None => default_write_memory_bytes(),
         }
     }
 }
 
-/// Of a machine with this much memory, as far as it is known.
-pub fn default_query_memory_bytes(machine_bytes: Option<u64>) -> usize {
-    let quarter = machine_bytes.map_or(QUERY_MEMORY_BYTES_MAX, |bytes| (bytes / 4) as usize);
-    quarter.clamp(MEMORY_BYTES_MIN, QUERY_MEMORY_BYTES_MAX)
+pub fn default_query_memory_bytes() -> usize {
+    budget::share(4, 0..=usize::MAX)
 }
 
-/// The same for rows that are not in segment files yet.
-pub fn default_write_memory_bytes(machine_bytes: Option<u64>) -> usize {
-    let eighth = machine_bytes.map_or(WRITE_MEMORY_BYTES_UNKNOWN, |bytes| (bytes / 8) as usize);
-    eighth.clamp(MEMORY_BYTES_MIN, 1 << 30)
+pub fn default_write_memory_bytes() -> usize {
+    budget::share(4, 0..=DEFAULT_WRITE_BYTES_MAX)
+}
+
+/// For each of the `stores_count` stores of this process, which share `write_bytes`.
+pub fn store_options(write_bytes: usize, stores_count: usize) -> StoreOptions {
+    let largest = StoreOptions::default();
+    let share = |bytes_max: usize| budget::share(32 * stores_count, 0..=bytes_max);
+    StoreOptions {
+        delta_bytes_max: write_bytes / stores_count,
+        // A seal or a compaction holds up to three times the segment that it writes.
+        segment_bytes_max: share(largest.segment_bytes_max),
+        open_bytes_max: share(largest.open_bytes_max as usize) as u64,
+        // A start reads one file of the log at a time.
+        log_segment_bytes_max: share(largest.log_segment_bytes_max as usize) as u64,
+        ..largest
+    }
+}
+
+/// Resident memory may exceed the budget by a quarter, which must still fit into the machine.
+fn default_budget_bytes(machine_bytes: Option<u64>) -> usize {
+    let bytes = machine_bytes.map_or(DEFAULT_BUDGET_BYTES_MAX, |bytes| (bytes / 4 * 3) as usize);
+    bytes.clamp(BUDGET_BYTES_MIN, DEFAULT_BUDGET_BYTES_MAX)
+}
+
+/// All units are powers of 1,024, as in PostgreSQL and systemd.
+fn budget_bytes(text: &str) -> anyhow::Result<usize> {
+    const FORM: &str = "write a whole number and a unit, such as 512MiB or 4GiB";
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit()).context(FORM)?);
+    let unit_bytes: usize = match unit.trim().to_ascii_lowercase().as_str() {
+        "m" | "mb" | "mi" | "mib" => 1 << 20,
+        "g" | "gb" | "gi" | "gib" => 1 << 30,
+        _ => bail!(FORM),
+    };
+    let bytes = number.parse::<usize>().context(FORM)?.checked_mul(unit_bytes).context("it is too large")?;
+    ensure!(bytes >= BUDGET_BYTES_MIN, "a process needs at least {}MiB", BUDGET_BYTES_MIN >> 20);
+    Ok(bytes)
 }
 
 #[cfg(test)]
@@ -70,15 +125,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn defaults_are_parts_of_the_machine_within_bounds() {
-        for (machine, query, write) in [
-            (None, 2 << 30, 512 << 20),
-            (Some(128 << 20), 64 << 20, 64 << 20),
-            (Some(1 << 30), 256 << 20, 128 << 20),
-            (Some(4 << 30), 1 << 30, 512 << 20),
-            (Some(1 << 40), 2 << 30, 1 << 30),
-        ] {
-            assert_eq!((default_query_memory_bytes(machine), default_write_memory_bytes(machine)), (query, write));
+    fn the_default_budget_is_a_part_of_the_machine_within_bounds() {
+        let machines = [None, Some(128 << 20), Some(4 << 30), Some(1 << 40)];
+        assert_eq!(machines.map(default_budget_bytes), [8 << 30, BUDGET_BYTES_MIN, 3 << 30, 8 << 30]);
+    }
+
+    #[test]
+    fn a_budget_has_a_unit_and_a_minimum() {
+        for text in ["1GiB", "1 GB", "1g", "1024Mi"] {
+            assert_eq!(budget_bytes(text).unwrap(), 1 << 30, "{text}");
+        }
+        for text in ["", "1024", "GiB", "1.5GiB", "-1GiB", "100MiB", "99999999999999GiB"] {
+            assert!(budget_bytes(text).is_err(), "{text}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::group::Group;
 use crate::security::TlsFiles;
-use crate::{args, machine, memory};
+use crate::{args, memory};
 use anyhow::Context;
 use cluster::txn;
 use proto::NodeName;
@@ -50,9 +50,9 @@ impl ClusterOptions {
             insecure: false,
             superuser_password: None,
             connections_max: 1000,
-            query_memory_bytes: memory::default_query_memory_bytes(machine::memory_bytes()),
+            query_memory_bytes: memory::default_query_memory_bytes(),
             spill_bytes_max: memory::SPILL_MIB << 20,
-            write_memory_bytes: memory::default_write_memory_bytes(machine::memory_bytes()),
+            write_memory_bytes: memory::default_write_memory_bytes(),
             local_nodes: vec![NodeName::from("dn1"), NodeName::from("dn2")],
             http_addr: None,
             copy_dir: None,

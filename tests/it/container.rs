@@ -66,9 +66,9 @@ async fn one_gibibyte_is_enough_for_large_queries_and_two_hundred_clients() {
     let mut config = tokio_postgres::Config::new();
     config.host("127.0.0.1").port(process.address().port()).user("postgres").dbname("postgres");
     let session = connect(&config).await.unwrap();
-    // A quarter of the group's memory, not of the machine's.
+    // A quarter of the budget, which comes from the group's memory and not from the machine's.
     let limit = session.error("SELECT repeat('x', 100000000) FROM generate_series(1, 20)").await;
-    assert!(limit.detail().unwrap_or_default().contains("of 262144 kB"), "{limit:?}");
+    assert!(limit.detail().unwrap_or_default().contains("of 196608 kB"), "{limit:?}");
     table(&session, ROWS).await;
     let mut clients = Vec::new();
     for _ in 0..CLIENTS {
