@@ -34,6 +34,23 @@ pub enum Command {
     Lines(LinesArgs),
     /// Processor time for single-row INSERTs with and without foreign keys.
     ForeignKeys(ForeignKeysArgs),
+    /// One COPY and one UPDATE that are far larger than memory, beside a writer of single rows.
+    Large(LargeArgs),
+}
+
+#[derive(Parser)]
+pub struct LargeArgs {
+    /// Megabytes of CSV, which is never stored.
+    #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    pub mb: u64,
+    /// The budget of each process.
+    #[arg(long, default_value = "1GiB")]
+    pub memory: String,
+    /// Data nodes, a process each beside the coordinator; else all in one process.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=16))]
+    pub nodes: Option<u32>,
+    #[command(flatten)]
+    pub place: PlaceArgs,
 }
 
 #[derive(Parser)]

@@ -40,6 +40,8 @@ pub struct Cluster {
     binary: PathBuf,
     scratch: PathBuf,
     mode: Mode,
+    /// For every process.
+    flags: Vec<String>,
     processes: Vec<(String, Child)>,
     node_addrs: Vec<SocketAddr>,
     sql_addrs: Vec<SocketAddr>,
@@ -57,10 +59,22 @@ impl Cluster {
     /// # Errors
     /// When a process does not get ready; its stderr is shown.
     pub async fn start(binary: &Path, scratch: &Path, mode: Mode, tls: bool) -> Result<Cluster> {
+        Cluster::start_with(binary, scratch, mode, tls, Vec::new()).await
+    }
+
+    /// As `start`, with more flags for every process.
+    pub async fn start_with(
+        binary: &Path,
+        scratch: &Path,
+        mode: Mode,
+        tls: bool,
+        flags: Vec<String>,
+    ) -> Result<Cluster> {
         let mut cluster = Cluster {
             binary: binary.to_owned(),
             scratch: scratch.to_owned(),
             mode,
+            flags,
             processes: Vec::new(),
             node_addrs: Vec::new(),
             sql_addrs: Vec::new(),
@@ -275,6 +289,7 @@ impl Cluster {
     fn spawn(&mut self, role: &str, dir: &Path, arguments: &[&str]) -> Result<SocketAddr> {
         let mut command = Command::new(&self.binary);
         command.arg(role).arg("--data-dir").arg(dir).args(arguments).stdin(Stdio::null()).stdout(Stdio::piped());
+        command.args(&self.flags);
         if let (Some(certificates), Some(name)) = (&self.certificates, dir.file_name()) {
             command.arg("--tls").arg(certificates.join(name).with_extension("pem"));
         }

@@ -2,7 +2,7 @@
 //! times the 15 queries, `events` does the same with visits of a web shop; `--peers` adds DuckDB and ClickHouse on the same
 //! files, in the same run. `scale` shows how cost grows with the rows, `commits` what a commit costs,
 //! `pgbench` what writers that meet do, `replicas` what copies, moves and backups cost, `aggregates` what continuous aggregates cost and save; `ticks` times as-of
-//! joins, `lines` ingest by line protocol, `foreign-keys` what such a key costs a row.
+//! joins, `lines` ingest by line protocol, `foreign-keys` what such a key costs a row, `large` jobs larger than memory.
 //!
 //! It is not a test and depends on none of our crates: it speaks what clients speak.
 //!
@@ -16,6 +16,7 @@ mod cluster;
 mod commits;
 mod flamegraph;
 mod foreign_keys;
+mod large;
 mod lines;
 mod load;
 mod peers;
@@ -44,6 +45,7 @@ fn main() -> Result<()> {
         Command::Ticks(args) => runtime.block_on(of_rows(args, workload::ticks::generate)),
         Command::Lines(args) => runtime.block_on(lines::run(&args)),
         Command::ForeignKeys(args) => runtime.block_on(foreign_keys::run(&args)),
+        Command::Large(args) => runtime.block_on(large::run(&args)),
         Command::Scale(args) => runtime.block_on(scale(args)),
         Command::Commits(args) => runtime.block_on(commits(args)),
         Command::Pgbench(args) => runtime.block_on(pgbench::run(&args)),

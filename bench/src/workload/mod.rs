@@ -3,7 +3,7 @@
 //! `devops` the data and queries of TSBS · `events` visits of a web site, as people ask about them · `ticks` trades and quotes · `schema` a table for
 //! each engine · `calendar` times as text.
 
-mod calendar;
+pub mod calendar;
 pub mod devops;
 pub mod events;
 mod schema;
