@@ -364,6 +364,9 @@ async fn open_coordinator(
     let (vfs, clock, rng) = (world.vfs.clone(), world.clock.clone(), world.rng.clone());
     let coordinator = Coordinator::open(vfs, clock, rng, &dir, seat, local, options.core.clone())
         .map_err(|error| cannot_open(&dir, options, error))?;
+    for (member, address) in options.group.iter().flat_map(|group| group.addresses()) {
+        coordinator.roster().note_address(member, &address);
+    }
     let coordinator = Arc::new(coordinator);
     let (Some(peers), Some(listener)) = (peers, raft) else { return Ok((coordinator, None)) };
     let (ours, lines) = (Arc::clone(&coordinator), Stop::default());

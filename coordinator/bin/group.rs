@@ -93,10 +93,14 @@ impl Group {
         txn::Group { member: self.member, voters: (1..=self.peers.len() as u64).collect() }
     }
 
+    /// The addresses of all members.
+    pub fn addresses(&self) -> impl Iterator<Item = (u64, String)> {
+        (1..).zip(self.peers.iter().cloned())
+    }
+
     /// The addresses of the others.
     pub fn others(&self) -> BTreeMap<u64, String> {
-        let all = (1..).zip(self.peers.iter().cloned());
-        all.filter(|(member, _)| *member != self.member).collect()
+        self.addresses().filter(|(member, _)| *member != self.member).collect()
     }
 
     pub fn host_of(&self, member: u64) -> &str {

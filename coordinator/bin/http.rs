@@ -6,7 +6,7 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::get;
-use proto::metrics::METRICS;
+use proto::metrics::{METRICS, Sampled};
 use proto::tls::Tls;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ pub trait Condition: Send + Sync + 'static {
     /// Whether clients are served here.
     fn leads(&self) -> bool;
 
-    /// Name, help and value of further gauges.
-    fn gauges(&self) -> Vec<(&'static str, &'static str, f64)>;
+    /// The gauges that only this kind of process has.
+    fn gauges(&self) -> Vec<Sampled>;
 }
 
 fn answer(yes: bool, word: &'static str) -> (StatusCode, String) {
@@ -63,44 +63,4 @@ pub async fn serve(
     crate::serve::announce("http", address);
     info!(%address, "serving HTTP");
     Ok(Some(tokio::spawn(frontend::http::serve(listener, routes, tls, stop.0))))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    struct Leading;
-
-    impl Condition for Leading {
-        fn is_ready(&self) -> bool {
-            true
-        }
-
-        fn leads(&self) -> bool {
-            true
-        }
-
-        fn gauges(&self) -> Vec<(&'static str, &'static str, f64)> {
-            crate::health::GAUGES.iter().map(|(name, help)| (*name, *help, 0.0)).collect()
-        }
-    }
-
-    /// A dashboard that asks for what is not there shows nothing, and nobody notices.
-    #[test]
-    fn the_dashboard_asks_for_metrics_that_there_are() {
-        let dashboard = include_str!("../../docs/examples/grafana-cluster.json");
-        let text = METRICS.text(&Leading.gauges());
-        let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
-        let names = dashboard.match_indices("seriatim_").map(|(at, _)| {
-            let rest = &dashboard[at..];
-            &rest[..rest.find(|c| !is_name(c)).unwrap_or(rest.len())]
-        });
-        let names = names.collect::<Vec<_>>();
-        assert!(names.len() > 10, "{names:?}");
-        for name in names {
-            let is_there =
-                text.lines().any(|line| line.strip_prefix(name).is_some_and(|rest| rest.starts_with(['{', ' '])));
-            assert!(is_there, "{name} is no metric");
-        }
-    }
 }

@@ -130,7 +130,7 @@ impl Condition for OpenNode {
         false
     }
 
-    fn gauges(&self) -> Vec<(&'static str, &'static str, f64)> {
+    fn gauges(&self) -> Vec<proto::metrics::Sampled> {
         Vec::new()
     }
 }

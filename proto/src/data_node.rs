@@ -41,6 +41,19 @@ pub struct NodeStatus {
     pub flight_addr: String,
     /// Replicas of which a file was found damaged or missing.
     pub damaged: Vec<ReplicaId>,
+    pub usage: NodeUsage,
+}
+
+/// What a node uses of its disk and memory. It is only shown to operators, and decides nothing.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeUsage {
+    /// The size of the file system that holds the data directory; 0 if that is unknown.
+    pub disk_bytes: u64,
+    pub disk_free_bytes: u64,
+    pub log_bytes: u64,
+    pub write_memory_bytes: u64,
+    pub write_memory_bytes_max: u64,
+    pub waiting_for_memory: Vec<TxnId>,
 }
 
 /// How a chunk's rows are kept: sorted by `sort`, in that order. A plain table has neither sort nor time column.

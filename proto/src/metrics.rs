@@ -92,6 +92,34 @@ impl Durations {
     }
 }
 
+/// A gauge whose owner computes it for each scrape. It has no samples while its value is unknown.
+pub struct Sampled {
+    name: &'static str,
+    help: &'static str,
+    /// The labels as they are printed, and the value.
+    samples: Vec<(String, f64)>,
+}
+
+impl Sampled {
+    pub fn single(name: &'static str, help: &'static str, value: Option<f64>) -> Sampled {
+        Sampled { name, help, samples: value.map(|value| (String::new(), value)).into_iter().collect() }
+    }
+
+    /// One sample for each value of `label`.
+    pub fn labelled(
+        name: &'static str,
+        help: &'static str,
+        label: &str,
+        samples: impl IntoIterator<Item = (String, f64)>,
+    ) -> Sampled {
+        let samples = samples.into_iter().map(|(text, value)| {
+            let text = text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+            (format!("{{{label}=\"{text}\"}}"), value)
+        });
+        Sampled { name, help, samples: samples.collect() }
+    }
+}
+
 pub struct Metrics {
     statements: [Durations; KINDS.len()],
     errors: [Counter; ERROR_CLASSES.len()],
@@ -154,8 +182,8 @@ impl Metrics {
         self.errors[class.unwrap_or(ERROR_CLASSES.len() - 1)].add(1);
     }
 
-    /// In Prometheus' text format. `now` are values that only their owner knows: name, help, value.
-    pub fn text(&self, now: &[(&str, &str, f64)]) -> String {
+    /// In Prometheus' text format.
+    pub fn text(&self, sampled: &[Sampled]) -> String {
         let mut out = String::new();
         let head = |out: &mut String, name: &str, kind: &str, help: &str| {
             let _ = write!(out, "# HELP {name} {help}\n# TYPE {name} {kind}\n");
@@ -195,10 +223,16 @@ impl Metrics {
             head(&mut out, name, "counter", help);
             let _ = writeln!(out, "{name} {}", counter.value());
         }
-        let sessions = self.sessions.value() as f64;
-        for (name, help, value) in [("seriatim_sessions", "Open sessions.", sessions)].iter().chain(now) {
+        let version = [(env!("CARGO_PKG_VERSION").to_owned(), 1.0)];
+        let own = [
+            Sampled::labelled("seriatim_build_info", "Always 1. The label has the version.", "version", version),
+            Sampled::single("seriatim_sessions", "Open sessions.", Some(self.sessions.value() as f64)),
+        ];
+        for Sampled { name, help, samples } in own.iter().chain(sampled) {
             head(&mut out, name, "gauge", help);
-            let _ = writeln!(out, "{name} {value}");
+            for (labels, value) in samples {
+                let _ = writeln!(out, "{name}{labels} {value}");
+            }
         }
         out
     }
@@ -215,7 +249,7 @@ mod tests {
         metrics.statement("INSERT 0 1", Duration::from_secs(100));
         metrics.error("42P01");
         metrics.error("99999");
-        let text = metrics.text(&[("seriatim_leader", "Whether this coordinator leads.", 1.0)]);
+        let text = metrics.text(&[Sampled::labelled("seriatim_node_up", "", "node", [("a\"\\\n".to_owned(), 1.0)])]);
         for line in [
             "seriatim_statement_seconds_bucket{kind=\"insert\",le=\"0.0005\"} 0",
             "seriatim_statement_seconds_bucket{kind=\"insert\",le=\"0.001\"} 1",
@@ -224,7 +258,7 @@ mod tests {
             "seriatim_statement_seconds_count{kind=\"insert\"} 2",
             "seriatim_errors_total{class=\"42\"} 1",
             "seriatim_errors_total{class=\"other\"} 1",
-            "seriatim_leader 1",
+            r#"seriatim_node_up{node="a\"\\\n"} 1"#,
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is missing in\n{text}");
         }

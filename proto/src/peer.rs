@@ -8,6 +8,8 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerIdentity {
     pub protocol: u32,
+    /// The version of its binary.
+    pub build: String,
     /// `None` until a first leader gave the cluster its identity.
     pub cluster: Option<ClusterId>,
     /// Its number in the group, from 1.

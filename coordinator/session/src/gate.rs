@@ -52,7 +52,7 @@ impl Gate {
                 format!("this is coordinator {me}: connect to coordinator {leader}, which leads")
             }
             Some(_) => "the database system is starting up".to_owned(),
-            None => format!("this is coordinator {me}: no coordinator leads at the moment"),
+            None => return self.coordinator.roster().no_leader(),
         };
         Error::new(SqlState::CANNOT_CONNECT_NOW, text)
     }

@@ -12,6 +12,7 @@ use crate::key_values::KeyValues;
 use catalog::{CatalogChange, CatalogState, Database, Right, Role, RoleAlteration};
 use cluster::txn::Cluster;
 use cluster::txn::locks::Owner;
+use cluster::txn::status::ClusterStatus;
 use futures::future::BoxFuture;
 use jobs::Scheduler;
 use parking_lot::Mutex;
@@ -142,14 +143,10 @@ impl Shared {
 }
 
 /// A serving coordinator at this moment, for monitoring.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Load {
-    pub nodes_up: usize,
-    pub nodes: usize,
+    pub cluster: ClusterStatus,
     pub query_memory_bytes: usize,
-    /// The last commit that everybody sees.
-    pub snapshot: u64,
-    pub under_replicated: usize,
 }
 
 pub struct SqlServer {
@@ -204,10 +201,7 @@ impl SqlServer {
     }
 
     pub(super) fn load(&self) -> Load {
-        let (nodes_up, nodes) = self.shared.cluster.nodes().counts();
-        let query_memory_bytes = self.shared.engine.memory_bytes_used();
-        let under_replicated = self.shared.cluster.under_replicated();
-        Load { nodes_up, nodes, query_memory_bytes, under_replicated, snapshot: self.shared.cluster.snapshot().0 }
+        Load { cluster: self.shared.cluster.status(None), query_memory_bytes: self.shared.engine.memory_bytes_used() }
     }
 
     /// Takes away what sessions left behind that ended with their coordinator.

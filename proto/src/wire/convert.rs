@@ -4,9 +4,9 @@ use super::v1;
 use crate::peer::{EntryId, LogState};
 use crate::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, ColumnId, CommitMode, CommitSeq, Error, FetchRequest,
-    FragmentRequest, NodeAddress, NodeIdentity, NodeName, NodeStatus, Offer, OwnChanges, PeerIdentity, QueryId,
-    ReplicaId, Result, Round, ScanChunks, Shuffle, ShuffledInput, Source, SqlState, SubTxn, TableId, TxnId, TxnOutcome,
-    TxnStep, UniqueKey, WriteKind,
+    FragmentRequest, NodeAddress, NodeIdentity, NodeName, NodeStatus, NodeUsage, Offer, OwnChanges, PeerIdentity,
+    QueryId, ReplicaId, Result, Round, ScanChunks, Shuffle, ShuffledInput, Source, SqlState, SubTxn, TableId, TxnId,
+    TxnOutcome, TxnStep, UniqueKey, WriteKind,
 };
 use std::time::Duration;
 
@@ -40,6 +40,7 @@ pub(super) fn status_to(status: NodeStatus) -> v1::NodeStatus {
         incarnation: status.incarnation,
         in_doubt: status.in_doubt.into_iter().map(txn_to).collect(),
         damaged: chunks_to(status.damaged),
+        usage: Some(usage_to(status.usage)),
         commit_seq_max: status.commit_seq_max.0,
         epoch_max: status.epoch_max,
         time_zones: status.time_zones,
@@ -62,7 +63,34 @@ pub(super) fn status_from(status: v1::NodeStatus) -> Result<NodeStatus> {
         epoch_max: status.epoch_max,
         time_zones: status.time_zones,
         damaged: chunks_from(status.damaged),
+        usage: usage_from(status.usage.unwrap_or_default())?,
         flight_addr: status.flight_addr,
+    })
+}
+
+fn usage_to(usage: NodeUsage) -> v1::NodeUsage {
+    v1::NodeUsage {
+        disk_bytes: usage.disk_bytes,
+        disk_free_bytes: usage.disk_free_bytes,
+        log_bytes: usage.log_bytes,
+        write_memory_bytes: usage.write_memory_bytes,
+        write_memory_bytes_max: usage.write_memory_bytes_max,
+        waiting_for_memory: usage.waiting_for_memory.into_iter().map(txn_to).collect(),
+    }
+}
+
+fn usage_from(usage: v1::NodeUsage) -> Result<NodeUsage> {
+    Ok(NodeUsage {
+        disk_bytes: usage.disk_bytes,
+        disk_free_bytes: usage.disk_free_bytes,
+        log_bytes: usage.log_bytes,
+        write_memory_bytes: usage.write_memory_bytes,
+        write_memory_bytes_max: usage.write_memory_bytes_max,
+        waiting_for_memory: usage
+            .waiting_for_memory
+            .into_iter()
+            .map(|txn| txn_from(Some(txn)))
+            .collect::<Result<_>>()?,
     })
 }
 
@@ -169,6 +197,7 @@ pub(super) fn peer_to(peer: PeerIdentity) -> v1::PeerIdentity {
         committed_checksum: peer.log.committed_checksum,
         last: entry(peer.log.last),
         protocol: peer.protocol,
+        build: peer.build,
         node_port: peer.node_port.map(u32::from),
         cluster: peer.cluster.map(|cluster| cluster.0.to_vec().into()).unwrap_or_default(),
         member: peer.member,
@@ -193,6 +222,7 @@ pub(super) fn peer_from(peer: v1::PeerIdentity) -> Result<PeerIdentity> {
         cluster,
         member: peer.member,
         incarnation: peer.incarnation,
+        build: peer.build,
         node_port: peer.node_port.and_then(|port| port.try_into().ok()),
         voters: peer.voters,
     })

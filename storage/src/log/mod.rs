@@ -25,6 +25,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Longest payload of one record: a whole wire message and room for its frame.
 pub const RECORD_BYTES_MAX: usize = 128 << 20;
@@ -53,6 +54,8 @@ pub struct Log {
     options: LogOptions,
     state: Mutex<State>,
     sync_ended: Condvar,
+    /// The last answer of `bytes`.
+    known_bytes: AtomicU64,
 }
 
 struct State {
@@ -149,6 +152,14 @@ impl Log {
     /// The position behind the last record; the next one begins there, or behind a file header.
     pub fn end(&self) -> Lsn {
         Lsn(self.state.lock().end)
+    }
+
+    /// The size of its files. Never waits: while the log is being written, it repeats its last answer.
+    pub fn bytes(&self) -> u64 {
+        if let Some(state) = self.state.try_lock() {
+            self.known_bytes.store(state.end - state.files[0], Ordering::Relaxed);
+        }
+        self.known_bytes.load(Ordering::Relaxed)
     }
 
     /// Everything before it was removed.

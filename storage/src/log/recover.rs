@@ -59,7 +59,14 @@ pub(super) fn open(vfs: Arc<dyn Vfs>, dir: &Path, options: LogOptions, visit: Vi
     };
     vfs.sync_dir(dir).map_err(StorageError::io(SYNC, dir))?;
     let state = State { file, files, end, synced: end, chain, syncing: false, poison: None };
-    Ok(Log { vfs, dir: dir.to_owned(), options, state: Mutex::new(state), sync_ended: Condvar::new() })
+    Ok(Log {
+        vfs,
+        dir: dir.to_owned(),
+        options,
+        state: Mutex::new(state),
+        sync_ended: Condvar::new(),
+        known_bytes: 0.into(),
+    })
 }
 
 /// The last file as a durable copy of itself. What was read may be in the page cache only, and after a failed fsync of the

@@ -39,6 +39,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod uniqueness;
+mod usage;
 mod vacuum;
 mod write;
 
@@ -174,7 +175,7 @@ impl Store {
         open::open(vfs, clock, rng.as_ref(), dir, options)
     }
 
-    /// `protocol`, `build` and `time_zones` are the node's to fill in. Never waits for the disk: a slow one must not make
+    /// `usage`, `build` and `time_zones` are the node's to fill in. Never waits for the disk: a slow one must not make
     /// the node look dead.
     pub fn status(&self) -> NodeStatus {
         // The first who asks after a start is the coordinator, and settles what is in doubt.
@@ -191,6 +192,7 @@ impl Store {
             epoch_max: state.epoch_max,
             time_zones: 0,
             flight_addr: String::new(),
+            usage: proto::NodeUsage::default(),
         }
     }
 

@@ -51,6 +51,11 @@ pub trait Vfs: Send + Sync + 'static {
     /// # Errors
     /// `WouldBlock` when another holds the lock.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DirLock>>;
+
+    /// The size of the file system that holds the directory, and the bytes that are free for this process.
+    fn space(&self, _dir: &Path) -> io::Result<(u64, u64)> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 pub trait VfsFile: Send + Sync {

@@ -77,6 +77,10 @@ impl Vfs for RealVfs {
         File::open(dir)?.sync_all()
     }
 
+    fn space(&self, dir: &Path) -> io::Result<(u64, u64)> {
+        fs4::statvfs(dir).map(|stats| (stats.total_space(), stats.available_space()))
+    }
+
     fn lock(&self, path: &Path) -> io::Result<Box<dyn DirLock>> {
         let file = OpenOptions::new().read(true).append(true).create(true).open(path)?;
         match fs4::FileExt::try_lock(&file) {

@@ -89,6 +89,12 @@ impl Clocks {
         verdict
     }
 
+    /// By how much the member's clock is certainly ahead of this one, or behind it if negative.
+    pub(super) fn certain_offset_us(&self, member: u64) -> i64 {
+        let offset = self.state.lock().readings.get(&member).map(|reading| self.offset(reading)).unwrap_or_default();
+        offset.min_us.max(0) + offset.max_us.min(0)
+    }
+
     pub(super) fn verdict(&self) -> Verdict {
         self.judge(&self.state.lock())
     }
@@ -179,6 +185,7 @@ mod tests {
         clocks.compare(3, just_read(0));
         clock.0.store(9 * HOUR_US, Ordering::Relaxed);
         assert_eq!(clocks.verdict(), Verdict::Wrong);
+        assert_eq!(clocks.certain_offset_us(2), -9 * HOUR_US);
     }
 
     #[test]

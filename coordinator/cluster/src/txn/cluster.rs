@@ -16,6 +16,7 @@ use super::replicas::Replication;
 use super::sequence::Sequence;
 use super::sequence_cache::SequenceCache;
 use super::serializable::Changes;
+use super::status::Roster;
 use super::transaction::Transaction;
 use crate::ingest::{ComputedKeys, NewChunks};
 use arrow::array::RecordBatch;
@@ -112,6 +113,7 @@ pub struct Cluster {
     met: OnceLock<Met>,
     /// Of the coordinators' group.
     pub(super) clocks: OnceLock<Arc<Clocks>>,
+    pub(super) roster: OnceLock<Arc<Roster>>,
     /// The log cannot go on, by `end`: nothing is committed any more, and a commit whose record failed stays open.
     pub(super) ended: CancellationToken,
     end: OnceLock<Error>,
@@ -232,6 +234,7 @@ impl Cluster {
             end: OnceLock::new(),
             met: OnceLock::new(),
             clocks: OnceLock::new(),
+            roster: OnceLock::new(),
             catalog: Catalog::new(catalog),
             tip: Mutex::new(machine),
             options,

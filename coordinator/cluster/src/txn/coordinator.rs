@@ -7,6 +7,7 @@ use super::log::RaftLog;
 use super::nodes::NodeConnector;
 use super::options::ClusterOptions;
 use super::record::{Machine, Record};
+use super::status::Roster;
 use bytes::Bytes;
 use catalog::CatalogState;
 use consensus::{Driver, DriverOptions, ELECTION_TICKS, Genesis, Outbox, Standing, StateMachine};
@@ -55,6 +56,7 @@ pub struct Coordinator {
     replacing: Mutex<Option<u64>>,
     pub(super) clock: Arc<dyn Clock>,
     clocks: Arc<Clocks>,
+    roster: Arc<Roster>,
     rng: Arc<dyn Rng>,
     connector: Arc<dyn NodeConnector>,
     options: ClusterOptions,
@@ -110,13 +112,15 @@ impl Coordinator {
             );
             return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text));
         }
+        let clocks = Arc::new(Clocks::new(Arc::clone(&clock), group.voters.len()));
         Ok(Coordinator {
             driver: Arc::new(driver),
             met: Met::default(),
             node_port,
             found: Mutex::default(),
             replacing: Mutex::default(),
-            clocks: Arc::new(Clocks::new(Arc::clone(&clock), group.voters.len())),
+            roster: Arc::new(Roster::new(&group, Arc::clone(&clocks))),
+            clocks,
             clock,
             rng,
             connector,
@@ -155,6 +159,7 @@ impl Coordinator {
             match opened.await {
                 Ok(cluster) => {
                     cluster.follow_members(Arc::clone(&self.met));
+                    cluster.roster.get_or_init(|| Arc::clone(&self.roster));
                     cluster.clocks.get_or_init(|| Arc::clone(&self.clocks));
                     if self.driver.voters().len() > 1 {
                         cluster.record_members().await;
@@ -165,6 +170,10 @@ impl Coordinator {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    pub fn roster(&self) -> &Roster {
+        &self.roster
     }
 
     /// Who leads, as far as this coordinator knows.
@@ -181,6 +190,7 @@ impl Coordinator {
         let cluster = self.driver.look(|machine| machine.catalog.cluster());
         PeerIdentity {
             protocol: PROTOCOL,
+            build: env!("CARGO_PKG_VERSION").to_owned(),
             cluster: Some(cluster).filter(|cluster| *cluster != ClusterId::NONE),
             member: self.driver.member(),
             incarnation: self.driver.incarnation(),

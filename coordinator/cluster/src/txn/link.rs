@@ -16,8 +16,8 @@ use futures::stream::BoxStream;
 use parking_lot::{Mutex, RwLock};
 use proto::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error, FragmentRequest,
-    FragmentStream, FrameStream, NodeIdentity, NodeName, NodeStatus, Offer, Reaction, ReplicaId, Result, SqlState,
-    SubTxn, TxnId, TxnOutcome, WriteStream,
+    FragmentStream, FrameStream, NodeIdentity, NodeName, NodeStatus, NodeUsage, Offer, Reaction, ReplicaId, Result,
+    SqlState, SubTxn, TxnId, TxnOutcome, WriteStream,
 };
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -82,6 +82,8 @@ struct State {
     down: CancellationToken,
     /// As of its last hello.
     damaged: BTreeSet<ReplicaId>,
+    /// Its version and usage, as of its last hello.
+    report: Option<(String, NodeUsage)>,
     /// A handshake has ended in this leadership, well or not.
     was_tried: bool,
     /// The log has said that it has lost commits, and it has not been up since.
@@ -99,6 +101,7 @@ impl Link {
             generation: 0,
             down: CancellationToken::new(),
             damaged: BTreeSet::new(),
+            report: None,
             was_tried: false,
             is_loss_logged: false,
         });
@@ -144,6 +147,15 @@ impl Link {
 
     pub fn is_damaged(&self, replica: ReplicaId) -> bool {
         self.shared.state.read().damaged.contains(&replica)
+    }
+
+    /// The node's version and usage, as of its last hello.
+    pub(super) fn report(&self) -> Option<(String, NodeUsage)> {
+        self.shared.state.read().report.clone()
+    }
+
+    pub(super) fn note_report(&self, status: &NodeStatus) {
+        self.shared.state.write().report = Some((status.build.clone(), status.usage.clone()));
     }
 
     /// Why the node is down; `None` when it is up.
@@ -312,6 +324,7 @@ impl DataNode for Link {
         let status =
             self.call(self.shared.timeouts.hello, Reaction::Retry, |node| async move { node.hello().await }).await?;
         self.shared.state.write().damaged = status.damaged.iter().copied().collect();
+        self.note_report(&status);
         Ok(status)
     }
 

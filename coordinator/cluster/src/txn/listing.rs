@@ -40,6 +40,8 @@ pub(super) type Progress = BTreeMap<u64, (i64, Phase)>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedTransaction {
     pub id: TxnId,
+    /// Of its session.
+    pub pid: Option<i32>,
     pub phase: Phase,
     /// `None`: begun under an earlier coordinator.
     pub since_us: Option<i64>,
@@ -60,9 +62,16 @@ impl Cluster {
             let (_, _, waiting) = listed.entry(id).or_insert((phase, None, Vec::new()));
             waiting.push(node);
         }
+        let pid = |id: TxnId| self.locks.owner_of(id.number).filter(|_| id.epoch == self.epoch)?.pid();
         let listed = listed.into_iter();
         listed
-            .map(|(id, (phase, since_us, waiting_for))| ListedTransaction { id, phase, since_us, waiting_for })
+            .map(|(id, (phase, since_us, waiting_for))| ListedTransaction {
+                id,
+                pid: pid(id),
+                phase,
+                since_us,
+                waiting_for,
+            })
             .collect()
     }
 }

@@ -10,7 +10,7 @@
 //! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them. `history` keeps the recent past readable;
 //! `backup` gives one snapshot away, and takes the catalog of another cluster.
 //!
-//! `clocks` compares the wall clocks of the group's members.
+//! `clocks` compares the wall clocks of the group's members. `status` sums everything up for operators.
 //!
 //! `sequence_cache` holds the numbers that sequences give, which no transaction takes back. `change_map` notes which times each commit has changed.
 //! `key_cache` remembers keys that tables have, for the checks of foreign keys.
@@ -62,6 +62,7 @@ mod sequence_cache;
 mod serializable;
 #[cfg(test)]
 mod simulation;
+pub mod status;
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub mod testing;
@@ -85,7 +86,7 @@ pub use options::ClusterOptions;
 pub use peers::Peers;
 pub use record::{Decision, Machine, Record};
 pub use repeats::{KEY_BYTES_MAX, KEYS_MAX};
-pub use replicas::{ListedReplica, ReplicaChoice, ReplicaGoal, ReplicaOptions, Verified};
+pub use replicas::{ListedReplica, ReplicaChoice, ReplicaGoal, ReplicaOptions, ReplicaReport, Verified};
 pub use savepoint::Savepoint;
 pub use sequence::{Sequence, Snapshot};
 pub use serializable::Reads;

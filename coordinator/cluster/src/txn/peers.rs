@@ -93,6 +93,7 @@ async fn speak(mut line: Line, encryption: Encryption, coordinator: Arc<Coordina
         // What waited for a connection is out of date.
         while let Some(Some(_)) = messages.next().now_or_never() {}
         let error = share(&address, member, &encryption, coordinator.as_ref(), &mut messages).await;
+        coordinator.roster().note_contact(member, Some(&error));
         if error.code == SqlState::CANNOT_CONNECT {
             coordinator.lost(member);
         }
@@ -110,6 +111,7 @@ impl Peer for Coordinator {
     }
 
     fn found(&self, peer: &PeerIdentity) {
+        self.roster().note_version(peer.member, &peer.build);
         Coordinator::found(self, peer);
     }
 
@@ -129,6 +131,7 @@ impl Peer for Coordinator {
 
     fn compare_clock(&self, member: u64, reading: ClockReading) {
         Coordinator::compare_clock(self, member, reading);
+        self.roster().note_contact(member, None);
     }
 }
 

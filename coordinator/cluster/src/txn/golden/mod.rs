@@ -184,6 +184,7 @@ impl Actor for OneHandshake {
                     epoch_max: self.epoch,
                     time_zones: 0,
                     flight_addr: String::new(),
+                    usage: proto::NodeUsage::default(),
                     damaged: Vec::new(),
                 };
                 let leadership = (CLUSTER, self.epoch);

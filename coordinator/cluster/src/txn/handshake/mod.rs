@@ -142,6 +142,7 @@ impl Cluster {
         let expected = self.expected_of(link);
         let node = self.nodes.connector.connect(name, &def.address())?;
         let hello = within(timeouts.hello, node.hello()).await?;
+        link.note_report(&hello);
         // Commits that one node decides alone are recorded late, so only its server's log tells whether they are ours.
         if hello.commit_seq_max > expected.seq {
             self.wait_for_report(def).await;

@@ -31,6 +31,19 @@ pub enum AdvisoryKey {
     Pair(i32, i32),
 }
 
+impl Object {
+    /// As `pg_locks.locktype` names it.
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Object::Transaction(_) => "transactionid",
+            Object::Row(_) => "tuple",
+            Object::Table(_) => "relation",
+            Object::Job(_) => "object",
+            Object::Advisory { .. } => "advisory",
+        }
+    }
+}
+
 impl fmt::Display for Object {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -324,6 +337,19 @@ impl Core {
             }
         }
         None
+    }
+
+    pub fn owner_of(&self, txn: u64) -> Option<Owner> {
+        self.open.get(&txn).map(|(owner, _)| *owner)
+    }
+
+    pub fn awaited(&self) -> Vec<Wanted> {
+        self.waiting.values().cloned().collect()
+    }
+
+    pub fn blockers_of(&self, owner: Owner) -> BTreeSet<Owner> {
+        let own = self.waiting.iter().filter(|(_, wanted)| wanted.owner == owner);
+        own.flat_map(|(ticket, wanted)| self.blockers(wanted, *ticket)).collect()
     }
 
     /// For `pg_locks`: what is held, and what is waited for.

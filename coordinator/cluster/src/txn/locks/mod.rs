@@ -200,6 +200,23 @@ impl Locks {
         state.wake(admitted);
     }
 
+    /// Who runs the open transaction with this number.
+    pub(super) fn owner_of(&self, txn: u64) -> Option<Owner> {
+        self.state.lock().core.owner_of(txn)
+    }
+
+    pub(super) fn awaited(&self) -> Vec<Wanted> {
+        self.state.lock().core.awaited()
+    }
+
+    /// The sessions that hold what this one waits for, or are ahead of it in the queue. 0 stands for a transaction without
+    /// a session, as in PostgreSQL.
+    pub fn blocking_pids(&self, pid: i32) -> Vec<i32> {
+        let Ok(owner) = u64::try_from(pid).map(Owner) else { return Vec::new() };
+        let blockers = self.state.lock().core.blockers_of(owner);
+        blockers.into_iter().map(|owner| owner.pid().unwrap_or(0)).collect()
+    }
+
     /// For `pg_locks`: what is held (`true`), and what is waited for.
     pub fn everything(&self) -> Vec<(Wanted, bool)> {
         self.state.lock().core.everything()

@@ -30,7 +30,7 @@ mod upkeep;
 pub use choice::ReplicaChoice;
 pub(super) use holders::{Entry, Touched};
 pub use scrub::Verified;
-pub use status::{ListedReplica, ReplicaGoal};
+pub use status::{ListedReplica, ReplicaGoal, ReplicaReport};
 
 use barrier::Barriers;
 use parking_lot::Mutex;
@@ -69,12 +69,20 @@ pub(super) struct Replication {
     barriers: Arc<Barriers>,
     /// Of replicas that are behind.
     progress: Mutex<BTreeMap<ReplicaId, catch_up::Progress>>,
+    /// When each of them was first seen to be behind, by the cluster's clock.
+    behind_since: Mutex<BTreeMap<ReplicaId, Duration>>,
     /// Chunks whose replicas showed different rows when they were last compared.
     diverged: Mutex<BTreeSet<ChunkId>>,
 }
 
 impl Replication {
     pub(super) fn new(began: Duration) -> Replication {
-        Replication { began, barriers: Arc::default(), progress: Mutex::default(), diverged: Mutex::default() }
+        Replication {
+            began,
+            barriers: Arc::default(),
+            progress: Mutex::default(),
+            behind_since: Mutex::default(),
+            diverged: Mutex::default(),
+        }
     }
 }

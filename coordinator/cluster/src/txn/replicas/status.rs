@@ -4,6 +4,9 @@ use crate::txn::Cluster;
 use catalog::{ChunkKey, errors};
 use definitions::{ChunkDef, Replica, ReplicaState};
 use proto::{Error, NodeName, ReplicaId, Result, SqlState};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// A statement stops waiting for a copy that has failed so often.
 const FAILURES_MAX: u32 = 5;
@@ -16,6 +19,20 @@ pub struct ListedReplica {
     pub copied_bytes: Option<u64>,
     /// Why its last try failed.
     pub error: Option<String>,
+}
+
+/// The replicas of all databases. A healthy one is in sync, undamaged, and on a node that is up.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct ReplicaReport {
+    pub chunks: usize,
+    /// They have fewer healthy replicas than their table wants.
+    pub chunks_under_replicated: usize,
+    /// They have no healthy replica.
+    pub chunks_unavailable: usize,
+    pub chunks_diverged: usize,
+    pub behind: usize,
+    /// The longest time for which a replica has been behind in this leadership.
+    pub behind_seconds: f64,
 }
 
 /// What a statement waits for. The work goes on without the statement.
@@ -47,15 +64,32 @@ impl Cluster {
         ListedReplica { state, node_up: self.node_up(&replica.node), copied_bytes, error }
     }
 
-    /// Chunks with fewer sound replicas in sync than their table wants.
-    pub fn under_replicated(&self) -> usize {
-        let catalog = self.catalog();
-        let of_table = catalog.tables().map(|table| {
+    pub fn replica_report(&self) -> ReplicaReport {
+        let (catalog, diverged) = (self.catalog(), self.replication.diverged.lock().clone());
+        let (behind, longest) = self.note_behind();
+        let mut report = ReplicaReport { behind, behind_seconds: longest.as_secs_f64(), ..ReplicaReport::default() };
+        for table in catalog.tables() {
             let factor = catalog.placement(table).factor;
-            let sound = |chunk: &ChunkDef| chunk.in_sync().filter(|replica| self.nodes.is_sound(replica)).count();
-            catalog.chunks(table.id).iter().filter(|chunk| sound(chunk) < factor).count()
-        });
-        of_table.sum()
+            for chunk in catalog.chunks(table.id).iter() {
+                let healthy = chunk.in_sync().filter(|replica| self.nodes.is_sound(replica)).count();
+                report.chunks += 1;
+                report.chunks_under_replicated += usize::from(healthy < factor);
+                report.chunks_unavailable += usize::from(healthy == 0);
+                report.chunks_diverged += usize::from(diverged.contains(&chunk.id));
+            }
+        }
+        report
+    }
+
+    /// Notes which replicas are behind. Returns their number, and the longest time for which one has been.
+    pub(super) fn note_behind(&self) -> (usize, Duration) {
+        let mut since = self.replication.behind_since.lock();
+        let (catalog, now) = (self.catalog(), self.clock.elapsed());
+        let behind = catalog.all_chunks().flat_map(|chunk| &chunk.replicas).filter(|replica| !replica.is_in_sync());
+        let noted = behind.map(|replica| (replica.id, since.get(&replica.id).copied().unwrap_or(now)));
+        let noted = noted.collect::<BTreeMap<_, _>>();
+        *since = noted;
+        (since.len(), now.saturating_sub(since.values().copied().min().unwrap_or(now)))
     }
 
     /// # Errors

@@ -20,6 +20,7 @@ impl Cluster {
         }
         let (mut down_since, mut settled) = (BTreeMap::new(), CommitSeq::ZERO);
         self.repeat(interval, move |cluster| {
+            cluster.note_behind();
             let (now, catalog) = (cluster.clock.elapsed(), cluster.catalog());
             let down = catalog.nodes().map(|node| &node.name).filter(|node| !cluster.node_up(node));
             down_since = down.map(|node| (node.clone(), down_since.get(node).copied().unwrap_or(now))).collect();

@@ -246,6 +246,7 @@ impl DataNode for FakeNode {
             epoch_max: state.disk.epoch_max,
             time_zones: 0,
             flight_addr: String::new(),
+            usage: proto::NodeUsage::default(),
             damaged: Vec::new(),
         })
     }

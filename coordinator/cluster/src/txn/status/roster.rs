@@ -1,0 +1,97 @@
+//! The members of the group as one coordinator sees them, whether it leads or not.
+
+use crate::txn::clocks::Clocks;
+use crate::txn::coordinator::Group;
+use parking_lot::Mutex;
+use proto::{Error, SqlState};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct MemberReport {
+    pub member: u64,
+    /// Its entry in `--peers`.
+    pub address: Option<String>,
+    pub up: bool,
+    /// Why there is no connection to it.
+    pub error: Option<String>,
+    pub version: Option<String>,
+    /// By how much its clock is certainly ahead of this coordinator's, or behind it if negative.
+    pub clock_offset_seconds: Option<f64>,
+}
+
+pub struct Roster {
+    own: u64,
+    clocks: Arc<Clocks>,
+    members: Mutex<BTreeMap<u64, MemberReport>>,
+}
+
+impl Roster {
+    pub(in crate::txn) fn new(group: &Group, clocks: Arc<Clocks>) -> Roster {
+        let members =
+            group.voters.iter().map(|member| (*member, MemberReport { member: *member, ..MemberReport::default() }));
+        let roster = Roster { own: group.member, clocks, members: Mutex::new(members.collect()) };
+        roster.note_version(group.member, env!("CARGO_PKG_VERSION"));
+        roster.note_contact(group.member, None);
+        roster
+    }
+
+    pub fn own_number(&self) -> u64 {
+        self.own
+    }
+
+    pub fn members(&self) -> Vec<MemberReport> {
+        let mut members = self.members.lock().values().cloned().collect::<Vec<_>>();
+        for report in members.iter_mut().filter(|report| report.up) {
+            report.clock_offset_seconds = Some(self.clocks.certain_offset_us(report.member) as f64 / 1e6);
+        }
+        members
+    }
+
+    /// What a client is told while nobody leads. It has not logged in, so it learns no addresses.
+    pub fn no_leader(&self) -> Error {
+        let members = self.members();
+        let missing = members.iter().filter(|report| !report.up).map(|report| report.member.to_string());
+        let (missing, majority) = (missing.collect::<Vec<_>>(), members.len() / 2 + 1);
+        let reach = match &missing[..] {
+            [] => "reaches all members".to_owned(),
+            [only] => format!("cannot reach member {only}"),
+            [others @ .., last] => format!("cannot reach members {} and {last}", others.join(", ")),
+        };
+        let hint = match members.len() - missing.len() < majority {
+            true => {
+                "Start the missing members, or repair the network between them. If they are gone for good, see `seriatim recover --help`."
+            }
+            false => {
+                "An election takes a few seconds. If this lasts, see the members' logs for a failing disk or a wrong clock."
+            }
+        };
+        let text = format!("this is coordinator {}, which {reach}: no coordinator leads at the moment", self.own);
+        Error::new(SqlState::CANNOT_CONNECT_NOW, text)
+            .detail(format!("A leader needs {majority} of the {} members.", members.len()))
+            .hint(hint)
+    }
+
+    pub fn note_address(&self, member: u64, address: &str) {
+        self.change(member, |report| report.address = Some(address.to_owned()));
+    }
+
+    pub(in crate::txn) fn note_version(&self, member: u64, version: &str) {
+        self.change(member, |report| report.version = Some(version.to_owned()));
+    }
+
+    /// The member has answered, or the connection to it has ended with this error.
+    pub(in crate::txn) fn note_contact(&self, member: u64, error: Option<&Error>) {
+        self.change(member, |report| {
+            report.up = error.is_none();
+            report.error = error.map(|error| error.message.clone());
+        });
+    }
+
+    fn change(&self, member: u64, change: impl FnOnce(&mut MemberReport)) {
+        if let Some(report) = self.members.lock().get_mut(&member) {
+            change(report);
+        }
+    }
+}
