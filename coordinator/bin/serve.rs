@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::os::unix::net::UnixDatagram;
 use std::sync::Arc;
 use std::time::Duration;
-use storage::{RealVfs, StoreOptions, Vfs};
+use storage::{RealVfs, Vfs};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
@@ -171,7 +171,7 @@ pub async fn node(args: args::Node) -> anyhow::Result<()> {
     let options = NodeOptions {
         engine: EngineOptions { memory_bytes: args.query_memory.bytes(), spill: None },
         spill_bytes_max: args.query_memory.spill_bytes_max(),
-        store: StoreOptions { delta_bytes_max: args.write_memory.bytes(), ..StoreOptions::default() },
+        store: crate::memory::store_options(args.write_memory.bytes(), 1),
         ..NodeOptions::default()
     };
     let publishers = Arc::new(OverGrpc::on(Handle::current(), encryption.clone()));
