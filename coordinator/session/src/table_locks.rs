@@ -50,11 +50,12 @@ impl Session {
         }
     }
 
-    /// Takes a lock on a table that is no partition, unless that needs longer than `limit`. Returns whether it has the lock.
-    pub(crate) async fn lock_within(&mut self, table: TableId, mode: Mode, limit: Duration) -> bool {
+    /// As `lock_table`, for a table that is no partition. At first, others queue behind it for at most `patience`.
+    pub(crate) async fn lock_with_backoff(&mut self, table: TableId, mode: Mode, patience: Duration) -> Result<()> {
         let (term, locks) = (self.transaction_term().await, self.server.cluster.locks().clone());
         let wanted = Wanted { owner: self.lock_owner(), object: Object::Table(table), mode, term };
-        locks.acquire(wanted, Some(limit)).await.is_ok()
+        let limit = self.lock_timeout();
+        locks.acquire_with_backoff(wanted, patience, limit).await
     }
 
     /// Whether the current statement may take a new snapshot and catalog.

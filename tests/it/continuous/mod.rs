@@ -111,9 +111,21 @@ async fn the_first_late_row_and_retention_do_not_fail_each_other() {
     writer.run("BEGIN; INSERT INTO raw VALUES ('2024-01-02', 1, 1)").await;
     let retention = begun(session, "SELECT drop_chunks('raw', older_than => timestamptz '2024-01-05')");
     until_one_waits(&writer).await;
+    // Another writer passes once the first has turned out to be a long one.
+    let other = cluster.connect().await;
+    other.run("INSERT INTO raw VALUES ('2024-01-02', 2, 1)").await;
     writer.run("COMMIT").await;
-    assert_eq!(retention.await.unwrap().1, "");
-    assert_eq!(writer.value("SELECT sum(n) FROM hourly").await, "14401");
+    let (session, outcome) = retention.await.unwrap();
+    assert_eq!(outcome, "");
+    assert_eq!(writer.value("SELECT sum(n) FROM hourly").await, "14402");
+
+    // In a transaction block, a late row waits for the commit.
+    session.run("BEGIN; SELECT drop_chunks('raw', older_than => timestamptz '2024-03-01')").await;
+    let late = begun(writer, "INSERT INTO raw VALUES ('2024-01-09', 1, 1)");
+    until_one_waits(&other).await;
+    session.run("COMMIT").await;
+    assert_eq!(late.await.unwrap().1, "");
+    assert_eq!(session.value("SELECT sum(n) FROM hourly").await, "14403");
 }
 
 /// Writers count their rows in a plain table, in the same transaction.

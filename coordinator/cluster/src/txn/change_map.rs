@@ -17,7 +17,7 @@ use storage::failpoint::has_bug;
 /// Five minutes each, in a chunk of seven days.
 const CELLS_COUNT: usize = 2016;
 const MINUTE_US: u64 = 60_000_000;
-/// For so long after a write, a chunk is expected to get another. A retention policy tries again within half of it.
+/// For so long after a write, a chunk is expected to get another.
 const ACTIVE_US: u64 = 10 * MINUTE_US;
 
 /// Whole minutes where that is fine enough, as buckets are.
@@ -202,6 +202,11 @@ impl Transaction {
     pub fn note_archived(&mut self, chunks: impl Iterator<Item = ChunkId>) {
         let seen = self.snapshot().seq();
         self.archived.extend(chunks.map(|chunk| (chunk, seen)));
+    }
+
+    /// Whether a chunk that it drops has got rows since they became history, so that it could not commit.
+    pub fn has_missed_late_rows(&self) -> bool {
+        self.cluster.change_maps.read().check_archived(self).is_err()
     }
 
     /// Whether another transaction has merged, split, truncated or dropped chunks of the table that this one still sees.

@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long the drop of quiet chunks waits for the hypertable's writers. New writers queue behind it meanwhile.
-const WRITERS_WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long new writers queue behind a drop that waits for a long write, before it lets them pass.
+const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Some rows of an aggregate's source.
 struct Rows {
@@ -60,29 +60,25 @@ impl Session {
             }
         }
         self.notices.truncate(notices_count);
-        let catalog = Partials::lock(self, &views).await?;
-        // A late row before the commit would fail it. The lock against that stops all ingest, so it is only taken before the
-        // work where such a row is likely.
-        if let Some(hypertable) = catalog.table_by_id(table).filter(|_| source == table && !views.is_empty()) {
-            if !self.expects_late_rows(&ids) {
-                let start = self.transaction().lock().await.savepoint().await?;
+        Partials::lock(self, &views).await?;
+        // A late row before the commit would fail it. The lock against that stops all ingest, so it is taken after the work,
+        // unless such a row is likely.
+        if source == table && !views.is_empty() {
+            let mut start = None;
+            if !ids.iter().any(|id| self.server.cluster.is_being_written(*id)) {
+                start = Some(self.transaction().lock().await.savepoint().await?);
                 self.archive_and_drop(table, &views, &ids, end).await?;
-                if commits == Commits::AsItGoes {
-                    self.lock_within(table, Mode::ShareRowExclusive, WRITERS_WAIT_MAX).await;
-                }
-                if !self.expects_late_rows(&ids) {
+            }
+            self.lock_with_backoff(table, Mode::ShareRowExclusive, PATIENCE).await?;
+            if let Some(start) = start {
+                if !self.transaction().lock().await.has_missed_late_rows() {
                     return Ok(());
                 }
                 self.transaction().lock().await.rollback_to(start).await?;
             }
-            self.lock_table(hypertable, Mode::ShareRowExclusive, true).await?;
             Partials::lock(self, &views).await?;
         }
         self.archive_and_drop(table, &views, &ids, end).await
-    }
-
-    fn expects_late_rows(&self, chunks: &BTreeSet<ChunkId>) -> bool {
-        chunks.iter().any(|id| self.server.cluster.is_being_written(*id))
     }
 
     /// The aggregates `views` are locked. The last of the chunks ends at `end`.

@@ -177,6 +177,13 @@ impl Core {
         self.open.get(&txn).is_some_and(|(_, gave_up)| *gave_up <= since)
     }
 
+    /// The transactions of others that hold the object in a mode that excludes the wanted one.
+    pub fn conflicting_transactions(&self, wanted: &Wanted) -> Vec<u64> {
+        let held = self.held.get(&wanted.object).into_iter().flatten();
+        let conflicting = held.filter(|held| held.owner != wanted.owner && held.mode.conflicts(wanted.mode));
+        conflicting.filter_map(|held| if let Term::Transaction(txn) = held.term { Some(txn) } else { None }).collect()
+    }
+
     pub fn held_count(&self) -> usize {
         self.held_count
     }
