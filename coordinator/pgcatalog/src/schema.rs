@@ -11,6 +11,8 @@ use types::PgType;
 const POSTGRES: &str = include_str!("data/relations.tsv");
 /// The same for TimescaleDB's views, after its documentation of 2.13 and of the 2.0 betas.
 const TIMESCALE: &str = include_str!("data/timescale.tsv");
+/// The same for the views of `pg_stat_statements`.
+const EXTENSIONS: &str = include_str!("data/extensions.tsv");
 /// Rows that never change: sections `= relation`, then rows in COPY text format; `= functions` are the functions that SQL may
 /// call, of which `pg_proc` has those that exist here. Recorded from PostgreSQL 15.
 const ROWS: &str = include_str!("data/rows.tsv");
@@ -63,7 +65,7 @@ impl RelationDef {
 }
 
 static RELATIONS: LazyLock<Vec<RelationDef>> = LazyLock::new(|| {
-    let lines = POSTGRES.lines().chain(TIMESCALE.lines()).filter(|line| !line.is_empty());
+    let lines = POSTGRES.lines().chain(TIMESCALE.lines()).chain(EXTENSIONS.lines()).filter(|line| !line.is_empty());
     lines.map(|line| parse_relation(line).expect("embedded relations are well formed")).collect()
 });
 

@@ -3,12 +3,13 @@
 
 use catalog::{DomainDef, FunctionDef, Job, SequenceDef, SequencePosition, TypeDef};
 use cluster::txn::locks::Wanted;
-use cluster::txn::{ListedReplica, ListedTransaction};
+use cluster::txn::{Cluster, ListedReplica};
 use definitions::{ChunkDef, Replica, TableDef};
 use jobs::History;
 use proto::tls::Protection;
 use proto::{ChunkStats, TableId};
 use service::access::Line;
+use service::statistics::{StatementStatistics, WaitEvent};
 use std::sync::Arc;
 use tree::Stored;
 use types::PgType;
@@ -125,6 +126,9 @@ pub struct ActivityDetails {
     pub query_start_us: Option<i64>,
     /// `active`, `idle`, `idle in transaction`.
     pub state: String,
+    pub state_change_us: i64,
+    /// What an active session waits for outside the cluster.
+    pub wait: Option<WaitEvent>,
     pub query: String,
 }
 
@@ -268,9 +272,16 @@ pub trait SystemCatalog: Send + Sync {
     fn slow_queries(&self) -> Vec<SlowQuery> {
         Vec::new()
     }
-    /// What has not ended everywhere.
-    fn transactions(&self) -> Vec<ListedTransaction> {
-        Vec::new()
+    /// For its transactions, waits and status.
+    fn cluster(&self) -> Option<&Cluster> {
+        None
+    }
+    fn statement_statistics(&self) -> Option<&StatementStatistics> {
+        None
+    }
+    /// Whether the user is a superuser or has the privileges of `pg_read_all_stats`.
+    fn reads_all_stats(&self) -> bool {
+        false
     }
     /// The user's.
     fn routines(&self) -> Vec<Arc<FunctionDef>> {

@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// `None` when the system has no such relation. A bare name is looked for in `pg_catalog`. `owner` is that of the view which
 /// reads it.
 pub fn relation(schema: Option<&str>, name: &str, owner: Option<&str>, catalogs: &Arc<Catalogs>) -> Option<Relation> {
-    let def = schema::find(schema, name)?;
+    let def = schema::find(schema, name).or_else(|| crate::extensions::view_in(schema?, name, catalogs.system()))?;
     let is_readable = def.schema != PG_CATALOG || catalogs.system().may_read(owner, &def.name);
     Some(Relation::Catalog(Arc::new(Table { def, is_readable, catalogs: Arc::clone(catalogs) })))
 }

@@ -6,6 +6,7 @@ use ddl::timescale::{Arguments, interval_us, void};
 use pgcatalog::{Row, Value};
 use proto::{Error, Result, SqlState};
 use service::Notice;
+use service::statistics::{Key, SessionWait};
 use std::time::Duration;
 
 /// `None` for any other function.
@@ -16,12 +17,15 @@ pub(super) async fn call(session: &mut Session, args: &Arguments) -> Result<Opti
     let row = match args.function.implementation {
         "set_config" => set_config(session, args).await?,
         "pg_reload_conf" => reload(session).await?,
+        "pg_stat_statements_reset" => reset_statistics(session, args).await?,
         "pg_sleep" | "pg_sleep_for" => {
             let seconds = match &args.given[0].value {
                 Value::Interval(duration) => interval_us(duration) as f64 / 1e6,
                 seconds => seconds.as_float().unwrap_or_default(),
             };
+            session.presence.wait.set(Some(SessionWait::SLEEP));
             tokio::time::sleep(Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX)).await;
+            session.presence.wait.set(None);
             void()
         }
         "pg_cancel_backend" => vec![Value::Bool(session.cancels().cancel_backend(target(session, args)?))],
@@ -57,6 +61,18 @@ async fn reload(session: &mut Session) -> Result<Row> {
         session.notice(Notice::warning(SqlState::new("F0000"), error));
     }
     Ok(vec![Value::Bool(true)])
+}
+
+async fn reset_statistics(session: &mut Session, args: &Arguments) -> Result<Row> {
+    if !session.is_superuser().await {
+        let message = "permission denied for function pg_stat_statements_reset";
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
+    }
+    if let (Some(role), Some(database), Some(query_id)) = (args.int("userid")?, args.int("dbid")?, args.int("queryid")?)
+    {
+        session.server.statistics.reset(Key { role_oid: role as u32, database_oid: database as u32, query_id });
+    }
+    Ok(void())
 }
 
 /// The process that the call names, if the session's role may stop it.

@@ -1,21 +1,45 @@
 //! What a statement took and gave, for monitoring.
 
 use super::server::Shared;
+use super::{Session, prepared};
 use futures::{Stream, StreamExt};
 use pgcatalog::SlowQuery;
 use proto::Result;
 use proto::metrics::METRICS;
 use resources::bytes_of;
+use service::statistics::Execution;
 use service::{Outcome, RowStream, Tag};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
+use syntax::ast::Statement;
+use syntax::parse::Command;
 
 /// Of statements that take so long, the latest so many are kept, with so much of their texts.
 const SLOW_FROM: Duration = Duration::from_millis(100);
 const SLOW_QUERIES_MAX: usize = 200;
 const TEXT_BYTES_MAX: usize = 16 << 10;
+
+impl Session {
+    /// For `pg_stat_statements`. As in PostgreSQL, an EXECUTE counts for its PREPARE.
+    pub(super) fn start_command(&self, command: &Command, text: &Arc<str>) -> Option<Execution> {
+        match command {
+            Command::Sql(Statement::Prepare { .. } | Statement::Deallocate { .. }) => None,
+            Command::Sql(execute @ Statement::Execute { .. }) => {
+                self.start_execution(&prepared::executed(&self.statements, execute).ok()?.statement.text)
+            }
+            _ => self.start_execution(text),
+        }
+    }
+
+    /// `None` for a role that is not committed yet, or has been dropped.
+    pub(super) fn start_execution(&self, text: &Arc<str>) -> Option<Execution> {
+        let catalog = self.server.cluster.catalog();
+        let (role, database) = (catalog.role(self.current_user()).ok()?, catalog.database(&self.database).ok()?);
+        Some(self.server.statistics.start(role.oid, database.oid, Arc::clone(text), self.presence.wait.clone()))
+    }
+}
 
 /// A statement under way. It has ended when this is dropped, also by a cancel.
 pub(super) struct Measure {

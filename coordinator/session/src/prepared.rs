@@ -38,7 +38,7 @@ pub(super) async fn prepare(session: &mut Session, around: &Parsed, text: &Arc<s
     done("PREPARE")
 }
 
-fn executed<'a>(statements: &'a Statements, statement: &Statement) -> Result<&'a Prepared> {
+pub(super) fn executed<'a>(statements: &'a Statements, statement: &Statement) -> Result<&'a Prepared> {
     let Statement::Execute { name: Some(name), .. } = statement else {
         return Err(Error::unsupported("EXECUTE without a name"));
     };

@@ -23,6 +23,7 @@ use proto::tls::Origin;
 use proto::{Clock, Error, QueryId, Result, Rng, SqlState};
 use service::access::Claim;
 use service::scram::Verifier;
+use service::statistics::{SessionWait, StatementStatistics};
 use service::{
     Authentication, Cancels, Configuration, Connector, CopyFiles, Notice, SqlSession, Startup, Statements, audit,
 };
@@ -66,6 +67,7 @@ pub(crate) struct Shared {
     next_query: AtomicU64,
     /// Open sessions by process number, for `pg_stat_activity`.
     pub(super) activity: Mutex<BTreeMap<i32, Activity>>,
+    pub(super) statistics: Arc<StatementStatistics>,
     /// The newest first.
     pub(super) slow_queries: Mutex<VecDeque<SlowQuery>>,
     /// Makes the salt of a role that does not exist look like one that does.
@@ -85,6 +87,8 @@ pub struct Activity {
     pub transaction_started_us: Option<i64>,
     /// `active`, `idle`, …, as `pg_stat_activity` says it.
     pub state: &'static str,
+    pub state_changed_us: i64,
+    pub wait: SessionWait,
 }
 
 impl Activity {
@@ -98,6 +102,7 @@ impl Activity {
 pub(super) struct Presence {
     server: Arc<Shared>,
     _counted: Entered,
+    pub(super) wait: SessionWait,
     pid: i32,
 }
 
@@ -111,8 +116,9 @@ impl Presence {
     ) -> Result<Presence> {
         let mut open = server.activity.lock();
         admits(&open)?;
+        let wait = activity.wait.clone();
         open.insert(pid, activity);
-        Ok(Presence { server: server.clone(), _counted: METRICS.sessions.enter(), pid })
+        Ok(Presence { server: server.clone(), _counted: METRICS.sessions.enter(), wait, pid })
     }
 
     /// The process number that the client was given.
@@ -174,6 +180,7 @@ impl SqlServer {
                 cluster,
                 engine,
                 shapes: StatementCache::default(),
+                statistics: Arc::new(StatementStatistics::new(Arc::clone(&clock))),
                 clock,
                 rng,
                 options,
@@ -330,6 +337,8 @@ impl SqlServer {
             query_started_us: now_us,
             transaction_started_us: None,
             state: "idle",
+            state_changed_us: now_us,
+            wait: SessionWait::default(),
         };
         let is_limited = activity.is_client() && !role.superuser;
         let presence = Presence::of(&self.shared, startup.pid, activity, |open| match is_limited {

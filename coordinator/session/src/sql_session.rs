@@ -138,6 +138,7 @@ impl SqlSession for Session {
                 // It was planned by itself, for its shape was not valid any more: then its values are its own, too.
                 own = parsed_anew(&prepared.statement, &own)?;
             }
+            let execution = self.start_command(&own.command, &prepared.statement.text);
             let measure = Measure::start(&self.server, self.presence.pid(), &prepared.statement.text);
             let outcome = dispatch::execute(self, &own, binder::Variables::NONE, plan, prepared, params).await;
             let outcome = outcome.map_err(|error| located(&prepared.statement, &own, self.placed(error)));
@@ -149,7 +150,7 @@ impl SqlSession for Session {
                 }
                 other => other,
             };
-            measure.of(outcome)
+            measure.of(outcome).map(|outcome| self.count(execution, outcome))
         })
     }
 
@@ -168,8 +169,14 @@ impl SqlSession for Session {
             self.cluster().wait_for_lease().await?;
             self.refresh().await?;
             self.enter();
-            self.note_activity(&format!("COPY {table} FROM STDIN (columns)"));
-            copy::columns_in(self, &(schema.map(str::to_owned), table.to_owned()), columns).await
+            let text = Arc::<str>::from(format!("COPY {} FROM STDIN (columns)", pgcatalog::quote_ident(table)));
+            self.note_activity(&text);
+            let execution = self.start_execution(&text);
+            let sink = copy::columns_in(self, &(schema.map(str::to_owned), table.to_owned()), columns).await?;
+            Ok(match execution {
+                Some(execution) => execution.follow_batches(sink),
+                None => sink,
+            })
         })
     }
 
@@ -203,11 +210,12 @@ impl SqlSession for Session {
         Box::pin(async move {
             self.forget_alone();
             self.source = None;
-            self.rest();
-            match self.block.state {
+            let ended = match self.block.state {
                 State::Implicit => self.end(Ending::Commit).await,
                 State::Idle | State::Open | State::Failed => Ok(()),
-            }
+            };
+            self.rest();
+            ended
         })
     }
 
@@ -458,12 +466,15 @@ impl Session {
             activity.query_started_us = self.server.clock.now_us();
             activity.transaction_started_us = Some(self.block.now_us);
             activity.state = "active";
+            activity.state_changed_us = activity.query_started_us;
+            activity.wait.set(None);
         }
     }
 
     fn rest(&self) {
         if let Some(activity) = self.server.activity.lock().get_mut(&self.presence.pid()) {
             activity.transaction_started_us = (self.block.state == State::Open).then_some(self.block.now_us);
+            activity.state_changed_us = self.server.clock.now_us();
             activity.state = match self.block.state {
                 State::Idle | State::Implicit => "idle",
                 State::Open => "idle in transaction",

@@ -10,7 +10,7 @@ use catalog::{
     everybody, predefined,
 };
 use cluster::txn::locks::Object;
-use cluster::txn::{ListedReplica, ListedTransaction};
+use cluster::txn::{Cluster, ListedReplica};
 use ddl::timescale::{Statistics, bytes_of};
 use definitions::{ChunkDef, Replica, TableDef};
 use jobs::History;
@@ -22,6 +22,7 @@ use pgcatalog::{
 use proto::{ChunkStats, TableId};
 use service::Statements;
 use service::access::Line;
+use service::statistics::StatementStatistics;
 use settings::{SERVER_VERSION, Variables};
 use std::sync::Arc;
 use tree::Stored;
@@ -65,11 +66,14 @@ impl System {
     }
 }
 
+fn reads_all_stats(catalog: &CatalogState, user: &str) -> bool {
+    catalog.is_superuser(user) || catalog.inherited(user).iter().any(|role| role == "pg_read_all_stats")
+}
+
 /// Whether `user` may see what a role runs.
 fn sees_statements(catalog: &CatalogState, user: &str) -> impl Fn(&String) -> bool {
     let memberships = catalog.inherited(user);
-    let sees_all = catalog.role(user).is_ok_and(|role| role.superuser)
-        || memberships.iter().any(|role| role == "pg_read_all_stats");
+    let sees_all = reads_all_stats(catalog, user);
     move |role| sees_all || memberships.contains(role)
 }
 
@@ -385,8 +389,16 @@ impl SystemCatalog for System {
         (self.server.cluster.replica_status(chunk, replica), self.statistics.stats().get(&replica.id).copied())
     }
 
-    fn transactions(&self) -> Vec<ListedTransaction> {
-        self.server.cluster.transactions()
+    fn cluster(&self) -> Option<&Cluster> {
+        Some(&*self.server.cluster)
+    }
+
+    fn statement_statistics(&self) -> Option<&StatementStatistics> {
+        Some(&*self.server.statistics)
+    }
+
+    fn reads_all_stats(&self) -> bool {
+        reads_all_stats(&self.catalog, &self.current_user)
     }
 
     fn acl(&self, oid: u32, column: Option<usize>) -> Option<Vec<String>> {
@@ -426,6 +438,8 @@ impl SystemCatalog for System {
                 xact_start_us: session.transaction_started_us,
                 query_start_us: Some(session.query_started_us),
                 state: session.state.to_owned(),
+                state_change_us: session.state_changed_us,
+                wait: session.wait.get(),
                 query: session.query.clone(),
             }),
         });

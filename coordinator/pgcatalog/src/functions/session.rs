@@ -17,6 +17,12 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
     }),
     ("getdatabaseencoding", |_, _| Ok(Value::text("UTF8"))),
     ("pg_backend_pid", |catalogs, _| Ok(Value::Int(catalogs.system().backend_pid() as i64))),
+    ("pg_blocking_pids", |catalogs, args| {
+        let pid = args[0].as_int().unwrap_or_default() as i32;
+        let pids = catalogs.system().cluster().into_iter().flat_map(|cluster| cluster.locks().blocking_pids(pid));
+        Ok(Value::array(pids.map(|pid| Value::Int(pid.into()))))
+    }),
+    ("seriatim_status", |catalogs, _| status(catalogs)),
     ("inet_server_addr", |_, _| Ok(Value::Null)),
     ("inet_server_port", |catalogs, _| {
         Ok(catalogs.system().setting("port").and_then(|port| port.parse().ok()).map_or(Value::Null, Value::Int))
@@ -65,6 +71,16 @@ pub(super) const FUNCTIONS: &[(&str, Eval)] = &[
         Ok(Value::Int(catalogs.system().database_bytes(&name) as i64))
     }),
 ];
+
+fn status(catalogs: &Catalogs) -> Result<Value> {
+    let system = catalogs.system();
+    if !system.reads_all_stats() {
+        return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, "permission denied for function seriatim_status")
+            .hint("Use a superuser or a member of pg_monitor."));
+    }
+    let status = system.cluster().map(|cluster| cluster.status(Some(system.backend_pid())));
+    serde_json::to_string(&status).map(Value::text).map_err(|error| Error::internal(error.to_string()))
+}
 
 /// The search path's schemas that exist, without that of temporary relations.
 fn existing_path(catalogs: &Catalogs) -> Vec<String> {

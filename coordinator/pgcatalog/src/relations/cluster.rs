@@ -9,6 +9,7 @@ use crate::schema::Filler;
 use crate::system::{ListedLock, SystemCatalog};
 use crate::value::{Row, Value};
 use cluster::txn::locks::{AdvisoryKey, Object};
+use service::statistics::{SessionWait, query_id};
 
 pub(super) fn maker(name: &str) -> Option<Maker> {
     Some(match name {
@@ -24,6 +25,8 @@ pub(super) fn maker(name: &str) -> Option<Maker> {
         "pg_prepared_statements" => prepared_statements,
         "pg_cursors" => cursors,
         "pg_stat_activity" => activity,
+        "pg_stat_statements" => |_, catalog| super::statements::rows(catalog, true),
+        "pg_stat_statements_info" => |_, catalog| super::statements::info(catalog),
         "pg_default_acl" => default_acls,
         "pg_stat_ssl" => encryption,
         "pg_hba_file_rules" => access_rules,
@@ -296,20 +299,18 @@ fn locks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
             ("pid", wanted.owner.pid().map_or(Value::Null, int)),
             ("mode", Value::text(wanted.mode.name())),
             ("granted", Value::Bool(granted)),
+            ("locktype", Value::text(wanted.object.kind())),
             ("fastpath", Value::Bool(false)),
         ]);
         let half = |key: i64| Value::Int(key & 0xffff_ffff);
         let about = match wanted.object {
             Object::Transaction(number) => {
-                vec![
-                    ("locktype", Value::text("transactionid")),
-                    ("transactionid", Value::Int(number as i64 & 0xffff_ffff)),
-                ]
+                vec![("transactionid", Value::Int(number as i64 & 0xffff_ffff))]
             }
-            Object::Row(_) => vec![("locktype", Value::text("tuple"))],
-            Object::Job(job) => vec![("locktype", Value::text("object")), ("objid", int(job))],
+            Object::Row(_) => Vec::new(),
+            Object::Job(job) => vec![("objid", int(job))],
             Object::Table(table) => {
-                vec![("locktype", Value::text("relation")), ("relation", int(table.0))]
+                vec![("relation", int(table.0))]
             }
             Object::Advisory { key, .. } => {
                 let (first, second, kind) = match key {
@@ -317,7 +318,7 @@ fn locks(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
                     AdvisoryKey::Pair(first, second) => (half(first.into()), half(second.into()), 2),
                 };
                 let kind = ("objsubid", int(kind));
-                vec![("locktype", Value::text("advisory")), ("classid", first), ("objid", second), kind]
+                vec![("classid", first), ("objid", second), kind]
             }
         };
         about.into_iter().for_each(|(name, value)| fill.set(&mut row, name, value));
@@ -386,6 +387,7 @@ fn access_rules(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
 
 fn activity(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let (databases, roles) = (catalog.databases(), Names::roles(catalog));
+    let waits = catalog.cluster().map(|cluster| cluster.waits()).unwrap_or_default();
     let rows = catalog.activity().into_iter().map(|backend| {
         let database = databases.iter().find(|database| database.name == backend.database);
         let mut row = fill.row([
@@ -400,16 +402,18 @@ fn activity(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
         let Some(details) = backend.details else {
             return row;
         };
-        let idle = details.state.starts_with("idle");
+        let own_wait = if details.state.starts_with("idle") { Some(SessionWait::CLIENT_READ) } else { details.wait };
+        let (wait_type, wait_event) = waits.get(&backend.pid).copied().or(own_wait).unzip();
         let known = [
             ("client_addr", Value::opt_text(details.client_addr)),
             ("client_port", details.client_port.map_or(Value::Null, int)),
             ("backend_start", Value::Timestamp(details.backend_start_us)),
             ("xact_start", details.xact_start_us.map_or(Value::Null, Value::Timestamp)),
             ("query_start", details.query_start_us.map_or(Value::Null, Value::Timestamp)),
-            ("state_change", details.query_start_us.map_or(Value::Null, Value::Timestamp)),
-            ("wait_event_type", if idle { Value::text("Client") } else { Value::Null }),
-            ("wait_event", if idle { Value::text("ClientRead") } else { Value::Null }),
+            ("state_change", Value::Timestamp(details.state_change_us)),
+            ("wait_event_type", Value::opt_text(wait_type)),
+            ("wait_event", Value::opt_text(wait_event)),
+            ("query_id", if details.query.is_empty() { Value::Null } else { Value::Int(query_id(&details.query)) }),
             ("state", Value::text(details.state)),
             ("query", Value::text(details.query)),
             ("backend_type", Value::text("client backend")),

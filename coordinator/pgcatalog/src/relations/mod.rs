@@ -20,6 +20,7 @@ mod programs;
 mod security;
 mod sequences;
 mod standard;
+pub(crate) mod statements;
 mod timescale;
 mod timescaledb_catalog;
 mod user_types;

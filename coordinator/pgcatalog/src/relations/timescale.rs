@@ -55,7 +55,6 @@ pub(super) fn options(server: &DataNodeServer) -> Value {
     Value::texts(options)
 }
 
-/// Not TimescaleDB's: what is open, prepared or being told, and who is waited for.
 fn slow_queries(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = catalog.slow_queries().into_iter().map(|query| {
         fill.row([
@@ -69,9 +68,11 @@ fn slow_queries(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows.collect()
 }
 
+/// Not TimescaleDB's: what is open, prepared or being told, and who is waited for.
 fn transactions(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
-    let rows = catalog.transactions().into_iter().map(|transaction| {
+    let rows = catalog.cluster().into_iter().flat_map(|cluster| cluster.transactions()).map(|transaction| {
         fill.row([
+            ("pid", transaction.pid.map_or(Value::Null, |pid| Value::Int(pid.into()))),
             ("txn", Value::text(transaction.id.to_string())),
             ("state", Value::text(transaction.phase.name())),
             ("started", transaction.since_us.map_or(Value::Null, Value::Timestamp)),

@@ -336,6 +336,8 @@ impl SystemCatalog for Tutorial {
                 xact_start_us: Some(self.now_us()),
                 query_start_us: Some(self.now_us()),
                 state: "active".to_owned(),
+                state_change_us: self.now_us(),
+                wait: None,
                 query: "SELECT 1".to_owned(),
             }),
         }]

@@ -5,16 +5,20 @@ use crate::Session;
 use crate::block::State;
 use crate::write::WritePlan;
 use proto::{Error, Result, SqlState};
+use service::Outcome;
+use service::statistics::Execution;
 
 /// Who has met others meets them again: so many statements take the way that waits.
 const PAUSE_AFTER_RACE: u32 = 8;
 
 /// What is known of the statement that runs next, or has just run.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Autocommit {
     stage: Stage,
     /// Statements that are still to take the way that waits.
     pause: u32,
+    /// With its command tag. Only the commit tells whether it has succeeded.
+    uncounted: Option<(Execution, String)>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -48,12 +52,27 @@ impl Session {
         }
     }
 
+    /// Has the statement counted for `pg_stat_statements` once it has succeeded.
+    pub(crate) fn count(&mut self, execution: Option<Execution>, outcome: Outcome) -> Outcome {
+        let Some(execution) = execution else { return outcome };
+        match &outcome {
+            Outcome::Done { tag } if self.autocommit.stage == Stage::Untried => {
+                self.autocommit.uncounted = Some((execution, tag.clone()));
+                outcome
+            }
+            _ => execution.follow(outcome),
+        }
+    }
+
     /// Looks at what became of its commit. `false`: it has had no effect, and is to be executed again.
     ///
     /// # Errors
     /// The commit's.
     pub fn end_alone(&mut self, committed: Result<()>) -> Result<bool> {
         let untried = std::mem::take(&mut self.autocommit.stage) == Stage::Untried;
+        if let (Some((execution, tag)), Ok(())) = (self.autocommit.uncounted.take(), &committed) {
+            execution.finish_with(&tag);
+        }
         match committed {
             Err(error) if untried && has_met_others(&error) => {
                 self.autocommit.pause = PAUSE_AFTER_RACE;
@@ -66,6 +85,7 @@ impl Session {
     /// The transaction has ended otherwise.
     pub fn forget_alone(&mut self) {
         self.autocommit.stage = Stage::No;
+        self.autocommit.uncounted = None;
     }
 }
 

@@ -20,6 +20,7 @@ use cluster::txn::locks::Mode;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use proto::Result;
+use service::statistics::Execution;
 use service::{Gathered, Prepared};
 use std::any::Any;
 use std::sync::Arc;
@@ -40,6 +41,8 @@ pub struct Group {
     catalog: Arc<CatalogState>,
     context: TimeContext,
     rows: Rows,
+    /// Counts one call for each row.
+    execution: Option<Execution>,
 }
 
 /// # Errors
@@ -89,12 +92,14 @@ pub async fn gather(session: &mut Session, prepared: &Prepared, params: &[Scalar
         Some(group) if !Arc::ptr_eq(&group.catalog, &catalog) || group.context != context => return Ok(None),
         _ => {}
     }
+    let execution = if session.group.is_none() { session.start_execution(&prepared.statement.text) } else { None };
     let group = session.group.get_or_insert_with(|| Group {
         plan: Arc::clone(body),
         table: Arc::clone(table),
         catalog,
         context,
         rows: Rows::new(table, context, 0),
+        execution,
     });
     constants.append(insert, table, params, &mut group.rows)?;
     let rows = &mut group.rows;
@@ -116,5 +121,9 @@ pub async fn write(session: &mut Session) -> Result<()> {
         start.again(session, error, false).await?;
     }
     refer(RowRules::of(session, &group.table, Some(&Event::INSERT)).await?.as_ref(), &batch)?;
-    Box::pin(check_pending(session, false)).await
+    Box::pin(check_pending(session, false)).await?;
+    if let Some(execution) = group.execution {
+        execution.finish(batch.num_rows() as u64, batch.num_rows() as u64);
+    }
+    Ok(())
 }
