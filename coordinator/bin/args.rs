@@ -358,10 +358,15 @@ fn args(given: Vec<OsString>) -> Result<Args, clap::Error> {
     Args::from_arg_matches(&command.try_get_matches_from(given)?)
 }
 
-/// Without any argument the help is more useful than a complaint.
+/// Without any argument the help is more useful than a complaint. `-h` asks for it too, unless a host follows.
 fn given_or_help(mut given: Vec<OsString>) -> Vec<OsString> {
     if given.len() == 1 {
         given.push("--help".into());
+    }
+    for at in 0..given.iter().position(|arg| arg == "--").unwrap_or(given.len()) {
+        if given[at] == "-h" && given.get(at + 1).is_none_or(|next| next.as_encoded_bytes().starts_with(b"-")) {
+            given[at] = "--help".into();
+        }
     }
     given
 }
