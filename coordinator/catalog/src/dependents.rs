@@ -84,7 +84,9 @@ impl CatalogState {
         let is_it = |ty: &PgType| ty.innermost().0.as_user_type().is_some_and(|own| own.oid == oid);
         let functions = self.functions.values().filter(|def| {
             let mut arguments = def.arguments.iter().map(|argument| &argument.ty);
-            arguments.any(is_it) || (def.row_of.is_none() && def.columns.iter().any(|(_, ty)| is_it(ty)))
+            arguments.any(is_it)
+                || def.domains().flatten().any(|domain| domain.oid == oid)
+                || (def.row_of.is_none() && def.columns.iter().any(|(_, ty)| is_it(ty)))
         });
         let domains = self.domains.values().filter(|domain| is_it(&domain.ty)).map(|domain| Dependent {
             described: format!("type {}", domain.name),

@@ -64,6 +64,11 @@ impl CatalogState {
     }
 
     pub(super) fn drop_domain(&mut self, oid: u32) -> Result<()> {
+        if let Some(domain) = self.domains.get(&oid) {
+            let functions = self.declared_with(oid).into_iter().map(|function| function.described).collect();
+            let unused = self.check_unused(super::Object::Type(oid), &format!("type {}", domain.name), functions);
+            unused.map_err(|error| error.hint("Drop these functions first."))?;
+        }
         let found = Arc::make_mut(&mut self.domains).remove(&oid);
         found.map(drop).ok_or_else(|| errors::changed_meanwhile("the domain"))
     }

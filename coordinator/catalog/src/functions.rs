@@ -6,7 +6,7 @@ use super::state::{CatalogState, Relation};
 use proto::{Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use tree::{Dependencies, Stored, replace_type};
+use tree::{Dependencies, DomainRef, Stored, replace_type};
 use types::PgType;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -20,6 +20,9 @@ pub struct FunctionDef {
     /// What it returns: nothing, one value, or with `returns_set` rows of these columns. An `INOUT` argument is among both,
     /// under the same name.
     pub columns: Vec<(String, PgType)>,
+    /// For each of the `columns`, the domain whose base type it has. Missing entries mean none.
+    #[serde(default)]
+    pub column_domains: Vec<Option<DomainRef>>,
     pub returns_set: bool,
     /// `RETURNS TABLE`.
     pub names_columns: bool,
@@ -61,6 +64,9 @@ pub struct ArgumentDef {
     /// Empty when it has none.
     pub name: String,
     pub ty: PgType,
+    /// The domain whose base type `ty` is.
+    #[serde(default)]
+    pub domain: Option<DomainRef>,
     pub default: Option<Stored>,
     /// It is an `OUT` argument of a procedure: CALL passes a value, which is ignored.
     #[serde(default)]
@@ -92,6 +98,18 @@ impl FunctionDef {
             [(_, only)] => only.clone(),
             _ => PgType::Void,
         }
+    }
+
+    pub fn column_domain(&self, position: usize) -> Option<DomainRef> {
+        self.column_domains.get(position).copied().flatten()
+    }
+
+    /// One entry for each argument, and then for each column.
+    pub fn domains(&self) -> impl Iterator<Item = Option<DomainRef>> {
+        self.arguments
+            .iter()
+            .map(|argument| argument.domain)
+            .chain((0..self.columns.len()).map(|at| self.column_domain(at)))
     }
 
     /// The tables and views whose rows it takes or returns.

@@ -20,7 +20,7 @@ pub fn find<'a>(
     }
 }
 
-/// The type that a name means anywhere but in a cast or the declaration of a column. A domain is its base type.
+/// The type that a name means where no constraints are checked. A domain is its base type.
 ///
 /// # Errors
 /// `0A000` for a domain with constraints, which nothing would check; `42501` for a schema that the role may not use.
@@ -38,9 +38,10 @@ pub fn find_type(
     }
     schema.iter().try_for_each(|schema| catalog.check_usage(role, database, schema))?;
     let found = in_schemas(path, schema, |schema| match catalog.find_domain(database, schema, name) {
-        Some(domain) if domain.is_constrained() => Some(Err(Error::unsupported(format!(
-            "the domain \"{name}\", which has constraints, outside of a column or a cast"
-        )))),
+        Some(domain) if domain.is_constrained() => {
+            Some(Err(Error::unsupported(format!("the domain \"{name}\", which has constraints, in this place"))
+                .hint(format!("Write its base type {} here, and cast the value to the domain.", domain.ty))))
+        }
         Some(domain) => Some(Ok(domain.ty.clone())),
         None => catalog.find_user_type(database, schema, name).map(of_type).map(Ok),
     });

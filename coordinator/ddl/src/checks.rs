@@ -1,7 +1,7 @@
 //! CHECK constraints: those that a statement asks for, and those that a column takes from its domain.
 
-use super::columns::{checked_name, domain_of};
-use super::definition::{bind, of_table};
+use super::columns::{checked_name, constraining, domain_of};
+use super::definition::{bind, binding, of_table};
 use super::names::free_name;
 use crate::Context;
 use binder::Definition;
@@ -21,6 +21,8 @@ pub struct Wanted<'a> {
 enum Condition<'a> {
     Written(&'a CheckConstraint),
     OfDomain(Stored),
+    /// The column is an array of the domain.
+    OfElements(tree::DomainRef, ColumnId),
 }
 
 impl Wanted<'_> {
@@ -30,6 +32,9 @@ impl Wanted<'_> {
         match &self.condition {
             Condition::Written(check) => bind(session, table, &check.expr, Definition::Check).await,
             Condition::OfDomain(condition) => Ok(condition.clone()),
+            Condition::OfElements(domain, column) => {
+                binding(session, |environment| binder::bind_element_check(*domain, *column, environment)).await
+            }
         }
     }
 }
@@ -54,7 +59,9 @@ pub fn of_column<'a>(
     let inherited = domain_of(session, catalog, &ast.data_type).into_iter().flat_map(|domain| &domain.checks);
     let inherited = inherited
         .map(|check| Ok(Wanted { name: None, condition: Condition::OfDomain(check.condition.moved(|_| id)?) }));
-    own.chain(inherited).collect()
+    let elements = constraining(session, catalog, &ast.data_type).filter(|domain| domain.dimensions > 0);
+    let elements = elements.map(|domain| Ok(Wanted { name: None, condition: Condition::OfElements(domain, id) }));
+    own.chain(inherited).chain(elements).collect()
 }
 
 /// `None`: another kind of constraint.

@@ -11,7 +11,7 @@ use proto::{ColumnId, Error, Result, SqlState};
 use sqlparser::ast::{ArrayElemTypeDef, ColumnDef as ColumnAst, ColumnOption, DataType, Expr};
 use std::sync::Arc;
 use syntax::parse::{SequenceSetting, fold, object_name};
-use tree::{Constant, ExprKind, Stored};
+use tree::{Constant, DomainRef, ExprKind, Stored};
 use types::PgType;
 
 /// The longest name that PostgreSQL keeps. The parser cuts identifiers, but a name may also be given as a string.
@@ -27,7 +27,7 @@ pub fn column(session: &dyn Context, catalog: &CatalogState, ast: &ColumnAst, id
     let mut column = ColumnDef {
         id,
         name: checked_name(fold(&ast.name))?,
-        ty: ty.map_or_else(|| column_type(session, catalog, &ast.data_type), Ok)?,
+        ty: ty.map_or_else(|| base_type(session, catalog, &ast.data_type), Ok)?,
         nullable: true,
         default: domain.and_then(|domain| domain.default.clone()),
         missing: None,
@@ -125,6 +125,22 @@ fn check_generated(table: &TableDef, column: &ColumnDef) -> Result<()> {
 pub fn domain_of<'a>(session: &dyn Context, catalog: &'a CatalogState, ty: &DataType) -> Option<&'a Arc<DomainDef>> {
     let domain = session.caller().find_domain(catalog, &plain_name(ty)?);
     domain.filter(|domain| catalog.check_usage(session.current_user(), &domain.database, &domain.schema).is_ok())
+}
+
+/// The domain that the type is, or is an array of, if that has constraints.
+pub fn constraining(session: &dyn Context, catalog: &CatalogState, ty: &DataType) -> Option<DomainRef> {
+    let (element, dimensions) = binder::element_type(ty);
+    let domain = domain_of(session, catalog, element).filter(|domain| domain.is_constrained())?;
+    Some(DomainRef { oid: domain.oid, dimensions })
+}
+
+/// As [`column_type`], for a caller that sees to the constraints of a domain.
+pub fn base_type(session: &dyn Context, catalog: &CatalogState, ty: &DataType) -> Result<PgType> {
+    let (element, dimensions) = binder::element_type(ty);
+    match domain_of(session, catalog, element) {
+        Some(domain) => Ok(DomainRef { oid: domain.oid, dimensions }.over(&domain.ty)),
+        None => column_type(session, catalog, ty),
+    }
 }
 
 /// The name of a type that may be user-defined, and so has no modifiers.

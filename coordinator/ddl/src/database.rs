@@ -268,6 +268,7 @@ pub async fn drop_schema(session: &mut dyn Context, name: &str, if_exists: bool,
         // Some may have gone with a function or a type.
         let catalog = session.catalog().await;
         for own in catalog.domains(&database).filter(|own| own.schema == name) {
+            super::dependents::drop_dependents(session, Object::Type(own.oid)).await?;
             session.change(CatalogChange::DropDomain(own.oid)).await?;
         }
     }

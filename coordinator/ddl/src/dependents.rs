@@ -27,6 +27,9 @@ pub async fn drop_parts(session: &mut dyn Context, object: Object) -> Result<()>
         if !part.is_automatic {
             session.notice(Notice::notice(format!("drop cascades to {}", part.described)));
         }
+        if let CatalogChange::DropDomain(oid) = part.removal {
+            Box::pin(drop_dependents(session, Object::Type(oid))).await?;
+        }
         if let CatalogChange::DropFunction(oid) = part.removal {
             Box::pin(drop_dependents(session, Object::Routine(oid))).await?;
         }

@@ -27,8 +27,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateTable) -> Result<&
     let catalog = session.catalog().await;
     // It may be made of another domain.
     let base = columns::domain_of(session, &catalog, &column.data_type);
-    let ty =
-        base.map_or_else(|| columns::column_type(session, &catalog, &column.data_type), |base| Ok(base.ty.clone()))?;
+    let ty = columns::base_type(session, &catalog, &column.data_type)?;
     let (mut nullable, mut default) = (true, base.and_then(|base| base.default.clone()));
     for option in &column.options {
         match &option.option {

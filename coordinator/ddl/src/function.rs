@@ -1,7 +1,7 @@
 //! CREATE, ALTER and DROP of functions and procedures.
 
 use super::alter::owner_name;
-use super::columns::{checked_name, column_type};
+use super::columns::{base_type, checked_name, constraining};
 use super::{definition, skip_or};
 use syntax::parse::{fold, list_value, object_name, setting_text};
 
@@ -97,6 +97,7 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
         owner,
         arguments,
         columns,
+        column_domains: result_types(create).into_iter().map(|ty| constraining(session, &catalog, ty)).collect(),
         returns_set,
         names_columns,
         has_out,
@@ -118,6 +119,19 @@ pub async fn create(session: &mut dyn Context, create: &CreateFunction, is_proce
     session.change(change(def.clone())).await?;
     Box::pin(check(session, &def)).await?;
     Ok(tag)
+}
+
+/// The types of its columns, as they are written.
+fn result_types(create: &CreateFunction) -> Vec<&DataType> {
+    let out = create.args.iter().flatten().filter(|arg| matches!(arg.mode, Some(ArgMode::Out | ArgMode::InOut)));
+    let out = out.map(|arg| &arg.data_type).collect::<Vec<_>>();
+    match create.return_type.as_ref().filter(|_| out.is_empty()) {
+        Some(FunctionReturnType::DataType(DataType::Table(Some(columns)))) => {
+            columns.iter().map(|it| &it.data_type).collect()
+        }
+        Some(FunctionReturnType::DataType(ty) | FunctionReturnType::SetOf(ty)) => vec![ty],
+        None => out,
+    }
 }
 
 /// A polymorphic result needs an argument of its family.
@@ -154,6 +168,9 @@ fn check_replaceable(catalog: &CatalogState, old: &FunctionDef, new: &FunctionDe
     let shape = |def: &FunctionDef| (def.returns_set, def.is_trigger, def.row_of, def.columns.len());
     if shape(old) != shape(new) || !old.columns.iter().zip(&new.columns).all(is_same) {
         return refuse("cannot change return type of existing function");
+    }
+    if !old.domains().eq(new.domains()) {
+        return refuse("cannot change the domains that an existing function takes or returns");
     }
     check_not_aggregated(catalog, old, new)
 }
@@ -214,14 +231,14 @@ fn type_of(session: &dyn Context, catalog: &CatalogState, declared: &DataType) -
     }
     match table_of(session, catalog, declared).and_then(row_fields) {
         Some(fields) => Ok(PgType::Composite(fields)),
-        None => column_type(session, catalog, declared).map(|ty| ty.without_modifiers()),
+        None => base_type(session, catalog, declared).map(|ty| ty.without_modifiers()),
     }
 }
 
 /// The relation whose rows the name means, if it is not that of a type.
 fn table_of<'a>(session: &dyn Context, catalog: &'a CatalogState, declared: &DataType) -> Option<Relation<'a>> {
     let DataType::Custom(name, _) = declared else { return None };
-    session.find(catalog, &object_name(name)).filter(|_| column_type(session, catalog, declared).is_err())
+    session.find(catalog, &object_name(name)).filter(|_| base_type(session, catalog, declared).is_err())
 }
 
 fn volatility(behavior: &FunctionBehavior) -> char {
@@ -337,7 +354,8 @@ fn parameters(
             return Err(invalid(format!("parameter name \"{name}\" used more than once")));
         }
         let row_of = table_of(session, catalog, &arg.data_type).map(|table| table.id());
-        all.arguments.push(ArgumentDef { name, ty, default: None, is_out, row_of });
+        let domain = constraining(session, catalog, &arg.data_type);
+        all.arguments.push(ArgumentDef { name, ty, domain, default: None, is_out, row_of });
     }
     Ok(all)
 }
@@ -460,11 +478,13 @@ pub fn found(session: &dyn Context, catalog: &CatalogState, wanted: &FunctionDes
     let all = written.iter().map(|arg| type_of(session, catalog, &arg.data_type)).collect::<Result<Vec<_>>>()?;
     let inputs =
         all.iter().zip(written).filter(|(_, arg)| arg.mode != Some(ArgMode::Out)).map(|(ty, _)| ty).collect::<Vec<_>>();
+    let domains = written.iter().filter_map(|arg| constraining(session, catalog, &arg.data_type)).collect::<Vec<_>>();
     // A procedure is named with or without its OUT arguments.
     let fits = |def: &FunctionDef| {
         let own = def.arguments.iter().filter(|own| !own.is_out).collect::<Vec<_>>();
         let has_inputs = own.len() == inputs.len() && own.iter().zip(&inputs).all(|(own, ty)| own.ty.same_as(ty));
-        has_inputs || (def.is_procedure && def.has_types(all.iter()))
+        let has_domains = domains.iter().all(|domain| def.domains().flatten().any(|own| own.oid == domain.oid));
+        has_domains && (has_inputs || (def.is_procedure && def.has_types(all.iter())))
     };
     let path = session.search_path();
     for schema in temporary::functions_path(&path, schema.as_deref()) {

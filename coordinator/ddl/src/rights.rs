@@ -241,11 +241,14 @@ fn first_owned(catalog: &CatalogState, database: &str, role: &str) -> Option<Fou
 /// Schemas, and how all else goes.
 fn left_behind(catalog: &CatalogState, database: &str, role: &str) -> Result<(Vec<String>, Vec<CatalogChange>)> {
     let (found, own) = (catalog.database(database)?, Grantee::Role(role.to_owned()));
+    // A function may be declared with a domain, and the check of a domain may call a function.
     let functions = catalog.functions(database).filter(|function| function.owner == role);
+    let (over_domains, functions): (Vec<_>, Vec<_>) = functions.partition(|own| own.domains().any(|it| it.is_some()));
     let enums = catalog.user_types(database).filter(|own| own.owner == role);
     let domains = catalog.domains(database).filter(|own| own.owner == role);
-    let mut changes = domains.map(|own| CatalogChange::DropDomain(own.oid)).collect::<Vec<_>>();
-    changes.extend(functions.map(|function| CatalogChange::DropFunction(function.oid)));
+    let mut changes = over_domains.iter().map(|function| CatalogChange::DropFunction(function.oid)).collect::<Vec<_>>();
+    changes.extend(domains.map(|own| CatalogChange::DropDomain(own.oid)));
+    changes.extend(functions.iter().map(|function| CatalogChange::DropFunction(function.oid)));
     changes.extend(enums.map(|own| CatalogChange::DropEnum(own.ty.oid)));
     for object in catalog.granted(database).filter(|object| catalog.owner_of(*object) != Some(role)) {
         let granted = catalog.grants(object).0.iter().filter(|grant| grant.grantee == own);

@@ -58,6 +58,7 @@ pub fn declared(def: &FunctionDef) -> Routine {
         name: own.name.clone(),
         ty: own.ty.clone(),
         default: own.default.clone(),
+        domain: own.domain.filter(|_| !own.is_out),
     });
     let has_names = def.returns_row() || def.names_columns || def.has_out;
     Routine {

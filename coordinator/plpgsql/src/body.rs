@@ -1,7 +1,7 @@
 //! A compiled body.
 
 use crate::site::Site;
-use binder::{Conflict, Variable, Variables};
+use binder::{Conflict, DeclaredType, Variable, Variables};
 use syntax::parse::{Direction, procedure};
 use tree::RelationName;
 use tree::program::{Raise, Step};
@@ -21,6 +21,8 @@ pub struct Body {
     pub statements_count: usize,
     /// The types of the function's result.
     pub columns: Vec<PgType>,
+    /// One for each of the `columns`.
+    pub column_domains: Vec<Option<DeclaredType>>,
     /// Where the result is at the end, and at a RETURN NEXT without a value.
     pub output: Output,
     /// The slots of FOUND, ROW_COUNT and TG_ARGV.
@@ -42,6 +44,8 @@ pub struct Slot {
     /// It is declared as `record`, and takes the type of each value.
     pub is_record: bool,
     pub not_null: bool,
+    /// Each value that is assigned to it must meet the constraints of this type.
+    pub declared: Option<DeclaredType>,
     /// The slot for which it is only another name.
     pub alias_of: Option<usize>,
     /// The variables that are visible beside it.

@@ -3,7 +3,7 @@
 use crate::body::{Body, Guard, Opening, Operation, Output, Slot, Sql};
 use crate::compiler::{Around, BoundCursor, Compiler, LATER, Returns};
 use crate::site::{Source, Wanted};
-use binder::Conflict;
+use binder::{Conflict, DeclaredType};
 use catalog::FunctionDef;
 use proto::{Error, Result, SqlState};
 use std::collections::HashMap;
@@ -37,6 +37,16 @@ pub fn function(def: &FunctionDef) -> Result<Body> {
         columns if def.returns_row() => Output::Row(compiler.slot(PgType::Composite(columns.to_vec()))),
         columns => Output::Slots(columns.iter().map(|(_, ty)| compiler.slot(ty.clone())).collect()),
     };
+    let body = &mut compiler.body;
+    body.column_domains = (0..def.columns.len()).map(|at| def.column_domain(at).map(DeclaredType::Domain)).collect();
+    for (slot, argument) in body.slots.iter_mut().zip(&def.arguments) {
+        slot.declared = argument.domain.map(DeclaredType::Domain);
+    }
+    if let Output::Slots(slots) = &body.output {
+        for (slot, domain) in slots.iter().zip(&body.column_domains) {
+            body.slots[*slot].declared.clone_from(domain);
+        }
+    }
     compiler.body.numbered_count = compiler.visible.map_or(0, |last| last + 1);
     compiler.returns = match () {
         () if def.returns_set => Returns::Set,
@@ -126,7 +136,7 @@ impl Compiler {
             }
             Declaration::Cursor { name, scrollable, arguments, query } => {
                 let outer = (self.visible, self.qualifier.replace(name.clone()));
-                let arguments = arguments.iter().map(|(name, ty)| self.declare(name, ty, None, false)).collect();
+                let arguments = arguments.iter().map(|(name, ty)| self.cursor_argument(name, ty)).collect();
                 let cursor =
                     BoundCursor { arguments, visible: self.visible, scrollable: *scrollable, query: query.clone() };
                 (self.visible, self.qualifier) = outer;
@@ -138,10 +148,29 @@ impl Compiler {
         Ok(())
     }
 
+    /// Its initial NULL is not checked, because OPEN gives it its value.
+    fn cursor_argument(&mut self, name: &str, ty: &TypeName) -> usize {
+        let slot = self.declare(name, ty, None, false);
+        self.body.sites.last_mut().expect("a declaration assigns a value").declared = None;
+        slot
+    }
+
+    fn declared_type(&self, ty: &TypeName) -> Option<DeclaredType> {
+        match ty {
+            TypeName::Named(Ok(written)) => Some(DeclaredType::Written(Box::new((**written).clone()))),
+            TypeName::Like(name) => {
+                let slot = self.body.find(self.visible, name.iter().nth_back(1), name.last()?)?;
+                self.body.slots[slot].declared.clone()
+            }
+            _ => None,
+        }
+    }
+
     pub fn declare(&mut self, name: &str, ty: &TypeName, value: Option<&Expression>, not_null: bool) -> usize {
         let is_record = matches!(ty, TypeName::Record);
         let slot = self.slot(PgType::Record);
-        self.body.slots[slot] = Slot { is_record, not_null, ..self.named(name, PgType::Record) };
+        self.body.slots[slot] =
+            Slot { is_record, not_null, declared: self.declared_type(ty), ..self.named(name, PgType::Record) };
         let (source, wanted) = match value {
             Some(value) if is_record || matches!(ty, TypeName::Inferred) => {
                 (Source::Written(value.clone()), Wanted::Own)
@@ -288,7 +317,11 @@ impl Compiler {
         if let Some(value) = value {
             let slot = match (&output, &self.body.columns[..]) {
                 (Output::Row(slot), _) => *slot,
-                (Output::Slots(_), [ty]) => self.slot(ty.clone()),
+                (Output::Slots(_), [ty]) => {
+                    let slot = self.slot(ty.clone());
+                    self.body.slots[slot].declared = self.body.column_domains[0].clone();
+                    slot
+                }
                 (Output::Slots(_), _) => {
                     let message = "RETURN NEXT cannot have a parameter in function with OUT parameters";
                     return Err(Error::new(SqlState::DATATYPE_MISMATCH, message));

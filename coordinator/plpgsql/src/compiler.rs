@@ -101,7 +101,16 @@ impl Compiler {
 
     pub fn named(&self, name: &str, ty: PgType) -> Slot {
         let (name, qualifier) = (name.to_owned(), self.qualifier.clone());
-        Slot { name, qualifier, ty, is_record: false, not_null: false, alias_of: None, outer: self.visible }
+        Slot {
+            name,
+            qualifier,
+            ty,
+            is_record: false,
+            not_null: false,
+            declared: None,
+            alias_of: None,
+            outer: self.visible,
+        }
     }
 
     /// A slot for an intermediate value.
@@ -155,6 +164,9 @@ impl Compiler {
 
     pub fn assign_as(&mut self, target: Target, source: Source, wanted: Wanted) {
         let value = self.site(source, wanted);
+        if target.field.is_none() {
+            self.body.sites[value].declared = self.body.slots[target.slot].declared.clone();
+        }
         self.push(Step::Assign { target, value });
     }
 
@@ -179,7 +191,7 @@ impl Compiler {
     }
 
     pub fn site(&mut self, source: Source, wanted: Wanted) -> usize {
-        self.body.sites.push(Site { source, wanted, visible: self.visible });
+        self.body.sites.push(Site { source, wanted, declared: None, visible: self.visible });
         self.body.sites.len() - 1
     }
 

@@ -1,7 +1,7 @@
 //! An expression of a body, and how it is bound.
 
 use crate::body::{Body, Visible};
-use binder::{BoundQuery, Environment, Variables, bind_expression, bind_type};
+use binder::{BoundQuery, DeclaredType, Environment, Variables, bind_expression, bind_type, constrain};
 use proto::{Error, Result, SqlState};
 use syntax::ast;
 use syntax::parse::object_name;
@@ -13,6 +13,8 @@ use types::PgType;
 pub struct Site {
     pub source: Source,
     pub wanted: Wanted,
+    /// The value must meet the constraints of this type.
+    pub declared: Option<DeclaredType>,
     pub visible: Visible,
 }
 
@@ -70,6 +72,20 @@ impl Site {
     /// # Errors
     /// Of its syntax, names and types.
     pub fn bind(&self, body: &Body, types: &[PgType], environment: &Environment) -> Result<Meaning> {
+        let mut meaning = self.bind_value(body, types, environment)?;
+        let Some(declared) = &self.declared else { return Ok(meaning) };
+        let value = match &mut meaning {
+            Meaning::Expression(value, _) => value,
+            Meaning::Query(bound, _) => match &mut bound.query.body {
+                tree::Body::Select(select) => &mut select.outputs[0].value,
+                _ => return Err(Error::internal("an expression was not bound as a SELECT")),
+            },
+        };
+        *value = constrain(value.clone(), declared, environment)?;
+        Ok(meaning)
+    }
+
+    fn bind_value(&self, body: &Body, types: &[PgType], environment: &Environment) -> Result<Meaning> {
         let wanted = match &self.wanted {
             Wanted::Target(slot, None) => Some(types[*slot].clone()),
             Wanted::Target(slot, Some(name)) => Some(field_type(&body.slots[*slot].name, &types[*slot], name)?),

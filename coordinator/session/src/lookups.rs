@@ -30,10 +30,15 @@ impl binder::Catalog for StatementRelations {
         });
         let Some(domain) = found.flatten() else { return Ok(None) };
         self.catalog.check_usage(&self.host.system.current_user(), &self.database, &domain.schema)?;
+        Ok(self.domain_by_oid(domain.oid))
+    }
+
+    fn domain_by_oid(&self, oid: u32) -> Option<binder::Domain> {
+        let domain = self.catalog.domains(&self.database).find(|domain| domain.oid == oid)?;
         let mut checks =
             domain.checks.iter().map(|check| (check.name.clone(), check.condition.clone())).collect::<Vec<_>>();
         checks.sort_by(|(left, _), (right, _)| left.cmp(right));
-        Ok(Some(binder::Domain { name: domain.name.clone(), ty: domain.ty.clone(), nullable: domain.nullable, checks }))
+        Some(binder::Domain { name: domain.name.clone(), ty: domain.ty.clone(), nullable: domain.nullable, checks })
     }
 
     fn type_by_oid(&self, oid: u32) -> Option<UserType> {

@@ -15,7 +15,7 @@ pub trait Catalog {
     /// A user-defined type. It is asked for before the built-in ones. A domain is its base type.
     ///
     /// # Errors
-    /// `0A000` for a domain with constraints, which only a column or a cast can have.
+    /// `0A000` for a domain with constraints, which the caller would not check.
     fn user_type(&self, schema: Option<&str>, name: &str) -> Result<Option<PgType>>;
 
     /// The domain that the name of a type means, if it means one.
@@ -24,6 +24,10 @@ pub trait Catalog {
     /// When the schema may not be used.
     fn domain(&self, _schema: Option<&str>, _name: &str) -> Result<Option<Domain>> {
         Ok(None)
+    }
+
+    fn domain_by_oid(&self, _oid: u32) -> Option<Domain> {
+        None
     }
 
     /// What a definition stores for a relation, with all its columns in the order of [`Catalog::relation`]. `None` leaves it

@@ -1,51 +1,133 @@
-//! Casts to domains. The result has the base type, and passes through one call for each constraint.
+//! Conversions to domains. The result has the base type, and passes through one call for each constraint.
+//!
+//! `domain_value` has a condition over copies of the value. `domain_check` is for a value that must be computed once, and for the
+//! elements of an array: in its condition, `domain_subject` stands for each value that is tested.
 
 use crate::names::parts;
 use crate::type_names::user_type_name;
-use crate::{Binder, Domain};
-use proto::{Error, Result, SqlState};
-use sqlparser::ast::DataType;
-use tree::{Expr, Test, Volatility};
+use crate::{Binder, Domain, Environment};
+use proto::{ColumnId, Error, Result, SqlState};
+use sqlparser::ast::{ArrayElemTypeDef, DataType};
+use tree::{Comparison, DomainRef, Expr, ExprKind, Stored, StoredColumn, Test, Volatility};
 use types::PgType;
 
-/// Each constraint has its own copies of the value, so nested casts grow exponentially.
-const PARTS_MAX: usize = 2000;
+/// A larger value is not copied, because nested casts would grow exponentially.
+const COPIED_PARTS_MAX: usize = 2000;
+
+/// The type of a variable, an argument or a result, as far as it may have constraints.
+#[derive(Debug, Clone)]
+pub enum DeclaredType {
+    Written(Box<DataType>),
+    Domain(DomainRef),
+}
+
+/// A domain within an array of so many dimensions, or of none.
+pub(crate) struct DomainType {
+    pub domain: Domain,
+    dimensions: usize,
+}
+
+/// `value` has the base type of `declared`. The result fails where the value violates a constraint.
+///
+/// # Errors
+/// When the domain cannot be looked up.
+pub fn constrain(value: Expr, declared: &DeclaredType, environment: &Environment) -> Result<Expr> {
+    let mut binder = Binder::new(environment, &[]);
+    let domain = match declared {
+        DeclaredType::Written(written) => binder.domain(written)?,
+        DeclaredType::Domain(stored) => Some(binder.stored_domain(*stored)?),
+    };
+    binder.constrained(value, domain.as_ref())
+}
+
+/// The check of a column that is an array of a domain. It is never false: it fails with the domain's own error.
+///
+/// # Errors
+/// As [`constrain`].
+pub fn bind_element_check(domain: DomainRef, column: ColumnId, environment: &Environment) -> Result<Stored> {
+    let mut binder = Binder::new(environment, &[]);
+    let domain = binder.stored_domain(domain)?;
+    let checked = binder.constrained(Expr::new(domain.base_type(), ExprKind::Parameter(0)), Some(&domain))?;
+    let left = Box::new(binder.call_by_name("cardinality", vec![checked])?);
+    let right = Box::new(Expr::integer(PgType::Int4, 0));
+    Stored::new(Expr::condition(ExprKind::Compare { left, op: Comparison::GtEq, right }), &[StoredColumn::of(column)])
+}
+
+/// The type within all pairs of brackets, and their number.
+pub fn element_type(mut written: &DataType) -> (&DataType, usize) {
+    let mut dimensions = 0;
+    while let DataType::Array(ArrayElemTypeDef::SquareBracket(element, _) | ArrayElemTypeDef::Qualified(element, _)) =
+        written
+    {
+        (written, dimensions) = (&**element, dimensions + 1);
+    }
+    (written, dimensions)
+}
+
+/// The value that was given to [`constrain`].
+pub fn unconstrained(mut value: &Expr) -> &Expr {
+    while let ExprKind::Call(call) = &value.kind
+        && matches!(call.function.implementation, "domain_value" | "domain_check")
+    {
+        value = &call.args[0];
+    }
+    value
+}
+
+impl DomainType {
+    pub fn base_type(&self) -> PgType {
+        array_of(&self.domain.ty, self.dimensions)
+    }
+}
+
+fn array_of(element: &PgType, dimensions: usize) -> PgType {
+    (0..dimensions).fold(element.clone(), |ty, _| PgType::Array(Box::new(ty)))
+}
 
 impl Binder<'_> {
     /// `None` for any other type.
-    pub(crate) fn domain(&self, written: &DataType) -> Result<Option<Domain>> {
-        let Some(name) = user_type_name(written) else { return Ok(None) };
+    pub(crate) fn domain(&self, written: &DataType) -> Result<Option<DomainType>> {
+        let (element, dimensions) = element_type(written);
+        let Some(name) = user_type_name(element) else { return Ok(None) };
         let (schema, name) = self.qualified(parts(&name))?;
-        self.environment.catalog.domain(schema.as_deref(), &name)
+        Ok(self.environment.catalog.domain(schema.as_deref(), &name)?.map(|domain| DomainType { domain, dimensions }))
     }
 
-    /// `value` has the domain's base type.
-    pub(crate) fn constrained(&mut self, value: Expr, domain: &Domain) -> Result<Expr> {
-        if domain.nullable && domain.checks.is_empty() {
-            return Ok(value);
-        }
-        if value.volatility() == Volatility::Volatile {
-            let what = format!("a cast of a volatile value to the domain \"{}\", which has constraints,", domain.name);
-            return Err(Error::unsupported(what).hint("Compute the value in a subquery in FROM, and cast its column."));
-        }
+    pub(crate) fn stored_domain(&self, DomainRef { oid, dimensions }: DomainRef) -> Result<DomainType> {
+        let missing = || Error::new(SqlState::UNDEFINED_OBJECT, format!("type with OID {oid} does not exist"));
+        Ok(DomainType { domain: self.environment.catalog.domain_by_oid(oid).ok_or_else(missing)?, dimensions })
+    }
+
+    /// `value` has the base type, but an array may have other dimensions.
+    pub(crate) fn constrained(&mut self, value: Expr, ty: Option<&DomainType>) -> Result<Expr> {
+        let Some(DomainType { domain, dimensions }) = ty else { return Ok(value) };
+        let (innermost, given) = value.ty.innermost();
+        let depth = if *dimensions == 0 { 0 } else { given.saturating_sub(domain.ty.innermost().1).max(1).min(given) };
         let mut parts_count = 0;
         value.visit(&mut |_| parts_count += 1);
-        if parts_count > PARTS_MAX {
-            let text = format!("the value that is cast to domain {} is too complex", domain.name);
-            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, text));
-        }
+        let is_copied = depth == 0 && parts_count <= COPIED_PARTS_MAX && value.volatility() != Volatility::Volatile;
+        let subject = match is_copied {
+            true => value.clone(),
+            false => self.passed_through("domain_subject", vec![Expr::null(array_of(innermost, given - depth))])?,
+        };
         let mut conditions = Vec::new();
         if !domain.nullable {
-            conditions.push((value.clone().is(Test::Null, true), Expr::null(PgType::Text)));
+            conditions.push((subject.clone().is(Test::Null, true), Expr::null(PgType::Text)));
         }
         for (name, check) in &domain.checks {
             conditions
-                .push((self.instantiate(check, &|_| value.clone())?, Expr::constant(PgType::Text, name.as_str())));
+                .push((self.instantiate(check, &|_| subject.clone())?, Expr::constant(PgType::Text, name.as_str())));
         }
         conditions.into_iter().try_fold(value, |value, (condition, constraint)| {
-            let (ty, name) = (value.ty.clone(), Expr::constant(PgType::Text, domain.name.as_str()));
-            let call = self.call_by_name("domain_value", vec![value, condition, name, constraint])?;
-            Ok(Expr::new(ty, call.kind))
+            let mut args = vec![value, condition, Expr::constant(PgType::Text, domain.name.as_str()), constraint];
+            args.extend((!is_copied).then(|| Expr::integer(PgType::Int4, depth as i64)));
+            self.passed_through(if is_copied { "domain_value" } else { "domain_check" }, args)
         })
+    }
+
+    /// A call that has the type of its first argument, with its modifiers.
+    fn passed_through(&mut self, function: &str, args: Vec<Expr>) -> Result<Expr> {
+        let ty = args[0].ty.clone();
+        Ok(Expr::new(ty, self.call_by_name(function, args)?.kind))
     }
 }

@@ -48,6 +48,7 @@ use types::{PgType, TimeContext};
 
 pub use catalog::{Catalog, Domain, Relation, RelationColumn};
 pub use definition::{DefinedTable, Definition, bind_definition};
+pub use domains::{DeclaredType, bind_element_check, constrain, element_type, unconstrained};
 pub use policies::bind_policies;
 pub use query::add_grouped_column;
 pub use routines::{
@@ -120,12 +121,13 @@ pub fn bind_expression(expr: &ast::Expr, target: Option<&PgType>, environment: &
     binder.finish(query, 0)
 }
 
-/// The built-in or user-defined type of this name.
+/// The built-in or user-defined type of this name. A domain is its base type, and the caller must [`constrain`] the values.
 ///
 /// # Errors
 /// `42704` if there is none.
 pub fn bind_type(written: &ast::DataType, environment: &Environment) -> Result<PgType> {
-    Binder::new(environment, &[]).data_type(written)
+    let binder = Binder::new(environment, &[]);
+    binder.domain(written)?.map_or_else(|| binder.data_type(written), |domain| Ok(domain.base_type()))
 }
 
 impl BoundQuery {

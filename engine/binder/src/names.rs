@@ -97,8 +97,8 @@ impl Binder<'_> {
 
     /// `int4` for `integer`, and the element's name for an array.
     fn name_of_type(&self, written: &DataType) -> String {
-        if let Ok(Some(domain)) = self.domain(written) {
-            return domain.name;
+        if let Ok(Some(found)) = self.domain(written) {
+            return found.domain.name;
         }
         match (written, builtin_type(written), self.data_type(written)) {
             (DataType::Custom(name, _), Ok(_), _) if name.to_string().eq_ignore_ascii_case("jsonpath") => {

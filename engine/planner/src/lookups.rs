@@ -83,6 +83,10 @@ impl Catalog for Planner<'_> {
         self.asked(format!("domain {schema:?} {name}"), move |catalog| catalog.domain(schema.as_deref(), &name))
     }
 
+    fn domain_by_oid(&self, oid: u32) -> Option<binder::Domain> {
+        self.asked(format!("domain {oid}"), move |catalog| catalog.domain_by_oid(oid))
+    }
+
     fn object(&self, ty: &PgType, name: &str) -> Result<u32> {
         let (ty, name) = (ty.clone(), name.to_owned());
         self.asked(format!("object {ty} {name}"), move |catalog| catalog.object(&ty, &name))

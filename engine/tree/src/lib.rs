@@ -39,6 +39,6 @@ pub use query::*;
 pub use relation::*;
 pub use signatures::{Builtin, Coercion, Function, Routine, Volatility};
 pub use spelling::*;
-pub use stored::{RenamedLabel, Stored, StoredColumn, replace_type};
+pub use stored::{DomainRef, RenamedLabel, Stored, StoredColumn, replace_type};
 pub use stored_query::StoredQuery;
 pub use write::*;

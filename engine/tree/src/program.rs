@@ -22,6 +22,9 @@ pub struct Program {
     pub result: usize,
     pub steps: Vec<Step>,
     pub expressions: Vec<Expr>,
+    /// Above 0, the program only checks an array: it runs for each element at this depth, and the call returns the array.
+    #[serde(default)]
+    pub element_depth: usize,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

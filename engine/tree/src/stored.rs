@@ -25,6 +25,21 @@ pub struct StoredColumn {
     pub old: bool,
 }
 
+/// A domain with constraints as the type of an argument or a result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DomainRef {
+    pub oid: u32,
+    /// Those of an array of the domain; 0 for the domain itself.
+    pub dimensions: usize,
+}
+
+impl DomainRef {
+    /// The type of the values, given the domain's base type.
+    pub fn over(self, base: &PgType) -> PgType {
+        (0..self.dimensions).fold(base.clone(), |ty, _| PgType::Array(Box::new(ty)))
+    }
+}
+
 struct Shared {
     json: serde_json::Value,
     form: Form,

@@ -57,12 +57,17 @@ fn of_defaults(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     rows
 }
 
-/// A function needs the tables whose rows it takes or returns, and a default or a check needs the functions that it calls.
+/// A function needs its domains and the tables whose rows it takes or returns, and a default or a check needs the functions that it calls.
 fn of_routines(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let mut rows = Vec::new();
     for own in catalog.routines() {
         let relations = own.arguments.iter().filter_map(|argument| argument.row_of).chain(own.row_of);
         rows.extend(relations.map(|relation| needs(fill, ("pg_proc", int(own.oid)), relation, "n")));
+        rows.extend(own.domains().flatten().map(|domain| {
+            let mut row = needs(fill, ("pg_proc", int(own.oid)), TableId(domain.oid), "n");
+            fill.set(&mut row, "refclassid", relation_oid("pg_type"));
+            row
+        }));
     }
     for table in catalog.tables() {
         let defaults = (1..).zip(&table.columns).filter_map(|(number, column)| {

@@ -7,6 +7,7 @@ use crate::schema::{self, Filler};
 use crate::system::SystemCatalog;
 use crate::value::{Row, Value};
 use catalog::FunctionDef;
+use tree::DomainRef;
 use types::PgType;
 
 /// Languages.
@@ -25,6 +26,7 @@ pub(crate) struct Parameter<'a> {
     pub ty: &'a PgType,
     /// The row type of a table has the table's oid.
     pub type_oid: u32,
+    pub domain: Option<DomainRef>,
     /// As in `proargmodes`.
     pub mode: char,
     pub default: Option<&'a tree::Stored>,
@@ -36,7 +38,8 @@ pub(crate) fn parameters(own: &FunctionDef) -> Vec<Parameter<'_>> {
     let given = own.arguments.iter().enumerate().map(|(at, argument)| Parameter {
         name: &argument.name,
         ty: &argument.ty,
-        type_oid: argument.row_of.map_or_else(|| argument.ty.oid(), |relation| relation.0),
+        type_oid: argument.row_of.map_or_else(|| type_oid(&argument.ty, argument.domain), |relation| relation.0),
+        domain: argument.domain,
         mode: match own.is_variadic && at + 1 == own.arguments.len() {
             true => 'v',
             false if argument.is_out => 'o',
@@ -47,8 +50,16 @@ pub(crate) fn parameters(own: &FunctionDef) -> Vec<Parameter<'_>> {
     });
     let mode = if own.has_out { 'o' } else { 't' };
     let is_given = |name: &str| is_out(name) && own.arguments.iter().any(|argument| argument.name == name);
-    let columns = own.columns.iter().filter(|(name, _)| (own.has_out || own.names_columns) && !is_given(name));
-    given.chain(columns.map(|(name, ty)| Parameter { name, ty, type_oid: ty.oid(), mode, default: None })).collect()
+    let columns = own.columns.iter().enumerate().map(|(at, (name, ty))| {
+        let domain = own.column_domain(at);
+        Parameter { name, ty, type_oid: type_oid(ty, domain), domain, mode, default: None }
+    });
+    given.chain(columns.filter(|column| (own.has_out || own.names_columns) && !is_given(column.name))).collect()
+}
+
+/// An array of a domain has no oid of its own.
+fn type_oid(ty: &PgType, domain: Option<DomainRef>) -> u32 {
+    domain.filter(|domain| domain.dimensions == 0).map_or_else(|| ty.oid(), |domain| domain.oid)
 }
 
 fn char(c: char) -> Value {
@@ -139,7 +150,7 @@ pub(super) fn procedures(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row>
             (Some(relation), _) => relation.0,
             (None, []) if own.is_trigger => TRIGGER,
             (None, []) => PgType::Void.oid(),
-            (None, [(_, ty)]) if !own.is_procedure => ty.oid(),
+            (None, [(_, ty)]) if !own.is_procedure => type_oid(ty, own.column_domain(0)),
             (None, _) => PgType::Record.oid(),
         };
         let inputs = all[..own.arguments.len()].iter().filter(|it| it.mode != 'o');

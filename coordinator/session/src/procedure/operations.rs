@@ -151,6 +151,7 @@ impl Run<'_> {
                 return Err(Error::new(SqlState::SYNTAX_ERROR, text));
             };
             let value = answer.column(position, &self.types[slot], &scope.around)?;
+            scope.check(session, &value, &self.types[slot], self.body.slots[slot].declared.as_ref()).await?;
             if value.is_null(0) && self.body.slots[slot].not_null {
                 let text = format!(
                     "null value cannot be assigned to variable \"{}\" declared NOT NULL",

@@ -99,7 +99,10 @@ pub(super) fn bound(def: &FunctionDef, body: &Body, environment: &Environment) -
         steps.push(Step::Jump(at + 1));
     }
     let (name, signature) = (def.name.clone(), Some(def.signature()));
-    Some((Program { name, signature, strict: def.strict, slots, result, steps, expressions }, reads_clock))
+    Some((
+        Program { name, signature, strict: def.strict, slots, result, steps, expressions, element_depth: 0 },
+        reads_clock,
+    ))
 }
 
 /// A SELECT INTO by its step: the query, the variables that it sees, and the slot of its row.

@@ -100,7 +100,12 @@ impl Run<'_> {
             }
         }
         let scope = Scope::of(session).await?;
-        let piece = columns.iter().enumerate().map(|(position, ty)| answer.column(position, ty, &scope.around));
-        self.rows.push(&session.server.engine, piece.collect::<Result<_>>()?)
+        let mut piece = Vec::with_capacity(columns.len());
+        for (position, ty) in columns.iter().enumerate() {
+            let values = answer.column(position, ty, &scope.around)?;
+            scope.check(session, &values, ty, self.body.column_domains[position].as_ref()).await?;
+            piece.push(values);
+        }
+        self.rows.push(&session.server.engine, piece)
     }
 }

@@ -4,7 +4,8 @@ use super::run::Run;
 use crate::query::{self, QueryPlan};
 use crate::relations::{LocalRelations, StatementRelations};
 use crate::{Session, host};
-use binder::Variables;
+use arrow::array::ArrayRef;
+use binder::{DeclaredType, Variables};
 use catalog::CatalogState;
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::scalar::ScalarValue;
@@ -17,6 +18,7 @@ use plpgsql::body::Body;
 use plpgsql::site::Meaning;
 use proto::{Error, Result, SqlState};
 use std::sync::{Arc, Weak};
+use tree::{Expr, ExprKind};
 use types::{PgType, Styles};
 
 /// What the meaning of an expression or a statement depends on, apart from the types of variables.
@@ -63,6 +65,31 @@ impl Scope {
         let catalog = session.catalog().await;
         let (context, relations) = query::context(session, &catalog, &LocalRelations::default()).await?;
         Ok(Scope { around: session.server.engine.surroundings(&context), context, relations })
+    }
+
+    /// Tests values that no expression has assigned against the constraints of `declared`, whose base type is `ty`.
+    ///
+    /// # Errors
+    /// `23502` and `23514`.
+    pub async fn check(
+        &self,
+        session: &mut Session,
+        values: &ArrayRef,
+        ty: &PgType,
+        declared: Option<&DeclaredType>,
+    ) -> Result<()> {
+        let Some(declared) = declared.filter(|_| !values.is_empty()) else { return Ok(()) };
+        let checked = session.server.engine.bind(&self.context, |environment| {
+            let mut checked = binder::constrain(Expr::new(ty.clone(), ExprKind::Parameter(0)), declared, environment)?;
+            binder::inline_expression(&mut checked, environment)?;
+            Ok(checked)
+        })?;
+        if checked.kind == ExprKind::Parameter(0) {
+            return Ok(());
+        }
+        let expression = Arc::new(Expression::new(&checked, &self.around)?);
+        let frame = Frame::new(vec![ColumnarValue::Array(Arc::clone(values))], std::slice::from_ref(ty), values.len())?;
+        Box::pin(self.served(session, &expression, &frame)).await.map(drop)
     }
 
     /// The value of an expression that calls the session.

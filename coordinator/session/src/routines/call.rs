@@ -43,6 +43,7 @@ pub async fn prepare(
     };
     let passed = |(name, _): &(String, PgType)| {
         let mut value = &select.outputs[def.arguments.iter().position(|own| own.name == *name)?].value;
+        value = binder::unconstrained(value);
         while let ExprKind::Cast(inner, Coercion::Implicit) = &value.kind {
             value = inner;
         }

@@ -108,6 +108,7 @@ pub(super) fn body(catalog: &CatalogState, oid: u32, environment: &Environment) 
     let def = routines::existing(catalog, oid)?;
     let body = match def.language.as_str() {
         _ if def.has_environment() => None,
+        "sql" if def.column_domains.iter().any(Option::is_some) => None,
         "sql" => routines::query_of(&def)?.map(RoutineBody::Query),
         _ if def.is_polymorphic() || def.returns_record() => None,
         _ => procedure::program(&def, environment).map(RoutineBody::Program),

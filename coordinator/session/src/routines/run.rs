@@ -121,7 +121,13 @@ async fn statements(
     };
     let columns = converted(def, &answer, &Surroundings::alone(&session.settings()))?;
     let first = |values: ArrayRef| if def.returns_set { values } else { values.slice(0, 1) };
-    Ok((answer.rows_count > 0).then(|| columns.into_iter().map(first).collect()))
+    let columns = (answer.rows_count > 0).then(|| columns.into_iter().map(first).collect::<Vec<_>>());
+    for (at, values) in columns.as_deref().unwrap_or_default().iter().enumerate() {
+        if let Some(domain) = def.column_domain(at).map(binder::DeclaredType::Domain) {
+            procedure::Scope::of(session).await?.check(session, values, &def.columns[at].1, Some(&domain)).await?;
+        }
+    }
+    Ok(columns)
 }
 
 fn kept_body(running: &mut Running, def: &Arc<FunctionDef>) -> Result<Arc<[Statement]>> {

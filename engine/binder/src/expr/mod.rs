@@ -117,16 +117,13 @@ impl Binder<'_> {
 
     fn written_cast(&mut self, value: &Written, ty: &ast::DataType) -> Result<Expr> {
         let domain = self.domain(ty)?;
-        let ty = domain.as_ref().map_or_else(|| self.data_type(ty), |domain| Ok(domain.ty.clone()))?;
+        let ty = domain.as_ref().map_or_else(|| self.data_type(ty), |domain| Ok(domain.base_type()))?;
         let value = match (bare(value), &ty) {
             (Written::Array(array), PgType::Array(_)) => self.array(array, Some(ty.innermost().0))?,
             (value, _) => self.expression(value)?,
         };
         let value = self.cast(value, &ty)?;
-        match domain {
-            Some(domain) => self.constrained(value, &domain),
-            None => Ok(value),
-        }
+        self.constrained(value, domain.as_ref())
     }
 
     /// `a AND b AND c` as one expression, without recursion.

@@ -199,7 +199,11 @@ impl Binder<'_> {
             };
             values.push(Expr::new(ty, ExprKind::Array(elements)));
         }
-        Ok(values)
+        let checked = values.into_iter().zip(&routine.parameters).map(|(value, parameter)| {
+            let domain = parameter.domain.map(|domain| self.stored_domain(domain)).transpose()?;
+            self.constrained(value, domain.as_ref())
+        });
+        checked.collect()
     }
 }
 

@@ -349,6 +349,7 @@ fn returning(routine: &Routine, value: Expr) -> Program {
         result,
         steps,
         expressions: vec![value],
+        element_depth: 0,
     }
 }
 

@@ -54,6 +54,8 @@ pub struct RoutineParameter {
     pub name: String,
     pub ty: PgType,
     pub default: Option<Stored>,
+    /// The caller checks its constraints.
+    pub domain: Option<tree::DomainRef>,
 }
 
 /// What there is to inline of a routine.

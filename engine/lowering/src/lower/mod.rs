@@ -25,6 +25,7 @@ mod comparisons;
 mod conditionals;
 mod constants;
 mod context;
+mod domains;
 mod from;
 mod function_rows;
 mod grouping;

@@ -1,7 +1,9 @@
 //! Lowers scalar expressions: the dispatch by kind, boolean logic and CASE.
 
 use super::value::{Value, holds};
-use super::{Context, arrays, calls, casts, comparisons, constants, objects, operators, ranges, rows, vectors};
+use super::{
+    Context, arrays, calls, casts, comparisons, constants, domains, objects, operators, ranges, rows, vectors,
+};
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::expr::Case;
@@ -40,6 +42,9 @@ fn lowered(expr: &tree::Expr, context: &Context) -> Result<Value> {
         ExprKind::Subquery(subquery) => Ok(context.subquery(subquery)?.typed(ty)),
         ExprKind::Parameter(index) => Ok(constants::parameter(*index, ty)),
         ExprKind::Constant(constant) => constants::constant(constant, ty),
+        ExprKind::Call(call) if matches!(call.function.implementation, domains::CHECK | domains::SUBJECT) => {
+            domains::checked(call, ty, context)
+        }
         ExprKind::Call(call) => {
             if let Some(routine) = call.function.routine() {
                 return super::routines::value(call, routine, ty, context);

@@ -2,7 +2,7 @@
 
 use super::super::context::{Columns, Statement};
 use super::super::value::holds;
-use super::super::{Relations, scalar};
+use super::super::{Relations, domains, scalar};
 use arrow::datatypes::Schema;
 use datafusion::common::{DFSchema, Result};
 use datafusion::logical_expr::{ExprSchemable, LogicalPlan, ident};
@@ -77,7 +77,9 @@ fn check(function: Builtin) -> Result<(), String> {
 
 #[test]
 fn every_scalar_function_is_lowered_to_its_declared_type() {
-    let scalars = all().filter(|function| function.kind == Kind::Scalar);
+    // These two are lowered only together.
+    let paired = [domains::CHECK, domains::SUBJECT];
+    let scalars = all().filter(|function| function.kind == Kind::Scalar && !paired.contains(&function.name));
     let failures: Vec<String> =
         scalars.filter_map(|function| check(function).err().map(|error| format!("{function}: {error}"))).collect();
     assert!(failures.is_empty(), "{}", failures.join("\n"));

@@ -1,0 +1,77 @@
+//! `domain_check` becomes a program of one step, which gets the value as its argument and so computes it only once.
+
+use super::value::Value;
+use super::{Context, scalar};
+use datafusion::common::Result;
+use functions::scalar::raise;
+use proto::{Error, SqlState};
+use std::sync::Arc;
+use tree::program::{Step, Target};
+use tree::signatures::{Place, functions};
+use tree::{Call, Constant, Expr, ExprKind, Program};
+use types::PgType;
+
+pub(super) const CHECK: &str = "domain_check";
+pub(super) const SUBJECT: &str = "domain_subject";
+
+/// A call of either function. [`SUBJECT`] means nothing outside of a condition.
+pub(super) fn checked(call: &Call, ty: &PgType, context: &Context) -> Result<Value> {
+    let program = Arc::new(program(call).map_err(raise)?);
+    let value = scalar::expression(&call.args[0], context)?;
+    Ok(Value::new(crate::routine::function(&program).call(vec![value.expr]), context.schema())?.typed(ty))
+}
+
+fn program(call: &Call) -> proto::Result<Program> {
+    let [value, _, _, _, Expr { kind: ExprKind::Constant(Constant::Integer(depth @ 0..)), .. }] = &call.args[..] else {
+        return Err(misused());
+    };
+    let mut ty = &value.ty;
+    for _ in 0..*depth {
+        let PgType::Array(element) = ty else { return Err(misused()) };
+        ty = element;
+    }
+    let subject = Expr::new(ty.clone(), ExprKind::Parameter(0));
+    let mut args = call.args[1..4].to_vec();
+    args.iter_mut().try_for_each(|arg| substitute(arg, &subject))?;
+    args.insert(0, subject);
+    let test = Call { function: functions("domain_value")[0].into(), args, variadic: false };
+    Ok(Program {
+        name: CHECK.to_owned(),
+        signature: None,
+        strict: false,
+        slots: vec![ty.clone()],
+        result: 0,
+        steps: vec![Step::Assign { target: Target::slot(0), value: 0 }, Step::End],
+        expressions: vec![Expr::new(ty.clone(), ExprKind::Call(test))],
+        element_depth: *depth as usize,
+    })
+}
+
+fn substitute(condition: &mut Expr, subject: &Expr) -> proto::Result<()> {
+    condition.rewrite(&mut |part| match &mut part.kind {
+        ExprKind::Call(call) if call.function.implementation == SUBJECT => {
+            if !part.ty.same_as(&subject.ty) {
+                return Err(misused());
+            }
+            *part = subject.clone();
+            Ok(false)
+        }
+        // Its condition has a subject of its own.
+        ExprKind::Call(call) if call.function.implementation == CHECK => {
+            substitute(&mut call.args[0], subject).map(|()| false)
+        }
+        ExprKind::Call(call) if call.function.place != Place::Anywhere => Err(needs_coordinator()),
+        ExprKind::Subquery(_) => Err(needs_coordinator()),
+        ExprKind::Column(_) | ExprKind::Parameter(_) => Err(misused()),
+        _ => Ok(true),
+    })
+}
+
+fn needs_coordinator() -> Error {
+    Error::unsupported("converting an array or a volatile value to a domain whose check runs SQL or reads the catalog")
+        .hint("Compute the value or unnest the array in a subquery in FROM, and cast its column.")
+}
+
+fn misused() -> Error {
+    Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid call of {CHECK} or {SUBJECT}"))
+}
