@@ -1,11 +1,11 @@
 //! What DDL asks of the session that runs it, and the operations that are built on that.
 
 use crate::{Caller, validation};
-use async_trait::async_trait;
 use catalog::{CatalogChange, CatalogState, ColumnAlteration, Job, Relation, Right};
 use cluster::txn::locks::Mode;
 use cluster::txn::{Cluster, Transaction};
 use definitions::{ChunkDef, ColumnDef, IndexDef, TableDef};
+use futures::future::BoxFuture;
 use planner::{Bindable, Engine, QueryContext};
 use proto::{ColumnId, Error, Result, Rng, SqlState, TableId, TimeRanges};
 use service::{Notice, OutputColumn, RowStream};
@@ -15,7 +15,8 @@ use tokio::sync::Mutex;
 use types::TimeContext;
 
 /// The session, as DDL sees it. Queries and writes run in its transaction and fail as those of a client do.
-#[async_trait]
+// The futures are boxed by hand. With the lifetime bounds that `async_trait` adds, the compiler proves anew for each method that
+// the whole session is `Send`, which takes over a minute.
 pub trait Context: Send + 'static {
     fn caller(&self) -> Caller<'_>;
 
@@ -34,58 +35,62 @@ pub trait Context: Send + 'static {
     fn check_writable(&self, what: &str) -> Result<()>;
 
     /// Locks the tables until the transaction ends. At READ COMMITTED it then takes a new snapshot.
-    async fn lock_tables(&mut self, tables: &[&TableDef], mode: Mode) -> Result<()>;
+    fn lock_tables<'a>(&'a mut self, tables: &'a [&'a TableDef], mode: Mode) -> BoxFuture<'a, Result<()>>;
 
     /// As `lock_tables`, for views and materialized views that are about to be dropped.
-    async fn lock_views(&mut self, views: Vec<TableId>) -> Result<()>;
+    fn lock_views(&mut self, views: Vec<TableId>) -> BoxFuture<'_, Result<()>>;
 
     /// Locks a table whose rows are about to be checked or rewritten, and sees what its writers wrote.
-    async fn exclude_writers(&mut self, table: &TableDef, mode: Mode) -> Result<()>;
+    fn exclude_writers<'a>(&'a mut self, table: &'a TableDef, mode: Mode) -> BoxFuture<'a, Result<()>>;
 
     /// The schema for temporary objects, created if there is none yet.
-    async fn temporary_schema(&mut self) -> Result<String>;
+    fn temporary_schema(&mut self) -> BoxFuture<'_, Result<String>>;
 
     /// Notes the `ON COMMIT` of a temporary table.
     fn on_commit(&mut self, table: TableId, action: OnCommit);
 
     /// The relations, settings and snapshot with which the engine binds and plans.
-    async fn query_context(&mut self) -> Result<QueryContext>;
+    fn query_context(&mut self) -> BoxFuture<'_, Result<QueryContext>>;
 
     /// Refuses a query that cannot be prepared or may not be read, and with `physical` one that has no physical plan.
-    async fn check_query(&mut self, query: Arc<dyn Bindable>, physical: bool) -> Result<()>;
+    fn check_query(&mut self, query: Arc<dyn Bindable>, physical: bool) -> BoxFuture<'_, Result<()>>;
 
     /// Runs a query that is already bound.
-    async fn rows(&mut self, query: Arc<dyn Bindable>) -> Result<RowStream>;
+    fn rows(&mut self, query: Arc<dyn Bindable>) -> BoxFuture<'_, Result<RowStream>>;
 
     /// The columns of a query as it was written, and `with_data` its rows. It may write and return them.
-    async fn select(&mut self, query: &Statement, with_data: bool) -> Result<(Arc<[OutputColumn]>, Option<RowStream>)>;
+    fn select<'a>(
+        &'a mut self,
+        query: &'a Statement,
+        with_data: bool,
+    ) -> BoxFuture<'a, Result<(Arc<[OutputColumn]>, Option<RowStream>)>>;
 
     /// Stores the rows, and returns their number. No trigger or policy applies.
-    async fn insert(&mut self, table: &TableDef, rows: RowStream) -> Result<u64>;
+    fn insert<'a>(&'a mut self, table: &'a TableDef, rows: RowStream) -> BoxFuture<'a, Result<u64>>;
 
     /// Fails with `23P01` if two rows of the table conflict under the exclusion constraint.
-    async fn validate_exclusion(&mut self, table: &TableDef, index: &IndexDef) -> Result<()>;
+    fn validate_exclusion<'a>(&'a mut self, table: &'a TableDef, index: &'a IndexDef) -> BoxFuture<'a, Result<()>>;
 
     /// Gives each row the default or the generated value of a column that was just added.
-    async fn fill_column(&mut self, table: &TableDef, column: ColumnId) -> Result<()>;
+    fn fill_column<'a>(&'a mut self, table: &'a TableDef, column: ColumnId) -> BoxFuture<'a, Result<()>>;
 
     /// Runs the tables' triggers BEFORE or `after` TRUNCATE.
-    async fn fire_truncate(&mut self, tables: &[TableId], after: bool) -> Result<()>;
+    fn fire_truncate<'a>(&'a mut self, tables: &'a [TableId], after: bool) -> BoxFuture<'a, Result<()>>;
 
     /// Applies the changes, and replaces the table's rows by those of the query. Returns their number. With an `owner`, the query
     /// runs as that role.
-    async fn refill_table(
-        &mut self,
-        table: &TableDef,
+    fn refill_table<'a>(
+        &'a mut self,
+        table: &'a TableDef,
         query: Arc<dyn Bindable>,
         changes: Vec<CatalogChange>,
-        owner: Option<&str>,
-    ) -> Result<u64>;
+        owner: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<u64>>;
 
     /// Whether a statement that begins now could commit as it goes.
-    async fn commits(&mut self) -> Commits;
+    fn commits(&mut self) -> BoxFuture<'_, Commits>;
 
-    async fn keep_up(&mut self, work: Upkeep, commits: Commits) -> Result<()>;
+    fn keep_up(&mut self, work: Upkeep, commits: Commits) -> BoxFuture<'_, Result<()>>;
 }
 
 /// What all sessions of a server share.

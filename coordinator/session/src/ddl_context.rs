@@ -4,11 +4,11 @@ use super::block::State;
 use super::dispatch::rows_of_any;
 use super::procedure::InRoutine;
 use super::{Session, SharedTransaction, query, temporary};
-use async_trait::async_trait;
 use catalog::CatalogChange;
 use cluster::txn::locks::{Mode, Object, Wanted};
 use ddl::{Caller, Commits, Context, Server, Upkeep};
 use definitions::{IndexDef, TableDef};
+use futures::future::BoxFuture;
 use planner::{Bindable, ExplainOptions, QueryContext};
 use proto::{ColumnId, Result, TableId};
 use service::{Notice, OutputColumn, RowStream};
@@ -30,7 +30,6 @@ impl Session {
 }
 
 // Where `Session` has a method of the same name, `Session::name` calls that one.
-#[async_trait]
 impl Context for Session {
     fn caller(&self) -> Caller<'_> {
         Session::caller(self)
@@ -56,129 +55,152 @@ impl Context for Session {
         Session::check_writable(self, what)
     }
 
-    async fn lock_tables(&mut self, tables: &[&TableDef], mode: Mode) -> Result<()> {
-        for table in tables {
-            self.lock_table(table, mode, true).await?;
-        }
-        self.refresh().await
+    fn lock_tables<'a>(&'a mut self, tables: &'a [&'a TableDef], mode: Mode) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            for table in tables {
+                self.lock_table(table, mode, true).await?;
+            }
+            self.refresh().await
+        })
     }
 
-    async fn lock_views(&mut self, mut views: Vec<TableId>) -> Result<()> {
-        let (term, owner, limit) = (self.transaction_term().await, self.lock_owner(), self.lock_timeout());
-        let locks = self.server.cluster.locks().clone();
-        // In one order, so that two drops do not deadlock.
-        views.sort_unstable();
-        for view in views {
-            locks
-                .acquire(Wanted { owner, object: Object::Table(view), mode: Mode::AccessExclusive, term }, limit)
-                .await?;
-        }
-        self.refresh().await
+    fn lock_views(&mut self, mut views: Vec<TableId>) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            let (term, owner, limit) = (self.transaction_term().await, self.lock_owner(), self.lock_timeout());
+            let locks = self.server.cluster.locks().clone();
+            // In one order, so that two drops do not deadlock.
+            views.sort_unstable();
+            for view in views {
+                locks
+                    .acquire(Wanted { owner, object: Object::Table(view), mode: Mode::AccessExclusive, term }, limit)
+                    .await?;
+            }
+            self.refresh().await
+        })
     }
 
-    async fn exclude_writers(&mut self, table: &TableDef, mode: Mode) -> Result<()> {
-        Session::exclude_writers(self, table, mode).await
+    fn exclude_writers<'a>(&'a mut self, table: &'a TableDef, mode: Mode) -> BoxFuture<'a, Result<()>> {
+        Box::pin(Session::exclude_writers(self, table, mode))
     }
 
-    async fn temporary_schema(&mut self) -> Result<String> {
-        temporary::schema(self).await
+    fn temporary_schema(&mut self) -> BoxFuture<'_, Result<String>> {
+        Box::pin(temporary::schema(self))
     }
 
     fn on_commit(&mut self, table: TableId, action: OnCommit) {
         self.temporary.remember(table, action);
     }
 
-    async fn query_context(&mut self) -> Result<QueryContext> {
-        let catalog = self.catalog().await;
-        Ok(query::context(self, &catalog, &Vec::new()).await?.0)
+    fn query_context(&mut self) -> BoxFuture<'_, Result<QueryContext>> {
+        Box::pin(async move {
+            let catalog = self.catalog().await;
+            Ok(query::context(self, &catalog, &Vec::new()).await?.0)
+        })
     }
 
-    async fn check_query(&mut self, query: Arc<dyn Bindable>, physical: bool) -> Result<()> {
-        let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
-        if physical {
-            query::explain(self, &plan, &[], &Vec::new(), &ExplainOptions::new(false, false)).await?;
-        }
-        Ok(())
-    }
-
-    async fn rows(&mut self, query: Arc<dyn Bindable>) -> Result<RowStream> {
-        let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
-        Ok(query::rows(self, &plan, &[]).await?.1)
-    }
-
-    async fn select(&mut self, query: &Statement, with_data: bool) -> Result<(Arc<[OutputColumn]>, Option<RowStream>)> {
-        let passed = self.functions.passed.take();
-        let writes = binder::writes_in_with(query) || binder::writing_part(query).is_some();
-        if let (Some((variables, values)), Statement::Query(query), false) = (passed, query, writes) {
-            let query = Arc::new(InRoutine { query: (**query).clone(), variables });
+    fn check_query(&mut self, query: Arc<dyn Bindable>, physical: bool) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
             let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
-            // Row values are stored as the texts that only a query for a client makes of them.
-            if !plan.columns().iter().any(|column| column.ty.has_fields()) {
-                let rows = if with_data { Some(query::rows(self, &plan, &values).await?.1) } else { None };
-                let pairs = plan.columns().into_iter().zip(plan.prepared.columns());
-                return Ok((
-                    pairs.map(|(column, bound)| OutputColumn { ty: bound.declared.external(), ..column }).collect(),
-                    rows,
-                ));
+            if physical {
+                query::explain(self, &plan, &[], &Vec::new(), &ExplainOptions::new(false, false)).await?;
             }
-        }
-        let (mut columns, rows): (Arc<[OutputColumn]>, _) = match with_data {
-            true => rows_of_any(self, query).await.map(|(columns, rows)| (columns, Some(rows)))?,
-            false => (query::prepare(self, query, &[]).await?.columns().into(), None),
-        };
-        // A computed `numeric` has no limits, even if its rows come as decimals.
-        let has_decimals = columns.iter().any(|column| matches!(column.ty.innermost().0, PgType::Numeric(Some(_))));
-        if has_decimals && !writes {
-            let plan = query::prepare(self, query, &[]).await?;
-            let pairs = columns.iter().zip(plan.prepared.columns());
-            columns =
-                pairs.map(|(column, bound)| OutputColumn { ty: bound.declared.clone(), ..column.clone() }).collect();
-        }
-        Ok((columns, rows))
+            Ok(())
+        })
     }
 
-    async fn insert(&mut self, table: &TableDef, rows: RowStream) -> Result<u64> {
-        self.store_rows(table, rows).await
+    fn rows(&mut self, query: Arc<dyn Bindable>) -> BoxFuture<'_, Result<RowStream>> {
+        Box::pin(async move {
+            let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
+            Ok(query::rows(self, &plan, &[]).await?.1)
+        })
     }
 
-    async fn validate_exclusion(&mut self, table: &TableDef, index: &IndexDef) -> Result<()> {
-        crate::write::validate_exclusion(self, table, index).await
+    fn select<'a>(
+        &'a mut self,
+        query: &'a Statement,
+        with_data: bool,
+    ) -> BoxFuture<'a, Result<(Arc<[OutputColumn]>, Option<RowStream>)>> {
+        Box::pin(async move {
+            let passed = self.functions.passed.take();
+            let writes = binder::writes_in_with(query) || binder::writing_part(query).is_some();
+            if let (Some((variables, values)), Statement::Query(query), false) = (passed, query, writes) {
+                let query = Arc::new(InRoutine { query: (**query).clone(), variables });
+                let plan = query::prepare_bindable(self, query, &Vec::new()).await?;
+                // Row values are stored as the texts that only a query for a client makes of them.
+                if !plan.columns().iter().any(|column| column.ty.has_fields()) {
+                    let rows = if with_data { Some(query::rows(self, &plan, &values).await?.1) } else { None };
+                    let pairs = plan.columns().into_iter().zip(plan.prepared.columns());
+                    return Ok((
+                        pairs.map(|(column, bound)| OutputColumn { ty: bound.declared.external(), ..column }).collect(),
+                        rows,
+                    ));
+                }
+            }
+            let (mut columns, rows): (Arc<[OutputColumn]>, _) = match with_data {
+                true => rows_of_any(self, query).await.map(|(columns, rows)| (columns, Some(rows)))?,
+                false => (query::prepare(self, query, &[]).await?.columns().into(), None),
+            };
+            // A computed `numeric` has no limits, even if its rows come as decimals.
+            let has_decimals = columns.iter().any(|column| matches!(column.ty.innermost().0, PgType::Numeric(Some(_))));
+            if has_decimals && !writes {
+                let plan = query::prepare(self, query, &[]).await?;
+                let pairs = columns.iter().zip(plan.prepared.columns());
+                columns = pairs
+                    .map(|(column, bound)| OutputColumn { ty: bound.declared.clone(), ..column.clone() })
+                    .collect();
+            }
+            Ok((columns, rows))
+        })
     }
 
-    async fn fill_column(&mut self, table: &TableDef, column: ColumnId) -> Result<()> {
-        Session::fill_column(self, table, column).await
+    fn insert<'a>(&'a mut self, table: &'a TableDef, rows: RowStream) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(self.store_rows(table, rows))
     }
 
-    async fn fire_truncate(&mut self, tables: &[TableId], after: bool) -> Result<()> {
-        crate::write::fire_truncate(self, tables, after).await
+    fn validate_exclusion<'a>(&'a mut self, table: &'a TableDef, index: &'a IndexDef) -> BoxFuture<'a, Result<()>> {
+        Box::pin(crate::write::validate_exclusion(self, table, index))
     }
 
-    async fn refill_table(
-        &mut self,
-        table: &TableDef,
+    fn fill_column<'a>(&'a mut self, table: &'a TableDef, column: ColumnId) -> BoxFuture<'a, Result<()>> {
+        Box::pin(Session::fill_column(self, table, column))
+    }
+
+    fn fire_truncate<'a>(&'a mut self, tables: &'a [TableId], after: bool) -> BoxFuture<'a, Result<()>> {
+        Box::pin(crate::write::fire_truncate(self, tables, after))
+    }
+
+    fn refill_table<'a>(
+        &'a mut self,
+        table: &'a TableDef,
         query: Arc<dyn Bindable>,
         changes: Vec<CatalogChange>,
-        owner: Option<&str>,
-    ) -> Result<u64> {
-        let invoker = match owner {
-            Some(owner) => self.enter_owner(owner).await?,
-            None => None,
-        };
-        let filled = Session::refill_table(self, table, query, changes).await;
-        self.leave_owner(invoker);
-        filled
+        owner: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move {
+            let invoker = match owner {
+                Some(owner) => self.enter_owner(owner).await?,
+                None => None,
+            };
+            let filled = Session::refill_table(self, table, query, changes).await;
+            self.leave_owner(invoker);
+            filled
+        })
     }
 
-    async fn commits(&mut self) -> Commits {
-        Session::commits(self).await
+    fn commits(&mut self) -> BoxFuture<'_, Commits> {
+        Box::pin(Session::commits(self))
     }
 
-    async fn keep_up(&mut self, work: Upkeep, commits: Commits) -> Result<()> {
-        match work {
-            Upkeep::Job(job) => self.run_job(&job, commits).await,
-            Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
-            Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits).await,
-            Upkeep::CheckConfig { owner, check, config } => self.check_config(&owner, &check, config.as_deref()).await,
-        }
+    fn keep_up(&mut self, work: Upkeep, commits: Commits) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async move {
+            match work {
+                Upkeep::Job(job) => self.run_job(&job, commits).await,
+                Upkeep::Refresh(refresh) => self.refresh_aggregate(refresh, commits).await,
+                Upkeep::DropChunks(table, chunks) => self.drop_chunks(table, &chunks, commits).await,
+                Upkeep::CheckConfig { owner, check, config } => {
+                    self.check_config(&owner, &check, config.as_deref()).await
+                }
+            }
+        })
     }
 }
