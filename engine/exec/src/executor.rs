@@ -6,6 +6,7 @@ use crate::bind::bind;
 use crate::fragment::codec;
 use crate::fragment::metrics::FragmentMetrics;
 use crate::fragment::narrow::narrow;
+use crate::operators::runnable;
 use crate::shuffle::{Sources, publish};
 use crate::store::ChunkStore;
 use arrow::array::RecordBatch;
@@ -14,7 +15,7 @@ use datafusion::common::Result;
 use datafusion::config::ConfigNonZeroUsize;
 use datafusion::execution::TaskContext;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
-use datafusion::execution::memory_pool::MemoryLimit;
+use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool};
 use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::SessionConfig;
@@ -31,7 +32,7 @@ use proto::{
     SqlState,
 };
 use resources::admission::Admission;
-use resources::cooperative::{Scheduling, interruptible};
+use resources::cooperative::Scheduling;
 use resources::memory::SharedMemory;
 use resources::spill::Spill;
 use resources::unread::{Unread, bytes_of};
@@ -92,6 +93,11 @@ pub fn runtime(options: &EngineOptions) -> Arc<RuntimeEnv> {
     Arc::new(runtime.unwrap_or_else(|| build(disabled).expect("a runtime without files has nothing to fail on")))
 }
 
+/// The same spill files with other memory.
+pub fn with_pool(runtime: &RuntimeEnv, memory_pool: Arc<dyn MemoryPool>) -> Arc<RuntimeEnv> {
+    Arc::new(RuntimeEnv { memory_pool, ..RuntimeEnv::clone(runtime) })
+}
+
 /// A node's query engine.
 pub struct Executor {
     store: Arc<dyn ChunkStore>,
@@ -150,7 +156,7 @@ impl Executor {
         let plan = self.decoded(request)?;
         let plan =
             bind(&plan, request, &self.store, &self.clock, admission, &self.published).map_err(from_datafusion)?;
-        let plan = interruptible(plan).map_err(from_datafusion)?;
+        let plan = runnable(plan).map_err(from_datafusion)?;
         let batches = match request.shuffle.publishes {
             None => messages(execute_stream(Arc::clone(&plan), context).map_err(from_datafusion)?).boxed(),
             Some(number) => {

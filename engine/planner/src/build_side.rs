@@ -10,7 +10,7 @@ use arrow::compute::concat_batches;
 use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
 use datafusion::common::{DataFusionError, Result, Statistics};
 use datafusion::execution::TaskContext;
-use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryReservation};
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalExpr};
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::statistics::StatisticsArgs;
@@ -31,6 +31,9 @@ use tokio::sync::watch;
 
 /// More than this is not collected. Every data node gets a copy, and keeps it in memory.
 pub(crate) const BYTES_MAX: usize = 8 << 20;
+/// Nor is more than one part in so many of the free memory, unless that is less than `BYTES_MIN`.
+const FREE_PART: usize = 8;
+const BYTES_MIN: usize = 256 << 10;
 
 /// What a look at the first rows showed.
 #[derive(Debug, Clone)]
@@ -144,7 +147,7 @@ impl CollectedExec {
         let collecting = async move {
             let head = match collected.known() {
                 // Done, and those who waited are gone.
-                Some(Seen::All(rows)) => Head::of(Seen::All(rows), None, &context),
+                Some(Seen::All(rows)) => Ok(Head::of(Seen::All(rows), None, &context)),
                 _ => head(input, rows_max, &context).await,
             };
             let seen = head.as_ref().map_or(Seen::TooMany, |head| head.seen.clone());
@@ -166,7 +169,7 @@ impl Head {
         }
     }
 
-    fn of(seen: Seen, begun: Option<Begun>, context: &TaskContext) -> Result<Head> {
+    fn of(seen: Seen, begun: Option<Begun>, context: &TaskContext) -> Head {
         let memory = MemoryConsumer::new("JoinSide").register(context.memory_pool());
         let in_hand = begun.iter().flat_map(|begun| &begun.batches);
         let all = match &seen {
@@ -174,23 +177,27 @@ impl Head {
             Seen::TooMany => None,
         };
         memory.try_grow(in_hand.chain(all).map(bytes_of).sum())?;
-        Ok(Head { seen, begun: Arc::new(Mutex::new(begun)), _memory: Arc::new(memory) })
+        Head { seen, begun: Arc::new(Mutex::new(begun)), _memory: Arc::new(memory) }
     }
 }
 
 async fn head(input: Arc<dyn ExecutionPlan>, rows_max: usize, context: &Arc<TaskContext>) -> Result<Head> {
-    let schema = input.schema();
+    let (schema, pool) = (input.schema(), context.memory_pool());
+    let bytes_max = match pool.memory_limit() {
+        MemoryLimit::Finite(all) => (all.saturating_sub(pool.reserved()) / FREE_PART).clamp(BYTES_MIN, BYTES_MAX),
+        _ => BYTES_MAX,
+    };
     let mut stream = execute_stream(input, Arc::clone(context))?;
     let (mut batches, mut rows_count, mut bytes_count) = (Vec::new(), 0, 0);
     while let Some(batch) = stream.try_next().await? {
         rows_count += batch.num_rows();
         bytes_count += bytes_of(&batch);
         batches.push(batch);
-        if rows_count > rows_max || bytes_count > BYTES_MAX {
-            return Head::of(Seen::TooMany, Some(Begun { batches, rest: stream }), context);
+        if rows_count > rows_max || bytes_count > bytes_max {
+            return Ok(Head::of(Seen::TooMany, Some(Begun { batches, rest: stream }), context));
         }
     }
-    Head::of(Seen::All(concat_batches(&schema, &batches)?), None, context)
+    Ok(Head::of(Seen::All(concat_batches(&schema, &batches)?), None, context))
 }
 
 impl DisplayAs for CollectedExec {

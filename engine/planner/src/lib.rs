@@ -23,7 +23,7 @@
 //!
 //! A GROUP BY may be answered from a `continuous` aggregate.
 //!
-//! A hash join that finds no memory is planned again as a merge join, which spills (`join_fallback`).
+//! Memory plays no part in a plan: an operator that finds none spills where it runs (`exec::operators`).
 //!
 //! UPDATE, DELETE and ON CONFLICT are SELECTs too, which yield the addresses of rows ([`target`]).
 //!
@@ -51,7 +51,6 @@ mod explain;
 mod inner_plan;
 mod join;
 mod join_cut;
-mod join_fallback;
 mod last_point;
 mod lookups;
 mod output;

@@ -1,13 +1,15 @@
 //! Hash aggregation in all its stages. Over raw rows it looks a group up once per run of rows, and gives the accumulators whole
 //! runs. Stands for an `AggregateExec`, of which it has groups, accumulators, schema and states.
 
+use super::buckets::{HELD_BYTES_MIN, deferred, with_columns};
 use super::dictionary::{is_coded, over_codes};
+use super::distinct::{has_lists, with_short_lists};
 use super::groups::Groups;
 use super::keys::{Grouped, Keys};
 use super::overflow::{merged, states_schema};
 use super::states::{Fold, Runs, fold};
 use super::substitute::{Operator, Run};
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::{DataFusionError, Result};
@@ -34,10 +36,10 @@ pub(super) struct Aggregation(Arc<AggregateExec>);
 impl Aggregation {
     pub fn of(aggregate: &AggregateExec) -> Option<Aggregation> {
         let groups = aggregate.group_expr();
-        let is_plain = !groups.is_empty()
-            && groups.is_single()
-            && aggregate.limit_options().is_none()
-            && *aggregate.group_clustering_mode() == GroupClusteringMode::None;
+        // Keys that are constant count as clustered, but then nobody relies on an order.
+        let is_unordered = *aggregate.group_clustering_mode() == GroupClusteringMode::None
+            || (has_lists(aggregate) && aggregate.input().properties().output_ordering().is_none());
+        let is_plain = !groups.is_empty() && groups.is_single() && aggregate.limit_options().is_none() && is_unordered;
         is_plain.then(|| Aggregation(Arc::new(aggregate.clone())))
     }
 }
@@ -62,15 +64,18 @@ impl Operator for Aggregation {
             busy: run.metrics.clone(),
         };
         let metrics = run.metrics.clone();
-        let batches = stream::once(async move {
+        let batches = deferred(async move {
             let gives_values = !work.partial;
             let first = work.next().await?;
             let (schema, overflowed) = (Arc::clone(&work.table.schema), gives_values && work.partial);
             let all = stream::iter(first.map(Ok)).chain(work.batches());
-            let all: SendableRecordBatchStream = Box::pin(RecordBatchStreamAdapter::new(schema, all));
-            if overflowed { merged(&aggregate, all, &run) } else { Ok(all) }
+            Ok(match (overflowed, gives_values) {
+                (true, _) => merged(&aggregate, with_columns(schema, all), &run),
+                (false, true) => all.boxed(),
+                (false, false) => with_short_lists(all.boxed(), aggregate),
+            })
         });
-        let batches = batches.try_flatten().inspect_ok(move |batch| metrics.record_output(batch.num_rows()));
+        let batches = batches.inspect_ok(move |batch| metrics.record_output(batch.num_rows()));
         Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
     }
 }
@@ -140,6 +145,7 @@ impl Work {
         }
         match self.reservation.try_resize(self.table.size()) {
             Ok(()) if self.table.len() <= GROUPS_MAX => Ok(()),
+            Err(_) if self.table.size() <= HELD_BYTES_MIN => Ok(()),
             Ok(()) | Err(DataFusionError::ResourcesExhausted(_)) if self.table.len() > 0 => {
                 // Somebody will merge a group's states anyway, or does now.
                 if !self.partial {
@@ -149,7 +155,8 @@ impl Work {
                     return self.pass_on();
                 }
                 self.ready = self.table.emit(true)?;
-                self.reservation.try_resize(self.table.size())
+                self.reservation.free();
+                Ok(())
             }
             outcome => outcome,
         }
@@ -331,7 +338,19 @@ impl Function {
     }
 }
 
-fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAccumulator>> {
+/// Tells a new accumulator of groups that have no rows so far, as a FILTER would. The function's arguments refer to `rows`.
+pub(super) fn add_empty_groups(
+    groups: &mut dyn GroupsAccumulator,
+    function: &AggregateFunctionExpr,
+    rows: &Schema,
+    groups_count: usize,
+) -> Result<()> {
+    let keys = function.order_bys().iter().map(|key| Arc::clone(&key.expr));
+    let nulls = function.expressions().into_iter().chain(keys).map(|it| Ok(new_null_array(&it.data_type(rows)?, 1)));
+    groups.update_batch(&nulls.collect::<Result<Vec<_>>>()?, &[0], Some(&BooleanArray::from(vec![false])), groups_count)
+}
+
+pub(super) fn accumulator(function: &Arc<AggregateFunctionExpr>) -> Result<Box<dyn GroupsAccumulator>> {
     if function.groups_accumulator_supported() {
         return function.create_groups_accumulator();
     }

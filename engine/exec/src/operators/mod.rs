@@ -5,15 +5,20 @@
 //! operator relies on that order.
 //!
 //! `substitute` puts an operator into another's place · `aggregate` groups rows, with `keys`, `groups` and `states` · `sort` ·
-//! `overflow` hands both over to operators that spill · `window_functions` · `projection` · `dictionary` texts by their places in a
+//! `join` · `buckets` are the spill files of joins, and of aggregates in `overflow` and `distinct` · `feed` hands rows to DataFusion's
+//! operators · `window_functions` · `projection` · `dictionary` texts by their places in a
 //! dictionary · `sieve` filters, `in_turn` their conditions, `first_of_group` those by rank · `windows` and `sequence` read by
 //! time, `top_rows` less and less of what a sort with a limit leaves out.
 
 mod aggregate;
+mod buckets;
 mod dictionary;
+mod distinct;
+mod feed;
 mod first_of_group;
 mod groups;
 mod in_turn;
+mod join;
 mod keys;
 mod overflow;
 mod projection;
@@ -44,9 +49,12 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, replace_children_if_necessary};
 use dictionary::coded;
+use distinct::{Ungrouped, has_lists};
 use first_of_group::FirstOfGroup;
 use in_turn::in_turn;
+use join::SpillingJoinExec;
 use projection::Projection;
+use resources::cooperative::interruptible;
 use sieve::{Sieve, SieveExec};
 use sort::Sort;
 use std::sync::Arc;
@@ -112,6 +120,24 @@ pub fn on_coordinator(plan: Plan) -> Result<Plan> {
         Ok(own.map_or(Transformed::no(node), Transformed::yes))
     });
     substituted.data()
+}
+
+/// The last step before a plan runs, on a node or the coordinator: its joins can be interrupted, and they and its DISTINCT
+/// aggregates spill. Such a plan does not travel.
+pub fn runnable(plan: Plan) -> Result<Plan> {
+    let spilling = interruptible(plan)?.transform_up(|node| {
+        let own = match node.downcast_ref::<AggregateExec>() {
+            Some(aggregate) if SubstituteExec::is(&node) || !has_lists(aggregate) => None,
+            Some(aggregate) if aggregate.group_expr().is_true_no_grouping() => {
+                let own = Ungrouped(Arc::new(aggregate.clone()));
+                Some(SubstituteExec::plan(&node, Arc::clone(aggregate.input()), own))
+            }
+            Some(_) => substitute(&node)?,
+            None => SpillingJoinExec::in_place_of(&node)?,
+        };
+        Ok(own.map_or(Transformed::no(node), Transformed::yes))
+    });
+    spilling.data()
 }
 
 /// The conditions of a coordinator's filters: see `in_turn`.

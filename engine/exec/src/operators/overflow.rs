@@ -1,83 +1,223 @@
-//! Where work goes that does not fit into memory: to DataFusion's operators, which spill. Complete groups go as states into its
-//! final aggregate.
+//! Aggregates whose groups do not fit into memory. Their states are divided among buckets by a hash of the keys, and merged one
+//! bucket at a time. A bucket that is too large is divided again.
+//!
+//! A list of DISTINCT values is never merged. Its values are grouped in the same way, together with their keys, which removes the
+//! duplicates. The same function without DISTINCT then takes them.
 
-use super::Plan;
+use super::aggregate::{accumulator, add_empty_groups};
+use super::buckets::{
+    BUCKETS_COUNT, Batches, Bucket, DEPTH_MAX, HELD_BYTES_MIN, Workspace, by_hash, chained, deferred, keeping, taken,
+    with_columns,
+};
+use super::distinct::{has_lists, listed_value, unnested};
+use super::groups::Groups;
 use super::substitute::Run;
+use arrow::array::RecordBatch;
+use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::SchemaRef;
 use datafusion::common::Result;
-use datafusion::execution::TaskContext;
+use datafusion::execution::memory_pool::MemoryConsumer;
+use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
+use datafusion::physical_expr::GroupsAccumulatorAdapter;
+use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateInputMode, AggregateMode};
-use datafusion::physical_plan::metrics::MetricValue;
-use datafusion::physical_plan::streaming::{PartitionStream, StreamingTableExec};
 use datafusion::physical_plan::{ExecutionPlan, SendableRecordBatchStream};
-use parking_lot::Mutex;
-use std::fmt;
+use futures::{StreamExt, TryStreamExt, stream};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The schema of the aggregate's states.
 pub(super) fn states_schema(aggregate: &AggregateExec) -> Result<SchemaRef> {
     let input = Arc::clone(aggregate.input());
-    match aggregate.mode().input_mode() {
-        AggregateInputMode::Partial => Ok(input.schema()),
-        AggregateInputMode::Raw => Ok(of_mode(aggregate, AggregateMode::Partial, input)?.schema()),
+    if aggregate.mode().input_mode() == AggregateInputMode::Partial {
+        return Ok(input.schema());
     }
+    let (groups, functions) = (aggregate.group_expr().clone(), aggregate.aggr_expr().to_vec());
+    let (filters, rows) = (aggregate.filter_expr().to_vec(), aggregate.input_schema());
+    Ok(AggregateExec::try_new(AggregateMode::Partial, groups, functions, filters, input, rows)?.schema())
 }
 
 /// The groups whose `states` these are; of one group there may be several.
-pub(super) fn merged(
-    aggregate: &AggregateExec,
-    states: SendableRecordBatchStream,
-    run: &Run,
-) -> Result<SendableRecordBatchStream> {
-    handed_over(states, run, |input| Ok(Arc::new(of_mode(aggregate, AggregateMode::Final, input)?)))
-}
-
-/// What the operator that `over` makes gives for these rows. What it spills and its time count as the run's.
-pub(super) fn handed_over(
-    rows: SendableRecordBatchStream,
-    run: &Run,
-    over: impl FnOnce(Plan) -> Result<Plan>,
-) -> Result<SendableRecordBatchStream> {
-    let schema = rows.schema();
-    let once = Arc::new(Once { schema: Arc::clone(&schema), rows: Mutex::new(Some(rows)) });
-    let operator = over(Arc::new(StreamingTableExec::try_new(schema, vec![once], None, vec![], false, None)?))?;
-    let output = operator.execute(0, Arc::clone(&run.context))?;
-    for metric in operator.metrics().unwrap_or_default().iter() {
-        if matches!(metric.value(), MetricValue::SpilledBytes(_) | MetricValue::ElapsedCompute(_)) {
-            run.all_metrics.register(Arc::clone(metric));
-        }
-    }
-    Ok(output)
-}
-
-fn of_mode(aggregate: &AggregateExec, mode: AggregateMode, input: Arc<dyn ExecutionPlan>) -> Result<AggregateExec> {
-    let functions = aggregate.aggr_expr().to_vec();
-    let (groups, filters) = match mode {
-        AggregateMode::Partial => (aggregate.group_expr().clone(), aggregate.filter_expr().to_vec()),
-        _ => (aggregate.group_expr().as_final(), vec![None; functions.len()]),
+pub(super) fn merged(aggregate: &Arc<AggregateExec>, states: SendableRecordBatchStream, run: &Run) -> Batches {
+    let merge = Merge {
+        keys_count: aggregate.group_expr().num_group_exprs(),
+        functions: Vec::new(),
+        arguments: aggregate.input_schema(),
+        schema: Arc::clone(&run.schema),
+        workspace: Workspace::new(run),
     };
-    AggregateExec::try_new(mode, groups, functions, filters, input, aggregate.input_schema())
+    deferred(merge.start(Arc::clone(aggregate), states))
 }
 
-/// A stream as the only partition of a leaf.
-struct Once {
+/// The rows of each of its inputs begin with the keys. The first input has states, and has all groups.
+#[derive(Clone)]
+struct Merge {
+    keys_count: usize,
+    functions: Vec<(Arc<AggregateFunctionExpr>, Source)>,
+    /// The rows that the arguments of the functions refer to.
+    arguments: SchemaRef,
     schema: SchemaRef,
-    rows: Mutex<Option<SendableRecordBatchStream>>,
+    workspace: Workspace,
 }
 
-impl fmt::Debug for Once {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Once").field("schema", &self.schema).finish_non_exhaustive()
+#[derive(Clone)]
+enum Source {
+    /// These columns of the first input.
+    States(Range<usize>),
+    /// The last column of this input.
+    Values(usize),
+}
+
+impl Merge {
+    async fn start(mut self, aggregate: Arc<AggregateExec>, mut states: SendableRecordBatchStream) -> Result<Batches> {
+        let mut stored = None;
+        if has_lists(&aggregate) {
+            let together = |batch: &RecordBatch| -> Result<Vec<usize>> { Ok(vec![0; batch.num_rows()]) };
+            let all = self.workspace.scatter(states, 1, &together).await?.swap_remove(0);
+            (states, stored) = (all.read(), Some(all));
+        }
+        let (mut inputs, mut kept, mut column) =
+            (Vec::new(), (0..self.keys_count).collect::<Vec<_>>(), self.keys_count);
+        for function in aggregate.aggr_expr() {
+            let width = function.state_fields()?.len();
+            if let (Some(all), Some(element)) = (&stored, listed_value(function)) {
+                inputs.push(self.without_duplicates(unnested(all.read(), self.keys_count, column, &element)));
+                let plain = AggregateExprBuilder::new(Arc::new(function.fun().clone()), function.expressions());
+                let plain = plain.schema(Arc::clone(&self.arguments)).alias(function.name()).build()?;
+                self.functions.push((Arc::new(plain), Source::Values(inputs.len())));
+            } else {
+                self.functions.push((Arc::clone(function), Source::States(kept.len()..kept.len() + width)));
+                kept.extend(column..column + width);
+            }
+            column += width;
+        }
+        let schema = Arc::new(states.schema().project(&kept)?);
+        let states = states.map(move |batch| -> Result<RecordBatch> { Ok(batch?.project(&kept)?) });
+        inputs.insert(0, with_columns(schema, states));
+        Ok(self.by_buckets(inputs, 0))
+    }
+
+    fn without_duplicates(&self, rows: SendableRecordBatchStream) -> SendableRecordBatchStream {
+        let merge =
+            Merge { keys_count: self.keys_count + 1, functions: Vec::new(), schema: rows.schema(), ..self.clone() };
+        with_columns(rows.schema(), merge.by_buckets(vec![rows], 0))
+    }
+
+    fn by_buckets(self, inputs: Vec<SendableRecordBatchStream>, depth: u64) -> Batches {
+        deferred(async move {
+            let choose = |batch: &RecordBatch| by_hash(&batch.columns()[..self.keys_count], batch.num_rows(), depth);
+            let mut buckets = vec![Vec::<Bucket>::new(); BUCKETS_COUNT];
+            for input in inputs {
+                let own = self.workspace.scatter(input, BUCKETS_COUNT, &choose).await?;
+                buckets.iter_mut().zip(own).for_each(|(all, own)| all.push(own));
+            }
+            buckets.retain(|inputs| inputs[0].rows_count > 0);
+            Ok(chained(buckets.into_iter().map(|inputs| deferred(self.clone().bucket(inputs, depth))).collect()))
+        })
+    }
+
+    async fn bucket(self, inputs: Vec<Bucket>, depth: u64) -> Result<Batches> {
+        let consumer = MemoryConsumer::new("Aggregate").with_can_spill(self.keys_count > 0);
+        let (memory, mut table) = (consumer.register(self.workspace.context.memory_pool()), Table::new(&self)?);
+        for (at, input) in inputs.iter().enumerate() {
+            table.begin_input(&self, at)?;
+            let mut rows = input.read();
+            while let Some(batch) = rows.try_next().await? {
+                table.add(&self, at, &batch)?;
+                let bytes = table.size_bytes();
+                match memory.try_resize(bytes) {
+                    Ok(()) => {}
+                    Err(_) if bytes <= HELD_BYTES_MIN => memory.resize(bytes),
+                    Err(_) if table.groups_count() > 1 && depth < DEPTH_MAX => {
+                        return Ok(self.by_buckets(inputs.iter().map(Bucket::read).collect(), depth + 1));
+                    }
+                    Err(refusal) => return Err(refusal),
+                }
+            }
+        }
+        let (all, batch_rows) = (table.finish(&self)?, self.workspace.context.session_config().batch_size());
+        memory.resize(resources::bytes_of(&all));
+        // Copies, because operators count a slice as all of its batch.
+        let end = all.num_rows() as u32;
+        let batches =
+            (0..end).step_by(batch_rows).map(move |start| taken(&all, (start..end).take(batch_rows).collect()));
+        Ok(keeping(stream::iter(batches).boxed(), memory))
     }
 }
 
-impl PartitionStream for Once {
-    fn schema(&self) -> &SchemaRef {
-        &self.schema
+/// The groups of one bucket.
+struct Table {
+    /// `None` without GROUP BY.
+    groups: Option<Groups>,
+    accumulators: Vec<Box<dyn GroupsAccumulator>>,
+}
+
+impl Table {
+    fn new(merge: &Merge) -> Result<Table> {
+        let types = merge.schema.fields()[..merge.keys_count].iter().map(|key| key.data_type().clone());
+        let groups = (merge.keys_count > 0).then(|| Groups::new(types.collect())).transpose()?;
+        let mut accumulators = Vec::new();
+        for (function, _) in merge.functions.iter().cloned() {
+            accumulators.push(match groups {
+                Some(_) => accumulator(&function)?,
+                // States are merged by the kind of accumulator that has made them.
+                None => Box::new(GroupsAccumulatorAdapter::new(move || function.create_accumulator())),
+            });
+        }
+        Ok(Table { groups, accumulators })
     }
 
-    fn execute(&self, _: Arc<TaskContext>) -> SendableRecordBatchStream {
-        self.rows.lock().take().expect("its only reader is run once")
+    fn groups_count(&self) -> usize {
+        self.groups.as_ref().map_or(1, Groups::len)
+    }
+
+    fn size_bytes(&self) -> usize {
+        let states = self.accumulators.iter().map(|accumulator| accumulator.size()).sum::<usize>();
+        states + self.groups.as_ref().map_or(0, Groups::size_bytes)
+    }
+
+    /// An input of values lacks the groups that have none.
+    fn begin_input(&mut self, merge: &Merge, input: usize) -> Result<()> {
+        let groups_count = self.groups_count();
+        for (accumulator, (function, source)) in self.accumulators.iter_mut().zip(&merge.functions) {
+            if matches!(source, Source::Values(own) if *own == input) {
+                add_empty_groups(accumulator.as_mut(), function, &merge.arguments, groups_count)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, merge: &Merge, input: usize, batch: &RecordBatch) -> Result<()> {
+        let mut found = Vec::new();
+        match &mut self.groups {
+            Some(groups) => groups.find(&batch.columns()[..merge.keys_count], &mut found)?,
+            None => found.resize(batch.num_rows(), 0),
+        }
+        let groups_count = self.groups_count();
+        for (accumulator, (function, source)) in self.accumulators.iter_mut().zip(&merge.functions) {
+            match source {
+                Source::States(columns) if input == 0 => {
+                    accumulator.merge_batch(&batch.columns()[columns.clone()], &found, groups_count)?;
+                }
+                Source::Values(own) if *own == input => {
+                    // A sum keeps its values in a wider type.
+                    let ty = function.expressions()[0].data_type(&merge.arguments)?;
+                    let strict = CastOptions { safe: false, ..CastOptions::default() };
+                    let values = cast_with_options(batch.column(merge.keys_count), &ty, &strict)?;
+                    accumulator.update_batch(&[values], &found, None, groups_count)?;
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(mut self, merge: &Merge) -> Result<RecordBatch> {
+        let mut columns = self.groups.as_mut().map_or(Ok(Vec::new()), Groups::take_keys)?;
+        for accumulator in &mut self.accumulators {
+            columns.push(accumulator.evaluate(EmitTo::All)?);
+        }
+        Ok(RecordBatch::try_new(Arc::clone(&merge.schema), columns)?)
     }
 }
 
@@ -86,11 +226,11 @@ mod tests {
     use super::*;
     use crate::EngineOptions;
     use crate::executor::runtime;
-    use arrow::array::{AsArray, Int64Array, RecordBatch};
+    use arrow::array::{AsArray, Int64Array};
     use arrow::datatypes::{DataType, Field, Int64Type, Schema};
     use datafusion::datasource::memory::MemorySourceConfig;
+    use datafusion::execution::TaskContext;
     use datafusion::functions_aggregate::sum::sum_udaf;
-    use datafusion::physical_expr::aggregate::AggregateExprBuilder;
     use datafusion::physical_expr::expressions::col;
     use datafusion::physical_plan::aggregates::PhysicalGroupBy;
     use datafusion::physical_plan::collect;

@@ -2,7 +2,7 @@
 //! the first eight of these as a number, those that are equal there by the next eight, and so on. Equal rows keep their order.
 //! What does not fit into memory is left to DataFusion's sort, which spills.
 
-use super::overflow::handed_over;
+use super::feed::Feed;
 use super::substitute::{Operator, Run};
 use arrow::array::RecordBatch;
 use arrow::compute::interleave_record_batch;
@@ -11,6 +11,7 @@ use datafusion::common::Result;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::physical_expr::LexOrdering;
+use datafusion::physical_plan::metrics::MetricValue;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties};
@@ -82,7 +83,7 @@ async fn sorted(
             let all = stream::iter(batches).map(Ok).chain(input);
             let all = Box::pin(RecordBatchStreamAdapter::new(Arc::clone(&run.schema), all));
             drop((keys, memory));
-            let spilling = handed_over(all, &run, |input| Ok(Arc::new(SortExec::new(order, input))))?;
+            let spilling = external(order, all, &run)?;
             let counted = spilling.inspect_ok(move |batch| run.metrics.record_output(batch.num_rows()));
             return Ok(Box::pin(RecordBatchStreamAdapter::new(counted.get_ref().schema(), counted)));
         }
@@ -92,6 +93,18 @@ async fn sorted(
     memory.shrink(keys.iter().map(Rows::size).sum());
     busy.done();
     Ok(gathered(batches, entries, memory, run))
+}
+
+/// DataFusion's sort, which spills. What it spills and its time count as the run's.
+fn external(order: LexOrdering, rows: SendableRecordBatchStream, run: &Run) -> Result<SendableRecordBatchStream> {
+    let sort = SortExec::new(order, Feed::of(rows));
+    let output = sort.execute(0, Arc::clone(&run.context))?;
+    for metric in sort.metrics().unwrap_or_default().iter() {
+        if matches!(metric.value(), MetricValue::SpilledBytes(_) | MetricValue::ElapsedCompute(_)) {
+            run.all_metrics.register(Arc::clone(metric));
+        }
+    }
+    Ok(output)
 }
 
 fn in_order(keys: &[Rows]) -> Vec<Entry> {

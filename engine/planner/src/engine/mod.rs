@@ -10,7 +10,6 @@ use crate::context::{QueryContext, Scope};
 use crate::continuous::Maintenance;
 use crate::direct::Direct;
 use crate::explain::{self, Analyzed, ExplainOptions, Explained};
-use crate::join_fallback;
 use crate::output::{OutputColumn, with_record_fields};
 use crate::row_by_row::{only_calls_first, waits_for_session};
 use crate::statement_memory::{Memory, StatementMemory};
@@ -24,8 +23,8 @@ use functions::error::from_datafusion;
 use functions::options::QueryMemory;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use planning::{Joins, state};
-use proto::{Clock, Error, Result};
+use planning::state;
+use proto::{Clock, Result};
 use resources::cooperative::Scheduling;
 use resources::workers::{Rows, Workers};
 use semantics::host;
@@ -105,21 +104,8 @@ impl Engine {
                 only_calls_first,
             });
         }
-        let hashes = join_fallback::hashes(&planned.plan);
-        let small = planned.small && !hashes;
-        let direct = Direct::of(&planned.plan, &planned.task);
-        let mut rows = planned.interruptible()?.rows();
-        if hashes {
-            let (engine, prepared, context) = (self.clone(), prepared.clone(), context.clone());
-            let params = params.to_vec();
-            rows = join_fallback::or_else(rows, move || async move {
-                let planned = with_large_stack_async(engine.plan(&prepared, &params, &context, Joins::Merged)).await?;
-                match join_fallback::merges(&planned.plan).map_err(from_datafusion)? {
-                    true => Ok(planned.interruptible()?.rows()),
-                    false => Err(Error::unsupported("a merge join by these keys")),
-                }
-            });
-        }
+        let (small, direct) = (planned.small, Direct::of(&planned.plan, &planned.task));
+        let rows = planned.interruptible()?.rows();
         Ok(QueryResult {
             columns: prepared.columns.clone(),
             stream: with_record_fields(self.carried(rows, small), &prepared.columns),
@@ -158,7 +144,7 @@ impl Engine {
         options: &ExplainOptions,
     ) -> Result<Explained> {
         let started = self.clock.elapsed();
-        let planned = with_large_stack_async(self.plan(prepared, params, context, Joins::Hashed)).await?;
+        let planned = with_large_stack_async(self.plan(prepared, params, context)).await?;
         let planned = planned.interruptible()?;
         let plan = Arc::clone(&planned.plan);
         let planning = self.clock.elapsed() - started;

@@ -18,12 +18,11 @@ use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::SessionConfig;
 use definitions::DateParsingContext;
 use exec::executor::{PARTITIONS_MAX, task};
-use exec::operators::{conditions_in_turn, on_coordinator};
+use exec::operators::{conditions_in_turn, on_coordinator, runnable};
 use functions::error::from_datafusion;
 use functions::options::{QueryMemory, config};
 use futures::{StreamExt, TryStreamExt};
 use proto::{Error, Result, SqlState};
-use resources::cooperative::interruptible;
 use resources::workers::Rows;
 use semantics::host;
 use std::sync::Arc;
@@ -34,13 +33,6 @@ type Plan = Arc<dyn ExecutionPlan>;
 /// Statements with more expressions are planned for each run, so that cached plans take little memory.
 const CACHED_EXPRESSIONS_MAX: usize = 4_000;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Joins {
-    Hashed,
-    /// Slower, and never out of memory: sorts spill.
-    Merged,
-}
-
 pub(super) struct Planned {
     pub plan: Plan,
     pub task: Arc<TaskContext>,
@@ -50,7 +42,7 @@ pub(super) struct Planned {
 
 impl Planned {
     pub fn interruptible(self) -> Result<Planned> {
-        let plan = conditions_in_turn(self.plan).and_then(on_coordinator).and_then(interruptible);
+        let plan = conditions_in_turn(self.plan).and_then(on_coordinator).and_then(runnable);
         Ok(Planned { plan: plan.map_err(from_datafusion)?, ..self })
     }
 
@@ -102,7 +94,7 @@ impl Engine {
                 Err(error) => tracing::debug!(%error, "a statement gets no generic plan"),
             }
         }
-        with_large_stack_async(self.plan(prepared, params, context, Joins::Hashed)).await
+        with_large_stack_async(self.plan(prepared, params, context)).await
     }
 
     /// A plan for these values alone.
@@ -111,12 +103,10 @@ impl Engine {
         prepared: &Prepared,
         params: &[ScalarValue],
         context: &QueryContext,
-        joins: Joins,
     ) -> Result<Planned> {
         let _memory = self.statements.for_planning(prepared.expressions_count, params)?;
         let scope = prepared.scope(context);
         let mut state = state(&scope, &self.runtime);
-        state.config_mut().options_mut().optimizer.prefer_hash_join = joins == Joins::Hashed;
         let params = prepared.typed(params)?;
         let Lowered { mut plan, dependencies, .. } = lowered(prepared, &params, &state, &scope)?;
         fit_to_relations(&mut state, &dependencies, &scope);

@@ -1,0 +1,231 @@
+//! `count`, `sum` and `avg` of DISTINCT values. The state of a group is the list of its values, so a single state can outgrow the
+//! memory, or a message. Here such states are taken apart, and `overflow` puts the results together.
+
+use super::aggregate::{accumulator, add_empty_groups};
+use super::buckets::{Batches, HELD_BYTES_MIN, deferred, listed, with_columns};
+use super::overflow::{merged, states_schema};
+use super::substitute::{Operator, Run};
+use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch, UInt32Array};
+use arrow::buffer::OffsetBuffer;
+use arrow::compute::{filter_record_batch, interleave, take};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
+use datafusion::common::Result;
+use datafusion::execution::SendableRecordBatchStream;
+use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
+use datafusion::logical_expr::{Accumulator, EmitTo};
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use datafusion::physical_plan::aggregates::{
+    AggregateExec, AggregateInputMode, AggregateOutputMode, aggregate_expressions,
+};
+use datafusion::physical_plan::metrics::BaselineMetrics;
+use futures::{StreamExt, TryStreamExt, stream};
+use std::sync::Arc;
+
+/// A longer list leaves a partial aggregate in several rows.
+const LIST_BYTES_MAX: usize = 1 << 20;
+const BATCH_ROWS: usize = 8192;
+
+/// The element of the function's state, if that is a list of distinct values which are equal exactly when groups would be.
+pub(super) fn listed_value(function: &AggregateFunctionExpr) -> Option<FieldRef> {
+    let states = function.is_distinct().then(|| function.state_fields().ok())??;
+    let [state] = &states[..] else { return None };
+    let DataType::List(element) = state.data_type() else { return None };
+    let is_plain = match function.fun().name() {
+        "count" => true,
+        "sum" | "avg" => element.data_type().is_numeric() || element.data_type().is_string(),
+        _ => false,
+    };
+    (is_plain && function.order_bys().is_empty()).then(|| Arc::clone(element))
+}
+
+pub(super) fn has_lists(aggregate: &AggregateExec) -> bool {
+    aggregate.aggr_expr().iter().any(|function| listed_value(function).is_some())
+}
+
+/// One row for each value in the lists of a `column` of states: the keys of its group, and the value.
+pub(super) fn unnested(
+    states: SendableRecordBatchStream,
+    keys_count: usize,
+    column: usize,
+    element: &Field,
+) -> SendableRecordBatchStream {
+    let mut fields = states.schema().fields()[..keys_count].to_vec();
+    fields.push(Arc::new(element.clone().with_nullable(true)));
+    let schema = Arc::new(Schema::new(fields));
+    let output = Arc::clone(&schema);
+    let rows = states.map_ok(move |batch| {
+        let (lists, schema) = (batch.column(column).as_list::<i32>().clone(), Arc::clone(&schema));
+        let all = lists.value_offsets()[0]..lists.value_offsets()[lists.len()];
+        stream::iter(all.clone().step_by(BATCH_ROWS).map(move |start| -> Result<RecordBatch> {
+            let row_of = |value: i32| lists.value_offsets().partition_point(|offset| *offset <= value) - 1;
+            let pairs = (start..all.end).take(BATCH_ROWS).map(|value| (row_of(value) as u32, value as u32));
+            let (rows, values): (Vec<u32>, Vec<u32>) = pairs.filter(|(row, _)| lists.is_valid(*row as usize)).unzip();
+            let (rows, mut columns) = (UInt32Array::from(rows), Vec::new());
+            for key in &batch.columns()[..keys_count] {
+                columns.push(take(key, &rows, None)?);
+            }
+            columns.push(take(lists.values(), &UInt32Array::from(values), None)?);
+            Ok(RecordBatch::try_new(Arc::clone(&schema), columns)?)
+        }))
+    });
+    with_columns(output, rows.try_flatten())
+}
+
+/// The states of a partial aggregate, with each long list moved into further rows of its group.
+pub(super) fn with_short_lists(states: Batches, aggregate: Arc<AggregateExec>) -> Batches {
+    match has_lists(&aggregate) {
+        true => states.map(move |batch| divided(&batch?, &aggregate).map(listed)).try_flatten().boxed(),
+        false => states,
+    }
+}
+
+fn divided(states: &RecordBatch, aggregate: &AggregateExec) -> Result<Vec<RecordBatch>> {
+    let keys_count = aggregate.group_expr().num_group_exprs();
+    let (mut columns, mut batches, mut next) = (states.columns().to_vec(), Vec::new(), keys_count);
+    for function in aggregate.aggr_expr() {
+        let column = next;
+        next += function.state_fields()?.len();
+        let Some(element) = listed_value(function) else { continue };
+        let lists = states.column(column).as_list::<i32>();
+        let value_bytes = lists.values().to_data().get_slice_memory_size()? / lists.values().len().max(1);
+        let length_max = (LIST_BYTES_MAX / value_bytes.max(1)).max(1);
+        let is_long = |row: usize| lists.is_valid(row) && lists.value_length(row) as usize > length_max;
+        if !(0..lists.len()).any(is_long) {
+            continue;
+        }
+        let empty = empty_states(aggregate)?;
+        for row in (0..lists.len()).filter(|row| is_long(*row)) {
+            let values = lists.value(row);
+            for start in (0..values.len()).step_by(length_max) {
+                // A copy, because operators count a slice as all of its array.
+                let wanted = UInt32Array::from_iter_values((start as u32..values.len() as u32).take(length_max));
+                let (offsets, piece) = (OffsetBuffer::from_lengths([wanted.len()]), take(&values, &wanted, None)?);
+                let mut own = [&states.slice(row, 1).columns()[..keys_count], &empty[..]].concat();
+                own[column] = Arc::new(ListArray::try_new(Arc::clone(&element), offsets, piece, None)?);
+                batches.push(RecordBatch::try_new(states.schema(), own)?);
+            }
+        }
+        let kept = (0..lists.len()).map(|row| if is_long(row) { (1, 0) } else { (0, row) }).collect::<Vec<_>>();
+        columns[column] = interleave(&[states.column(column).as_ref(), empty[column - keys_count].as_ref()], &kept)?;
+    }
+    batches.insert(0, RecordBatch::try_new(states.schema(), columns)?);
+    Ok(batches)
+}
+
+/// The states of one group without rows.
+fn empty_states(aggregate: &AggregateExec) -> Result<Vec<ArrayRef>> {
+    let mut states = Vec::new();
+    for function in aggregate.aggr_expr() {
+        if aggregate.group_expr().is_empty() {
+            states.extend(state_of(function.create_accumulator()?.as_mut())?);
+        } else {
+            let mut groups = accumulator(function)?;
+            add_empty_groups(groups.as_mut(), function, &aggregate.input_schema(), 1)?;
+            states.extend(groups.state(EmitTo::All)?);
+        }
+    }
+    Ok(states)
+}
+
+fn state_of(accumulator: &mut dyn Accumulator) -> Result<Vec<ArrayRef>> {
+    accumulator.state()?.iter().map(|value| value.to_array()).collect()
+}
+
+/// An aggregate without GROUP BY. Unlike DataFusion's, it passes its states on when it runs out of memory.
+pub(super) struct Ungrouped(pub Arc<AggregateExec>);
+
+impl Operator for Ungrouped {
+    fn run(&self, input: SendableRecordBatchStream, run: Run) -> Result<SendableRecordBatchStream> {
+        let (aggregate, schema, metrics) = (Arc::clone(&self.0), Arc::clone(&run.schema), run.metrics.clone());
+        let consumer = MemoryConsumer::new(format!("Aggregate[{}]", run.partition)).with_can_spill(true);
+        let mut work = Work {
+            arguments: aggregate_expressions(aggregate.aggr_expr(), aggregate.mode(), 0)?,
+            aggregate: Arc::clone(&aggregate),
+            input: Some(input),
+            accumulators: Vec::new(),
+            memory: consumer.register(run.context.memory_pool()),
+            busy: metrics.clone(),
+        };
+        let rows = deferred(async move {
+            work.fill().await?;
+            if aggregate.mode().output_mode() == AggregateOutputMode::Partial {
+                return Ok(with_short_lists(work.states(Arc::clone(&run.schema)).boxed(), aggregate));
+            }
+            if work.input.is_some() {
+                return Ok(merged(&aggregate, work.states(states_schema(&aggregate)?), &run));
+            }
+            let values = work.accumulators.iter_mut().map(|accumulator| accumulator.evaluate()?.to_array());
+            Ok(listed(vec![RecordBatch::try_new(Arc::clone(&run.schema), values.collect::<Result<_>>()?)?]))
+        });
+        Ok(with_columns(schema, rows.inspect_ok(move |batch| metrics.record_output(batch.num_rows()))))
+    }
+}
+
+struct Work {
+    aggregate: Arc<AggregateExec>,
+    arguments: Vec<Vec<Arc<dyn PhysicalExpr>>>,
+    /// `None` once it has ended.
+    input: Option<SendableRecordBatchStream>,
+    /// Empty once their states have left.
+    accumulators: Vec<Box<dyn Accumulator>>,
+    memory: MemoryReservation,
+    busy: BaselineMetrics,
+}
+
+impl Work {
+    /// Gives rows to new accumulators, until the input or the memory ends.
+    async fn fill(&mut self) -> Result<()> {
+        for function in self.aggregate.aggr_expr() {
+            self.accumulators.push(function.create_accumulator()?);
+        }
+        while let Some(input) = &mut self.input {
+            let Some(batch) = input.try_next().await? else { break };
+            let bytes = self.add(&batch)?;
+            if self.memory.try_resize(bytes).is_err() && bytes > HELD_BYTES_MIN {
+                return Ok(());
+            }
+        }
+        self.input = None;
+        Ok(())
+    }
+
+    /// Returns the size of the accumulators.
+    fn add(&mut self, batch: &RecordBatch) -> Result<usize> {
+        let _busy = self.busy.elapsed_compute().timer();
+        let merges = self.aggregate.mode().input_mode() == AggregateInputMode::Partial;
+        let inputs = self.arguments.iter().zip(self.aggregate.filter_expr());
+        for (accumulator, (arguments, filter)) in self.accumulators.iter_mut().zip(inputs) {
+            let rows = match filter.as_ref().filter(|_| !merges) {
+                Some(filter) => {
+                    filter_record_batch(batch, filter.evaluate(batch)?.into_array(batch.num_rows())?.as_boolean())?
+                }
+                None => batch.clone(),
+            };
+            let values = arguments.iter().map(|argument| argument.evaluate(&rows)?.into_array(rows.num_rows()));
+            let values = values.collect::<Result<Vec<_>>>()?;
+            if merges { accumulator.merge_batch(&values)? } else { accumulator.update_batch(&values)? }
+        }
+        Ok(self.accumulators.iter().map(|accumulator| accumulator.size()).sum())
+    }
+
+    /// One row for each time that the memory is full, and one at the end.
+    fn states(self, schema: SchemaRef) -> SendableRecordBatchStream {
+        with_columns(Arc::clone(&schema), stream::try_unfold(self, move |work| work.next_state(Arc::clone(&schema))))
+    }
+
+    async fn next_state(mut self, schema: SchemaRef) -> Result<Option<(RecordBatch, Work)>> {
+        if self.accumulators.is_empty() {
+            if self.input.is_none() {
+                return Ok(None);
+            }
+            self.fill().await?;
+        }
+        let mut columns = Vec::new();
+        for mut accumulator in self.accumulators.drain(..) {
+            columns.extend(state_of(accumulator.as_mut())?);
+        }
+        self.memory.free();
+        Ok(Some((RecordBatch::try_new(schema, columns)?, self)))
+    }
+}

@@ -1,0 +1,225 @@
+//! The grace hash join. Both sides are divided among buckets by a hash of their keys, and DataFusion joins each pair of buckets.
+//! A pair is divided again if its left side does not fit into memory. No hash divides the rows of one key: those are joined block by block.
+
+use super::unmetered;
+use crate::operators::buckets::{
+    BUCKETS_COUNT, Batches, Block, Bucket, DEPTH_MAX, Workspace, by_hash, chained, deferred, keeping, listed, taken,
+    with_columns,
+};
+use crate::operators::feed::Feed;
+use arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::compute::partition;
+use arrow::datatypes::SchemaRef;
+use datafusion::common::{JoinType, NullEquality, Result};
+use datafusion::execution::SendableRecordBatchStream;
+use datafusion::physical_expr::PhysicalExpr;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::joins::utils::JoinFilter;
+use datafusion::physical_plan::joins::{HashJoinExec, HashJoinExecBuilder, PartitionMode};
+use futures::{StreamExt, TryStreamExt, stream};
+use resources::cooperative::interruptible;
+use std::sync::Arc;
+
+type Keys = Vec<Arc<dyn PhysicalExpr>>;
+
+/// One input of a join, on disk.
+#[derive(Clone)]
+pub(super) struct Side {
+    buckets: Vec<Bucket>,
+    /// The rows that match nothing, because one of their keys is NULL.
+    nulls: Bucket,
+}
+
+impl Side {
+    pub fn rows_count(&self) -> usize {
+        self.nulls.rows_count + self.buckets.iter().map(|bucket| bucket.rows_count).sum::<usize>()
+    }
+
+    pub fn append(&mut self, other: Side) {
+        self.buckets.iter_mut().zip(other.buckets).for_each(|(own, other)| own.append(other));
+        self.nulls.append(other.nulls);
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct Grace {
+    kind: JoinType,
+    left_keys: Keys,
+    right_keys: Keys,
+    filter: Option<JoinFilter>,
+    null_equality: NullEquality,
+    is_not_in: bool,
+    projection: Option<Vec<usize>>,
+    schema: SchemaRef,
+    workspace: Workspace,
+}
+
+impl Grace {
+    pub fn new(join: &HashJoinExec, workspace: Workspace) -> Grace {
+        let (left_keys, right_keys) = join.on.iter().cloned().unzip();
+        Grace {
+            kind: join.join_type,
+            left_keys,
+            right_keys,
+            filter: join.filter.clone(),
+            null_equality: join.null_equality,
+            is_not_in: join.null_aware,
+            projection: join.projection.as_ref().map(|columns| columns.to_vec()),
+            schema: join.schema(),
+            workspace,
+        }
+    }
+
+    pub async fn scatter_left(&self, rows: SendableRecordBatchStream, depth: u64) -> Result<Side> {
+        self.scatter(rows, &self.left_keys, depth).await
+    }
+
+    pub async fn scatter_right(&self, rows: SendableRecordBatchStream, depth: u64) -> Result<Side> {
+        self.scatter(rows, &self.right_keys, depth).await
+    }
+
+    async fn scatter(&self, rows: SendableRecordBatchStream, keys: &Keys, depth: u64) -> Result<Side> {
+        let choose = |batch: &RecordBatch| -> Result<Vec<usize>> {
+            let keys = values(keys, batch)?;
+            let mut chosen = by_hash(&keys, batch.num_rows(), depth)?;
+            if self.null_equality == NullEquality::NullEqualsNothing {
+                for nulls in keys.iter().filter_map(|key| key.logical_nulls()) {
+                    (!nulls.inner()).set_indices().for_each(|row| chosen[row] = BUCKETS_COUNT);
+                }
+            }
+            Ok(chosen)
+        };
+        let mut buckets = self.workspace.scatter(rows, BUCKETS_COUNT + 1, &choose).await?;
+        let nulls = buckets.pop().expect("there is a bucket for NULL");
+        Ok(Side { buckets, nulls })
+    }
+
+    /// The result of the join, in no particular order. The sides were divided at depth 0.
+    pub fn joined(&self, mut left: Side, mut right: Side) -> Batches {
+        if self.is_not_in {
+            let (tested, set) = if self.kind == JoinType::LeftAnti { (&mut left, &right) } else { (&mut right, &left) };
+            // Nothing is known to be outside of a set that has a NULL, and NULL is only outside of the empty set.
+            if set.nulls.rows_count > 0 {
+                return listed(Vec::new());
+            }
+            if set.rows_count() > 0 {
+                tested.nulls = tested.nulls.emptied();
+            }
+        }
+        // The parts of an outer join differ in which of their columns are nullable.
+        let schema = Arc::clone(&self.schema);
+        let conformed = move |batch: Result<RecordBatch>| -> Result<RecordBatch> {
+            let (_, columns, rows_count) = batch?.into_parts();
+            let options = RecordBatchOptions::new().with_row_count(Some(rows_count));
+            Ok(RecordBatch::try_new_with_options(Arc::clone(&schema), columns, &options)?)
+        };
+        self.by_buckets(left, right, 0).map(conformed).boxed()
+    }
+
+    fn by_buckets(&self, left: Side, right: Side, depth: u64) -> Batches {
+        let (all_count, mut parts) = (left.rows_count(), Vec::new());
+        parts.push(deferred(self.clone().pair(left.nulls.clone(), right.nulls.emptied(), None)));
+        parts.push(deferred(self.clone().pair(left.nulls.emptied(), right.nulls, None)));
+        for (left, right) in left.buckets.into_iter().zip(right.buckets) {
+            let may_divide = left.rows_count < all_count && right.rows_count > 0 && depth < DEPTH_MAX;
+            parts.push(deferred(self.clone().pair(left, right, may_divide.then_some(depth + 1))));
+        }
+        chained(parts)
+    }
+
+    /// `deeper` is the depth at which they are divided again, if that can help.
+    async fn pair(self, left: Bucket, right: Bucket, deeper: Option<u64>) -> Result<Batches> {
+        if left.rows_count + right.rows_count == 0 {
+            return Ok(listed(Vec::new()));
+        }
+        let Block { batches, memory, rest } = Block::read(left.read().boxed(), &self.workspace.context).await?;
+        if rest.is_none() {
+            return Ok(keeping(self.in_memory(with_columns(left.schema(), listed(batches)), right.read())?, memory));
+        }
+        drop((batches, memory, rest));
+        let Some(depth) = deeper else { return self.undivided(left, right) };
+        let left = self.scatter_left(left.read(), depth).await?;
+        let right = self.scatter_right(right.read(), depth).await?;
+        Ok(self.by_buckets(left, right, depth))
+    }
+
+    /// A block knows which of its own rows have a match. So if that is asked of the right side, the blocks are made of that side.
+    fn undivided(&self, left: Bucket, right: Bucket) -> Result<Batches> {
+        let matches = match self.kind {
+            JoinType::Right => JoinType::Inner,
+            JoinType::Full => JoinType::Left,
+            JoinType::RightSemi | JoinType::RightAnti | JoinType::RightMark => {
+                return Ok(self.swapped().by_blocks(right, left));
+            }
+            _ => return Ok(self.clone().by_blocks(left, right)),
+        };
+        let anti = Grace { kind: JoinType::LeftAnti, projection: None, ..self.swapped() };
+        let unmatched = with_columns(right.schema(), anti.by_blocks(right.clone(), left.clone()));
+        let padded = self.in_memory(left.emptied().read(), unmatched)?;
+        Ok(chained(vec![Grace { kind: matches, ..self.clone() }.by_blocks(left, right), padded]))
+    }
+
+    /// Only for joins that give the columns of one side: the projection stays as it is.
+    fn swapped(&self) -> Grace {
+        Grace {
+            kind: self.kind.swap(),
+            left_keys: self.right_keys.clone(),
+            right_keys: self.left_keys.clone(),
+            filter: self.filter.as_ref().map(JoinFilter::swap),
+            ..self.clone()
+        }
+    }
+
+    /// Reads all of `right` for each block of `left`.
+    fn by_blocks(self, left: Bucket, right: Bucket) -> Batches {
+        let (schema, all) = (left.schema(), Some(left.read().boxed()));
+        let next = move |rest| self.clone().next_block(rest, Arc::clone(&schema), right.clone());
+        stream::try_unfold(all, next).try_flatten().boxed()
+    }
+
+    /// The result for the first block of `left`, and the rest of `left`.
+    async fn next_block(
+        self,
+        left: Option<Batches>,
+        schema: SchemaRef,
+        right: Bucket,
+    ) -> Result<Option<(Batches, Option<Batches>)>> {
+        let Some(left) = left else { return Ok(None) };
+        let Block { batches, memory, rest } = Block::read(left, &self.workspace.context).await?;
+        Ok(Some((keeping(self.in_memory(with_columns(schema, listed(batches)), right.read())?, memory), rest)))
+    }
+
+    fn in_memory(&self, mut left: SendableRecordBatchStream, mut right: SendableRecordBatchStream) -> Result<Batches> {
+        match self.kind {
+            _ if self.filter.is_some() => {}
+            JoinType::LeftSemi | JoinType::LeftAnti | JoinType::LeftMark => {
+                right = without_repeats(right, self.right_keys.clone());
+            }
+            JoinType::RightSemi | JoinType::RightAnti | JoinType::RightMark => {
+                left = without_repeats(left, self.left_keys.clone());
+            }
+            _ => {}
+        }
+        let on = self.left_keys.iter().cloned().zip(self.right_keys.iter().cloned()).collect();
+        let join = HashJoinExecBuilder::new(Feed::of(left), Feed::of(right), on, self.kind)
+            .with_filter(self.filter.clone())
+            .with_projection(self.projection.clone())
+            .with_null_equality(self.null_equality)
+            .with_partition_mode(PartitionMode::CollectLeft);
+        Ok(interruptible(join.build_exec()?)?.execute(0, unmetered(&self.workspace.context))?.boxed())
+    }
+}
+
+fn values(keys: &Keys, batch: &RecordBatch) -> Result<Vec<ArrayRef>> {
+    keys.iter().map(|key| key.evaluate(batch)?.into_array(batch.num_rows())).collect()
+}
+
+/// Keeps the first row of each run of equal keys. Where one match is enough, a frequent key would else cost the product of its rows.
+fn without_repeats(rows: SendableRecordBatchStream, keys: Keys) -> SendableRecordBatchStream {
+    let firsts = move |batch: Result<RecordBatch>| -> Result<RecordBatch> {
+        let batch = batch?;
+        let runs = partition(&values(&keys, &batch)?)?.ranges();
+        taken(&batch, runs.iter().map(|run| run.start as u32).collect())
+    };
+    with_columns(rows.schema(), rows.map(firsts))
+}
