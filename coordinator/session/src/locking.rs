@@ -16,8 +16,9 @@ use cluster::txn::locks::{Mode, RowName, RowTurn};
 use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
 use planner::target::ADDRESS;
-use planner::{Bindable, ForClient, Memory};
+use planner::{Bindable, ForClient};
 use proto::{Error, Result, SqlState, TableId, WriteKind};
+use resources::Spool;
 use service::{Outcome, OutputColumn, Tag};
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -115,7 +116,7 @@ pub(super) async fn run(
     session.check_writable(if shares { "SELECT FOR SHARE" } else { "SELECT FOR UPDATE" })?;
     let tables = plan.targets.iter().map(|(target, _)| &*target.table).collect::<Vec<_>>();
     let mut start = Start::of_locking(session, &tables).await?;
-    let (memory, batches) = loop {
+    let rows = loop {
         let renewed = renewed(session, query, plan).await?;
         match attempt(session, renewed.as_ref().unwrap_or(plan), params).await {
             Ok(locked) => break locked,
@@ -123,10 +124,10 @@ pub(super) async fn run(
         }
     };
     let columns = plan.columns().into();
-    let stream = futures::stream::iter(batches).map(move |batch| {
-        let _ = &memory;
-        Ok(batch)
-    });
+    let places = (0..plan.shown_count).collect::<Vec<_>>();
+    let shown =
+        move |batch: Result<RecordBatch>| batch?.project(&places).map_err(|error| Error::internal(error.to_string()));
+    let stream = rows.batches().into_stream().map(shown);
     Ok(Outcome::Rows { columns, stream: stream.boxed(), tag: Tag::Counted("SELECT".into()) })
 }
 
@@ -160,53 +161,38 @@ async fn renewed(session: &mut Session, query: &Query, plan: &LockingPlan) -> Re
     }
 }
 
-async fn attempt(
-    session: &mut Session,
-    plan: &LockingPlan,
-    params: &[ScalarValue],
-) -> Result<(Memory, Vec<RecordBatch>)> {
+async fn attempt(session: &mut Session, plan: &LockingPlan, params: &[ScalarValue]) -> Result<Spool> {
     let own = relations(session, &plan.targets).await?;
     // These may be changed by the time they are tried, and would make the statement begin again.
     let held = if plan.skips_by_turns() { session.server.cluster.locks().row_queues.taken() } else { HashSet::new() };
-    let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
-    let memory = session.server.engine.memory("locked rows");
-    let mut batches = Vec::new();
-    while let Some(batch) = stream.next().await {
-        let batch = batch?;
-        memory.grow(batch.get_array_memory_size())?;
-        batches.push(batch);
-    }
-    drop(stream);
-    let kept = match plan.waiting {
+    let (_, stream) = query::rows_with(session, &plan.query, params, &own).await?;
+    let rows = session.spool().filled(stream).await?;
+    match plan.waiting {
         Waiting::Skip { limit, offset } => {
             let limit = count_of(limit, params, "LIMIT", "2201W")?.unwrap_or(u64::MAX);
             let offset = count_of(offset, params, "OFFSET", "2201X")?.unwrap_or(0);
-            free(session, plan, (limit, offset), batches, &held).await?
+            free(session, plan, (limit, offset), &rows, &held).await
         }
         Waiting::Wait | Waiting::NoWait => {
-            lock(session, plan, &batches, plan.waiting == Waiting::NoWait).await?;
-            batches
+            let mut portions = rows.portions();
+            while let Some(portion) = portions.next().await? {
+                lock(session, plan, &portion, plan.waiting == Waiting::NoWait).await?;
+            }
+            Ok(rows)
         }
-    };
-    let places = (0..plan.shown_count).collect::<Vec<_>>();
-    let shown = |batch: RecordBatch| batch.project(&places).map_err(|error| Error::internal(error.to_string()));
-    Ok((memory, kept.into_iter().map(shown).collect::<Result<_>>()?))
+    }
 }
 
-/// Locks the rows of each table that the batches come from.
-async fn lock(session: &mut Session, plan: &LockingPlan, batches: &[RecordBatch], at_once: bool) -> Result<()> {
+/// Locks the rows of each table that the batch comes from.
+async fn lock(session: &mut Session, plan: &LockingPlan, batch: &RecordBatch, at_once: bool) -> Result<()> {
     let limit = session.lock_timeout();
     let transaction = session.transaction();
     let mut transaction = transaction.lock().await;
     transaction.set_lock_timeout(if at_once { Some(Duration::ZERO) } else { limit });
     for (number, (target, kind)) in plan.targets.iter().enumerate() {
-        let (mut met, mut found) = (Met::default(), Vec::new());
-        for batch in batches {
-            let addresses = addresses(plan, batch, number)?;
-            let first = met.first(&addresses);
-            found.push(addresses.chosen(&first)?);
-        }
-        let locked = match transaction.claim(&target.table, &Addresses::all(&found), *kind).await {
+        let found = addresses(plan, batch, number)?;
+        let found = found.chosen(&Met::default().first(&found))?;
+        let locked = match transaction.claim(&target.table, &found, *kind).await {
             Ok(()) => transaction.flush().await,
             refused => refused,
         };
@@ -239,15 +225,17 @@ async fn free(
     session: &mut Session,
     plan: &LockingPlan,
     (limit, offset): (u64, u64),
-    batches: Vec<RecordBatch>,
+    found: &Spool,
     held: &HashSet<RowName>,
-) -> Result<Vec<RecordBatch>> {
+) -> Result<Spool> {
     let as_count = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
     // No more than is wanted: what is locked stays so.
     let (mut missing, mut offset) =
         (if limit == 0 { 0 } else { as_count(limit.saturating_add(offset)) }, as_count(offset));
-    let mut kept = Vec::new();
-    for batch in batches {
+    let (mut kept, mut batches) = (found.new_empty(), found.batches());
+    while missing > 0
+        && let Some(batch) = batches.next().await?
+    {
         let mut rows = 0..batch.num_rows();
         while missing > 0 && !rows.is_empty() {
             let candidates = candidates(session, plan, &batch, &mut rows, missing, held).await?;
@@ -255,7 +243,7 @@ async fn free(
             let passed_over = offset.min(locked.len());
             (missing, offset) = (missing - locked.len(), offset - passed_over);
             if passed_over < locked.len() {
-                kept.push(taken(&batch, &locked[passed_over..])?);
+                kept.push(&taken(&batch, &locked[passed_over..])?)?;
             }
         }
     }
@@ -304,7 +292,7 @@ async fn lock_free(
     let (mut tries, mut locked) = (vec![rows], Vec::new());
     while let Some(mut tried) = tries.pop().filter(|tried| !tried.is_empty()) {
         let rows = tried.iter().map(|(row, _)| *row).collect::<Vec<_>>();
-        match lock(session, plan, &[taken(batch, &rows)?], true).await {
+        match lock(session, plan, &taken(batch, &rows)?, true).await {
             Ok(()) => {
                 locked.extend(rows);
                 session.transaction().lock().await.keep_turns(tried.into_iter().filter_map(|(_, turn)| turn));

@@ -6,25 +6,25 @@ use super::host::{StatementHost, answering, served};
 use super::nodes::{ClusterNodes, with_failover};
 use super::relations::{LocalRelations, StatementRelations};
 use crate::system::System;
-use arrow::array::RecordBatch;
-use arrow::compute::concat_batches;
-
 use catalog::{CatalogState, Relation as Found};
 use cluster::txn::{Reads, Snapshot};
 use datafusion::scalar::ScalarValue;
-use functions::error::to_error;
 use futures::{StreamExt, TryStreamExt, stream};
-use planner::{Bindable, Engine, ExplainOptions, Explained, Memory, Prepared, QueryContext};
+use planner::{Bindable, Engine, ExplainOptions, Explained, Prepared, QueryContext};
 use proto::{Error, Result, SqlState};
-use resources::bytes_of;
+use resources::Spool;
 use resources::interrupt::stop_if_interrupted;
 use service::{Notice, Outcome, OutputColumn, RowStream, Tag};
 use std::sync::Arc;
 use syntax::ast::Statement;
 use types::PgType;
 
-/// Rows that come one by one are kept in batches of at least so many.
-const KEPT_ROWS_MIN: usize = 1024;
+impl Session {
+    /// A place for rows that the statement needs later.
+    pub(crate) fn spool(&self) -> Spool {
+        self.server.engine.spool()
+    }
+}
 
 pub(super) struct QueryPlan {
     pub prepared: Prepared,
@@ -251,11 +251,11 @@ async fn start(
     // A cursor is read long after its statement. The context knows no more than a number, for plans keep it.
     let (snapshot, _) = session.snapshot().await?;
     if result.calls_session && !result.only_calls_first {
-        let memory = session.server.engine.memory("rows of a query that calls functions");
-        let (rows, afterwards) = Box::pin(answering(session, &relations, in_memory(result.stream, memory))).await?;
+        let spooling = session.spool().filled(result.stream);
+        let (rows, afterwards) = Box::pin(answering(session, &relations, spooling)).await?;
         drop((snapshot, relations, context));
         Box::pin(afterwards.finish(session, is_alone)).await?;
-        return Ok((rows, None));
+        return Ok((rows.batches().into_stream(), None));
     }
     let source = result.direct.map(|direct| Source { direct, snapshot: Arc::clone(&snapshot) });
     let mut stream = match relations.replicas.has_alternatives() {
@@ -276,29 +276,6 @@ async fn start(
         let _kept = (&snapshot, &host);
     });
     Ok((stream.boxed(), source))
-}
-
-/// Reads all rows. They count as `memory` until the new stream is dropped.
-async fn in_memory(mut rows: RowStream, memory: Memory) -> Result<RowStream> {
-    let (mut kept, mut small, mut small_count) = (Vec::new(), Vec::<RecordBatch>::new(), 0);
-    loop {
-        let next = rows.try_next().await?;
-        let has_ended = next.is_none();
-        small_count += next.as_ref().map_or(0, RecordBatch::num_rows);
-        small.extend(next);
-        if let Some(first) = small.first().filter(|_| has_ended || small_count >= KEPT_ROWS_MIN) {
-            let batch = concat_batches(first.schema_ref(), &small).map_err(|error| to_error(error.into()))?;
-            memory.grow(bytes_of(&batch))?;
-            kept.push(Ok(batch));
-            (small, small_count) = (Vec::new(), 0);
-        }
-        if has_ended {
-            let rows = stream::iter(kept).inspect(move |_| {
-                let _kept = &memory;
-            });
-            return Ok(rows.boxed());
-        }
-    }
 }
 
 /// Prepares and runs a query without parameters.

@@ -11,6 +11,7 @@ use functions::sequences::Sequences;
 use lowering::Surroundings;
 use parking_lot::Mutex;
 use proto::{CommitSeq, DataNode, NodeAddress, NodeName, OwnChanges, QueryId, Result};
+use resources::Spool;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -68,6 +69,11 @@ pub enum Relation {
     Restricted(Arc<crate::Restricted>),
     /// Rows that the caller has.
     Rows(RecordBatch),
+    /// The same for any number of rows. All batches have the schema.
+    Spooled {
+        schema: SchemaRef,
+        rows: Arc<Spool>,
+    },
     Catalog(Arc<dyn super::CatalogTable>),
     /// A table whose rows are to be changed: like `Table`, with the addresses of its rows (`target::ADDRESS`).
     Target {
@@ -80,7 +86,7 @@ pub enum Relation {
     Changed {
         def: Arc<TableDef>,
         schema: SchemaRef,
-        batches: Arc<Vec<RecordBatch>>,
+        rows: Arc<Spool>,
     },
 }
 
@@ -90,7 +96,7 @@ impl Relation {
         match self {
             Relation::Table { def, .. } | Relation::Target { def, .. } | Relation::Changed { def, .. } => Some(def),
             Relation::Restricted(part) => part.table.as_ref(),
-            Relation::View { .. } | Relation::Rows(_) | Relation::Catalog(_) => None,
+            Relation::View { .. } | Relation::Rows(_) | Relation::Spooled { .. } | Relation::Catalog(_) => None,
         }
     }
 }

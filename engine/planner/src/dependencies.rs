@@ -102,6 +102,7 @@ fn used((name, relation): (RelationName, Relation)) -> (RelationName, Used) {
         Relation::View { id, query } => Used::View(id, query),
         Relation::Restricted(part) => Used::Restricted(part),
         Relation::Catalog(table) => Used::Catalog(table.schema()),
+        Relation::Spooled { schema, .. } => Used::Rows(schema),
         Relation::Rows(rows) => Used::Rows(rows.schema()),
     };
     (name, used)
@@ -118,6 +119,7 @@ fn is_unchanged((name, before): &(RelationName, Used), scope: &Scope) -> bool {
         (Used::View(view, a), Some(Relation::View { id, query: b })) => *view == id && *a == b,
         (Used::Restricted(a), Some(Relation::Restricted(b))) => *a == b,
         (Used::Catalog(a), Some(Relation::Catalog(b))) => Arc::ptr_eq(a, &b.schema()),
+        (Used::Rows(a), Some(Relation::Spooled { schema: b, .. })) => *a == b,
         (Used::Rows(a), Some(Relation::Rows(b))) => *a == b.schema(),
         _ => false,
     }

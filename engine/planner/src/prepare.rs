@@ -193,7 +193,9 @@ impl<'a> Planner<'a> {
         let source = Rc::new(match self.scope.relation(name).ok_or_else(redefined)? {
             Relation::Table { def, .. } => scan(name, HypertableProvider::new(name.clone(), def))?,
             Relation::Target { def, .. } => scan(name, HypertableProvider::with_addresses(name.clone(), def))?,
-            Relation::Changed { schema, .. } => scan(name, RowsProvider::new(name.clone(), schema))?,
+            Relation::Changed { schema, .. } | Relation::Spooled { schema, .. } => {
+                scan(name, RowsProvider::new(name.clone(), schema))?
+            }
             Relation::Catalog(table) => {
                 let plan = catalog_plan(name, reference(name), &*table).map_err(from_datafusion)?;
                 Source { columns: typed_columns(&table.schema())?, plan }

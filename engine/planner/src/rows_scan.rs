@@ -1,5 +1,5 @@
-//! Scans of rows that the coordinator has in memory: a catalog table's, or those that a write brings along. A template has a
-//! [`RowsScan`] in their place, which each run replaces by its own rows.
+//! Scans of rows that the coordinator has: a catalog table's, or those that a write brings along. A template has a
+//! [`RowsScan`] in their place, which each run replaces by its own rows. Rows that have spilled are read by a copy of it.
 
 use super::catalog_table::{Key, key};
 use super::context::{Relation, Scope};
@@ -17,18 +17,21 @@ use datafusion::logical_expr::Expr;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_plan::execution_plan::ReplaceChildrenOptions;
 use datafusion::physical_plan::statistics::StatisticsArgs;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties, SendableRecordBatchStream,
 };
 use exec::fragment::scan::{RelationName, scan_properties};
 use functions::error::to_datafusion;
+use futures::StreamExt;
 use proto::Error;
+use resources::Spool;
 use std::fmt;
 use std::sync::Arc;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct RowsScan {
     relation: RelationName,
     /// All columns of the relation.
@@ -37,6 +40,7 @@ pub(super) struct RowsScan {
     filters: Vec<Expr>,
     /// How many rows there were when the template was made. Planners must take it for a guess.
     pub rows_count: usize,
+    spilled: Option<Arc<Spool>>,
     properties: Arc<PlanProperties>,
 }
 
@@ -52,7 +56,7 @@ impl RowsScan {
         let columns = projection.map_or_else(|| (0..whole.fields().len()).collect(), <[usize]>::to_vec);
         let properties = Arc::new(scan_properties(Arc::new(whole.project(&columns)?), 1));
         let (relation, whole, filters) = (relation.clone(), Arc::clone(whole), filters.to_vec());
-        let scan = RowsScan { relation, whole, columns, filters, rows_count: 0, properties };
+        let scan = RowsScan { relation, whole, columns, filters, rows_count: 0, spilled: None, properties };
         match TemplateValues::of(state) {
             Some(values) => Ok(Arc::new(RowsScan { rows_count: scan.read(&values.0, &scope(state))?.1, ..scan })),
             None => Ok(scan.read(&[], &scope(state))?.0),
@@ -65,7 +69,13 @@ impl RowsScan {
         let batches = match scope.relation(&self.relation) {
             Some(Relation::Catalog(table)) => table.rows(&self.columns, &self.keys(values)?).map_err(to_datafusion)?,
             Some(Relation::Rows(rows)) if rows.schema() == self.whole => vec![chosen(&rows)?],
-            Some(Relation::Changed { schema, batches, .. }) if schema == self.whole => {
+            Some(Relation::Changed { schema, rows, .. } | Relation::Spooled { schema, rows })
+                if schema == self.whole =>
+            {
+                let Some(batches) = rows.in_memory() else {
+                    let (rows_count, spilled) = (rows.rows_count(), Some(Arc::clone(&rows)));
+                    return Ok((Arc::new(RowsScan { rows_count, spilled, ..self.clone() }), rows_count));
+                };
                 batches.iter().map(chosen).collect::<Result<_, _>>()?
             }
             _ => return Err(changed()),
@@ -122,6 +132,12 @@ impl ExecutionPlan for RowsScan {
     }
 
     fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        Err(to_datafusion(Error::internal("a template was run without its rows")))
+        let rows = self.spilled.as_ref();
+        let rows = rows.ok_or_else(|| to_datafusion(Error::internal("a template was run without its rows")))?;
+        let columns = self.columns.clone();
+        let chosen = move |batch: proto::Result<RecordBatch>| -> Result<RecordBatch> {
+            Ok(batch.map_err(to_datafusion)?.project(&columns)?)
+        };
+        Ok(Box::pin(RecordBatchStreamAdapter::new(self.schema(), rows.batches().into_stream().map(chosen))))
     }
 }

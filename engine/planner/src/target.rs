@@ -58,6 +58,21 @@ impl Narrowing {
         Some(Narrowing { column: column.to_owned(), to })
     }
 
+    /// What covers both, which are about the same column.
+    pub fn union(self, other: Narrowing, mut few: usize) -> Option<Narrowing> {
+        let mut all = Vec::new();
+        for to in [self.to, other.to] {
+            match to {
+                Values::Among(values) => all.extend(values),
+                Values::Between(least, greatest) => {
+                    all.extend([least, greatest]);
+                    few = 0;
+                }
+            }
+        }
+        Narrowing::to(&self.column, &ScalarValue::iter_to_array(all).ok()?, few)
+    }
+
     /// The condition on a scan with these columns; `None` when it would not be right for the column's type.
     pub(super) fn condition(&self, schema: &Schema) -> Option<Expr> {
         let field = schema.field_with_name(&self.column).ok().filter(|field| has_one_form(field))?;

@@ -25,7 +25,7 @@ pub use check::{check, check_nulls};
 pub use computed_keys::ComputedKeys;
 pub(crate) use new_chunks::{NewChunks, Site};
 pub use partitions::{Router, reordered};
-pub use removal::{Addresses, Met};
+pub use removal::{Addresses, Met, RowSet};
 pub use route::route;
 pub use scattered::ScatteredRows;
 pub use staging::is_node_failure;

@@ -38,6 +38,19 @@ impl Addresses {
         Ok(Addresses { times: Some(definitions::continuous::times_of(times)?), ..self })
     }
 
+    /// As columns, with the times if they are known.
+    pub fn into_batch(self) -> RecordBatch {
+        let columns = [self.chunks, self.parts, self.rows].into_iter().chain(self.times);
+        RecordBatch::try_from_iter(columns.map(|column| ("", Arc::new(column) as ArrayRef)))
+            .expect("the columns have one length")
+    }
+
+    /// Reads what [`Addresses::into_batch`] has made.
+    pub fn from_batch(batch: &RecordBatch) -> Result<Addresses> {
+        let times = batch.columns().get(3).map(|times| times.as_primitive::<Int64Type>().clone());
+        Ok(Addresses { times, ..Addresses::of(batch)? })
+    }
+
     /// Empty when they are not known.
     pub(crate) fn times_by_replica(&self) -> BTreeMap<ReplicaId, Vec<i64>> {
         let mut found = BTreeMap::<_, Vec<_>>::new();
@@ -45,19 +58,6 @@ impl Addresses {
             found.entry(ReplicaId(*chunk as u32)).or_default().push(*time);
         }
         found
-    }
-
-    pub fn all<'a>(parts: impl IntoIterator<Item = &'a Addresses>) -> Addresses {
-        let (mut chunks, mut places, mut rows) = (Vec::new(), Vec::new(), Vec::new());
-        let mut times = Vec::<i64>::new();
-        for part in parts {
-            times.extend(part.times.iter().flat_map(|times| times.values()));
-            chunks.extend_from_slice(part.chunks.values());
-            places.extend_from_slice(part.parts.values());
-            rows.extend_from_slice(part.rows.values());
-        }
-        let times = (times.len() == chunks.len()).then(|| times.into());
-        Addresses { keeps_keys: false, times, chunks: chunks.into(), parts: places.into(), rows: rows.into() }
     }
 
     #[expect(clippy::len_without_is_empty, reason = "no caller asks")]
@@ -110,11 +110,33 @@ fn body_schema() -> Arc<Schema> {
     Arc::new(Schema::new(vec![field("part", ColumnId::PART), field("row", ColumnId::ROW)]))
 }
 
+/// Numbers of rows, from 0, as one bit each.
+#[derive(Default)]
+pub struct RowSet(Vec<u64>);
+
+impl RowSet {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn contains(&self, row: i64) -> bool {
+        self.0.get((row / 64) as usize).is_some_and(|word| word & (1 << (row % 64)) != 0)
+    }
+
+    /// Whether it is new.
+    pub fn insert(&mut self, row: i64) -> bool {
+        let (is_new, word) = (!self.contains(row), (row / 64) as usize);
+        self.0.resize(self.0.len().max(word + 1), 0);
+        self.0[word] |= 1 << (row % 64);
+        is_new
+    }
+}
+
 /// Rows a statement has met, as one bit each: a row that matches several times counts once.
 #[derive(Default)]
 pub struct Met {
     /// By chunk and part, by row.
-    parts: BTreeMap<(i64, i64), Vec<u64>>,
+    parts: BTreeMap<(i64, i64), RowSet>,
 }
 
 impl Met {
@@ -122,14 +144,7 @@ impl Met {
     pub fn first(&mut self, addresses: &Addresses) -> UInt32Array {
         let is_new = |index: &u32| {
             let (chunk, part, row) = addresses.get(*index as usize);
-            let bits = self.parts.entry((chunk, part)).or_default();
-            let (word, bit) = ((row / 64) as usize, 1u64 << (row % 64));
-            if bits.len() <= word {
-                bits.resize(word + 1, 0);
-            }
-            let is_new = bits[word] & bit == 0;
-            bits[word] |= bit;
-            is_new
+            self.parts.entry((chunk, part)).or_default().insert(row)
         };
         (0..addresses.len() as u32).filter(is_new).collect::<Vec<_>>().into()
     }

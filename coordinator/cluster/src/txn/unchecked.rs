@@ -5,13 +5,16 @@ use super::locks::{KeyRange, KeyRangeLocks};
 use super::transaction::Transaction;
 use arrow::array::RecordBatch;
 use definitions::TableDef;
+use proto::footprint::{bytes_of, detached};
 use proto::{Result, SubTxn, TableId};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Further rows are not kept. Their whole table is checked instead.
-const KEPT_BYTES_MAX: usize = 64 << 20;
+fn kept_bytes_max() -> usize {
+    proto::budget::share(128, 1 << 20..=64 << 20)
+}
 
 pub(super) struct UncheckedWrite {
     pub sub: SubTxn,
@@ -24,8 +27,9 @@ pub(super) struct UncheckedWrite {
 impl Transaction {
     pub(super) fn note_unchecked(&mut self, table: &TableDef, rows: &RecordBatch) {
         if rows.num_rows() > 0 && table.has_exclusions() {
-            let total_bytes = self.unchecked.last().map_or(0, |last| last.total_bytes) + rows.get_array_memory_size();
-            let rows = (total_bytes <= KEPT_BYTES_MAX).then(|| rows.clone());
+            let before = self.unchecked.last().map_or(0, |last| last.total_bytes);
+            let rows = (before + bytes_of(rows) <= kept_bytes_max()).then(|| detached(rows).ok()).flatten();
+            let total_bytes = before + rows.as_ref().map_or(0, RecordBatch::get_array_memory_size);
             self.unchecked.push(UncheckedWrite { sub: self.staging.sub(), table: table.id, rows, total_bytes });
         }
     }

@@ -95,17 +95,9 @@ impl Transaction {
     ///
     /// # Errors
     /// As `remove` and `write`.
-    pub async fn replace(&mut self, table: &TableDef, rows: &Addresses, new: Vec<RecordBatch>) -> Result<()> {
+    pub async fn replace(&mut self, table: &TableDef, rows: &Addresses, new: RecordBatch) -> Result<()> {
         let mut removals = self.claims(table, rows, WriteKind::Delete).await?;
-        let [batch] = &new[..] else {
-            self.send_claims(removals).await?;
-            self.staging.flush().await?;
-            for batch in new {
-                self.write(table, batch).await?;
-            }
-            return Ok(());
-        };
-        let blocks = self.routed(table, batch.clone(), true).await?;
+        let blocks = self.routed(table, new, true).await?;
         let go_together = |(rank, (removal, block)): (usize, (&Block, &Block))| {
             [removal.rank, block.rank] == [rank; 2] && removal.node == block.node && block.has_room_for(&removal.writes)
         };

@@ -2,14 +2,15 @@
 //! is meant, for UPDATE then the row as it is to be, and what RETURNING needs beside.
 
 use super::assign::RowCoercion;
+use super::change_buffer::{ChangeBuffer, Effects};
 use super::computed::{RowRules, begin};
 use super::foreign_keys::{referred_columns, take_away};
 use super::new_row::{NewRow, updated};
+use super::returning::Returned;
 use super::row_checks::RowChecks;
 use super::row_key::RowKey;
 use super::target::{Target, Writing};
 use super::triggers::Event;
-use super::{Done, Kept};
 use crate::Session;
 use crate::policies::Clause;
 use crate::query::{self, QueryPlan};
@@ -17,7 +18,6 @@ use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use binder::BoundWrite;
 use cluster::ingest::{Addresses, Met};
-use cluster::txn::Transaction;
 use datafusion::scalar::ScalarValue;
 use definitions::policy::PolicyCommand;
 use definitions::{ColumnDef, ColumnSource, TableDef};
@@ -29,9 +29,6 @@ use tree::{Builder, Change, Column, Expr};
 
 /// Columns of an address, in front of all others.
 const ADDRESS: usize = 3;
-/// So many rows are gathered before they are changed, so that all statements take them in one order: node by node. What
-/// is larger takes them as they come, and may have to begin again when it meets another.
-const ORDERED_ROWS_MAX: u64 = 50_000;
 
 pub struct ChangePlan {
     pub writing: Writing,
@@ -41,8 +38,7 @@ pub struct ChangePlan {
     pub(super) row_key: Option<RowKey>,
     /// A row may be met several times.
     joined: bool,
-    /// Equal keys may only be looked for when all rows that give theirs up are gone.
-    sets_key: bool,
+    keeps_keys: bool,
     /// Columns that others refer to, and that may go: read behind the addresses.
     referred: Vec<ColumnId>,
     /// The whole row as it was is read behind them, for triggers.
@@ -117,9 +113,7 @@ pub(super) async fn prepare(
     };
     let is_update = event.writing == Writing::Update;
     let has_rules_below = table.partition.has_rules_below();
-    let changes_any =
-        is_update && (has_rules_below || table.triggers.iter().any(|trigger| !trigger.after && event.fires(trigger)));
-    let sets_key = changes_any || table.keys.iter().any(|key| event.set.iter().any(|column| key.reads(*column)));
+    let (changes_any, keeps_keys) = (event.may_change_any(table), event.keeps_keys(table));
     let has_old = has_rules_below || table.triggers.iter().any(|trigger| event.fires(trigger));
     let mut referred = referred_columns(&*session.catalog().await, table);
     let may_change =
@@ -146,7 +140,7 @@ pub(super) async fn prepare(
         query: query::prepare_bindable(session, Arc::new(bound.query(select)), &own).await?,
         row_key: change.filter.as_ref().filter(|_| !change.is_joined).and_then(|filter| RowKey::of(table, row, filter)),
         joined: change.is_joined,
-        sets_key,
+        keeps_keys,
         referred,
         has_old,
         event,
@@ -162,20 +156,19 @@ pub(super) fn columns(table: &TableDef, row: &[Column], ids: &[ColumnId]) -> Vec
     ids.iter().filter_map(position).map(|at| row[at].read()).collect()
 }
 
-/// Rows to be removed and, for UPDATE, their successors.
-struct Changed {
-    addresses: Addresses,
-    rows: Option<RecordBatch>,
-}
-
+/// Returns the number of rows.
+///
 /// # Errors
 /// Of the query and of the nodes; the transaction is then to be rolled back.
-pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[ScalarValue]) -> Result<Done> {
+pub(super) async fn run(
+    session: &mut Session,
+    plan: &ChangePlan,
+    params: &[ScalarValue],
+    returned: &mut Returned,
+) -> Result<u64> {
     let table = &plan.target.table;
     let rules = RowRules::of(session, table, Some(&plan.event)).await?;
     begin(session, rules.as_ref()).await?;
-    let transaction = session.transaction();
-    let collect = plan.sets_key || transaction.lock().await.has_rows();
     let own = plan.target.own(session).await?;
     let context = session.times()?;
     let constants = plan.new.constants(table, params, &context)?;
@@ -183,20 +176,11 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
         Writing::Update => RowChecks::of(session, &plan.target, PolicyCommand::Update, Clause::Check).await?,
         Writing::Insert | Writing::Delete | Writing::Merge => RowChecks::default(),
     };
-    let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
+    let runs_queries = checks.run_queries() || rules.as_deref().is_some_and(RowRules::run_queries);
+    let mut changes = ChangeBuffer::new(session, table, Effects { keeps_keys: plan.keeps_keys, runs_queries });
+    let mut stream = changes.input(query::rows_with(session, &plan.query, params, &own).await?.1).await?;
     let coercion = RowCoercion::new(table, context);
-    let mut kept = Kept::new(&session.server.engine, plan.has_returning);
-    if rules.as_ref().is_some_and(|rules| rules.triggers().runs_before_rows()) {
-        // What they write is not to be met here.
-        let mut batches = Vec::new();
-        while let Some(batch) = stream.next().await {
-            let batch = batch?;
-            kept.count(&batch)?;
-            batches.push(Ok(batch));
-        }
-        stream = futures::stream::iter(batches).boxed();
-    }
-    let (mut met, mut waiting, mut rows) = (Met::default(), Vec::new(), 0);
+    let (mut met, mut rows) = (Met::default(), 0);
     while let Some(batch) = stream.next().await {
         let mut batch = batch?;
         let mut addresses = Addresses::of(&batch)?;
@@ -243,25 +227,16 @@ pub(super) async fn run(session: &mut Session, plan: &ChangePlan, params: &[Scal
         }
         if plan.has_returning {
             let read = read(plan, &batch)?;
-            kept.keep(&match &new {
+            returned.push(&match &new {
                 None => read,
                 Some(new) => beside(new, &read, plan.new.read())?,
             })?;
         }
-        let changed = Changed { addresses, rows: new };
-        if collect || rows <= ORDERED_ROWS_MAX {
-            kept.count(&batch)?;
-        }
-        waiting.push(changed);
-        if !collect && rows > ORDERED_ROWS_MAX {
-            stage(&mut *transaction.lock().await, plan, &std::mem::take(&mut waiting)).await?;
-        }
+        changes.push(Some(addresses), new.as_ref()).await?;
     }
     drop(stream);
-    let mut transaction = transaction.lock().await;
-    stage(&mut transaction, plan, &waiting).await?;
-    transaction.flush().await?;
-    Ok(Done { rows, kept })
+    changes.finish().await?;
+    Ok(rows)
 }
 
 /// What a batch has behind its addresses and old keys.
@@ -283,20 +258,4 @@ fn beside(new: &RecordBatch, read: &RecordBatch, from: usize) -> Result<RecordBa
 
 fn taken(batch: &RecordBatch, indices: &UInt32Array) -> Result<RecordBatch> {
     take_record_batch(batch, indices).map_err(|error| Error::internal(error.to_string()))
-}
-
-/// All removals, then all new rows.
-async fn stage(transaction: &mut Transaction, plan: &ChangePlan, changed: &[Changed]) -> Result<()> {
-    let table = &plan.target.table;
-    if changed.is_empty() {
-        return Ok(());
-    }
-    let mut addresses = Addresses::all(changed.iter().map(|changed| &changed.addresses));
-    let is_computed = |column: &ColumnDef| matches!(column.source, ColumnSource::Computed(_));
-    addresses.keeps_keys = plan.writing == Writing::Update && !plan.sets_key && !table.columns.iter().any(is_computed);
-    let rows = changed.iter().filter_map(|changed| changed.rows.clone()).collect::<Vec<_>>();
-    match rows.is_empty() {
-        true => transaction.remove(table, &addresses).await,
-        false => transaction.replace(table, &addresses, rows).await,
-    }
 }

@@ -9,12 +9,12 @@ use super::pending_keys::{KeyEvent, PendingKeys};
 use super::target::Writing;
 use super::triggers::{Event, Fired, Left, Triggers};
 use crate::Session;
-use crate::server::Shared;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use catalog::FunctionDef;
 use definitions::{ColumnDef, ColumnSource, TableDef, TriggerDef};
 use parking_lot::Mutex;
 use proto::{ColumnId, Error, Result, SqlState};
+use resources::Spool;
 use std::sync::Arc;
 use types::TimeContext;
 
@@ -38,7 +38,8 @@ pub(crate) struct RowRules {
     partitions: Option<PartitionRules>,
     pending: Arc<Mutex<PendingKeys>>,
     fired: Arc<Mutex<Fired>>,
-    server: Arc<Shared>,
+    /// Keys and rows are kept in spools like it.
+    empty: Spool,
 }
 
 impl RowRules {
@@ -140,7 +141,7 @@ impl RowRules {
             partitions: None,
             pending: Arc::clone(&session.pending_keys),
             fired: Arc::clone(&session.fired),
-            server: Arc::clone(&session.server),
+            empty: session.spool(),
         })
     }
 
@@ -165,13 +166,19 @@ impl RowRules {
             partitions: None,
             pending: Arc::clone(&self.pending),
             fired: Arc::clone(&self.fired),
-            server: Arc::clone(&self.server),
+            empty: session.spool(),
         })
     }
 
     /// Then nothing in it belongs to one statement.
     fn has_only_keys(&self) -> bool {
         self.computed.is_none() && self.checks.is_none() && self.functions.is_empty() && self.partitions.is_none()
+    }
+
+    /// Whether they may read tables while rows are on their way.
+    pub(super) fn run_queries(&self) -> bool {
+        let mut expressions = self.computed.iter().map(|(_, expressions)| expressions).chain(&self.checks);
+        self.triggers.runs_before_rows() || self.partitions.is_some() || expressions.any(RowExpressions::run_queries)
     }
 
     pub(super) fn triggers(&self) -> &Triggers {
@@ -283,7 +290,7 @@ impl RowRules {
     /// Notes what rows refer to that are stored now, and the triggers behind them. `at_commit`: nobody looks before.
     ///
     /// # Errors
-    /// `54000` for too many different keys; `53200` for too many rows.
+    /// Of spooling the keys and rows.
     pub fn written(
         self: &Arc<Self>,
         old: Option<&RecordBatch>,
@@ -306,7 +313,7 @@ impl RowRules {
         } else if let Some(new) = new {
             for key in self.table.foreign_keys.iter().filter(|key| self.may_set(&key.columns)) {
                 let columns = columns_of(&self.table, new, &key.columns)?;
-                self.pending.lock().note(&self.table, key, KeyEvent::Referred, columns, at_commit)?;
+                self.pending.lock().note(&self.table, key, KeyEvent::Referred, columns, at_commit, &self.empty)?;
             }
         }
         Ok(())
@@ -315,8 +322,7 @@ impl RowRules {
     /// The second half of `written`: keeps the rows for the table's own AFTER triggers and transition tables.
     pub(super) fn note_fired(self: &Arc<Self>, old: Option<&RecordBatch>, new: Option<&RecordBatch>) -> Result<()> {
         if self.triggers.need_rows() {
-            let memory = self.server.engine.memory("rows of triggers");
-            self.fired.lock().note_rows(self, old, new, memory)?;
+            self.fired.lock().note_rows(self, old, new, &self.empty)?;
         }
         Ok(())
     }

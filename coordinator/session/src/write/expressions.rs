@@ -15,6 +15,7 @@ use futures::TryStreamExt;
 use lowering::{Evaluator, Surroundings};
 use planner::Relation;
 use proto::{Error, Result};
+use resources::Spool;
 use std::sync::Arc;
 use tree::{Builder, Column, Expr, ExprKind, FromItem, RelationName, Stored, StoredColumn};
 use types::PgType;
@@ -88,6 +89,14 @@ impl RowExpressions {
         Ok(RowExpressions { compiled, surroundings: session.server.engine.surroundings(&context), relations })
     }
 
+    /// Whether computing them may read tables.
+    pub fn run_queries(&self) -> bool {
+        match &self.compiled.method {
+            Method::Evaluator(evaluator) => evaluator.calls_session(),
+            Method::Query(_) => true,
+        }
+    }
+
     /// A column for each expression, in the order of the rows.
     ///
     /// # Errors
@@ -141,7 +150,7 @@ async fn planned(session: &mut Session, exprs: &[Expr], inputs: &[Column]) -> Re
     let values = [&[number.read()], exprs].concat();
     let from = FromItem::relation("rows", RelationName::INCOMING, [inputs, &[number]].concat());
     let query = BoundQuery::of(builder.select(values, Some(from), None));
-    let own = incoming(numbered(&RecordBatch::new_empty(schema_of(inputs)))?);
+    let own = incoming(numbered(&RecordBatch::new_empty(schema_of(inputs)), 0)?);
     query::prepare_bindable(session, Arc::new(query), &own).await
 }
 
@@ -153,7 +162,7 @@ async fn queried(
 ) -> Result<Vec<ArrayRef>> {
     let options = arrow::array::RecordBatchOptions::new().with_row_count(Some(rows.num_rows()));
     let rows = RecordBatch::try_new_with_options(schema_of(inputs), rows.columns().to_vec(), &options);
-    let own = incoming(numbered(&rows.map_err(internal)?)?);
+    let own = incoming(numbered(&rows.map_err(internal)?, 0)?);
     let batches: Vec<RecordBatch> = query::rows_with(session, plan, &[], &own).await?.1.try_collect().await?;
     let first = batches.first().ok_or_else(|| Error::internal("rows came back without their values"))?;
     let mut all = concat_batches(&first.schema(), &batches).map_err(internal)?;
@@ -181,13 +190,17 @@ pub(super) fn incoming(rows: RecordBatch) -> LocalRelations {
     vec![(RelationName::INCOMING, Relation::Rows(rows))]
 }
 
-/// The rows with their numbers after them.
-pub(super) fn numbered(rows: &RecordBatch) -> Result<RecordBatch> {
+pub(super) fn spooled(schema: Arc<Schema>, rows: &Spool) -> LocalRelations {
+    vec![(RelationName::INCOMING, Relation::Spooled { schema, rows: Arc::new(rows.clone()) })]
+}
+
+/// The rows with their numbers after them, which begin at `first`.
+pub(super) fn numbered(rows: &RecordBatch, first: i64) -> Result<RecordBatch> {
     let nullable = |field: &FieldRef| field.as_ref().clone().with_nullable(true);
     let mut fields = rows.schema().fields().iter().map(nullable).collect::<Vec<_>>();
     fields.push(PgType::Int8.field(NUMBER, false));
     let mut columns = rows.columns().to_vec();
-    columns.push(Arc::new(Int64Array::from_iter_values(0..rows.num_rows() as i64)));
+    columns.push(Arc::new(Int64Array::from_iter_values(first..first + rows.num_rows() as i64)));
     RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(internal)
 }
 

@@ -2,6 +2,7 @@
 
 use super::change;
 use super::expressions::row_of;
+use super::returning::Returned;
 use super::target::Target;
 use crate::Session;
 use binder::BoundWrite;
@@ -41,7 +42,7 @@ impl Session {
         let target = Target::of_system(Arc::clone(&table), &table.name);
         target.check_rights(self).await?;
         let plan = change::prepare(self, &bound, &update, target).await?;
-        change::run(self, &plan, &[]).await?;
+        change::run(self, &plan, &[], &mut Returned::default()).await?;
         super::run_deferred_checks(self, false).await
     }
 }

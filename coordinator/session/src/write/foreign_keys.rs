@@ -24,6 +24,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use types::PgType;
 
+/// More keys bypass the key cache: one query for all of them costs little for each.
+const CACHED_KEYS_MAX: usize = 8192;
+
 pub(super) fn columns_of(table: &TableDef, rows: &RecordBatch, wanted: &[ColumnId]) -> Result<Vec<ArrayRef>> {
     let column = |id: &ColumnId| {
         let place = table.columns.iter().position(|column| column.id == *id);
@@ -66,7 +69,7 @@ pub(super) async fn take_away(
                 (KeyEvent::Updated, both)
             }
         };
-        session.pending_keys.lock().note(&other, &key, event, taken, false)?;
+        session.pending_keys.lock().note(&other, &key, event, taken, false, &session.spool())?;
     }
     Ok(())
 }
@@ -104,15 +107,17 @@ pub(crate) async fn check_pending(session: &mut Session, at_commit: bool) -> Res
             }
         }
         let Some(mut keys) = queue.pop_front().or_else(|| checks.pop_front()) else { return Ok(()) };
-        let Some(rows) = keys.rows()? else { continue };
+        if keys.rows.is_empty() {
+            continue;
+        }
         keys.follow_columns(&*session.catalog().await);
         match keys.event {
-            KeyEvent::Referred => check_referred(session, &keys, rows).await?,
-            KeyEvent::Deleted | KeyEvent::Updated => Box::pin(react(session, &keys, &rows, at_commit)).await?,
+            KeyEvent::Referred => check_referred(session, &keys).await?,
+            KeyEvent::Deleted | KeyEvent::Updated => Box::pin(react(session, &keys, at_commit)).await?,
         }
         if keys.has_partitions() {
             let catalog = session.catalog().await;
-            keys.for_detached(&catalog)?.into_iter().for_each(|more| queue.push_front(more));
+            keys.for_detached(&catalog).into_iter().for_each(|more| queue.push_front(more));
         }
         if isolated && !at_commit {
             session.pending_keys.lock().repeat_at_commit(keys)?;
@@ -129,24 +134,32 @@ async fn tables(session: &mut Session, keys: &Keys) -> Option<(Arc<TableDef>, Ar
     is_there.then_some((referring, referenced))
 }
 
-async fn check_referred(session: &mut Session, keys: &Keys, mut rows: RecordBatch) -> Result<()> {
+async fn check_referred(session: &mut Session, keys: &Keys) -> Result<()> {
     session.refresh().await?;
     let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
     let (key, transaction) = (&keys.key, session.transaction());
-    let is_cached = compares_stored_values(key, &referring, &referenced);
-    if is_cached {
-        let uncached = transaction.lock().await.uncached_keys(&referenced, &key.referenced, rows.columns());
-        if !uncached.contains(&true) {
-            return Ok(());
+    let is_cached = keys.rows.rows_count() <= CACHED_KEYS_MAX && compares_stored_values(key, &referring, &referenced);
+    let mut unknown = keys.rows.new_empty();
+    match keys.rows.in_memory().filter(|_| is_cached) {
+        None => unknown = keys.rows.clone(),
+        Some(batches) => {
+            for rows in batches {
+                let uncached = transaction.lock().await.uncached_keys(&referenced, &key.referenced, rows.columns());
+                if uncached.contains(&true) {
+                    unknown.push(&filter_record_batch(rows, &BooleanArray::from(uncached)).map_err(internal)?)?;
+                }
+            }
         }
-        rows = filter_record_batch(&rows, &BooleanArray::from(uncached)).map_err(internal)?;
     }
-    let referred = KeyRows::of(session, &referring, &key.columns, &rows)?;
+    if unknown.is_empty() {
+        return Ok(());
+    }
+    let referred = Box::pin(KeyRows::of(session, &referring, &key.columns, &unknown)).await?;
     if let Some(missing) = Box::pin(referred.missing_in(session, &referenced, &key.referenced)).await? {
         return Box::pin(check_unused(session, key, (&referring, &referenced), &missing)).await;
     }
-    if is_cached {
-        transaction.lock().await.cache_keys(&referenced, &key.referenced, referred.rows.columns());
+    for rows in referred.rows.in_memory().filter(|_| is_cached).unwrap_or_default() {
+        transaction.lock().await.cache_keys(&referenced, &key.referenced, rows.columns());
     }
     Ok(())
 }
@@ -186,8 +199,9 @@ async fn shown_key(session: &mut Session, table: &TableDef, keys: &KeyRows) -> R
     if !may_see_values(&catalog, session.current_user(), table, &ids) {
         return Ok("Key".to_owned());
     }
+    let rows = keys.first().await?;
     let (formatter, mut values) = (session.times()?.formatter(), Vec::new());
-    for (column, array) in keys.columns.iter().zip(keys.rows.columns()) {
+    for (column, array) in keys.columns.iter().zip(rows.columns()) {
         let mut text = Vec::new();
         formatter.format(array, 0, &column.ty, &mut text)?;
         values.push(String::from_utf8_lossy(&text).into_owned());
@@ -197,7 +211,7 @@ async fn shown_key(session: &mut Session, table: &TableDef, keys: &KeyRows) -> R
 }
 
 /// What becomes of rows that refer to keys which are gone.
-async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch, at_commit: bool) -> Result<()> {
+async fn react(session: &mut Session, keys: &Keys, at_commit: bool) -> Result<()> {
     let Some((referring, referenced)) = tables(session, keys).await else { return Ok(()) };
     session.lock_table(&referring, Mode::ShareRowExclusive, true).await?;
     match at_commit {
@@ -205,8 +219,9 @@ async fn react(session: &mut Session, keys: &Keys, rows: &RecordBatch, at_commit
         false => session.refresh().await?,
     }
     let key = &keys.key;
-    let columns = key.referenced.iter().copied().cycle().take(rows.num_columns()).collect::<Vec<_>>();
-    let taken = KeyRows::of(session, &referenced, &columns, rows)?;
+    let has_new_keys = keys.event == KeyEvent::Updated && key.on_update == ReferenceAction::Cascade && !keys.deferred;
+    let columns = key.referenced.repeat(1 + usize::from(has_new_keys));
+    let taken = KeyRows::of(session, &referenced, &columns, &keys.rows).await?;
     // An action is due whoever has the key now. A check, and the second look at the commit, are content with another row.
     let gone = match keys.event.acts(key) && !keys.deferred {
         true => Some(taken.clone()),

@@ -3,13 +3,13 @@
 
 use super::assign::RowCoercion;
 use super::computed::{RowRules, begin, inserted, refer};
-use super::conflict::Conflict;
+use super::conflict::{Conflict, Upsert};
 use super::constants::{Constants, Rows, rows_count};
 use super::expressions::{calls_routine, internal, schema_of};
+use super::returning::Returned;
 use super::row_checks::RowChecks;
 use super::target::Target;
 use super::triggers::Event;
-use super::{Done, Kept};
 use crate::Session;
 use crate::policies::Clause;
 use crate::query::{self, QueryPlan};
@@ -38,8 +38,6 @@ pub struct InsertPlan {
     pub target: Target,
     source: Source,
     conflict: Option<Conflict>,
-    has_returning: bool,
-    returns_xmax: bool,
 }
 
 #[expect(clippy::large_enum_variant, reason = "kept behind one Arc")]
@@ -60,13 +58,7 @@ pub enum Way {
 
 impl InsertPlan {
     pub fn of_constants(target: Target, constants: Constants) -> InsertPlan {
-        InsertPlan {
-            target,
-            source: Source::Constants(constants),
-            conflict: None,
-            has_returning: false,
-            returns_xmax: false,
-        }
+        InsertPlan { target, source: Source::Constants(constants), conflict: None }
     }
 
     pub fn queries(&self) -> Vec<&QueryPlan> {
@@ -140,8 +132,7 @@ pub(super) async fn prepare(
         Some(conflict) => Some(Box::pin(Conflict::prepare(session, bound, conflict, &target)).await?),
         None => None,
     };
-    let returns_xmax = bound.write.returning.as_ref().is_some_and(|returning| !returning.carried.is_empty());
-    Ok(InsertPlan { target, source, conflict, has_returning: bound.write.returning.is_some(), returns_xmax })
+    Ok(InsertPlan { target, source, conflict })
 }
 
 /// The values of a query that has one row, if an evaluator computes them by itself.
@@ -178,22 +169,24 @@ pub(super) async fn run(
     written: Option<&Insert>,
     plan: &InsertPlan,
     params: &[ScalarValue],
-) -> Result<Done> {
-    let Source::Constants(constants) = &plan.source else { return Box::pin(run_bound(session, plan, params)).await };
+    returned: &mut Returned,
+) -> Result<u64> {
+    let Source::Constants(constants) = &plan.source else {
+        return Box::pin(run_bound(session, plan, params, returned)).await;
+    };
     let rows = constant_rows(session, written, plan, constants, params)?;
     let rules = RowRules::of(session, &plan.target.table, Some(&Event::INSERT)).await?;
     begin(session, rules.as_ref()).await?;
     let checks = RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?;
-    let (kept, mut count) = (Kept::new(&session.server.engine, false), 0);
+    let mut count = 0;
     for rows in in_turn(rules.as_ref(), &rows) {
         let rows = inserted(session, rules.as_ref(), rows).await?;
         checks.check(session, &rows).await?;
         refer(rules.as_ref(), &rows)?;
-        kept.count(&rows)?;
         count += store(session, &plan.target.table, rows).await?;
         session.fired.lock().has_unstored_rows = false;
     }
-    Ok(Done { rows: count, kept })
+    Ok(count)
 }
 
 /// One by one where a trigger is to see those before; else all at once.
@@ -250,7 +243,12 @@ async fn source_rows(session: &mut Session, plan: &InsertPlan, params: &[ScalarV
     Ok(stream::iter([row.map_err(internal)]).boxed())
 }
 
-async fn run_bound(session: &mut Session, plan: &InsertPlan, params: &[ScalarValue]) -> Result<Done> {
+async fn run_bound(
+    session: &mut Session,
+    plan: &InsertPlan,
+    params: &[ScalarValue],
+    returned: &mut Returned,
+) -> Result<u64> {
     let table = &plan.target.table;
     let transaction = session.transaction();
     let rules = RowRules::of(session, table, Some(&Event::INSERT)).await?;
@@ -259,18 +257,16 @@ async fn run_bound(session: &mut Session, plan: &InsertPlan, params: &[ScalarVal
     let checks = RowChecks::of(session, &plan.target, PolicyCommand::Insert, Clause::Check).await?;
     let mut stream = source_rows(session, plan, params).await?;
     let coercion = RowCoercion::new(table, session.times()?);
-    let mut kept = Kept { has_xmax: plan.returns_xmax, ..Kept::new(&session.server.engine, plan.has_returning) };
     if let Some(conflict) = &plan.conflict {
-        let mut batches = Vec::new();
+        let mut incoming = session.spool();
         while let Some(batch) = stream.next().await {
-            let batch = coercion.fit(&batch?)?;
-            kept.count(&batch)?;
-            batches.push(batch);
+            let rows = inserted(session, rules.as_ref(), coercion.fit(&batch?)?).await?;
+            checks.check(session, &rows).await?;
+            conflict.propose(session, table, rows, &mut incoming).await?;
         }
-        let rows = super::concat(&coercion.schema(), &batches)?;
-        let rows = inserted(session, rules.as_ref(), rows).await?;
-        checks.check(session, &rows).await?;
-        return conflict.run(session, &plan.target, rules, rows, params, kept).await;
+        drop(stream);
+        let upsert = Upsert { conflict, target: &plan.target, rules, incoming, params };
+        return upsert.run(session, returned).await;
     }
     let mut rows = 0;
     while let Some(batch) = stream.next().await {
@@ -278,7 +274,7 @@ async fn run_bound(session: &mut Session, plan: &InsertPlan, params: &[ScalarVal
             let batch = inserted(session, rules.as_ref(), batch).await?;
             checks.check(session, &batch).await?;
             refer(rules.as_ref(), &batch)?;
-            kept.keep_inserted(&batch, |_| false)?;
+            returned.push_inserted(&batch, |_| false)?;
             rows += transaction.lock().await.write(table, batch).await?;
             session.fired.lock().has_unstored_rows = false;
         }
@@ -286,7 +282,7 @@ async fn run_bound(session: &mut Session, plan: &InsertPlan, params: &[ScalarVal
     if table.checks_keys() {
         transaction.lock().await.flush().await?;
     }
-    Ok(Done { rows, kept })
+    Ok(rows)
 }
 
 /// The rows that a statement is about to store, on whichever way it was planned.

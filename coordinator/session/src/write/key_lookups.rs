@@ -4,13 +4,13 @@
 //! are joined with the table.
 
 use super::assign::fitted;
-use super::expressions::{incoming, internal, row_of, schema_of};
+use super::expressions::{incoming, internal, row_of, schema_of, spooled};
 use super::target::Target;
 use crate::Session;
 use crate::query::{self, QueryPlan};
 use crate::relations::LocalRelations;
 use arrow::array::RecordBatch;
-use arrow::compute::concat_batches;
+use arrow::datatypes::SchemaRef;
 use binder::BoundQuery;
 use datafusion::scalar::ScalarValue;
 use definitions::{ColumnDef, TableDef};
@@ -18,22 +18,25 @@ use functions::error::to_error;
 use futures::TryStreamExt;
 use planner::target::ADDRESS;
 use proto::{ColumnId, Error, Result};
+use resources::Spool;
+use service::RowStream;
 use std::sync::Arc;
 use tree::signatures::common_type;
 use tree::{
     Builder, Coercion, Column, Comparison, Expr, ExprKind, FromItem, JoinKind, RelationName, Subquery, SubqueryKind,
 };
-use types::PgType;
+use types::{PgType, TimeContext};
 
 /// How many prepared queries a session keeps.
 const KEPT_MAX: usize = 32;
 
-/// Different keys without NULLs. For ON UPDATE CASCADE, the columns of each one's new key follow.
+/// Keys without NULLs, at least one. For ON UPDATE CASCADE, the columns of each one's new key follow.
 #[derive(Clone)]
 pub(super) struct KeyRows {
     /// The columns that they were taken from.
     pub columns: Vec<ColumnDef>,
-    pub rows: RecordBatch,
+    schema: SchemaRef,
+    pub rows: Spool,
 }
 
 /// The most recent first.
@@ -59,10 +62,24 @@ enum Wanted {
 }
 
 impl KeyRows {
-    /// `rows` have the values of these columns of the table.
-    pub fn of(session: &Session, table: &TableDef, columns: &[ColumnId], rows: &RecordBatch) -> Result<KeyRows> {
+    /// `rows` begin with the values of these columns of the table.
+    pub async fn of(session: &mut Session, table: &TableDef, columns: &[ColumnId], rows: &Spool) -> Result<KeyRows> {
         let columns = columns.iter().filter_map(|id| table.column_by_id(*id)).cloned().collect::<Vec<_>>();
-        Ok(KeyRows { rows: fitted(&columns, rows, session.times()?)?, columns })
+        let types = columns.iter().map(|column| column.ty.clone()).collect::<Vec<_>>();
+        let schema = schema_of(&key_columns(&types, &mut Builder::default()));
+        let (empty, context) = (KeyRows { columns, schema, rows: rows.new_empty() }, session.times()?);
+        let rows = rows.mapped(|rows| empty.fitted(&rows, context)).await?;
+        Ok(KeyRows { rows, ..empty })
+    }
+
+    fn fitted(&self, rows: &RecordBatch, context: TimeContext) -> Result<RecordBatch> {
+        let columns = fitted(&self.columns, rows, context)?.columns().to_vec();
+        RecordBatch::try_new(Arc::clone(&self.schema), columns).map_err(internal)
+    }
+
+    /// Some keys, beginning with the first.
+    pub async fn first(&self) -> Result<RecordBatch> {
+        self.rows.batches().next().await?.ok_or_else(|| Error::internal("there are no keys to look for"))
     }
 
     /// Those that the table has in these columns; `None` for none.
@@ -82,19 +99,19 @@ impl KeyRows {
         table: &Arc<TableDef>,
         columns: &[ColumnId],
     ) -> Result<Option<KeyRows>> {
-        if self.rows.num_rows() == 1 {
+        if self.rows.rows_count() == 1 {
             return Ok(self.present_in(session, table, columns).await?.is_none().then(|| self.clone()));
         }
         self.chosen(session, self.lookup(table, columns, Wanted::MissingKeys)).await
     }
 
-    /// The rows that have them, each after its address and before its new key.
+    /// The rows that have them, each after its address and before its new key. A row repeats if its key does.
     pub async fn rows_in(
         &self,
         session: &mut Session,
         table: &Arc<TableDef>,
         columns: &[ColumnId],
-    ) -> Result<Vec<RecordBatch>> {
+    ) -> Result<RowStream> {
         self.run(session, self.lookup(table, columns, Wanted::Rows)).await
     }
 
@@ -104,43 +121,41 @@ impl KeyRows {
             table: Arc::clone(table),
             columns: columns.to_vec(),
             key_types,
-            is_single: self.rows.num_rows() == 1,
+            is_single: self.rows.rows_count() == 1,
             wanted,
         }
     }
 
     async fn chosen(&self, session: &mut Session, lookup: Lookup) -> Result<Option<KeyRows>> {
-        let is_single = lookup.is_single;
-        let batches = self.run(session, lookup).await?;
-        let Some(first) = batches.first() else { return Ok(None) };
-        if is_single {
-            return Ok(Some(self.clone()));
+        let (is_single, context) = (lookup.is_single, session.times()?);
+        let (mut found, mut rows) = (self.run(session, lookup).await?, self.rows.new_empty());
+        while let Some(batch) = found.try_next().await? {
+            if !is_single {
+                rows.push(&self.fitted(&batch, context)?)?;
+            } else if batch.num_rows() > 0 {
+                rows = self.rows.clone();
+            }
         }
-        let rows =
-            fitted(&self.columns, &concat_batches(&first.schema(), &batches).map_err(internal)?, session.times()?)?;
-        Ok(Some(KeyRows { columns: self.columns.clone(), rows }))
+        Ok((!rows.is_empty()).then(|| KeyRows { rows, ..self.clone() }))
     }
 
-    /// No batch is empty.
-    async fn run(&self, session: &mut Session, lookup: Lookup) -> Result<Vec<RecordBatch>> {
+    async fn run(&self, session: &mut Session, lookup: Lookup) -> Result<RowStream> {
         let (mut own, mut params) = (LocalRelations::default(), Vec::new());
         if lookup.wanted == Wanted::Rows {
             let target = Target::of_system(Arc::clone(&lookup.table), "r");
             own.push(target.relation(&*session.catalog().await, Vec::new()));
         }
-        let schema = schema_of(&lookup.keys(&mut Builder::default()));
+        let schema = Arc::clone(&self.schema);
         let without_keys = [own.clone(), incoming(RecordBatch::new_empty(schema.clone()))].concat();
         if lookup.is_single {
-            let values = self.rows.columns().iter().map(|column| ScalarValue::try_from_array(column, 0));
+            let key = self.first().await?;
+            let values = key.columns().iter().map(|column| ScalarValue::try_from_array(column, 0));
             params = values.collect::<datafusion::common::Result<_>>().map_err(to_error)?;
         } else {
-            own.extend(incoming(RecordBatch::try_new(schema, self.rows.columns().to_vec()).map_err(internal)?));
+            own.extend(spooled(schema, &self.rows));
         }
         let plan = prepared(session, lookup, &without_keys).await?;
-        let mut batches: Vec<RecordBatch> =
-            query::rows_with(session, &plan, &params, &own).await?.1.try_collect().await?;
-        batches.retain(|batch| batch.num_rows() > 0);
-        Ok(batches)
+        Ok(query::rows_with(session, &plan, &params, &own).await?.1)
     }
 }
 
@@ -157,14 +172,14 @@ async fn prepared(session: &mut Session, lookup: Lookup, own: &LocalRelations) -
     Ok(plan)
 }
 
-impl Lookup {
-    fn keys(&self, builder: &mut Builder) -> Vec<Column> {
-        self.key_types.iter().enumerate().map(|(at, ty)| builder.column(format!("c{at}"), ty.clone())).collect()
-    }
+fn key_columns(types: &[PgType], builder: &mut Builder) -> Vec<Column> {
+    types.iter().enumerate().map(|(at, ty)| builder.column(format!("c{at}"), ty.clone())).collect()
+}
 
+impl Lookup {
     fn query(&self) -> Result<BoundQuery> {
         let mut builder = Builder::default();
-        let (row, keys) = (row_of(&self.table, &mut builder), self.keys(&mut builder));
+        let (row, keys) = (row_of(&self.table, &mut builder), key_columns(&self.key_types, &mut builder));
         let address = ADDRESS.map(|(name, _)| builder.column(name, PgType::Int8));
         let column = |id: &ColumnId| {
             let place = self.table.columns.iter().position(|column| column.id == *id);

@@ -3,13 +3,13 @@
 
 use super::assign::RowCoercion;
 use super::change::columns;
+use super::change_buffer::{ChangeBuffer, Effects};
 use super::computed::RowRules;
 use super::expressions::internal;
 use super::foreign_keys::{referred_columns, take_away};
 use super::new_row::updated;
 use super::target::{Target, Writing};
 use super::triggers::Event;
-use super::{Done, Kept};
 use crate::Session;
 use crate::query::{self, QueryPlan};
 use arrow::array::{Array, AsArray, RecordBatch, UInt32Array};
@@ -111,7 +111,7 @@ fn by_clause(merge: &Merge, ty: &PgType, value: impl Fn(usize) -> Expr) -> Expr 
 /// # Errors
 /// 21000 for a row of the target that is to be changed twice; of the query and of the nodes. The transaction is then to be
 /// rolled back.
-pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[ScalarValue]) -> Result<Done> {
+pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[ScalarValue]) -> Result<u64> {
     let table = &plan.target.table;
     plan.target.refuse_policies(session, "MERGE").await?;
     let mut rules = Vec::new();
@@ -120,19 +120,13 @@ pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[Scala
     }
     RowRules::begin_all(session, &rules.iter().map(|(_, rules)| rules).collect::<Vec<_>>()).await?;
     let own = plan.target.own(session).await?;
-    let (_, mut stream) = query::rows_with(session, &plan.query, params, &own).await?;
+    let keeps_keys = plan.events.iter().all(|event| event.keeps_keys(table));
+    let runs_queries = rules.iter().any(|(_, rules)| rules.run_queries());
+    let mut changes = ChangeBuffer::new(session, table, Effects { keeps_keys, runs_queries });
+    let mut stream = changes.input(query::rows_with(session, &plan.query, params, &own).await?.1).await?;
     let (coercion, width) = (RowCoercion::new(table, session.times()?), table.columns.len());
-    let kept = Kept::new(&session.server.engine, false);
-    // What triggers write is not to be met.
-    let mut batches = Vec::new();
-    while let Some(batch) = stream.next().await {
-        let batch = batch?;
-        kept.count(&batch)?;
-        batches.push(batch);
-    }
     let (mut met, mut count) = (Met::default(), 0);
-    let (mut removed, mut rows) = (Vec::new(), Vec::new());
-    for batch in batches {
+    while let Some(batch) = stream.next().await.transpose()? {
         for (number, action) in plan.actions.iter().enumerate() {
             let Some(writing) = *action else { continue };
             let mut chosen = chosen(&batch, number)?;
@@ -166,25 +160,16 @@ pub(super) async fn run(session: &mut Session, plan: &MergePlan, params: &[Scala
             }
             count += chosen.num_rows() as u64;
             if writing != Writing::Insert && chosen.num_rows() > 0 {
-                removed.push(Addresses::of(&chosen)?);
                 let old = plan.referred.iter().copied().zip(chosen.columns()[HEAD..].iter().cloned());
                 take_away(session, table, &old.collect::<Vec<_>>(), new.as_ref()).await?;
             }
-            rows.extend(new);
+            let removed = (writing != Writing::Insert).then(|| Addresses::of(&chosen)).transpose()?;
+            changes.push(removed, new.as_ref()).await?;
         }
     }
-    let transaction = session.transaction();
-    let mut transaction = transaction.lock().await;
-    match removed.is_empty() {
-        true => {
-            for rows in rows {
-                transaction.write(table, rows).await?;
-            }
-        }
-        false => transaction.replace(table, &Addresses::all(removed.iter()), rows).await?,
-    }
-    transaction.flush().await?;
-    Ok(Done { rows: count, kept })
+    drop(stream);
+    changes.finish().await?;
+    Ok(count)
 }
 
 /// Gives updated rows to the transition tables of a partitioned table. As in PostgreSQL, a row that MERGE moves to another

@@ -5,8 +5,9 @@
 //! |---|---|
 //! | `plan`, `renewal`, `target` | prepare a statement, tell whether its plan is still good, and check its rights |
 //! | `insert`, `constants`, `insert_batching` | INSERT; VALUES without the binder; many executions in one write |
-//! | `conflict`, `conflict_join` | ON CONFLICT |
+//! | `conflict` | ON CONFLICT |
 //! | `change`, `merge`, `with` | UPDATE and DELETE; MERGE; parts of a WITH that write |
+//! | `change_buffer` | stages removals and new rows as early as the statement allows |
 //! | `view`, `fill` | the columns of a view that can be written; the values of a column that was added |
 //! | `returning` | RETURNING |
 //! | `assign`, `expressions` | bring values to their stored form; compute expressions over rows |
@@ -17,9 +18,9 @@
 //! | `rerun`, `row_key`, `autocommit` | repeat what lost a race; avoid most races; the only statement of a transaction |
 //!
 //! Invariants
-//! - A statement does not see what it writes itself. Its queries read with the view of the transaction at its start: a
-//!   transaction without rows of its own reads only what is committed, so its first writing statement stages while it
-//!   reads; a later one, which must see the rows of those before it, reads to the end before it stages.
+//! - A statement does not see what it writes itself. Its queries read with the view of the transaction at its start, so it can
+//!   stage while it reads.
+//! - Whatever a statement keeps for each row is in a `resources::Spool`, or is a single bit.
 //! - Rows are removed before their successors are added.
 //! - A statement returns when the nodes have taken all of its removals, and all of its rows where keys are checked; one that
 //!   is alone in its transaction may leave that to the commit.
@@ -30,9 +31,9 @@
 mod assign;
 mod autocommit;
 mod change;
+mod change_buffer;
 mod computed;
 mod conflict;
-mod conflict_join;
 mod constants;
 mod exclusions;
 mod expressions;
@@ -77,25 +78,22 @@ pub(super) use with::{WithParts, WithPlan, prepare as prepare_with, run as run_w
 
 use super::dispatch::done;
 use super::{Session, query};
-use arrow::array::BooleanArray;
 use arrow::array::RecordBatch;
-use arrow::compute::cast;
 use arrow::compute::concat_batches;
 use arrow::datatypes::SchemaRef;
 use binder::writing_part;
 use change::ChangePlan;
 use datafusion::scalar::ScalarValue;
-use futures::StreamExt;
 use insert::Way;
 use plan::{Action, prepare_by};
-use planner::{Engine, ExplainOptions, Explained, Memory};
+use planner::{ExplainOptions, Explained};
 use proto::{Error, Result};
 use renewal::renew;
+use returning::Returned;
 use service::{Outcome, Tag};
 use std::borrow::Cow;
 use std::sync::Arc;
 use syntax::ast::{Insert, Statement};
-use types::PgType;
 
 /// Whether it is an INSERT, UPDATE, DELETE or MERGE, with or without a WITH in front of it.
 pub(super) fn writes(statement: &Statement) -> bool {
@@ -153,11 +151,14 @@ async fn run_as(
     let prepared = plan;
     loop {
         let plan = renewed.as_ref().unwrap_or(prepared);
+        let mut returned = Returned::of(session, plan.returning.as_ref()).await?;
         let written = plan.has_several_rows.then(|| plan.target().table.id);
         let outer = std::mem::replace(&mut session.functions.written, written);
         let done = match &plan.action {
-            Action::Insert(plan) => insert::run(session, statement.and_then(inserted), plan, params).await,
-            Action::Change(plan) => Box::pin(change::run(session, plan, params)).await,
+            Action::Insert(plan) => {
+                insert::run(session, statement.and_then(inserted), plan, params, &mut returned).await
+            }
+            Action::Change(plan) => Box::pin(change::run(session, plan, params, &mut returned)).await,
             Action::Merge(plan) => Box::pin(merge::run(session, plan, params)).await,
         };
         session.functions.written = outer;
@@ -171,15 +172,15 @@ async fn run_as(
             Err(error) => Err(error),
         };
         match done {
-            Ok(done) => {
-                if turn.is_some() && done.rows > 0 {
+            Ok(rows_count) => {
+                if turn.is_some() && rows_count > 0 {
                     session.transaction().lock().await.keep_turns(turn);
                 }
                 // They look after their own races.
                 if !session.parts.is_running() {
                     Box::pin(run_deferred_checks(session, false)).await?;
                 }
-                return outcome(session, plan, params, done).await;
+                return outcome(session, plan, params, rows_count, returned).await;
             }
             Err(error) => {
                 session.pending_keys.lock().forget_statement();
@@ -198,64 +199,18 @@ fn inserted(statement: &Statement) -> Option<&Insert> {
     if let Statement::Insert(insert) = statement { Some(insert) } else { None }
 }
 
-async fn outcome(session: &mut Session, plan: &WritePlan, params: &[ScalarValue], written: Done) -> Result<Outcome> {
-    let tag = plan.tag(written.rows);
+async fn outcome(
+    session: &mut Session,
+    plan: &WritePlan,
+    params: &[ScalarValue],
+    rows_count: u64,
+    returned: Returned,
+) -> Result<Outcome> {
+    let tag = plan.tag(rows_count);
     let Some(returning) = &plan.returning else { return done(tag) };
-    let Kept { memory, batches, .. } = written.kept;
-    let stream = Box::pin(returning.rows(session, params, batches.unwrap_or_default())).await?;
-    // The memory is taken until the last row has gone out.
-    let stream = stream.map(move |batch| {
-        let _ = &memory;
-        batch
-    });
+    let stream = Box::pin(returning.rows(session, params, returned)).await?;
     let columns = returning.columns().into();
-    Ok(Outcome::Rows { columns, stream: stream.boxed(), tag: Tag::Bare(Cow::Owned(tag)) })
-}
-
-/// What a run has written.
-struct Done {
-    rows: u64,
-    kept: Kept,
-}
-
-/// Rows a statement keeps beyond their batch, counted against the memory of queries.
-struct Kept {
-    memory: Memory,
-    /// For RETURNING; `None` when nobody asks.
-    batches: Option<Vec<RecordBatch>>,
-    /// The RETURNING of an INSERT reads `xmax`.
-    has_xmax: bool,
-}
-
-impl Kept {
-    fn new(engine: &Engine, returning: bool) -> Kept {
-        Kept { memory: engine.memory("changed rows"), batches: returning.then(Vec::new), has_xmax: false }
-    }
-
-    /// # Errors
-    /// 53200 when there is no memory left for them.
-    fn count(&self, batch: &RecordBatch) -> Result<()> {
-        self.memory.grow(batch.get_array_memory_size())
-    }
-
-    /// Applications tell by `xmax`, which is otherwise 0, that ON CONFLICT has updated a row.
-    fn keep_inserted(&mut self, rows: &RecordBatch, is_updated: impl Fn(usize) -> bool) -> Result<()> {
-        if !self.has_xmax {
-            return self.keep(rows);
-        }
-        let updated = (0..rows.num_rows()).map(|at| Some(is_updated(at))).collect::<BooleanArray>();
-        let xmax = cast(&updated, &PgType::Xid.arrow()).map_err(expressions::internal)?;
-        let columns = rows.columns().iter().cloned().chain([xmax]).map(|values| ("", values));
-        self.keep(&RecordBatch::try_from_iter(columns).map_err(expressions::internal)?)
-    }
-
-    /// Rows as RETURNING shows them.
-    fn keep(&mut self, batch: &RecordBatch) -> Result<()> {
-        let Some(batches) = &mut self.batches else { return Ok(()) };
-        self.memory.grow(batch.get_array_memory_size())?;
-        batches.push(batch.clone());
-        Ok(())
-    }
+    Ok(Outcome::Rows { columns, stream, tag: Tag::Bare(Cow::Owned(tag)) })
 }
 
 fn concat(schema: &SchemaRef, batches: &[RecordBatch]) -> Result<RecordBatch> {

@@ -61,7 +61,6 @@ impl Run {
         Ok(Run { old: taken(&self.old)?, new: taken(&self.new)?, places })
     }
 
-    /// A copy: a slice would count as the whole batch against the memory limit.
     fn part(&self, rows: Range<u32>) -> Result<Run> {
         if rows.len() == self.places.len() {
             Ok(self.clone())

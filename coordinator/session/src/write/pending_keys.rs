@@ -4,18 +4,19 @@ use super::expressions::internal;
 use super::key_lookups::Lookups;
 use super::timing::Timing;
 use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch};
-use arrow::compute::{concat_batches, filter_record_batch};
+use arrow::compute::filter_record_batch;
 use arrow::datatypes::DataType;
-use arrow::row::{OwnedRow, RowConverter, SortField};
+use arrow::row::{RowConverter, SortField};
 use catalog::CatalogState;
 use definitions::partition::Scheme;
 use definitions::{ForeignKeyDef, ReferenceAction, TableDef};
-use proto::{Error, Result, SqlState, TableId};
+use proto::{Result, TableId};
+use resources::Spool;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// Different keys that one statement may refer to, of one foreign key.
-const KEYS_MAX: usize = 1_000_000;
+/// What a remembered key costs beyond its bytes.
+const ENTRY_BYTES: usize = 48;
 
 /// What happened to a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +48,7 @@ pub(crate) struct PendingKeys {
     pub(super) lookups: Lookups,
 }
 
-/// Different keys of one foreign key.
+/// Keys of one foreign key. They may repeat if there are too many to remember.
 pub(super) struct Keys {
     /// The table that refers.
     pub table: TableId,
@@ -59,14 +60,21 @@ pub(super) struct Keys {
     pub deferred: bool,
     types: Vec<DataType>,
     /// `None` until there is a second row, which most statements do not have.
-    seen: Option<(RowConverter, HashSet<OwnedRow>)>,
+    seen: Option<Seen>,
     /// The columns of the key. For ON UPDATE CASCADE, those of the new key follow.
-    batches: Vec<RecordBatch>,
+    pub rows: Spool,
+}
+
+/// Keys that need not be spooled again.
+struct Seen {
+    converter: RowConverter,
+    keys: HashSet<Box<[u8]>>,
+    bytes: usize,
 }
 
 impl PendingKeys {
     /// # Errors
-    /// `54000` for too many different keys.
+    /// Of spooling the keys, in a spool like `empty`.
     pub(super) fn note(
         &mut self,
         table: &TableDef,
@@ -74,6 +82,7 @@ impl PendingKeys {
         event: KeyEvent,
         columns: Vec<ArrayRef>,
         at_commit: bool,
+        empty: &Spool,
     ) -> Result<()> {
         let own = &columns[..key.columns.len()];
         if own.iter().any(|column| column.null_count() == column.len()) {
@@ -93,27 +102,34 @@ impl PendingKeys {
                     deferred,
                     types,
                     seen: None,
-                    batches: Vec::new(),
+                    rows: empty.new_empty(),
                 });
                 self.keys.len() - 1
             }
         };
-        self.keys[at].add(columns)
+        self.add(at, columns)
+    }
+
+    fn add(&mut self, at: usize, columns: Vec<ArrayRef>) -> Result<()> {
+        let added = self.keys[at].add(columns);
+        let bytes = self.keys.iter().flat_map(|keys| &keys.seen).map(|seen| seen.bytes).sum::<usize>();
+        // After an error, a key may be remembered that was not spooled.
+        if added.is_err() || bytes > self.keys[at].rows.portion_bytes() {
+            self.keys.iter_mut().for_each(|keys| keys.seen = None);
+        }
+        added
     }
 
     /// Keys that were looked for on an old snapshot, and are to be looked for again at the commit.
     pub(super) fn repeat_at_commit(&mut self, mut keys: Keys) -> Result<()> {
-        let own = (0..keys.types.len()).collect::<Vec<_>>();
         keys.deferred = true;
-        for batch in &mut keys.batches {
-            *batch = batch.project(&own).map_err(internal)?;
-        }
-        let has_room = |other: &Keys| {
-            other.kind() == keys.kind() && other.types == keys.types && other.count() + keys.count() <= KEYS_MAX
+        let alike = self.keys.iter().rposition(|other| other.kind() == keys.kind() && other.types == keys.types);
+        let Some((at, batches)) = alike.zip(keys.rows.in_memory()) else {
+            self.keys.push(keys);
+            return Ok(());
         };
-        match self.keys.iter().rposition(has_room) {
-            Some(at) => keys.batches.iter().try_for_each(|batch| self.keys[at].add(batch.columns().to_vec()))?,
-            None => self.keys.push(keys),
+        for batch in batches {
+            self.add(at, batch.columns()[..keys.types.len()].to_vec())?;
         }
         Ok(())
     }
@@ -134,12 +150,11 @@ impl PendingKeys {
 
     /// Those that are not deferred any more become due. They are looked for at the commit again: what they find now may be
     /// taken back to a savepoint.
-    pub(super) fn hasten(&mut self) -> Result<()> {
+    pub(super) fn hasten(&mut self) {
         let due = self.keys.iter().filter(|keys| keys.deferred && !self.timing.defers(&keys.key));
         let due = due.filter(|keys| !keys.event.acts(&keys.key));
-        let due = due.map(|keys| Ok(Keys { deferred: false, ..keys.copy()? })).collect::<Result<Vec<_>>>()?;
+        let due = due.map(|keys| Keys { deferred: false, ..keys.copy() }).collect::<Vec<_>>();
         self.keys.extend(due);
-        Ok(())
     }
 
     pub fn clear(&mut self) {
@@ -158,11 +173,9 @@ impl Keys {
         (self.table, self.key.oid, self.event, self.deferred, self.scheme.as_ref())
     }
 
-    fn copy(&self) -> Result<Keys> {
+    fn copy(&self) -> Keys {
         let (scheme, key, types) = (self.scheme.clone(), self.key.clone(), self.types.clone());
-        let mut copy = Keys { scheme, key, types, seen: None, batches: Vec::new(), ..*self };
-        self.batches.iter().try_for_each(|batch| copy.add(batch.columns().to_vec()))?;
-        Ok(copy)
+        Keys { scheme, key, types, seen: None, rows: self.rows.clone(), ..*self }
     }
 
     /// ATTACH PARTITION may have given the table's columns other ids since the keys were noted.
@@ -178,9 +191,9 @@ impl Keys {
     }
 
     /// The same keys for each partition that was detached since they were noted. It has kept its copy of the foreign key.
-    pub(super) fn for_detached(&self, catalog: &CatalogState) -> Result<Vec<Keys>> {
+    pub(super) fn for_detached(&self, catalog: &CatalogState) -> Vec<Keys> {
         if catalog.table_by_id(self.table).is_some_and(|table| table.partition.scheme == self.scheme) {
-            return Ok(Vec::new());
+            return Vec::new();
         }
         let is_copy = |key: &&ForeignKeyDef| {
             key.references == self.key.references
@@ -195,17 +208,13 @@ impl Keys {
                 match detached.and_then(|table| table.foreign_keys.iter().find(is_copy)) {
                     Some(key) => {
                         let (table, scheme) = (partition.table, partition.scheme.clone());
-                        all.push(Keys { table, scheme, key: key.clone(), ..self.copy()? });
+                        all.push(Keys { table, scheme, key: key.clone(), ..self.copy() });
                     }
                     None => schemes.extend(partition.scheme.as_ref()),
                 }
             }
         }
-        Ok(all)
-    }
-
-    fn count(&self) -> usize {
-        self.seen.as_ref().map_or(self.batches.len(), |(_, seen)| seen.len())
+        all
     }
 
     /// Keys with a NULL refer to nothing.
@@ -213,37 +222,34 @@ impl Keys {
         let batch = RecordBatch::try_from_iter_with_nullable(columns.into_iter().map(|column| ("", column, true)));
         let (batch, width) = (batch.map_err(internal)?, self.types.len());
         let has_null = |row: usize| batch.columns()[..width].iter().any(|column| column.is_null(row));
-        let (converter, seen) = match &mut self.seen {
-            Some(known) => known,
-            None if self.batches.is_empty() && batch.num_rows() == 1 && !has_null(0) => {
-                self.batches.push(batch);
-                return Ok(());
-            }
+        let seen = match &mut self.seen {
+            Some(seen) => seen,
+            None if self.rows.is_empty() && batch.num_rows() == 1 && !has_null(0) => return self.rows.push(&batch),
             unknown => {
                 let converter =
                     RowConverter::new(self.types.iter().cloned().map(SortField::new).collect()).map_err(internal)?;
-                let first = self.batches.first().map(|first| converter.convert_columns(&first.columns()[..width]));
-                let seen = first.transpose().map_err(internal)?.iter().map(|rows| rows.row(0).owned()).collect();
-                unknown.insert((converter, seen))
+                let mut keys = HashSet::new();
+                if let Some([first]) = self.rows.in_memory() {
+                    let first = converter.convert_columns(&first.columns()[..width]).map_err(internal)?;
+                    keys.insert(first.row(0).data().into());
+                }
+                unknown.insert(Seen { converter, keys, bytes: 0 })
             }
         };
-        let rows = converter.convert_columns(&batch.columns()[..width]).map_err(internal)?;
-        let is_new = (0..rows.num_rows()).map(|row| Some(!has_null(row) && seen.insert(rows.row(row).owned())));
+        let rows = seen.converter.convert_columns(&batch.columns()[..width]).map_err(internal)?;
+        let is_new = (0..rows.num_rows()).map(|row| Some(!has_null(row) && seen.insert(rows.row(row).data())));
         let is_new = is_new.collect::<BooleanArray>();
-        if seen.len() > KEYS_MAX {
-            let text = format!("a statement cannot refer to more than {KEYS_MAX} keys by \"{}\"", self.key.name);
-            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text));
-        }
-        if is_new.true_count() > 0 {
-            self.batches.push(filter_record_batch(&batch, &is_new).map_err(internal)?);
-        }
-        Ok(())
+        self.rows.push(&filter_record_batch(&batch, &is_new).map_err(internal)?)
     }
+}
 
-    pub(super) fn rows(&self) -> Result<Option<RecordBatch>> {
-        match &self.batches[..] {
-            [] | [_] => Ok(self.batches.first().cloned()),
-            [first, ..] => concat_batches(&first.schema(), &self.batches).map(Some).map_err(internal),
+impl Seen {
+    fn insert(&mut self, key: &[u8]) -> bool {
+        let is_new = !self.keys.contains(key);
+        if is_new {
+            self.keys.insert(key.into());
+            self.bytes += key.len() + ENTRY_BYTES;
         }
+        is_new
     }
 }

@@ -1,6 +1,7 @@
 //! What CASCADE, SET NULL and SET DEFAULT do to the rows that refer to keys which are gone. `foreign_keys` decides when.
 
 use super::assign::RowCoercion;
+use super::change_buffer::{ChangeBuffer, Effects};
 use super::computed::{RowRules, begin};
 use super::expressions::{RowExpressions, internal};
 use super::foreign_keys::{columns_of, referred_columns, take_away};
@@ -10,8 +11,9 @@ use super::triggers::Event;
 use crate::Session;
 use arrow::array::{RecordBatch, new_null_array};
 use arrow::compute::take_record_batch;
-use cluster::ingest::Addresses;
+use cluster::ingest::{Addresses, Met};
 use definitions::{ForeignKeyDef, TableDef};
+use futures::TryStreamExt;
 use planner::target::ADDRESS;
 use proto::{ColumnId, Result};
 use std::sync::Arc;
@@ -59,8 +61,15 @@ async fn change_rows(
     let places = (ADDRESS.len()..ADDRESS.len() + table.columns.len()).collect::<Vec<_>>();
     let key_places = key.columns.iter().filter_map(|id| table.columns.iter().position(|column| column.id == *id));
     let key_places = key_places.collect::<Vec<_>>();
-    let (mut removed, mut successors) = (Vec::new(), Vec::new());
-    for batch in gone.rows_in(session, table, &key.columns).await? {
+    let runs_queries = change == Change::SetDefault || rules.as_deref().is_some_and(RowRules::run_queries);
+    let mut changes = ChangeBuffer::new(session, table, Effects { keeps_keys: event.keeps_keys(table), runs_queries });
+    let mut rows = changes.input(gone.rows_in(session, table, &key.columns).await?).await?;
+    let mut met = Met::default();
+    while let Some(batch) = rows.try_next().await? {
+        let batch = take_record_batch(&batch, &met.first(&Addresses::of(&batch)?)).map_err(internal)?;
+        if batch.num_rows() == 0 {
+            continue;
+        }
         let mut addresses = Addresses::of(&batch)?;
         let mut old = coercion.fit(&batch.project(&places).map_err(internal)?)?;
         let mut new = match change {
@@ -81,20 +90,10 @@ async fn change_rows(
         }
         let taken = referred.iter().copied().zip(columns_of(table, &old, &referred)?).collect::<Vec<_>>();
         take_away(session, table, &taken, new.as_ref()).await?;
-        removed.push(addresses);
-        successors.extend(new);
+        changes.push(Some(addresses), new.as_ref()).await?;
     }
-    if removed.is_empty() {
-        return Ok(());
-    }
-    // All at once, because a row may get the unique key that another one gives up.
-    let (transaction, removed) = (session.transaction(), Addresses::all(&removed));
-    let mut transaction = transaction.lock().await;
-    match successors.is_empty() {
-        true => transaction.remove(table, &removed).await?,
-        false => transaction.replace(table, &removed, successors).await?,
-    }
-    transaction.flush().await
+    drop(rows);
+    changes.finish().await
 }
 
 /// The rows with NULL or the default in these columns.

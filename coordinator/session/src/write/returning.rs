@@ -6,19 +6,29 @@ use super::expressions::{internal, schema_of};
 use crate::Session;
 use crate::query::{self, QueryPlan};
 use crate::relations::LocalRelations;
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::array::{ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions, UInt32Array};
+use arrow::compute::cast;
 use arrow::datatypes::SchemaRef;
 use binder::{BoundQuery, BoundWrite};
+use catalog::CatalogState;
+use cluster::txn::Cluster;
 use datafusion::scalar::ScalarValue;
 use definitions::TableDef;
 use planner::{Bindable, ForClient, Relation};
 use proto::{Error, Result};
+use resources::Spool;
 use service::{OutputColumn, RowStream};
 use std::sync::Arc;
 use tree::{Column, RelationName};
+use types::{PgType, TimeContext};
 
 pub struct Returning {
     query: QueryPlan,
+    layout: Arc<Layout>,
+}
+
+/// The columns of the rows that the query reads.
+struct Layout {
     table: Arc<TableDef>,
     /// Of the changed rows.
     changed: Vec<Column>,
@@ -50,14 +60,16 @@ impl Returning {
         let query = BoundQuery { origins: bound.origins.clone(), ..bound.query(returning.query.clone()) };
         let query: Arc<dyn Bindable> = if is_for_client { Arc::new(ForClient(query)) } else { Arc::new(query) };
         let schema = schema_of(&changed);
-        let query = query::prepare_bindable(session, query, &own(table, &schema, Vec::new())).await?;
+        let layout = Arc::new(Layout { table: Arc::clone(table), changed, table_oid, schema });
+        let own = layout.relation(session.spool());
+        let query = query::prepare_bindable(session, query, &own).await?;
         let mut has_subquery = false;
         returning.query.visit(&mut |part| has_subquery |= matches!(part.kind, tree::ExprKind::Subquery(_)));
         let catalog = session.catalog().await;
         if has_subquery && catalog.sharing_rows(table.id).any(|other| query.prepared.dependencies().has_table(other)) {
             return Err(Error::unsupported("a sub-query in RETURNING that reads the changed table"));
         }
-        Ok(Some(Returning { query, table: Arc::clone(table), changed, table_oid, schema }))
+        Ok(Some(Returning { query, layout }))
     }
 
     /// For other sessions too.
@@ -69,37 +81,71 @@ impl Returning {
         self.query.columns()
     }
 
-    /// `batches` have the table's columns, then the carried ones.
-    pub async fn rows(
+    pub(super) async fn rows(
         &self,
         session: &mut Session,
         params: &[ScalarValue],
-        batches: Vec<RecordBatch>,
+        returned: Returned,
     ) -> Result<RowStream> {
-        let context = session.times()?;
-        let (catalog, cluster) = (session.catalog().await, Arc::clone(&session.server.cluster));
-        let under_schema = |batch: RecordBatch| {
-            let mut columns = batch.columns().to_vec();
-            if let Some(at) = self.table_oid {
-                let tables = cluster.router(&catalog, &self.table)?.leaves(&batch)?;
-                columns.insert(at, Arc::new(UInt32Array::from_iter_values(tables.into_iter().map(|table| table.0))));
-            }
-
-            // A computed column of FROM may have another width than its SQL type is kept in.
-            let column = |(array, column): (&ArrayRef, &Column)| match *array.data_type() == column.ty.arrow() {
-                true => Ok(Arc::clone(array)),
-                false => fitted_array(&column.name, &column.ty, array, context),
-            };
-            let columns = columns.iter().zip(&self.changed).map(column).collect::<Result<_>>()?;
-            let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-            RecordBatch::try_new_with_options(self.schema.clone(), columns, &options).map_err(internal)
-        };
-        let batches = batches.into_iter().map(under_schema).collect::<Result<Vec<_>>>()?;
-        Ok(query::rows_with(session, &self.query, params, &own(&self.table, &self.schema, batches)).await?.1)
+        let own = self.layout.relation(returned.0.map_or_else(|| session.spool(), |kept| kept.rows));
+        Ok(query::rows_with(session, &self.query, params, &own).await?.1)
     }
 }
 
-fn own(table: &Arc<TableDef>, schema: &SchemaRef, batches: Vec<RecordBatch>) -> LocalRelations {
-    let (def, schema) = (table.clone(), schema.clone());
-    vec![(RelationName::CHANGED, Relation::Changed { def, schema, batches: Arc::new(batches) })]
+impl Layout {
+    fn relation(&self, rows: Spool) -> LocalRelations {
+        let (def, schema) = (Arc::clone(&self.table), Arc::clone(&self.schema));
+        vec![(RelationName::CHANGED, Relation::Changed { def, schema, rows: Arc::new(rows) })]
+    }
+}
+
+/// The rows that one run has changed. Without RETURNING it keeps nothing.
+#[derive(Default)]
+pub(super) struct Returned(Option<Box<Kept>>);
+
+struct Kept {
+    layout: Arc<Layout>,
+    context: TimeContext,
+    catalog: Arc<CatalogState>,
+    cluster: Arc<Cluster>,
+    rows: Spool,
+}
+
+impl Returned {
+    pub async fn of(session: &mut Session, returning: Option<&Returning>) -> Result<Returned> {
+        let Some(returning) = returning else { return Ok(Returned(None)) };
+        let (catalog, cluster) = (session.catalog().await, Arc::clone(&session.server.cluster));
+        let (layout, context, rows) = (Arc::clone(&returning.layout), session.times()?, session.spool());
+        Ok(Returned(Some(Box::new(Kept { layout, context, catalog, cluster, rows }))))
+    }
+
+    /// `batch` has the table's columns, then the carried ones.
+    pub fn push(&mut self, batch: &RecordBatch) -> Result<()> {
+        let Some(Kept { layout, context, catalog, cluster, rows }) = self.0.as_deref_mut() else { return Ok(()) };
+        let mut columns = batch.columns().to_vec();
+        if let Some(at) = layout.table_oid {
+            let tables = cluster.router(catalog, &layout.table)?.leaves(batch)?;
+            columns.insert(at, Arc::new(UInt32Array::from_iter_values(tables.into_iter().map(|table| table.0))));
+        }
+        // A computed column of FROM may have another width than its SQL type is kept in.
+        let column = |(array, column): (&ArrayRef, &Column)| match *array.data_type() == column.ty.arrow() {
+            true => Ok(Arc::clone(array)),
+            false => fitted_array(&column.name, &column.ty, array, *context),
+        };
+        let columns = columns.iter().zip(&layout.changed).map(column).collect::<Result<_>>()?;
+        let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
+        rows.push(&RecordBatch::try_new_with_options(Arc::clone(&layout.schema), columns, &options).map_err(internal)?)
+    }
+
+    /// The only column that an INSERT may carry is `xmax`. Applications tell by it that ON CONFLICT has updated a row.
+    pub fn push_inserted(&mut self, rows: &RecordBatch, is_updated: impl Fn(usize) -> bool) -> Result<()> {
+        let Some(layout) = self.0.as_ref().map(|kept| &kept.layout) else { return Ok(()) };
+        if layout.changed.len() == rows.num_columns() + usize::from(layout.table_oid.is_some()) {
+            return self.push(rows);
+        }
+        let updated = (0..rows.num_rows()).map(|at| Some(is_updated(at))).collect::<BooleanArray>();
+        let xmax = cast(&updated, &PgType::Xid.arrow()).map_err(internal)?;
+        let columns = rows.columns().iter().cloned().chain([xmax]).map(|values| ("", values));
+        self.push(&RecordBatch::try_from_iter(columns).map_err(internal)?)
+    }
 }

@@ -79,6 +79,10 @@ impl RowChecks {
         Ok(())
     }
 
+    pub fn run_queries(&self) -> bool {
+        self.0.iter().any(|(conditions, _)| conditions.run_queries())
+    }
+
     /// # Errors
     /// `42501` for a policy, `44000` for a view.
     pub async fn check(&self, session: &mut Session, rows: &RecordBatch) -> Result<()> {

@@ -62,7 +62,7 @@ pub async fn set_constraints(
             None => pending.timing = Timing { all: Some(deferred), named: HashMap::new() },
         }
         if !deferred {
-            pending.hasten()?;
+            pending.hasten();
         }
     }
     check_pending(session, false).await

@@ -10,13 +10,13 @@ use crate::relations::LocalRelations;
 use crate::routines::Reading;
 use crate::{Session, write};
 use arrow::array::{RecordBatch, RecordBatchOptions};
-use arrow::compute::concat_batches;
 use binder::{Environment, Part, Variables, bind_parts};
 use cluster::txn::locks::Mode;
 use datafusion::scalar::ScalarValue;
 use futures::StreamExt;
-use planner::{Bindable, ForClient, Memory, Relation};
+use planner::{Bindable, ForClient, Relation};
 use proto::{Error, Result, SqlState};
+use resources::Spool;
 use service::{Outcome, OutputColumn};
 use std::sync::Arc;
 use syntax::ast::Statement;
@@ -45,8 +45,9 @@ impl WithParts {
     }
 
     /// Those of the next part.
-    fn add(&mut self, rows: RecordBatch) {
-        self.rows.push((RelationName::Rows(self.rows.len() as u32), Relation::Rows(rows)));
+    fn add(&mut self, columns: &[Column], rows: Spool) {
+        let relation = Relation::Spooled { schema: schema_of(columns), rows: Arc::new(rows) };
+        self.rows.push((RelationName::Rows(self.rows.len() as u32), relation));
     }
 }
 
@@ -136,7 +137,8 @@ async fn planned(session: &mut Session, bound: &[Part], is_for_client: bool) -> 
                 (PartPlan::Query(Box::new(plan)), bound.query.columns.clone())
             }
         };
-        session.parts.add(RecordBatch::new_empty(schema_of(&columns)));
+        let empty = session.spool();
+        session.parts.add(&columns, empty);
         parts.push((plan, columns));
     }
     Ok(parts)
@@ -177,23 +179,13 @@ pub(crate) async fn run(
     let reading = std::mem::replace(&mut session.functions.reading, before);
     let own = WithParts { is_running: true, ..WithParts::default() };
     let outer = std::mem::replace(&mut session.parts, own);
-    let memory = session.server.engine.memory("rows of WITH");
-    let outcome = run_parts(session, plan, params, &memory).await;
+    let outcome = run_parts(session, plan, params).await;
     (session.parts, session.functions.reading) = (outer, reading);
     // Nobody else has the rows of the parts.
     session.source = None;
     let outcome = outcome?;
     Box::pin(write::run_deferred_checks(session, false)).await?;
-    Ok(match outcome {
-        Outcome::Rows { columns, stream, tag } => {
-            // The rows of the parts are in memory until the last one has gone out.
-            let stream = stream.inspect(move |_| {
-                let _ = &memory;
-            });
-            Outcome::Rows { columns, stream: stream.boxed(), tag }
-        }
-        other => other,
-    })
+    Ok(outcome)
 }
 
 /// Locks the tables. `None`: `prepared` is still good.
@@ -213,14 +205,14 @@ async fn renewed(session: &mut Session, statement: &Statement, prepared: &WithPl
     Err(Error::new(SqlState::SERIALIZATION_FAILURE, "the tables of the statement kept changing"))
 }
 
-async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue], memory: &Memory) -> Result<Outcome> {
+async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue]) -> Result<Outcome> {
     // A part that runs again forgets its keys and triggers, and only those.
     let mut noted = Vec::new();
     for (part, columns) in &plan.parts[..plan.parts.len() - 1] {
         let outcome = run_one(session, part, params).await?;
         let fired = std::mem::take(&mut *session.fired.lock());
         noted.push((session.pending_keys.lock().take_noted(), fired));
-        let (schema, context, mut batches) = (schema_of(columns), session.times()?, Vec::new());
+        let (schema, context, mut rows) = (schema_of(columns), session.times()?, session.spool());
         if let Outcome::Rows { mut stream, .. } = outcome {
             while let Some(batch) = stream.next().await.transpose()? {
                 let arrays = columns.iter().zip(batch.columns());
@@ -228,12 +220,10 @@ async fn run_parts(session: &mut Session, plan: &WithPlan, params: &[ScalarValue
                 let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
                 let batch =
                     RecordBatch::try_new_with_options(Arc::clone(&schema), arrays.collect::<Result<_>>()?, &options);
-                let batch = batch.map_err(internal)?;
-                memory.grow(batch.get_array_memory_size())?;
-                batches.push(batch);
+                rows.push(&batch.map_err(internal)?)?;
             }
         }
-        session.parts.add(concat_batches(&schema, &batches).map_err(internal)?);
+        session.parts.add(columns, rows);
     }
     let outcome = run_one(session, plan.last(), params).await?;
     for (keys, fired) in noted.into_iter().rev() {

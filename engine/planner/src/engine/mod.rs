@@ -73,6 +73,11 @@ impl Engine {
         Memory(MemoryConsumer::new(holder).register(&self.runtime.memory_pool))
     }
 
+    /// A place for rows that a statement needs later, however many they are.
+    pub fn spool(&self) -> resources::Spool {
+        resources::Spool::new(&self.runtime)
+    }
+
     /// Reserves memory for a long statement's tokens and trees.
     ///
     /// # Errors

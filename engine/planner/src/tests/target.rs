@@ -110,8 +110,9 @@ async fn changed_rows_keep_their_order() {
     let schema = Arc::new(Schema::new(vec![PgType::Int4.field("device", true)]));
     let batch =
         |n: i32| RecordBatch::try_new(schema.clone(), vec![Arc::new(Int32Array::from(vec![n, n + 1]))]).unwrap();
-    let batches = Arc::new((0..50).map(|n| batch(n * 2)).collect());
-    let changed = Relation::Changed { def: conditions(&cluster), schema, batches };
+    let mut rows = resources::Spool::new(&Arc::default());
+    (0..50).for_each(|n| rows.push(&batch(n * 2)).unwrap());
+    let changed = Relation::Changed { def: conditions(&cluster), schema, rows: Arc::new(rows) };
     cluster.relations.lock().insert("changed".to_owned(), changed);
     let found = cluster.query("SELECT device + 1 FROM changed", true).await.unwrap();
     assert_eq!(found.column(0).as_primitive::<Int32Type>().values().to_vec(), (1..=100).collect::<Vec<_>>());

@@ -150,6 +150,11 @@ pub(super) struct Arbiter {
 }
 
 impl Arbiter {
+    /// How many rows one arbiter may take. Each scans the table, so it gets the memory of several portions.
+    pub fn rows_max(portion_bytes: usize) -> usize {
+        4 * portion_bytes / ENTRY_BYTES
+    }
+
     /// Compares the incoming rows with those that the statement sees.
     pub async fn new(
         session: &mut Session,

@@ -1,30 +1,23 @@
 //! AFTER triggers, from the moment their rows are written until the statement is done.
 
 use super::function::{Changed, is_selected};
+use super::queue::{Queue, Rows};
 use super::transition::Transitions;
 use crate::Session;
 use crate::write::computed::RowRules;
 use arrow::array::RecordBatch;
-use planner::Memory;
 use proto::Result;
+use resources::Spool;
 use std::collections::HashSet;
 use std::sync::Arc;
 
 /// What is still to be told.
 #[derive(Default)]
 pub struct Fired {
-    rows: Vec<Rows>,
+    rows: Vec<Queue>,
     statements: Vec<Arc<RowRules>>,
     /// The statement has rows behind their BEFORE triggers that no query sees yet.
     pub has_unstored_rows: bool,
-}
-
-pub(super) struct Rows {
-    pub rules: Arc<RowRules>,
-    pub old: Option<RecordBatch>,
-    pub new: Option<RecordBatch>,
-    /// Taken as long as they are kept.
-    _memory: Memory,
 }
 
 impl Fired {
@@ -44,18 +37,18 @@ impl Fired {
     }
 
     /// # Errors
-    /// `53200` when there is no memory left for the rows.
+    /// Of spooling the rows, in a spool like `empty`.
     pub fn note_rows(
         &mut self,
         rules: &Arc<RowRules>,
         old: Option<&RecordBatch>,
         new: Option<&RecordBatch>,
-        memory: Memory,
+        empty: &Spool,
     ) -> Result<()> {
-        let bytes = old.into_iter().chain(new).map(RecordBatch::get_array_memory_size).sum();
-        memory.grow(bytes)?;
-        self.rows.push(Rows { rules: Arc::clone(rules), old: old.cloned(), new: new.cloned(), _memory: memory });
-        Ok(())
+        if self.rows.is_empty() {
+            self.rows.push(Queue::new(empty.new_empty()));
+        }
+        self.rows.last_mut().expect("it has a queue").push(rules, old, new)
     }
 
     pub fn note_statement(&mut self, rules: &Arc<RowRules>) {
@@ -78,26 +71,20 @@ pub async fn run_fired(session: &mut Session) -> Result<bool> {
         return Ok(false);
     }
     let outer = std::mem::take(&mut session.functions.transition);
-    let ran = run(session, &rows, &statements).await;
+    let ran = Box::pin(run(session, &rows, &statements)).await;
     session.functions.transition = outer;
     ran.map(|()| true)
 }
 
-async fn run(session: &mut Session, rows: &[Rows], statements: &[Arc<RowRules>]) -> Result<()> {
-    let mut transitions = Transitions::new(rows, session.server.engine.memory("transition tables"));
-    for Rows { rules, old, new, .. } in rows {
-        let (rows, functions) = (Changed { old: old.as_ref(), new: new.as_ref() }, &rules.triggers().after);
-        let Some(first) = functions.first().filter(|_| rows.count() > 0) else { continue };
-        let (records, mut selected) = (first.records(rows)?, Vec::with_capacity(functions.len()));
-        for function in functions {
-            selected.push(function.body.selected(session, &records, rows.count()).await?);
-        }
-        for row in 0..rows.count() {
-            for (function, selected) in functions.iter().zip(&selected) {
-                if is_selected(selected.as_ref(), row) {
-                    session.functions.transition = transitions.of(function)?;
-                    function.run(session, &records, row).await?;
-                }
+async fn run(session: &mut Session, queues: &[Queue], statements: &[Arc<RowRules>]) -> Result<()> {
+    let mut transitions = Transitions::new(queues, session.spool());
+    for queue in queues {
+        let mut batches = queue.spool.batches();
+        while queue.has_row_triggers()
+            && let Some(batch) = batches.next().await?
+        {
+            for rows in queue.rows_of(&batch)? {
+                run_for_each(session, &rows, &mut transitions).await?;
             }
         }
     }
@@ -106,8 +93,26 @@ async fn run(session: &mut Session, rows: &[Rows], statements: &[Arc<RowRules>])
     for rules in statements {
         for function in &rules.triggers().end {
             if done.insert((function.trigger.oid, function.command)) {
-                session.functions.transition = transitions.of(function)?;
+                session.functions.transition = transitions.of(function).await?;
                 function.run_once(session).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn run_for_each(session: &mut Session, rows: &Rows<'_>, transitions: &mut Transitions<'_>) -> Result<()> {
+    let (functions, rows) = (&rows.rules.triggers().after, Changed { old: rows.old.as_ref(), new: rows.new.as_ref() });
+    let Some(first) = functions.first() else { return Ok(()) };
+    let (records, mut selected) = (first.records(rows)?, Vec::with_capacity(functions.len()));
+    for function in functions {
+        selected.push(function.body.selected(session, &records, rows.count()).await?);
+    }
+    for row in 0..rows.count() {
+        for (function, selected) in functions.iter().zip(&selected) {
+            if is_selected(selected.as_ref(), row) {
+                session.functions.transition = transitions.of(function).await?;
+                function.run(session, &records, row).await?;
             }
         }
     }

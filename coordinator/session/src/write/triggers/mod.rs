@@ -1,5 +1,5 @@
 //! Triggers. BEFORE triggers run while the rows are on their way: over whole batches if their function needs no session, and else
-//! row by row (`function`). AFTER triggers run when the statement is done (`fired`), and may read all its rows
+//! row by row (`function`). AFTER triggers run when the statement is done (`fired`, `queue`), and may read all its rows
 //! as `transition` tables.
 //!
 //! Invariants
@@ -9,6 +9,7 @@
 
 mod fired;
 mod function;
+mod queue;
 mod transition;
 
 pub use fired::{Fired, run_fired};
@@ -19,7 +20,7 @@ use crate::procedure::Scope;
 use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{take, take_record_batch};
 use catalog::FunctionDef;
-use definitions::{TableDef, TriggerDef};
+use definitions::{ColumnDef, ColumnSource, TableDef, TriggerDef};
 use function::{Changed, RowFunction, as_rows, internal};
 use proto::{ColumnId, Error, Result, TableId};
 use std::sync::Arc;
@@ -35,6 +36,24 @@ pub struct Event {
 impl Event {
     pub const INSERT: Event = Event { writing: Writing::Insert, set: Vec::new() };
     pub const DELETE: Event = Event { writing: Writing::Delete, set: Vec::new() };
+
+    /// Whether a trigger may change columns that the statement does not set.
+    pub fn may_change_any(&self, table: &TableDef) -> bool {
+        let has_trigger = table.triggers.iter().any(|trigger| !trigger.after && self.fires(trigger));
+        self.writing == Writing::Update && (has_trigger || table.partition.has_rules_below())
+    }
+
+    /// Whether no row gives up a value of a unique key.
+    pub fn keeps_keys(&self, table: &TableDef) -> bool {
+        let may_change =
+            |column: &&ColumnDef| self.set.contains(&column.id) || matches!(column.source, ColumnSource::Computed(_));
+        let is_of_key = |column: &ColumnDef| table.keys.iter().any(|key| key.reads(column.id));
+        match self.writing {
+            Writing::Insert => true,
+            Writing::Update => !self.may_change_any(table) && !table.columns.iter().filter(may_change).any(is_of_key),
+            Writing::Delete | Writing::Merge => false,
+        }
+    }
 
     pub fn fires(&self, trigger: &TriggerDef) -> bool {
         match self.writing {

@@ -1,73 +1,66 @@
 //! Transition tables: all rows of a table that one statement has inserted, updated or deleted.
 
-use super::fired::Rows;
 use super::function::{RowFunction, internal};
+use super::queue::Queue;
 use crate::relations::LocalRelations;
-use arrow::array::{Array, RecordBatch, RecordBatchOptions, new_empty_array};
-use arrow::compute::concat;
+use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
-use definitions::TableDef;
 use lowering::routine::held_as;
-use planner::{Memory, Relation};
+use planner::Relation;
 use proto::{Result, TableId};
+use resources::Spool;
 use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::sync::Arc;
 use tree::RelationName;
 
 /// Each table is made when the first trigger asks for it.
 pub(super) struct Transitions<'a> {
-    written: &'a [Rows],
+    written: &'a [Queue],
     /// By table, command, and whether the rows are the old ones.
-    made: HashMap<(TableId, &'static str, bool), RecordBatch>,
-    memory: Memory,
+    made: HashMap<(TableId, &'static str, bool), Relation>,
+    empty: Spool,
 }
 
 impl<'a> Transitions<'a> {
-    pub fn new(written: &'a [Rows], memory: Memory) -> Transitions<'a> {
-        Transitions { written, made: HashMap::new(), memory }
+    pub fn new(written: &'a [Queue], empty: Spool) -> Transitions<'a> {
+        Transitions { written, made: HashMap::new(), empty }
     }
 
     /// Those that the trigger has named.
     ///
     /// # Errors
-    /// `53200` when there is no memory for them.
-    pub fn of(&mut self, function: &RowFunction) -> Result<LocalRelations> {
+    /// Of spooling them.
+    pub async fn of(&mut self, function: &RowFunction) -> Result<LocalRelations> {
         let mut tables = LocalRelations::new();
         if function.trigger.old_table.is_some() {
-            tables.push((RelationName::OLD_TABLE, Relation::Rows(self.rows(function, true)?)));
+            tables.push((RelationName::OLD_TABLE, self.table(function, true).await?));
         }
         if function.trigger.new_table.is_some() {
-            tables.push((RelationName::NEW_TABLE, Relation::Rows(self.rows(function, false)?)));
+            tables.push((RelationName::NEW_TABLE, self.table(function, false).await?));
         }
         Ok(tables)
     }
 
-    fn rows(&mut self, function: &RowFunction, are_old: bool) -> Result<RecordBatch> {
-        let entry = match self.made.entry((function.table.id, function.command, are_old)) {
-            Entry::Occupied(made) => return Ok(made.get().clone()),
-            Entry::Vacant(entry) => entry,
-        };
-        let is_alike = |other: &RowFunction| other.table.id == function.table.id && other.command == function.command;
-        let own = self.written.iter().filter(|rows| rows.rules.triggers().referencing().is_some_and(is_alike));
-        let batches = own.filter_map(|rows| if are_old { rows.old.as_ref() } else { rows.new.as_ref() });
-        let rows = joined(&function.table, &batches.collect::<Vec<_>>(), &self.memory)?;
-        Ok(entry.insert(rows).clone())
+    async fn table(&mut self, function: &RowFunction, are_old: bool) -> Result<Relation> {
+        let (table, key) = (&function.table, (function.table.id, function.command, are_old));
+        if let Some(made) = self.made.get(&key) {
+            return Ok(made.clone());
+        }
+        let fields = table.columns.iter().map(|column| column.ty.field(&column.name, true)).collect::<Vec<_>>();
+        let (schema, mut all) = (Arc::new(Schema::new(fields)), self.empty.new_empty());
+        for queue in self.written {
+            let mut batches = queue.spool.batches();
+            while let Some(batch) = batches.next().await? {
+                let is_alike = |other: &RowFunction| other.table.id == table.id && other.command == function.command;
+                let own = queue.rows_of(&batch)?.into_iter();
+                let own = own.filter(|rows| rows.rules.triggers().referencing().is_some_and(is_alike));
+                for rows in own.filter_map(|rows| if are_old { rows.old } else { rows.new }) {
+                    let columns = rows.columns().iter().zip(&table.columns);
+                    let columns = columns.map(|(values, column)| held_as(values, &column.ty)).collect::<Result<_>>()?;
+                    all.push(&RecordBatch::try_new(Arc::clone(&schema), columns).map_err(internal)?)?;
+                }
+            }
+        }
+        Ok(self.made.entry(key).or_insert(Relation::Spooled { schema, rows: Arc::new(all) }).clone())
     }
-}
-
-fn joined(table: &TableDef, batches: &[&RecordBatch], memory: &Memory) -> Result<RecordBatch> {
-    let (mut fields, mut columns) = (Vec::new(), Vec::new());
-    for (at, column) in table.columns.iter().enumerate() {
-        let parts = batches.iter().map(|rows| held_as(rows.column(at), &column.ty)).collect::<Result<Vec<_>>>()?;
-        let values = match parts.is_empty() {
-            true => new_empty_array(&column.ty.arrow()),
-            false => concat(&parts.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>()).map_err(internal)?,
-        };
-        memory.grow(values.get_array_memory_size())?;
-        fields.push(column.ty.field(&column.name, true));
-        columns.push(values);
-    }
-    let options = RecordBatchOptions::new().with_row_count(Some(batches.iter().map(|rows| rows.num_rows()).sum()));
-    RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), columns, &options).map_err(internal)
 }

@@ -1,7 +1,7 @@
 //! The query of ON CONFLICT: the incoming rows, joined with the table on one of its keys.
 
-use super::expressions::NUMBER;
-use super::key_lookups::equal;
+use crate::write::expressions::NUMBER;
+use crate::write::key_lookups::equal;
 use binder::BoundWrite;
 use definitions::{ColumnDef, KeyDef, TableDef};
 use lowering::Evaluator;

@@ -1,0 +1,106 @@
+//! The removals and new rows of one statement, until they are staged. A small statement stages them at its end. A large one stages
+//! them as it goes, as far as its result allows, and spools the rest.
+
+use crate::{Session, SharedTransaction};
+use arrow::array::RecordBatch;
+use cluster::ingest::Addresses;
+use definitions::TableDef;
+use proto::Result;
+use resources::Spool;
+use service::RowStream;
+
+/// So many rows are gathered before they are removed, so that all statements take them in one order: node by node. A larger
+/// statement takes them as they come, and may have to begin again when it meets another.
+const ORDERED_ROWS_MAX: usize = 50_000;
+/// The same for the bytes of their successors.
+const ORDERED_BYTES_MAX: usize = 64 << 20;
+
+/// What decides how early a statement's changes may be staged.
+#[derive(Clone, Copy)]
+pub(super) struct Effects {
+    /// Each removed row gets a successor with the same unique keys. Otherwise a new row may take the key of a row that the
+    /// statement has yet to remove, so all new rows wait.
+    pub keeps_keys: bool,
+    /// Triggers, checks or policies may run queries on the way. These must not see a part of the changes, so everything waits.
+    pub runs_queries: bool,
+}
+
+pub(super) struct ChangeBuffer<'a> {
+    table: &'a TableDef,
+    transaction: SharedTransaction,
+    effects: Effects,
+    removed: Spool,
+    added: Spool,
+    has_staged: bool,
+    /// Removals may still be on their way, and new rows must not overtake them.
+    is_removing: bool,
+}
+
+impl<'a> ChangeBuffer<'a> {
+    pub fn new(session: &mut Session, table: &'a TableDef, effects: Effects) -> ChangeBuffer<'a> {
+        let (removed, added, transaction) = (session.spool(), session.spool(), session.transaction());
+        ChangeBuffer { table, transaction, effects, removed, added, has_staged: false, is_removing: false }
+    }
+
+    /// The rows of the statement's query. It runs to its end first if other queries will run, which may need its memory.
+    ///
+    /// # Errors
+    /// Of the query and of spooling.
+    pub async fn input(&mut self, rows: RowStream) -> Result<RowStream> {
+        if !self.effects.runs_queries {
+            return Ok(rows);
+        }
+        Ok(self.added.new_empty().filled(rows).await?.batches().into_stream())
+    }
+
+    /// # Errors
+    /// Of spooling and of the nodes.
+    pub async fn push(&mut self, removed: Option<Addresses>, added: Option<&RecordBatch>) -> Result<()> {
+        removed.map_or(Ok(()), |removed| self.removed.push(&removed.into_batch()))?;
+        added.map_or(Ok(()), |added| self.added.push(added))?;
+        let may_add = self.effects.keeps_keys || !self.table.checks_keys();
+        let is_streaming = self.has_staged || self.removed.is_empty();
+        let bytes_max = if is_streaming { self.added.portion_bytes() } else { ORDERED_BYTES_MAX };
+        let is_due = self.removed.rows_count() > ORDERED_ROWS_MAX || may_add && self.added.bytes() >= bytes_max;
+        if is_due && !self.effects.runs_queries {
+            let added = if may_add { self.added.take() } else { self.added.new_empty() };
+            Box::pin(self.stage(added)).await?;
+        }
+        Ok(())
+    }
+
+    /// Stages the rest, and waits for the nodes as a statement must.
+    ///
+    /// # Errors
+    /// As `push`.
+    pub async fn finish(mut self) -> Result<()> {
+        let added = self.added.take();
+        Box::pin(self.stage(added)).await?;
+        self.transaction.lock().await.flush().await
+    }
+
+    /// All removals so far, and then `added`.
+    async fn stage(&mut self, added: Spool) -> Result<()> {
+        self.has_staged = true;
+        let (mut removed, mut added) = (self.removed.take().portions(), added.portions());
+        let (mut next, mut transaction) = (added.next().await?, self.transaction.lock().await);
+        while let Some(batch) = removed.next().await? {
+            let mut addresses = Addresses::from_batch(&batch)?;
+            addresses.keeps_keys = self.effects.keeps_keys;
+            let is_all = !self.is_removing && removed.has_ended() && added.has_ended();
+            if let Some(rows) = next.take_if(|_| is_all) {
+                return transaction.replace(self.table, &addresses, rows).await;
+            }
+            transaction.remove(self.table, &addresses).await?;
+            self.is_removing = true;
+        }
+        while let Some(rows) = next {
+            if std::mem::take(&mut self.is_removing) {
+                transaction.flush().await?;
+            }
+            transaction.write(self.table, rows).await?;
+            next = added.next().await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,302 @@
+//! ON CONFLICT: the incoming rows are numbered and spooled, and then joined with the table once for each key (`join`). A row that
+//! meets none is inserted; one that does is dropped, or becomes an `update` of the row it meets. The join reads only rows whose key
+//! columns lie where those of the incoming rows do. A sort finds the incoming rows that have the same key (`repeats`). The rows are
+//! then written in their order, a portion at a time.
+//!
+//! A concurrent transaction that adds an equal key in between is found by the nodes when the rows are staged; the
+//! statement then runs again (see `write::run`).
+
+mod join;
+mod repeats;
+mod update;
+
+use super::computed::{RowRules, refer};
+use super::exclusions::Arbiter;
+use super::expressions::{internal, numbered, numbers, spooled};
+use super::returning::Returned;
+use super::target::{Target, Writing};
+use super::triggers::Event;
+use crate::Session;
+use crate::query::{self, QueryPlan};
+use crate::relations::LocalRelations;
+use crate::routines::Reading;
+use arrow::array::{RecordBatch, UInt32Array};
+use arrow::compute::take_record_batch;
+use arrow::datatypes::SchemaRef;
+use binder::BoundWrite;
+use cluster::ingest::{self, RowSet};
+use datafusion::scalar::ScalarValue;
+use definitions::{ColumnSource, IndexDef, KeyDef, TableDef};
+use futures::TryStreamExt;
+use join::{Sides, only_if};
+use lowering::Evaluator;
+use planner::target::Narrowing;
+use planner::{PlanNode, Relation, Value};
+use proto::{ColumnId, Result};
+use repeats::Repeats;
+use resources::Spool;
+use service::RowStream;
+use std::sync::Arc;
+use tree::{Column, Expr, Volatility};
+
+/// So many different values of a column are looked for one by one; of more, their range.
+const VALUES_FEW: usize = 16;
+
+pub struct Conflict {
+    /// Each with the query that finds the rows it meets.
+    arbiters: Vec<(KeyDef, QueryPlan)>,
+    /// The exclusion constraints that are arbiters. Only DO NOTHING has any.
+    exclusions: Vec<IndexDef>,
+    /// The query that evaluates WHERE and finds the rows as they are. The arbiter's query then computes SET only for the rows
+    /// that have passed. Under row security its errors could show other rows' values; and a WHERE that is volatile or has a
+    /// sub-query is not to be repeated for each column.
+    screen: Option<QueryPlan>,
+    /// The table with the columns that its computed keys store.
+    keyed: Arc<TableDef>,
+    /// Of the incoming rows: the columns of `keyed`, and their numbers.
+    schema: SchemaRef,
+    updates: bool,
+    sets_key: bool,
+    /// What DO UPDATE is to triggers.
+    event: Event,
+}
+
+impl Conflict {
+    /// # Errors
+    /// Of planning its queries.
+    pub async fn prepare(
+        session: &mut Session,
+        bound: &BoundWrite,
+        conflict: &tree::Conflict,
+        target: &Target,
+    ) -> Result<Conflict> {
+        let (table, update) = (&target.table, conflict.update.as_ref());
+        let keyed = with_key_columns(table);
+        let schema = numbered(&RecordBatch::new_empty(keyed.schema()), 0)?.schema();
+        let incoming = spooled(Arc::clone(&schema), &session.spool());
+        let own = own(session, target, &keyed, incoming, Vec::new()).await;
+        let mut sides = Sides::new(bound, &keyed, update.map_or(&[], |update| &update.excluded));
+        let set = update.iter().flat_map(|update| &update.set).map(|(id, _)| *id).collect::<Vec<_>>();
+        let sets_key = table.keys.iter().any(|key| set.iter().any(|id| key.reads(*id)));
+        let event = Event { writing: Writing::Update, set };
+        let (mut values, mut screened) = (vec![sides.number.read()], None);
+        if let Some(update) = update {
+            values.extend(bound.write.target.address.iter().map(Column::read));
+            let old = bound.write.target.columns.iter().map(Column::read).collect::<Vec<_>>();
+            let mut condition = update.condition.clone();
+            let is_costly = |it: &Expr| !Evaluator::serves(it) || it.volatility() == Volatility::Volatile;
+            if table.security.is_enabled || condition.as_ref().is_some_and(is_costly) {
+                let condition = condition.take().unwrap_or_else(|| Expr::boolean(true));
+                screened = Some([&values[..], &[condition], &old].concat());
+            }
+            values.push(condition.clone().unwrap_or_else(|| Expr::boolean(true)));
+            for (column, old) in table.columns.iter().zip(&old) {
+                let value = update.set.iter().find(|(id, _)| *id == column.id);
+                values.push(value.map_or_else(|| old.clone(), |(_, value)| only_if(condition.as_ref(), value)));
+            }
+            values.extend(old.into_iter().filter(|_| needs_old(table, &event)));
+        }
+        let (mut arbiters, mut screen) = (Vec::new(), None);
+        for key in table.keys.iter().filter(|key| conflict.arbiters.contains(&key.oid)) {
+            if let Some(values) = screened.take() {
+                screen = Some(query::prepare_bindable(session, Arc::new(sides.join(key, values)?), &own).await?);
+            }
+            let query = Arc::new(sides.join(key, values.clone())?);
+            arbiters.push((key.clone(), query::prepare_bindable(session, query, &own).await?));
+        }
+        let exclusions = table.exclusions().filter(|index| conflict.arbiters.contains(&index.oid)).cloned().collect();
+        Ok(Conflict { arbiters, exclusions, screen, keyed, schema, updates: update.is_some(), sets_key, event })
+    }
+
+    pub fn queries(&self) -> impl Iterator<Item = &QueryPlan> {
+        self.arbiters.iter().map(|(_, query)| query).chain(&self.screen)
+    }
+
+    /// For other sessions too.
+    pub fn shared(self) -> Option<Conflict> {
+        let arbiters = self.arbiters.into_iter().map(|(key, query)| Some((key, query.shared()?)));
+        let screen = match self.screen {
+            Some(screen) => Some(screen.shared()?),
+            None => None,
+        };
+        Some(Conflict { arbiters: arbiters.collect::<Option<_>>()?, screen, ..self })
+    }
+
+    /// Whether this looked for rows of the key. A row that DO UPDATE gave another key may violate it all the same.
+    pub fn arbitrates(&self, key: &str) -> bool {
+        // A partition's copy of a key has a name of its own.
+        let has_no_other = self.keyed.is_partitioned()
+            && !self.keyed.partition.has_rules_below()
+            && self.arbiters.len() == self.keyed.keys.len();
+        !self.sets_key && (has_no_other || self.arbiter_names().any(|name| name == key))
+    }
+
+    fn arbiter_names(&self) -> impl Iterator<Item = &String> {
+        self.arbiters.iter().map(|(key, _)| &key.name).chain(self.exclusions.iter().map(|index| &index.name))
+    }
+
+    /// For EXPLAIN.
+    pub fn tell(&self, node: &mut PlanNode) {
+        node.tell_text("Conflict Resolution", if self.updates { "UPDATE" } else { "NOTHING" });
+        let names = self.arbiter_names().cloned().collect::<Vec<_>>();
+        if !names.is_empty() {
+            node.tell("Conflict Arbiter Indexes", Value::List(names));
+        }
+    }
+
+    /// Adds rows to the incoming ones. They have the table's columns, and have passed its rules.
+    pub async fn propose(
+        &self,
+        session: &mut Session,
+        table: &TableDef,
+        rows: RecordBatch,
+        incoming: &mut Spool,
+    ) -> Result<()> {
+        let keyed = session.server.cluster.with_computed_keys(table, ingest::check(table, rows)?).await?;
+        let columns = numbered(&keyed, incoming.rows_count() as i64)?.columns().to_vec();
+        incoming.push(&RecordBatch::try_new(Arc::clone(&self.schema), columns).map_err(internal)?)
+    }
+
+    /// The positions of the key's columns in the incoming rows.
+    fn places(&self, key: &KeyDef) -> Vec<usize> {
+        key.columns.iter().filter_map(|id| self.keyed.columns.iter().position(|column| column.id == *id)).collect()
+    }
+}
+
+/// One run of the statement.
+pub(super) struct Upsert<'a> {
+    pub conflict: &'a Conflict,
+    pub target: &'a Target,
+    /// Those of INSERT.
+    pub rules: Option<Arc<RowRules>>,
+    pub incoming: Spool,
+    pub params: &'a [ScalarValue],
+}
+
+impl Upsert<'_> {
+    /// Returns the number of rows that it has written.
+    pub async fn run(&self, session: &mut Session, returned: &mut Returned) -> Result<u64> {
+        match self.conflict.updates {
+            true => Box::pin(update::run(session, self, returned)).await,
+            false => Box::pin(self.insert_free(session, returned)).await,
+        }
+    }
+
+    /// DO NOTHING: inserts the rows that meet none in the table and none before them.
+    async fn insert_free(&self, session: &mut Session, returned: &mut Returned) -> Result<u64> {
+        let (mut met, mut keys) = (RowSet::default(), Vec::new());
+        for (key, query) in &self.conflict.arbiters {
+            let mut found = self.found(session, &self.incoming, key, query).await?;
+            while let Some(batch) = found.try_next().await? {
+                numbers(&batch)?.values().iter().for_each(|number| _ = met.insert(*number));
+            }
+            keys.push(Repeats::of(&self.incoming, &self.conflict.places(key)).await?);
+        }
+        let rows_max = Arbiter::rows_max(self.incoming.portion_bytes());
+        let (mut portions, mut first, mut count) = (self.incoming.portions(), 0_i64, 0_u64);
+        while let Some(portion) = portions.next().await? {
+            for start in (0..portion.num_rows()).step_by(rows_max) {
+                let rows = self.table_rows(&portion.slice(start, rows_max.min(portion.num_rows() - start)))?;
+                let mut exclusions = self.exclusion_arbiters(session, &rows).await?;
+                for key in &mut keys {
+                    key.advance(first..first + rows.num_rows() as i64).await?;
+                }
+                let mut wanted = Vec::new();
+                for row in 0..rows.num_rows() {
+                    let is_taken = met.contains(first + row as i64) || keys.iter().any(|key| key.is_taken(row));
+                    if !is_taken && !exclusions.iter().any(|arbiter| arbiter.rejects(row)) {
+                        keys.iter_mut().for_each(|key| key.claim(row));
+                        exclusions.iter_mut().for_each(|arbiter| arbiter.admit(row));
+                        wanted.push(row as u32);
+                    }
+                }
+                first += rows.num_rows() as i64;
+                let rows = taken(&rows, &wanted.into())?;
+                refer(self.rules.as_ref(), &rows)?;
+                returned.push_inserted(&rows, |_| false)?;
+                count += session.transaction().lock().await.write(&self.target.table, rows).await?;
+            }
+        }
+        session.transaction().lock().await.flush().await?;
+        Ok(count)
+    }
+
+    /// They see the portions that the statement has written before, also in a part of a WITH.
+    async fn exclusion_arbiters(&self, session: &mut Session, rows: &RecordBatch) -> Result<Vec<Arbiter>> {
+        let mut arbiters = Vec::new();
+        for index in &self.conflict.exclusions {
+            let reading = std::mem::replace(&mut session.functions.reading, Reading::Latest);
+            let arbiter = Box::pin(Arbiter::new(session, &self.target.table, index, rows)).await;
+            session.functions.reading = reading;
+            arbiters.push(arbiter?);
+        }
+        Ok(arbiters)
+    }
+
+    /// The table's own columns of incoming rows.
+    fn table_rows(&self, incoming: &RecordBatch) -> Result<RecordBatch> {
+        incoming.project(&(0..self.target.table.columns.len()).collect::<Vec<_>>()).map_err(internal)
+    }
+
+    /// What a query of the key finds for these of the incoming rows.
+    async fn found(&self, session: &mut Session, rows: &Spool, key: &KeyDef, query: &QueryPlan) -> Result<RowStream> {
+        if rows.is_empty() {
+            return Ok(rows.batches().into_stream());
+        }
+        let Conflict { keyed, schema, .. } = self.conflict;
+        let (places, mut portions, mut only) =
+            (self.conflict.places(key), rows.portions(), Vec::<Option<Narrowing>>::new());
+        while let Some(rows) = portions.next().await? {
+            for (at, place) in places.iter().enumerate() {
+                let next = Narrowing::to(&keyed.columns[*place].name, rows.column(*place), VALUES_FEW);
+                if at == only.len() {
+                    only.push(next);
+                } else {
+                    only[at] = only[at].take().zip(next).and_then(|(before, next)| before.union(next, VALUES_FEW));
+                }
+            }
+        }
+        let only = only.into_iter().flatten().collect();
+        let own = own(session, self.target, keyed, spooled(Arc::clone(schema), rows), only).await;
+        Ok(query::rows_with(session, query, self.params, &own).await?.1)
+    }
+}
+
+/// Whether the row as it was is wanted.
+fn needs_old(table: &TableDef, event: &Event) -> bool {
+    let is_of_key = |id: &ColumnId| table.keys.iter().any(|key| key.columns.contains(id));
+    // A trigger or a generated column may change a key that is not set.
+    let may_change_key = event.set.iter().any(is_of_key)
+        || !table.triggers.is_empty()
+        || table.columns.iter().any(|column| column.source != ColumnSource::Given);
+    (may_change_key && (!table.referenced_by.is_empty() || table.partition.of.is_some()))
+        || table.partition.has_rules_below()
+        || table.triggers.iter().any(|trigger| event.fires(trigger))
+}
+
+fn taken(rows: &RecordBatch, indices: &UInt32Array) -> Result<RecordBatch> {
+    take_record_batch(rows, indices).map_err(internal)
+}
+
+/// The table with the columns that its computed keys store.
+fn with_key_columns(table: &Arc<TableDef>) -> Arc<TableDef> {
+    let stored = table.computed_keys().flat_map(|(_, key)| key.columns()).collect::<Vec<_>>();
+    if stored.is_empty() {
+        return Arc::clone(table);
+    }
+    Arc::new(TableDef { columns: [table.columns.clone(), stored].concat(), ..TableDef::clone(table) })
+}
+
+async fn own(
+    session: &mut Session,
+    target: &Target,
+    keyed: &Arc<TableDef>,
+    incoming: LocalRelations,
+    only: Vec<Narrowing>,
+) -> LocalRelations {
+    let (name, mut relation) = target.relation(&*session.catalog().await, only);
+    if let Relation::Target { def, .. } = &mut relation {
+        *def = Arc::clone(keyed);
+    }
+    [vec![(name, relation)], incoming].concat()
+}
