@@ -15,6 +15,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tools::backup::{Backup, Restore};
 use tools::client::Import;
+use tools::status::Status;
 
 /// Of every interval and timeout.
 const TIMEOUT_MIN: Duration = Duration::from_millis(50);
@@ -63,6 +64,8 @@ pub enum Command {
     Node(Node),
     /// Runs statements: those of --command, of a script on stdin, or as you type them
     Sql(SqlClient),
+    /// Shows the state of a cluster; the exit code is 0 if it is healthy, 1 for a warning, 2 if critical, 3 if unknown
+    Status(Status),
     /// Brings tables of text, as people and spreadsheets save them, into a table; or a whole database of a TimescaleDB
     Import(Import),
     /// Writes the whole cluster, as of one moment, to a folder or to S3: what has changed since the last backup there

@@ -6,7 +6,7 @@
 //! `cluster` processes with SQL, `local_nodes` the data nodes in them, `server` one on each of several machines · `relay` clients
 //! on their way to the leader · `copy_dir` the files of COPY · `security` certificates and files that say who may come in ·
 //! `http` and `health` what monitoring asks · `sql` a small client · `demo` the tutorial before your eyes · `inspect` files at
-//! rest. The commands `import`, `backup` and `restore` are in the crate `tools`.
+//! rest. The commands `status`, `import`, `backup` and `restore` are in the crate `tools`.
 
 mod args;
 mod cluster;
@@ -56,10 +56,11 @@ fn main() -> ExitCode {
     if let Err(error) = start_log(&args) {
         return fail(&error);
     }
-    match run(args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => fail(&error),
-    }
+    let ended = match args.command {
+        Command::Status(status) => runtime().map(|runtime| runtime.block_on(tools::status::run(status))),
+        _ => run(args).map(|()| ExitCode::SUCCESS),
+    };
+    ended.unwrap_or_else(|error| fail(&error))
 }
 
 /// Colours are for people: a file or another program gets none.
@@ -97,6 +98,11 @@ fn fail(error: &anyhow::Error) -> ExitCode {
 /// Planners recurse as deep as a statement nests. Only what is touched of a stack costs memory.
 const STACK_BYTES: usize = 64 << 20;
 
+fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    Ok(builder.enable_all().thread_name("seriatim").thread_stack_size(STACK_BYTES).build()?)
+}
+
 fn run(args: Args) -> anyhow::Result<()> {
     match &args.command {
         Command::Verify(verify) => return inspect::verify(verify),
@@ -113,12 +119,7 @@ fn run(args: Args) -> anyhow::Result<()> {
         machine::allow_open_files();
         zones::install();
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_name("seriatim")
-        .thread_stack_size(STACK_BYTES)
-        .build()?;
-    runtime.block_on(async {
+    runtime()?.block_on(async {
         match args.command {
             Command::Demo(demo) => demo::run(demo).await,
             Command::Embedded(embedded) => cluster::embedded(embedded).await,
@@ -129,7 +130,7 @@ fn run(args: Args) -> anyhow::Result<()> {
             Command::Restore(restore) => backup::restore(restore).await,
             Command::Sql(client) => sql::run(client).await,
             Command::Import(import) => import::run(import).await,
-            Command::Verify(_) | Command::DumpSegment(_) | Command::Cert(_) => Ok(()),
+            Command::Status(_) | Command::Verify(_) | Command::DumpSegment(_) | Command::Cert(_) => Ok(()),
         }
     })
 }

@@ -1,5 +1,6 @@
 //! The commands that move data in and out: [`import`] loads files and other databases, and [`backup`] writes a cluster to a
 //! folder or to S3 and restores it. [`client`] is how they log in, and `client_tls` how they encrypt.
+//! [`status`] says how a cluster is.
 //!
 //! It is not part of a server. The binary parses the command line and calls it.
 //!
@@ -10,5 +11,6 @@ pub mod backup;
 pub mod client;
 mod client_tls;
 pub mod import;
+pub mod status;
 
 pub use client_tls::SslMode;

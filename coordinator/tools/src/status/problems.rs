@@ -1,0 +1,178 @@
+//! What in a status needs an operator, and what to do about it. The alert rules in `docs/examples` have the same limits.
+
+use super::text::{age, bytes};
+use cluster::txn::status::ClusterStatus;
+use serde::Serialize;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+const DISK_WARNING_PERCENT: u64 = 10;
+const DISK_CRITICAL_PERCENT: u64 = 2;
+const CLOCK_OFFSET_SECONDS_MAX: f64 = 2.0;
+const BEHIND_SECONDS_MAX: f64 = 600.0;
+const TRANSACTION_SECONDS_MAX: f64 = 3600.0;
+
+/// From the worst to the best.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Health {
+    /// Statements fail, are about to fail, or may give wrong answers.
+    Critical,
+    /// No server has answered.
+    Unknown,
+    Warning,
+    Healthy,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct Problem {
+    pub severity: Health,
+    pub message: String,
+    pub remedy: String,
+}
+
+#[derive(Default)]
+struct Problems(Vec<Problem>);
+
+pub(super) fn of(status: &ClusterStatus, backup_age_max: Option<Duration>) -> Vec<Problem> {
+    let mut problems = Problems::default();
+    problems.check_members(status);
+    problems.check_nodes(status);
+    problems.check_replicas(status);
+    problems.check_work(status, backup_age_max);
+    problems.0
+}
+
+impl Problems {
+    fn check_members(&mut self, status: &ClusterStatus) {
+        for member in &status.members {
+            let number = member.member;
+            if !member.up {
+                let reason = member.error.as_deref().unwrap_or("it has not answered yet");
+                self.warn(format!("member {number} is down: {reason}"), "Start it, or check its log and the network.");
+            }
+            if let Some(offset) = member.clock_offset_seconds.filter(|offset| offset.abs() > CLOCK_OFFSET_SECONDS_MAX) {
+                let message = format!("the clock of member {number} is {} off the leader's", age(offset.abs()));
+                self.warn(message, "Run NTP on all machines.");
+            }
+        }
+        let of_nodes = status.nodes.iter().filter_map(|node| node.version.as_deref());
+        let versions = status.members.iter().filter_map(|member| member.version.as_deref()).chain(of_nodes);
+        if versions.collect::<BTreeSet<_>>().len() > 1 {
+            self.warn("the processes have different versions".to_owned(), "Run the same version everywhere.");
+        }
+    }
+
+    fn check_nodes(&mut self, status: &ClusterStatus) {
+        if !status.nodes.iter().any(|node| node.up) {
+            self.add(Health::Critical, "no data node is up".to_owned(), "Start one, or add one with add_data_node().");
+        }
+        for node in &status.nodes {
+            let name = &node.name;
+            if let Some(reason) = &node.error {
+                self.warn(format!("data node {name} is down: {reason}"), "Start it, or check its log and its disk.");
+            }
+            let Some((free, size)) = node.disk_free_bytes.zip(node.disk_bytes) else { continue };
+            if free < size / 100 * DISK_WARNING_PERCENT {
+                let severity =
+                    if free < size / 100 * DISK_CRITICAL_PERCENT { Health::Critical } else { Health::Warning };
+                let message = format!("the disk of data node {name} has only {} free", bytes(free));
+                self.add(severity, message, "Drop old chunks, enlarge the disk, or add a data node.");
+            }
+        }
+    }
+
+    fn check_replicas(&mut self, status: &ClusterStatus) {
+        let replicas = &status.replicas;
+        let view = "See seriatim_information.replicas. Replicas catch up by themselves once their nodes are up.";
+        let lost = "Bring their data nodes back. If those are lost, use restore_stale_chunk() or a backup.";
+        let compare = "Run verify_replicas() on the tables that seriatim_information.replicas shows as diverged.";
+        for (count, severity, what, remedy) in [
+            (replicas.chunks_unavailable, Health::Critical, "cannot be read", lost),
+            (replicas.chunks_diverged, Health::Critical, "have replicas that differ", compare),
+            (replicas.chunks_under_replicated, Health::Warning, "have too few replicas", view),
+        ] {
+            if count > 0 {
+                self.add(severity, format!("{count} of {} chunks {what}", replicas.chunks), remedy);
+            }
+        }
+        if replicas.behind_seconds > BEHIND_SECONDS_MAX {
+            self.warn(format!("a replica has been behind for {}", age(replicas.behind_seconds)), view);
+        }
+    }
+
+    fn check_work(&mut self, status: &ClusterStatus, backup_age_max: Option<Duration>) {
+        if let Some(oldest) = &status.oldest_transaction
+            && oldest.age_seconds > TRANSACTION_SECONDS_MAX
+        {
+            let remedy = match oldest.pid {
+                Some(pid) => format!("If it is forgotten, end it with SELECT pg_terminate_backend({pid})."),
+                None => "See seriatim_information.transactions.".to_owned(),
+            };
+            self.warn(format!("a transaction has been open for {}", age(oldest.age_seconds)), &remedy);
+        }
+        for job in &status.failing_jobs {
+            let place = job.database.as_ref().map(|name| format!(" in database {name}")).unwrap_or_default();
+            let remedy = format!("See timescaledb_information.job_errors{place}.");
+            self.warn(format!("the last run of job {} failed", job.id), &remedy);
+        }
+        let remedy = "Run `seriatim backup`, and check what should have run it.";
+        match (backup_age_max, status.backup_age_seconds) {
+            (Some(_), None) => self.warn("there is no backup".to_owned(), remedy),
+            (Some(max), Some(seconds)) if seconds > max.as_secs_f64() => {
+                self.warn(format!("the last backup is {} old", age(seconds)), remedy);
+            }
+            _ => {}
+        }
+    }
+
+    fn warn(&mut self, message: String, remedy: &str) {
+        self.add(Health::Warning, message, remedy);
+    }
+
+    fn add(&mut self, severity: Health, message: String, remedy: &str) {
+        self.0.push(Problem { severity, message, remedy: remedy.to_owned() });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cluster::txn::status::{MemberReport, NodeReport, OldestTransaction};
+
+    fn severities(change: impl FnOnce(&mut ClusterStatus)) -> Vec<Health> {
+        let version = Some("1".to_owned());
+        let mut status = ClusterStatus {
+            members: vec![MemberReport { up: true, version, ..MemberReport::default() }],
+            nodes: vec![NodeReport { up: true, disk_bytes: Some(1000), ..NodeReport::default() }],
+            backup_age_seconds: Some(59.0),
+            ..ClusterStatus::default()
+        };
+        change(&mut status);
+        of(&status, Some(Duration::from_secs(60))).iter().map(|problem| problem.severity).collect()
+    }
+
+    #[test]
+    fn each_fault_is_one_problem() {
+        assert!(severities(|status| status.nodes[0].disk_free_bytes = Some(100)).is_empty());
+        let old = Some(OldestTransaction { pid: Some(7), age_seconds: 3601.0 });
+        for found in [
+            severities(|status| status.nodes[0].disk_free_bytes = Some(99)),
+            severities(|status| status.nodes[0].version = Some("2".to_owned())),
+            severities(|status| status.members[0].clock_offset_seconds = Some(-3.0)),
+            severities(|status| status.replicas.behind_seconds = 601.0),
+            severities(|status| status.oldest_transaction = old),
+            severities(|status| status.backup_age_seconds = Some(61.0)),
+            severities(|status| status.backup_age_seconds = None),
+        ] {
+            assert_eq!(found, [Health::Warning]);
+        }
+        for found in [
+            severities(|status| status.nodes[0].disk_free_bytes = Some(19)),
+            severities(|status| status.replicas.chunks_unavailable = 1),
+            severities(|status| status.replicas.chunks_diverged = 1),
+        ] {
+            assert_eq!(found, [Health::Critical]);
+        }
+    }
+}

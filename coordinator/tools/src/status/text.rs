@@ -1,0 +1,112 @@
+//! A status as people read it: the verdict, the problems, and then the figures.
+
+use super::Report;
+use super::problems::Health;
+use cluster::txn::status::ClusterStatus;
+use std::time::Duration;
+
+pub(super) fn of(report: &Report) -> String {
+    let mut lines = vec![format!("Status: {}", word(report.health))];
+    for problem in &report.problems {
+        lines.push(format!("  {}: {}", word(problem.severity), problem.message));
+        lines.extend((!problem.remedy.is_empty()).then(|| format!("    {}", problem.remedy)));
+    }
+    for part in report.status.iter().flat_map(|status| [members(status), nodes(status), summary(status)]) {
+        lines.push(String::new());
+        lines.extend(part);
+    }
+    // Users choose some of these names, and a terminal must not take one for a command.
+    lines.iter().map(|line| line.replace(char::is_control, " ")).collect::<Vec<_>>().join("\n")
+}
+
+fn word(health: Health) -> &'static str {
+    match health {
+        Health::Critical => "critical",
+        Health::Unknown => "unknown",
+        Health::Warning => "warning",
+        Health::Healthy => "healthy",
+    }
+}
+
+fn members(status: &ClusterStatus) -> Vec<String> {
+    let mut rows = vec![["MEMBER", "ADDRESS", "STATE", "VERSION", "CLOCK"].map(str::to_owned)];
+    for member in &status.members {
+        let state = match member.up {
+            true if member.member == status.leader => "leader",
+            true => "follower",
+            false => "down",
+        };
+        rows.push([
+            member.member.to_string(),
+            or_dash(member.address.clone()),
+            state.to_owned(),
+            or_dash(member.version.clone()),
+            or_dash(member.clock_offset_seconds.map(|offset| format!("{offset:+.3}s"))),
+        ]);
+    }
+    aligned(&rows)
+}
+
+fn nodes(status: &ClusterStatus) -> Vec<String> {
+    let share = |part: Option<u64>, whole: Option<u64>| Some(format!("{} of {}", bytes(part?), bytes(whole?)));
+    let mut rows = vec![["NODE", "ADDRESS", "STATE", "VERSION", "DISK FREE", "LOG", "WRITE MEMORY"].map(str::to_owned)];
+    for node in &status.nodes {
+        rows.push([
+            node.name.clone(),
+            node.address.clone(),
+            if node.up { "up" } else { "down" }.to_owned(),
+            or_dash(node.version.clone()),
+            or_dash(share(node.disk_free_bytes, node.disk_bytes)),
+            or_dash(node.log_bytes.map(bytes)),
+            or_dash(share(node.write_memory_bytes, node.write_memory_limit_bytes)),
+        ]);
+    }
+    aligned(&rows)
+}
+
+fn summary(status: &ClusterStatus) -> Vec<String> {
+    let replicas = &status.replicas;
+    let behind = format!("{}, for up to {}", replicas.behind, age(replicas.behind_seconds));
+    let oldest = status.oldest_transaction.as_ref().map(|oldest| match oldest.pid {
+        Some(pid) => format!("{} (pid {pid})", age(oldest.age_seconds)),
+        None => age(oldest.age_seconds),
+    });
+    let jobs = status.failing_jobs.iter().map(|job| job.id.to_string()).collect::<Vec<_>>();
+    let rows = [
+        (
+            "Chunks:",
+            Some(format!("{}, of which {} under-replicated", replicas.chunks, replicas.chunks_under_replicated)),
+        ),
+        ("Replicas behind:", (replicas.behind > 0).then_some(behind)),
+        ("Oldest transaction:", oldest),
+        ("Failing jobs:", (!jobs.is_empty()).then(|| jobs.join(", "))),
+        ("Last backup:", status.backup_age_seconds.map(|seconds| format!("{} ago", age(seconds)))),
+    ];
+    aligned(&rows.map(|(label, value)| [label.to_owned(), value.unwrap_or_else(|| "none".to_owned())]))
+}
+
+fn aligned<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> Vec<String> {
+    let widths: [usize; COLUMNS] =
+        std::array::from_fn(|column| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0));
+    let line = |row: &[String; COLUMNS]| {
+        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}"));
+        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
+    };
+    rows.iter().map(line).collect()
+}
+
+fn or_dash(text: Option<String>) -> String {
+    text.unwrap_or_else(|| "-".to_owned())
+}
+
+pub(super) fn age(seconds: f64) -> String {
+    humantime::format_duration(Duration::from_secs(seconds as u64)).to_string()
+}
+
+pub(super) fn bytes(count: u64) -> String {
+    let mut units = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")].into_iter();
+    match units.find(|(bits, _): &(u32, &str)| count >> *bits > 0) {
+        Some((bits, unit)) => format!("{:.1} {unit}", count as f64 / (1_u64 << bits) as f64),
+        None => format!("{count} B"),
+    }
+}
