@@ -9,6 +9,8 @@ remote_write:
     basic_auth: { username: agent, password: agent-secret }
     tls_config: { ca_file: /etc/seriatim/ca.crt }
 
+rule_files: [alerts.yml]
+
 scrape_configs:
   - job_name: seriatim
     scrape_interval: 5s

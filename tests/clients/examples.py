@@ -114,6 +114,7 @@ def grafana() -> None:
 
 def prometheus(processes: contextlib.ExitStack, n: int, without: list[str]) -> None:
     settings = {key: part for key, part in yaml.safe_load(example("prometheus.yml")).items() if key not in without}
+    Path("alerts.yml").write_text(example("alerts.yml"))
     Path(f"p{n}.yml").write_text(yaml.dump(settings))
     start(
         processes, "prometheus", f"--config.file=p{n}.yml --storage.tsdb.path=p{n} --web.listen-address={PROMETHEUS[n]}"

@@ -50,6 +50,17 @@ fn the_examples_work_with_agents_prometheus_and_a_browser() {
     }
 }
 
+#[test]
+fn the_alert_rules_pass_promtool() {
+    if !crate::psql::clients_wanted() {
+        return;
+    }
+    for arguments in [["check", "rules", "docs/examples/alerts.yml"], ["test", "rules", "tests/clients/alerts.yml"]] {
+        let output = Command::new("promtool").current_dir(env!("CARGO_MANIFEST_DIR")).args(arguments).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+}
+
 async fn on_an_empty_database(script: &str, packages: &str) {
     if std::env::var("SERIATIM_CLIENTS").as_deref() != Ok("1") {
         println!("skipped: needs Python with {packages} (SERIATIM_CLIENTS=1)");
