@@ -62,6 +62,7 @@ mod locks;
 mod long_statements;
 mod memory;
 mod mixed_load;
+mod monitoring;
 mod overload;
 mod paused;
 mod pgbench;

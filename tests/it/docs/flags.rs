@@ -5,7 +5,7 @@ use crate::cluster::binary;
 
 const SERVERS: [&str; 4] = ["embedded", "server", "coordinator", "node"];
 /// The commands that log in to a server.
-const CLIENTS: [&str; 4] = ["sql", "import", "backup", "restore"];
+const CLIENTS: [&str; 5] = ["sql", "status", "import", "backup", "restore"];
 /// An entry of the help begins within so many columns; the lines that continue it are indented further.
 const ENTRY_INDENT_MAX: usize = 6;
 
