@@ -149,6 +149,14 @@ pub struct Sql {
     #[arg(long, env = "SERIATIM_COPY_DIR", value_name = "DIR")]
     pub copy_dir: Option<PathBuf>,
 
+    /// Where backup policies write: a folder, or s3://BUCKET/PREFIX with the usual AWS_* variables [default: none]
+    #[arg(long, env = "SERIATIM_BACKUP_TO", value_name = "WHERE")]
+    pub backup_to: Option<String>,
+
+    /// The file with the key that encrypts those backups [default: none]
+    #[arg(long, env = "SERIATIM_BACKUP_KEY_FILE", value_name = "FILE")]
+    pub backup_key_file: Option<PathBuf>,
+
     /// How far back BEGIN AS OF SYSTEM TIME and `backup --as-of` can read, up to 12h. Removed rows and dropped chunks stay for
     /// so long
     #[arg(long, default_value = "0s", env = "SERIATIM_HISTORY", value_name = "TIME", value_parser = history)]

@@ -82,6 +82,9 @@ impl ClusterOptions {
             }
             None => std::env::var(SUPERUSER_PASSWORD).ok(),
         };
+        let key_file = args.backup_key_file.as_deref();
+        let backups =
+            args.backup_to.as_deref().map(|root| tools::backup::Scheduled::open(root, key_file)).transpose()?;
         Ok(ClusterOptions {
             trust: args.trust,
             insecure: args.insecure,
@@ -95,6 +98,7 @@ impl ClusterOptions {
             core: txn::ClusterOptions {
                 replicas: args.replication.options(),
                 history: args.history,
+                backups,
                 ..args.timeouts.options()
             },
             ..ClusterOptions::new(args.data_dir, args.sql_addr)

@@ -129,6 +129,7 @@ impl CatalogState {
             C::BeginRestore(backup) => self.begin_restore(backup),
             C::ContinueRestore(restorer) => self.check_restorer(*restorer),
             C::EndRestore => self.check_restoring().map(|()| self.restoring = false),
+            C::AddRestored(restored) => self.add_restored(restored),
             C::PutAggregate { aggregate, partials, chunks } => self.put_aggregate(aggregate, partials, chunks),
             C::SetCoverage { view, coverage } => self.set_coverage(*view, coverage),
             C::SetIntegerNow { table, function } => {
@@ -205,6 +206,10 @@ impl CatalogState {
     fn drop_database(&mut self, name: &str) -> Result<()> {
         if self.database(name)?.is_template {
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot drop a template database"));
+        }
+        if let Some(job) = self.jobs().find(|job| job.backup().is_some_and(|policy| policy.database == name)) {
+            let detail = format!("Job {} of this database backs up the whole cluster.", job.id);
+            return Err(errors::still_needed(&format!("database {name}"), detail).hint("Remove it with delete_job()."));
         }
         let of_tables = self.tables.values().filter(|table| table.database == name);
         let tables = of_tables.map(|table| table.id).collect::<Vec<_>>();
@@ -359,7 +364,7 @@ impl CatalogState {
         let types = self.enums.values().filter(|own| own.owner == name);
         let domains = self.domains.values().filter(|own| own.owner == name).map(|own| &own.name);
         detail.extend(types.map(|own| &own.ty.name).chain(domains).map(|own| format!("owner of type {own}")));
-        let jobs = self.jobs.values().filter(|job| matches!(&job.action, Action::Call(call) if call.owner == name));
+        let jobs = self.jobs.values().filter(|job| job.own_place().is_some_and(|(_, owner)| owner == name));
         detail.extend(jobs.map(|job| format!("owner of job {}", job.id)));
         let functions = self.functions.values().filter(|own| own.owner == name);
         detail.extend(functions.map(|own| format!("owner of function {}", own.signature())));

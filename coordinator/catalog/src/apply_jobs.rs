@@ -3,7 +3,7 @@
 use super::errors;
 use super::jobs::{Job, JobRuns};
 use super::state::CatalogState;
-use proto::{Result, TableId};
+use proto::{Result, SqlState, TableId};
 use std::sync::Arc;
 
 /// Of each job, so many of the runs that succeeded are kept, and so many of those that failed.
@@ -15,6 +15,13 @@ impl CatalogState {
             self.existing_table(table)?;
         }
         assert!(!self.jobs.contains_key(&job.id), "job number {} was given twice", job.id);
+        if let Some(policy) = job.backup() {
+            self.database(&policy.database)?;
+            self.role(&policy.owner)?;
+            if self.jobs().filter_map(|other| other.backup()).any(|other| other.name == policy.name) {
+                return Err(errors::exists(SqlState::DUPLICATE_OBJECT, "backup policy", &policy.name));
+            }
+        }
         let of_table = self.jobs.values().filter(|other| job.table.is_some() && other.table == job.table);
         if of_table.into_iter().any(|other| other.action.conflicts_with(&job.action)) {
             return Err(errors::changed_meanwhile("the set of policies"));

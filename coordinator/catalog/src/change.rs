@@ -341,6 +341,8 @@ pub enum CatalogChange {
     /// Changes nothing, but is refused unless this session's restore is under way. It is part of each later commit of a restore.
     ContinueRestore(Restorer),
     EndRestore,
+    /// Relations out of a backup, beside those that are there.
+    AddRestored(Box<super::Restored>),
     /// Makes a view a continuous aggregate, with version 0 of its coverage; or defines one anew, with the next version.
     PutAggregate {
         aggregate: Box<ContinuousDef>,

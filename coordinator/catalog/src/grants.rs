@@ -104,16 +104,22 @@ impl Grants {
             true => revoked.is_grantable.then(|| Grant { is_grantable: false, ..grant.clone() }),
             false => Some(grant.clone()),
         });
-        let (mut unproven, mut proven) = (left.collect::<Vec<_>>(), Grants::default());
-        while let Some(at) = unproven.iter().position(|grant| proven.entitle(grant)) {
-            proven.0.insert(unproven.swap_remove(at));
-        }
+        let (proven, unproven) = Grants::proven(left.collect());
         if !unproven.is_empty() && !cascade {
             let error = Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, "dependent privileges exist");
             return Err(error.hint("Use CASCADE to revoke them too."));
         }
         *self = proven;
         Ok(())
+    }
+
+    /// The grants whose chain of grantors leads to the owner, and the others.
+    pub(super) fn proven(mut unproven: Vec<Grant>) -> (Grants, Vec<Grant>) {
+        let mut proven = Grants::default();
+        while let Some(at) = unproven.iter().position(|grant| proven.entitle(grant)) {
+            proven.0.insert(unproven.swap_remove(at));
+        }
+        (proven, unproven)
     }
 
     fn entitle(&self, grant: &Grant) -> bool {

@@ -36,10 +36,29 @@ pub struct Job {
 }
 
 impl Job {
+    /// The database and the owner of a job that is about no table.
+    pub fn own_place(&self) -> Option<(&String, &String)> {
+        match &self.action {
+            Action::Call(Call { database, owner, .. }) | Action::Backup(BackupPolicy { database, owner, .. }) => {
+                Some((database, owner))
+            }
+            _ => None,
+        }
+    }
+
+    pub fn backup(&self) -> Option<&BackupPolicy> {
+        if let Action::Backup(policy) = &self.action { Some(policy) } else { None }
+    }
+
     /// As TimescaleDB writes it, in the order of jsonb: shorter keys first.
     pub fn config(&self, hypertable: u32) -> Option<String> {
         let (key, age) = match &self.action {
             Action::Call(call) => return call.config.clone(),
+            Action::Backup(BackupPolicy { keep, name, encrypted, skip_unavailable: skips, .. }) => {
+                return Some(format!(
+                    r#"{{"keep": {keep}, "name": "{name}", "encrypted": {encrypted}, "skip_unavailable": {skips}}}"#
+                ));
+            }
             Action::Refresh { start, end, options } => {
                 let [start, end] = [start, end].map(|age| age.map_or_else(|| "null".to_owned(), |age| age.json()));
                 let mut all =
@@ -71,6 +90,7 @@ impl Job {
             Action::Retention(_) => format!("Retention Policy [{}]", self.id),
             Action::Compression(_) => format!("Compression Policy [{}]", self.id),
             Action::Refresh { .. } => format!("Refresh Continuous Aggregate Policy [{}]", self.id),
+            Action::Backup(_) => format!("Backup Policy [{}]", self.id),
             Action::Call(_) => format!("User-Defined Action [{}]", self.id),
         }
     }
@@ -82,6 +102,7 @@ impl Job {
             Action::Compression(_) => (FUNCTIONS, "policy_compression"),
             Action::Refresh { .. } => (FUNCTIONS, "policy_refresh_continuous_aggregate"),
             Action::Call(call) => (&call.schema, &call.name),
+            Action::Backup(_) => ("seriatim", "policy_backup"),
         }
     }
 
@@ -90,9 +111,24 @@ impl Job {
         let (schema, name) = self.procedure();
         match &self.action {
             Action::Call(call) => call.check.as_ref().map(|(schema, name)| (schema.as_str(), name.clone())),
+            Action::Backup(_) => None,
             _ => Some((schema, format!("{name}_check"))),
         }
     }
+}
+
+/// Backs up the whole cluster. The servers know the destination and the key.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct BackupPolicy {
+    /// The one that lists the job.
+    pub database: String,
+    pub owner: String,
+    /// Of its folder in the destination. It has only letters, digits, `_` and `-`.
+    pub name: String,
+    /// How many backups are kept at least.
+    pub keep: u32,
+    pub encrypted: bool,
+    pub skip_unavailable: bool,
 }
 
 /// A procedure or function of a user's, looked for by its name each time.
@@ -153,6 +189,7 @@ pub enum Action {
     /// Seals the chunks that are older and marks them as compressed.
     Compression(Age),
     Call(Call),
+    Backup(BackupPolicy),
     /// Refreshes the aggregate whose partials the job's table holds, between these ages. `None`: without a bound.
     Refresh {
         start: Option<Age>,
@@ -168,7 +205,7 @@ impl Action {
     pub fn age(&self) -> Option<Age> {
         match self {
             Action::Retention(age) | Action::Compression(age) => Some(*age),
-            Action::Call(_) | Action::Refresh { .. } => None,
+            Action::Call(_) | Action::Backup(_) | Action::Refresh { .. } => None,
         }
     }
 

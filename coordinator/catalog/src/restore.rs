@@ -3,8 +3,8 @@
 
 use super::chunks::ChunkIndex;
 use super::state::CatalogState;
-use definitions::Replica;
-use proto::{Error, ReplicaId, Result, SqlState};
+use definitions::{Hypertable, Replica};
+use proto::{Error, NodeName, ReplicaId, Result, SqlState};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -88,23 +88,22 @@ impl CatalogState {
         restorer: Restorer,
         replica_id: impl Fn() -> ReplicaId,
     ) -> Result<CatalogState> {
-        let nodes = self.nodes().filter(|node| !node.draining).map(|node| node.name.clone()).collect::<Vec<_>>();
-        if nodes.is_empty() {
-            let error = Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes");
-            return Err(error.hint("Add data nodes before the restore."));
-        }
+        let nodes = self.nodes_for_restore()?;
         (backup.restorer, backup.backups, backup.last_backup_us) = (Some(restorer), Arc::default(), None);
-        let fitting = |factor: u16| factor.max(self.default_replication_factor()).min(nodes.len() as u16);
-        backup.replication_factor = Some(fitting(backup.default_replication_factor()));
+        backup.replication_factor = Some(self.fitting_factor(backup.default_replication_factor(), &nodes));
+        // A copy for a trial must not write the newest backup of its original's destination.
+        for job in Arc::make_mut(&mut backup.jobs).values_mut().filter(|job| job.backup().is_some()) {
+            Arc::make_mut(job).scheduled = false;
+            Arc::make_mut(&mut backup.job_runs).remove(&job.id);
+            Arc::make_mut(&mut backup.job_logs).remove(&job.id);
+        }
         // Who might use every node there may use every node here.
         let usage = backup.nodes().map(|node| node.usage.clone()).reduce(|all, more| &all & &more).unwrap_or_default();
         backup.nodes = Arc::clone(&self.nodes);
         Arc::make_mut(&mut backup.nodes).values_mut().for_each(|node| Arc::make_mut(node).usage.extend(usage.clone()));
         for id in backup.tables.keys().copied().collect::<Vec<_>>() {
             if let Some(hypertable) = &mut backup.edit_table(id)?.hypertable {
-                hypertable.data_nodes = if hypertable.distributed { nodes.clone() } else { nodes[..1].to_vec() };
-                hypertable.replication_factor =
-                    if hypertable.distributed { fitting(hypertable.replication_factor) } else { 1 };
+                self.fit_hypertable(hypertable, &nodes);
             }
             let (placement, chunks) = (backup.placement(&backup.tables[&id]), backup.chunks(id));
             // As new chunks are placed: by their hash slice, else round the nodes.
@@ -127,6 +126,27 @@ impl CatalogState {
         Ok(backup)
     }
 
+    /// # Errors
+    /// TS170 when there is none.
+    pub(super) fn nodes_for_restore(&self) -> Result<Vec<NodeName>> {
+        let nodes = self.nodes().filter(|node| !node.draining).map(|node| node.name.clone()).collect::<Vec<_>>();
+        if nodes.is_empty() {
+            let error = Error::new(SqlState::INSUFFICIENT_DATA_NODES, "insufficient number of data nodes");
+            return Err(error.hint("Add data nodes before the restore."));
+        }
+        Ok(nodes)
+    }
+
+    pub(super) fn fit_hypertable(&self, hypertable: &mut Hypertable, nodes: &[NodeName]) {
+        let nodes = if hypertable.distributed { nodes } else { &nodes[..1] };
+        hypertable.data_nodes = nodes.to_vec();
+        hypertable.replication_factor = self.fitting_factor(hypertable.replication_factor, nodes);
+    }
+
+    fn fitting_factor(&self, factor: u16, nodes: &[NodeName]) -> u16 {
+        factor.max(self.default_replication_factor()).min(nodes.len() as u16)
+    }
+
     /// A restore that was cut short gives way to the next.
     pub(super) fn begin_restore(&mut self, backup: &CatalogState) -> Result<()> {
         let new = CatalogState::new(self.cluster);
@@ -135,8 +155,10 @@ impl CatalogState {
             && self.roles.keys().eq(new.roles.keys())
             && self.databases.keys().eq(new.databases.keys());
         if !is_new && !self.restoring {
-            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "this cluster is in use")
-                .hint("A backup is restored into a new cluster, without tables, databases and roles of its own."));
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "this cluster is in use").hint(
+                "A backup is restored into a new cluster, without tables, databases and roles of its own. \
+                     --table and --only-database restore into a running one.",
+            ));
         }
         if !backup.nodes().map(|node| node.incarnation).eq(self.nodes().map(|node| node.incarnation)) {
             return Err(super::errors::changed_meanwhile("the list of data nodes"));

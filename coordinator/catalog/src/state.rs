@@ -366,10 +366,7 @@ impl CatalogState {
 
     /// In which database it runs, and as whom.
     pub fn job_owner<'a>(&'a self, job: &'a Job) -> Option<(&'a String, &'a String)> {
-        match &job.action {
-            super::Action::Call(call) => Some((&call.database, &call.owner)),
-            _ => self.table_by_id(job.table?).map(|table| (&table.database, &table.owner)),
-        }
+        job.own_place().or_else(|| self.table_by_id(job.table?).map(|table| (&table.database, &table.owner)))
     }
 
     /// By the job's number.

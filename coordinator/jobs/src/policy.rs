@@ -25,7 +25,7 @@ pub fn due_chunks(catalog: &CatalogState, job: &Job, now: i64) -> Result<Due> {
     let wanted = |chunk: &ChunkDef| match job.action {
         Action::Retention(_) => is_old(chunk),
         Action::Compression(_) => is_old(chunk) && !chunk.compressed,
-        Action::Call(_) | Action::Refresh { .. } => false,
+        Action::Call(_) | Action::Backup(_) | Action::Refresh { .. } => false,
     };
     if matches!(job.action, Action::Compression(_)) && hypertable.compression.is_none() {
         let message = format!("compression not enabled on hypertable \"{}\"", table.name);

@@ -23,7 +23,9 @@ fn kind(command: &Command) -> Kind {
         Command::Grant(_)
         | Command::Members(_)
         | Command::DefaultPrivileges(_)
-        | Command::Backup(BackupCommand::AsOf { .. } | BackupCommand::Catalog | BackupCommand::BeginRestore)
+        | Command::Backup(
+            BackupCommand::AsOf { .. } | BackupCommand::Catalog | BackupCommand::BeginRestore | BackupCommand::Part,
+        )
         | Command::DatabaseOwner { .. }
         | Command::DatabaseSetting { .. }
         | Command::AlterRelation { change: RelationChange::SetOwner(_), .. }

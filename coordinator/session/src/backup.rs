@@ -4,17 +4,16 @@
 use super::block::Isolation;
 use super::dispatch::done;
 use super::server::Shared;
-use super::upgrade::bind_former_definitions;
+use super::upgrade::{bind_backup, bind_former_definitions};
 use super::{Session, SharedTransaction, control, temporary};
 use bytes::{Bytes, BytesMut};
-use catalog::{CatalogChange, Restorer, errors};
-use cluster::txn::CatalogBackup;
+use catalog::{CatalogChange, Restorer};
+use cluster::txn::{CatalogBackup, PartialRestore};
 use datafusion::scalar::ScalarValue;
-use definitions::TableDef;
 use functions::scalar_value::parse_scalar;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use proto::{BATCH_BYTES_MAX, Error, FrameStream, Result, SqlState};
+use proto::{BATCH_BYTES_MAX, Error, FrameStream, Result, SqlState, TableId};
 use service::{CopyBlock, CopyFormat, CopySink, Outcome};
 use std::sync::Arc;
 use syntax::parse::BackupCommand;
@@ -37,10 +36,9 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
     }
     match command {
         BackupCommand::AsOf { begins, time } => go_back(session, *begins, time).await,
-        BackupCommand::Catalog => {
-            let catalog = transaction.lock().await.catalog_backup()?.encode();
-            Ok(copy_out(stream::iter([Ok(catalog.into())]).boxed()))
-        }
+        BackupCommand::Catalog => Ok(message(transaction.lock().await.catalog_backup()?.encode())),
+        BackupCommand::Unchanged(after) => transaction.lock().await.unchanged_chunks(*after).await.map(message),
+        BackupCommand::Complete => cluster.complete_backup().await.and_then(|()| done("BACKUP")),
         BackupCommand::Chunk { chunk, table, after } => {
             transaction.lock().await.chunk_backup(*table, *chunk, *after).await.map(copy_out)
         }
@@ -49,11 +47,19 @@ pub(super) async fn run(session: &mut Session, command: &BackupCommand) -> Resul
             done("BACKUP")
         }
         BackupCommand::BeginRestore => sink(Target::Catalog(Arc::clone(&session.server), restorer)),
+        BackupCommand::Part => {
+            session.check_writable("RESTORE")?;
+            sink(Target::Part(Arc::clone(&session.server), transaction, session.database.clone()))
+        }
+        BackupCommand::Notes => {
+            let notes = transaction.lock().await.restored().map(|restored| restored.notes.join("\n"));
+            Ok(message(notes.unwrap_or_default().into_bytes()))
+        }
         BackupCommand::Rows(table) => {
-            session.change(CatalogChange::ContinueRestore(restorer)).await?;
-            let catalog = session.catalog().await;
-            let table = catalog.table_by_id(*table).ok_or_else(|| errors::changed_meanwhile("the table"))?;
-            sink(Target::Rows(transaction, Arc::clone(table)))
+            if transaction.lock().await.restored().is_none() {
+                session.change(CatalogChange::ContinueRestore(restorer)).await?;
+            }
+            sink(Target::Rows(transaction, *table))
         }
         BackupCommand::EndRestore => {
             cluster.catalog().check_restorer(restorer)?;
@@ -98,6 +104,10 @@ fn instant(text: &str, now_us: i64, times: &TimeContext) -> Result<Option<i64>> 
     }
 }
 
+fn message(bytes: Vec<u8>) -> Outcome {
+    copy_out(stream::iter([Ok(bytes.into())]).boxed())
+}
+
 /// A message for each frame.
 fn copy_out(frames: FrameStream) -> Outcome {
     let stream = frames.map_ok(|bytes| CopyBlock { message_ends: vec![bytes.len()], bytes, rows_count: 1 }).boxed();
@@ -113,7 +123,9 @@ enum Target {
     /// The bytes are a `CatalogBackup`.
     Catalog(Arc<Shared>, Restorer),
     /// They are an Arrow IPC body with all columns of the table, as they are stored. No trigger fires.
-    Rows(SharedTransaction, Arc<TableDef>),
+    Rows(SharedTransaction, TableId),
+    /// They are a `PartialRestore`. The name is that of the session's database.
+    Part(Arc<Shared>, SharedTransaction, String),
 }
 
 impl CopySink for Sink {
@@ -143,8 +155,14 @@ impl CopySink for Sink {
                     server.cluster.begin_restore(CatalogBackup::decode(&self.bytes)?, restorer).await?;
                     bind_former_definitions(&server).await.map(|()| 0)
                 }
+                Target::Part(server, transaction, database) => {
+                    let PartialRestore { selection, catalog } = PartialRestore::decode(&self.bytes)?;
+                    let backup = CatalogBackup::decode(catalog.as_bytes())?.catalog;
+                    let backup = bind_backup(&server, &database, backup, &selection.database).await?;
+                    transaction.lock().await.begin_partial_restore(&backup, &selection).map(|()| 0)
+                }
                 Target::Rows(transaction, table) => {
-                    transaction.lock().await.write(&table, proto::ipc::decode_body(self.bytes.freeze())?).await
+                    transaction.lock().await.write_restored(table, proto::ipc::decode_body(self.bytes.freeze())?).await
                 }
             }
         })

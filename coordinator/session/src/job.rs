@@ -93,6 +93,7 @@ impl Session {
     async fn run_action(&mut self, job: &Job, commits: Commits) -> Result<()> {
         let catalog = self.catalog().await;
         match &job.action {
+            Action::Backup(policy) => Arc::clone(self.cluster()).run_backup(job, policy).await,
             Action::Call(call) => {
                 let arguments =
                     vec![(PgType::Int4, ScalarValue::Int32(Some(job.id as i32))), jsonb(call.config.as_deref())];

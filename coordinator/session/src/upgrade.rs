@@ -37,6 +37,37 @@ pub async fn bind_former_definitions(server: &Arc<Shared>) -> Result<()> {
     Ok(())
 }
 
+/// The catalog of a backup, with the definitions of one database bound there. Nothing is committed. The sessions come in through
+/// the cluster's database `connected`, and then see only the backup.
+pub async fn bind_backup(
+    server: &Arc<Shared>,
+    connected: &str,
+    mut backup: Arc<CatalogState>,
+    database: &str,
+) -> Result<Arc<CatalogState>> {
+    for pass in [Pass::Expressions, Pass::Views, Pass::LastExpressions] {
+        let catalog = Arc::clone(&backup);
+        let mut unbound = places(&catalog, pass);
+        unbound.retain(|(other, _)| *other == database);
+        for (_, schema) in unbound {
+            let registration = server.cancels.register(4, CancellationToken::new());
+            let Startup { user, options, pid, .. } = startup(&catalog, database, schema, registration.pid)?;
+            let here = Startup { options, ..startup(&server.cluster.catalog(), connected, schema, pid)? };
+            let mut session = SqlServer::sharing(server).open(here)?;
+            database.clone_into(&mut session.database);
+            session.variables.set_base("session_authorization", &user);
+            session.enter();
+            session.transaction().lock().await.look_at(backup);
+            let done = Box::pin(bind_schema(&mut session, schema, pass)).await;
+            backup = session.catalog().await;
+            session.fail().await;
+            session.close().await;
+            done?;
+        }
+    }
+    Ok(backup)
+}
+
 /// A superuser's session that reads times as UTC. The texts found functions and sequences along the path of whoever used them,
 /// so its path has every schema: first the definition's own, then `public`.
 fn startup(catalog: &CatalogState, database: &str, schema: &str, pid: i32) -> Result<Startup> {

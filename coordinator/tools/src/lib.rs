@@ -2,10 +2,10 @@
 //! folder or to S3 and restores it. [`client`] is how they log in, and `client_tls` how they encrypt.
 //! [`status`] says how a cluster is.
 //!
-//! It is not part of a server. The binary parses the command line and calls it.
+//! The binary parses the command line and calls it. Only [`backup::Scheduled`] is part of a server.
 //!
 //! Invariants
-//! - A tool reaches a cluster only as a client of the PostgreSQL protocol, with the privileges of its role.
+//! - A command reaches a cluster only as a client of the PostgreSQL protocol, with the privileges of its role.
 
 pub mod backup;
 pub mod client;

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 /// Enough for the deepest tree that the parser admits, in a debug build. Only the pages that are touched take memory.
-const STACK_BYTES: usize = 128 << 20;
+pub(crate) const STACK_BYTES: usize = 128 << 20;
 
 /// Half of what `serde_json` reads, which leaves room for the record around a tree.
 const PART_DEPTH_MAX: usize = 64;
@@ -43,7 +43,7 @@ pub fn as_text(json: &Value) -> Option<String> {
     json.as_str().map(str::to_owned)
 }
 
-fn members(value: &mut Value) -> Vec<&mut Value> {
+pub(crate) fn members(value: &mut Value) -> Vec<&mut Value> {
     match value {
         Value::Array(items) => items.iter_mut().collect(),
         Value::Object(members) => members.values_mut().collect(),

@@ -2,10 +2,14 @@
 //! restore: another cluster's catalog, whose rows then come as any others do. Where it all is kept, the client knows.
 
 use super::{Cluster, Transaction};
-use catalog::{BackupId, CatalogChange, CatalogState, Restorer, errors};
+use crate::ingest::is_node_failure;
+use catalog::{BackupId, CatalogChange, CatalogState, ChunkKey, Restorer, errors};
 use consensus::FORMAT;
-use proto::{ChunkId, CommitSeq, DataNode, Error, FrameStream, Result, SqlState, TableId};
+use definitions::ChunkDef;
+use futures::{FutureExt, StreamExt, TryStreamExt};
+use proto::{ChunkId, CommitSeq, DataNode, Error, FrameStream, NodeName, ReplicaId, Result, SqlState, TableId};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 #[derive(Serialize, Deserialize)]
@@ -50,10 +54,34 @@ impl Transaction {
         Ok(CatalogBackup { format: FORMAT, time_us, snapshot: self.snapshot().seq(), catalog, known })
     }
 
+    /// The ids of the chunks that have no commit after an earlier backup's snapshot, as a JSON array. It takes one call to each
+    /// node. The chunks of a node that does not answer are not among them.
+    ///
+    /// # Errors
+    /// As `catalog_backup`.
+    pub async fn unchanged_chunks(&mut self, after: CommitSeq) -> Result<Vec<u8>> {
+        let CatalogBackup { snapshot, catalog, .. } = self.catalog_backup()?;
+        let mut chunks = Arc::new(catalog.all_chunks().cloned().collect::<Vec<_>>());
+        self.replica_choice().await?.apply(None, &mut chunks);
+        let mut by_node = BTreeMap::<NodeName, (Vec<ChunkId>, Vec<ReplicaId>)>::new();
+        if (self.followed.rewound()..=snapshot).contains(&after) {
+            for chunk in chunks.iter() {
+                by_node.entry(chunk.preferred().node.clone()).or_default().extend([(chunk.id, chunk.preferred().id)]);
+            }
+        }
+        let mut unchanged = Vec::new();
+        for (node, (ids, replicas)) in by_node {
+            let Ok(link) = self.cluster.nodes.link(&node) else { continue };
+            let lasts = link.last_commits(replicas).await.unwrap_or_default();
+            unchanged.extend(ids.into_iter().zip(lasts).filter(|(_, last)| *last <= after).map(|(id, _)| id));
+        }
+        Ok(serde_json::to_vec(&unchanged).expect("ids are numbers"))
+    }
+
     /// The chunk's commits from an earlier backup's snapshot to this one's, or all of them: see `DataNode::export`.
     ///
     /// # Errors
-    /// As a query of the chunk.
+    /// Here or among the frames: 40001 when its node fails and another attempt may succeed, 08006 when no replica is left.
     pub async fn chunk_backup(&mut self, table: TableId, chunk: ChunkId, after: CommitSeq) -> Result<FrameStream> {
         let CatalogBackup { snapshot, catalog, .. } = self.catalog_backup()?;
         let chunk = catalog.chunks(table).get(chunk).ok_or_else(|| errors::changed_meanwhile("the chunk"))?;
@@ -61,11 +89,40 @@ impl Transaction {
         self.replica_choice().await?.apply(None, &mut chosen);
         let after = if (self.followed.rewound()..=snapshot).contains(&after) { after } else { CommitSeq::ZERO };
         let replica = chosen[0].preferred();
-        self.cluster.nodes.link(&replica.node)?.export(replica.id, after, snapshot).await
+        let (cluster, chunk) = (Arc::clone(&self.cluster), Arc::clone(chunk));
+        let link = cluster.nodes.link(&replica.node)?;
+        let failure = move |error: Error| Arc::clone(&cluster).export_failure(Arc::clone(&chunk), error);
+        match link.export(replica.id, after, snapshot).await {
+            Ok(frames) => Ok(frames.or_else(move |error| failure(error).map(Err)).boxed()),
+            Err(error) => Err(failure(error).await),
+        }
     }
 }
 
 impl Cluster {
+    /// Finds out whether the chunk still has a replica to read.
+    async fn export_failure(self: Arc<Self>, chunk: Arc<ChunkDef>, error: Error) -> Error {
+        if !is_node_failure(&error) && error.code != SqlState::ADMIN_SHUTDOWN {
+            return error;
+        }
+        self.nodes.probe().await;
+        let catalog = self.catalog();
+        let listed = catalog.chunk(ChunkKey::of(&chunk)).unwrap_or(&chunk);
+        let has_replica = listed.in_sync().any(|replica| self.nodes.is_sound(replica));
+        Error {
+            code: if has_replica { SqlState::SERIALIZATION_FAILURE } else { SqlState::CONNECTION_FAILURE },
+            ..error
+        }
+    }
+
+    /// Records that a backup with all chunks is in its destination.
+    ///
+    /// # Errors
+    /// Of the commit.
+    pub async fn complete_backup(self: &Arc<Self>) -> Result<()> {
+        self.change(vec![CatalogChange::SetLastBackup(self.clock.now_us())]).await
+    }
+
     /// The session with this process number, as the catalog names it.
     pub fn restorer(&self, pid: i32) -> Restorer {
         Restorer { epoch: self.epoch, pid }

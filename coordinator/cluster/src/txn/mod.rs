@@ -33,6 +33,7 @@
 
 mod acknowledged;
 mod backup;
+mod backup_job;
 mod change_map;
 mod clocks;
 mod cluster;
@@ -52,6 +53,7 @@ mod membership;
 mod nodes;
 mod options;
 mod owed;
+mod partial_restore;
 mod peers;
 mod record;
 mod repeats;
@@ -73,6 +75,7 @@ mod unchecked;
 mod writes;
 
 pub use backup::CatalogBackup;
+pub use backup_job::BackupDestination;
 pub use change_map::ChangeView;
 pub use cluster::Cluster;
 pub use coordinator::{Coordinator, Group, Seat};
@@ -83,6 +86,7 @@ pub use log::{CATALOG, DecisionLog, Position, RaftLog, verify};
 pub use membership::{DEFAULT_NODE_PORT, NewNode};
 pub use nodes::{NodeConnector, Nodes};
 pub use options::ClusterOptions;
+pub use partial_restore::PartialRestore;
 pub use peers::Peers;
 pub use record::{Decision, Machine, Record};
 pub use repeats::{KEY_BYTES_MAX, KEYS_MAX};

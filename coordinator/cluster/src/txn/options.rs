@@ -1,7 +1,9 @@
 //! The intervals, timeouts and sizes that a cluster runs with.
 
+use super::BackupDestination;
 use super::link::Timeouts;
 use super::replicas::ReplicaOptions;
+use std::sync::Arc;
 use std::time::Duration;
 use storage::RESERVE_BYTES;
 
@@ -24,6 +26,8 @@ pub struct ClusterOptions {
     pub replicas: ReplicaOptions,
     /// How far back transactions can read.
     pub history: Duration,
+    /// `None`: backup policies fail while this coordinator leads.
+    pub backups: Option<Arc<dyn BackupDestination>>,
 }
 
 impl Default for ClusterOptions {
@@ -37,6 +41,7 @@ impl Default for ClusterOptions {
             raft_tick: Duration::from_millis(100),
             reserve_bytes: RESERVE_BYTES,
             replicas: ReplicaOptions::default(),
+            backups: None,
             history: Duration::ZERO,
         }
     }

@@ -238,7 +238,7 @@ impl Transaction {
     fn touch(&mut self, chunk: &Arc<ChunkDef>) -> Result<Arc<ChunkDef>> {
         let sub = self.staging.sub();
         if !self.touched.contains_key(&chunk.id) {
-            if self.touched.len() == CHUNKS_MAX {
+            if self.touched.len() == CHUNKS_MAX && self.restored().is_none() {
                 let text = format!("a transaction cannot write to more than {CHUNKS_MAX} chunks");
                 let hint = "Use a longer chunk time interval, or several transactions.";
                 return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, text).hint(hint));

@@ -153,6 +153,7 @@ impl Host<'_> {
             "remove_continuous_aggregate_policy" => policies::remove_refresh(self, args),
             "refresh_continuous_aggregate" => super::continuous::refresh(self, args),
             "set_integer_now_func" => super::continuous::set_integer_now(self, args),
+            "add_backup_policy" => super::backups::add(self, args),
             "add_job" => jobs::add(self, args),
             "alter_job" => jobs::alter(self, args),
             "delete_job" => jobs::delete(self, args),

@@ -41,6 +41,9 @@ fn not_found(id: i64) -> Error {
 fn owned(host: &mut Host<'_>, id: i64, verb: &str) -> Result<Found> {
     let found = find(host, id).ok_or_else(|| not_found(id))?;
     host.session.check_writable("this function")?;
+    if found.job.backup().is_some() {
+        host.check_superuser(&format!("{verb} a backup policy"))?;
+    }
     let runtime = tokio::runtime::Handle::current();
     if runtime.block_on(host.session.check_owner_of("job", "", &found.owner)).is_err() {
         let (user, owner) = (host.session.current_user(), &found.owner);
@@ -208,6 +211,7 @@ fn configured(job: &Job, text: &str, table: Option<&TableDef>) -> Result<Action>
         Action::Retention(_) => ["drop_after", "drop_created_before", "hypertable_id"],
         Action::Compression(_) => ["compress_after", "compress_created_before", "hypertable_id"],
         Action::Refresh { .. } => ["start_offset", "end_offset", "mat_hypertable_id"],
+        Action::Backup(policy) => return super::backups::configured(policy, &config).map(Action::Backup),
         Action::Call(call) => return Ok(Action::Call(Call { config: Some(text.to_owned()), ..call.clone() })),
     };
     let is_option = |key: &str| matches!(job.action, Action::Refresh { .. }) && super::policies::is_refresh_option(key);

@@ -18,6 +18,7 @@ const UNLISTED: &[&str] = &[
     "restore_stale_chunk",
     "restore_stale_node",
     "verify_replicas",
+    "add_backup_policy",
 ];
 
 const PROCEDURES: &[&str] = &[

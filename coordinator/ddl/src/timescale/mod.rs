@@ -7,7 +7,7 @@
 //! `hypertable` making and changing hypertables · `chunks` showing and dropping chunks · `sizes` what they weigh · `compression`
 //! its table options · `compress` compressing chunks · `policies` adding and removing them · `jobs` changing and running jobs ·
 //! `continuous` refreshing continuous aggregates · `options` the names of options · `new_table` a hypertable from CREATE TABLE ·
-//! `rechunk` merging and splitting chunks · `reorder` sorting them · `tablespaces` of which there are none ·
+//! `rechunk` merging and splitting chunks · `reorder` sorting them · `tablespaces` of which there are none · `backups` their schedule ·
 //! `skipping` chunk skipping · `label` hypertables from dumps · `statistics` what the nodes say of chunks.
 //!
 //! Invariants
@@ -16,6 +16,7 @@
 
 mod arguments;
 mod attachment;
+mod backups;
 mod chunks;
 mod compress;
 mod compression;

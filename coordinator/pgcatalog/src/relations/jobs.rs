@@ -3,7 +3,7 @@
 use crate::schema::Filler;
 use crate::system::SystemCatalog;
 use crate::value::{Interval, Row, Value};
-use catalog::{Action, Job};
+use catalog::Job;
 use definitions::TableDef;
 use jobs::History;
 use std::sync::Arc;
@@ -34,10 +34,7 @@ pub(super) fn jobs(fill: &Filler, catalog: &dyn SystemCatalog) -> Vec<Row> {
     let rows = entries(catalog).into_iter().map(|(job, history, table)| {
         let hypertable = table.as_ref().and_then(|table| Some(table.hypertable.as_ref()?.id)).unwrap_or(0);
         let table = table.as_deref();
-        let owner = match &job.action {
-            Action::Call(call) => Some(&call.owner),
-            _ => table.map(|table| &table.owner),
-        };
+        let owner = job.own_place().map(|(_, owner)| owner).or(table.map(|table| &table.owner));
         let (schema, procedure) = job.procedure();
         let (check_schema, check) = job.check().unzip();
         let span = |span: catalog::Span| interval(span.months, span.days, span.micros);

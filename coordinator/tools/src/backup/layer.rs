@@ -1,6 +1,7 @@
 //! The file of a layer: the frames of an export, each after its length as a little-endian u32. A frame has its own checksum; the
-//! manifest has the size and checksum of the whole file.
+//! manifest has the size and checksum of the whole file. `key` describes the frames of an encrypted one.
 
+use super::key::{Cipher, Key, TAG_BYTES};
 use anyhow::ensure;
 use bytes::{Bytes, BytesMut};
 use object_store::buffered::BufReader;
@@ -62,6 +63,7 @@ fn part_bytes(part: usize) -> usize {
 pub struct LayerWriter {
     store: Arc<dyn ObjectStore>,
     path: Path,
+    cipher: Option<Cipher>,
     buffer: BytesMut,
     hash: Xxh3,
     bytes: u64,
@@ -72,8 +74,10 @@ pub struct LayerWriter {
 }
 
 impl LayerWriter {
-    pub fn new(store: Arc<dyn ObjectStore>, path: &str) -> LayerWriter {
-        LayerWriter {
+    pub fn new(store: Arc<dyn ObjectStore>, path: &str, key: Option<&Key>) -> LayerWriter {
+        let (salt, cipher) = key.map(|key| key.new_cipher(path)).unzip();
+        let mut writer = LayerWriter {
+            cipher,
             store,
             path: path.into(),
             buffer: BytesMut::new(),
@@ -82,16 +86,25 @@ impl LayerWriter {
             upload: None,
             parts_count: 0,
             uploading: JoinSet::new(),
+        };
+        if let Some(salt) = salt {
+            writer.append(&salt);
         }
+        writer
     }
 
-    pub async fn push(&mut self, frame: &[u8]) -> anyhow::Result<()> {
+    fn append(&mut self, frame: &[u8]) {
         let length = (frame.len() as u32).to_le_bytes();
         for bytes in [&length[..], frame] {
             self.buffer.extend_from_slice(bytes);
             self.hash.update(bytes);
             self.bytes += bytes.len() as u64;
         }
+    }
+
+    pub async fn push(&mut self, frame: &[u8]) -> anyhow::Result<()> {
+        let encrypted = self.cipher.as_mut().map(|cipher| cipher.encrypt(frame.to_vec()));
+        self.append(encrypted.as_deref().unwrap_or(frame));
         while self.buffer.len() > part_bytes(self.parts_count) {
             let part = self.buffer.split_to(part_bytes(self.parts_count)).freeze();
             self.put_part(part).await?;
@@ -149,6 +162,7 @@ impl LayerWriter {
 pub struct LayerReader {
     path: String,
     file: BufReader,
+    cipher: Option<Cipher>,
     unread_bytes: u64,
     hash: Xxh3,
     expected: Option<Digest>,
@@ -161,6 +175,7 @@ impl LayerReader {
         store: Arc<dyn ObjectStore>,
         path: &str,
         expected: Option<Digest>,
+        key: Option<&Key>,
     ) -> anyhow::Result<LayerReader> {
         let found = match store.head(&Path::from(path)).await {
             Err(object_store::Error::NotFound { .. }) => return Err(Damaged::missing(path).into()),
@@ -168,11 +183,17 @@ impl LayerReader {
         };
         check_size(path, found.size, expected)?;
         let file = BufReader::with_capacity(store, &found, READ_BYTES);
-        Ok(LayerReader { path: path.to_owned(), file, unread_bytes: found.size, hash: Xxh3::new(), expected })
+        let (unread_bytes, hash) = (found.size, Xxh3::new());
+        let mut reader = LayerReader { path: path.to_owned(), file, cipher: None, unread_bytes, hash, expected };
+        if let Some(key) = key {
+            let salt = reader.next_frame().await?.unwrap_or_default();
+            reader.cipher = Some(key.cipher(&salt, path));
+        }
+        Ok(reader)
     }
 
     /// # Errors
-    /// `Damaged` for an impossible length, and at the end of a file with the wrong checksum.
+    /// `Damaged` for an impossible length, a frame that fails authentication, and at the end of a file with the wrong checksum.
     pub async fn next_frame(&mut self) -> anyhow::Result<Option<Bytes>> {
         if self.unread_bytes == 0 {
             let is_sound = self.expected.is_none_or(|expected| expected.xxh3 == self.hash.digest());
@@ -182,13 +203,16 @@ impl LayerReader {
         ensure!(self.unread_bytes >= LENGTH_BYTES, Damaged::file(&self.path, "it is cut short"));
         let length = self.file.read_u32_le().await?;
         self.unread_bytes -= LENGTH_BYTES;
-        let fits = length as usize <= MESSAGE_BYTES_MAX && u64::from(length) <= self.unread_bytes;
+        let fits = length as usize <= MESSAGE_BYTES_MAX + TAG_BYTES && u64::from(length) <= self.unread_bytes;
         ensure!(fits, Damaged::file(&self.path, "a frame is cut short or has a wrong length"));
         let mut frame = vec![0; length as usize];
         self.file.read_exact(&mut frame).await?;
         self.unread_bytes -= u64::from(length);
         self.hash.update(&length.to_le_bytes());
         self.hash.update(&frame);
+        if let Some(cipher) = &mut self.cipher {
+            frame = cipher.decrypt(&self.path, frame)?;
+        }
         Ok(Some(frame.into()))
     }
 }

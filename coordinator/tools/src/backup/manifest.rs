@@ -5,7 +5,7 @@ use catalog::BackupId;
 use cluster::txn::CatalogBackup;
 use proto::{ChunkId, CommitSeq};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -18,6 +18,9 @@ pub struct Manifest {
     /// Of every layer. Backups of format 15 and before have none.
     #[serde(default)]
     pub digests: BTreeMap<String, Digest>,
+    /// The chunks that were unavailable. `layers` has all others.
+    #[serde(default)]
+    pub left_out: BTreeSet<ChunkId>,
 }
 
 impl Manifest {

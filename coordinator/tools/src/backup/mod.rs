@@ -6,24 +6,37 @@
 //! ordinary writes. That costs the time of a load; in return the new cluster may have any nodes, and its own commit sequences.
 //! `verify` does the first half of that for every backup, without a cluster. `prune` removes old backups.
 //!
+//! `command` and `scheduled` make a backup for the command line and for a job · `source` is the cluster as both read it · `base` is
+//! the backup that a new one builds on · `key` encrypts · `selection` names one table or database · `gaps` describes missing rows.
+//!
 //! Invariants
 //! - A backup builds only on one that the cluster knows as part of its own history, and only on layers that it has checked.
 //! - No clock decides which backup is the newest.
+//! - All backups of a repository have the same key, or none.
 
+mod base;
+mod command;
+mod gaps;
+mod key;
 mod layer;
 mod manifest;
 mod prune;
 mod repository;
 mod restore;
+mod scheduled;
 mod scratch;
+mod selection;
+mod source;
 mod verify;
 mod write;
 
+pub use command::run as write;
 pub use restore::run as restore;
-pub use write::run as write;
+pub use scheduled::Scheduled;
 
 use crate::client::Login;
 use std::num::NonZeroUsize;
+use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Backup {
@@ -49,9 +62,16 @@ pub struct Backup {
     #[arg(long, value_name = "COUNT")]
     keep: Option<NonZeroUsize>,
 
+    /// Leaves out the chunks that have no reachable replica, and names each one
+    #[arg(long)]
+    skip_unavailable: bool,
+
     /// Makes no backup, but checks that each one there can be restored. Needs no cluster
-    #[arg(long, conflicts_with_all = ["full", "keep", "trust_base"])]
+    #[arg(long, conflicts_with_all = ["full", "keep", "trust_base", "skip_unavailable"])]
     verify: bool,
+
+    #[command(flatten)]
+    key: KeyFile,
 
     #[command(flatten)]
     login: Login,
@@ -71,10 +91,30 @@ pub struct Restore {
     #[arg(long)]
     list: bool,
 
-    /// Leaves out the rows of chunks whose files are damaged or missing, and names each such chunk
+    /// Leaves out the rows of chunks whose files are damaged or missing, or that the backup left out, and says which
+    /// rows those are
     #[arg(long)]
     skip_damaged: bool,
 
     #[command(flatten)]
+    selecting: selection::Selecting,
+
+    #[command(flatten)]
+    key: KeyFile,
+
+    #[command(flatten)]
     login: Login,
+}
+
+#[derive(clap::Args)]
+struct KeyFile {
+    /// The file with the key of encrypted backups [default: they are not encrypted]
+    #[arg(long, env = "SERIATIM_BACKUP_KEY_FILE", value_name = "FILE")]
+    key_file: Option<PathBuf>,
+}
+
+impl KeyFile {
+    fn read(&self) -> anyhow::Result<Option<key::Key>> {
+        self.key_file.as_deref().map(key::Key::read).transpose()
+    }
 }

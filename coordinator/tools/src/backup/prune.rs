@@ -13,21 +13,54 @@ use super::layer::Damaged;
 use super::manifest::Entry;
 use super::repository::Repository;
 use proto::ClusterId;
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
+use tokio::task::block_in_place;
 
-/// The backup that was just `made` stays, however old its moment.
-pub async fn run(repository: &Repository, cluster: ClusterId, made: &Entry, count: usize) -> anyhow::Result<()> {
-    let mut kept = 0;
-    for entry in own_entries(repository, cluster).await?.iter().rev() {
-        if kept >= count && entry != made {
+/// As `run`, once there are a quarter more backups than `count`. On average, a backup then reads only a few manifests.
+pub async fn run_when_due(
+    repository: &Repository,
+    cluster: ClusterId,
+    made: &Entry,
+    count: usize,
+) -> anyhow::Result<()> {
+    if own_entries(repository, cluster).await?.len() > count + count / 4 {
+        run(repository, cluster, made, count).await?;
+    }
+    Ok(())
+}
+
+/// Gives the backups that it has removed. The one that was just `made` stays, however old its moment. So does the newest one
+/// that left no chunk out.
+pub async fn run(
+    repository: &Repository,
+    cluster: ClusterId,
+    made: &Entry,
+    count: usize,
+) -> anyhow::Result<Vec<Entry>> {
+    let (mut kept_count, mut has_complete, mut removed) = (0, false, Vec::new());
+    let mut entries = own_entries(repository, cluster).await?;
+    while let Some(entry) = entries.pop() {
+        let mut stays = kept_count < count || entry == *made;
+        if (stays || !has_complete)
+            && let Ok(manifest) = Damaged::apart(repository.manifest(&entry).await)?
+        {
+            kept_count += 1;
+            stays |= manifest.left_out.is_empty();
+            has_complete |= manifest.left_out.is_empty();
+        }
+        if !stays {
             repository.remove(&entry.path()).await?;
-            writeln!(std::io::stdout(), "removed {entry}")?;
-        } else if Damaged::apart(repository.manifest(entry).await)?.is_ok() {
-            kept += 1;
+            removed.push(entry);
         }
     }
+    remove_unused_layers(repository, cluster).await?;
+    Ok(removed)
+}
+
+async fn remove_unused_layers(repository: &Repository, cluster: ClusterId) -> anyhow::Result<()> {
     let folder = format!("chunks/{cluster}");
-    let (mut unused, unfinished) = (repository.files(&folder).await?, repository.unfinished_files(&folder)?);
+    let (mut unused, unfinished) =
+        (repository.files(&folder).await?, block_in_place(|| repository.unfinished_files(&folder))?);
     for marker in repository.files(&format!("running/{cluster}")).await?.keys() {
         repository.remove(marker).await?;
     }
@@ -52,7 +85,7 @@ pub async fn run(repository: &Repository, cluster: ClusterId, made: &Entry, coun
         repository.remove(layer).await?;
     }
     for file in unfinished {
-        if let Err(error) = std::fs::remove_file(file)
+        if let Err(error) = block_in_place(|| std::fs::remove_file(file))
             && error.kind() != ErrorKind::NotFound
         {
             return Err(error.into());

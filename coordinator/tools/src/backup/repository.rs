@@ -9,6 +9,7 @@
 //!
 //! Backups of format 15 and before have `backups/<time in microseconds>.json.gz`, and no id in the names of their layers.
 
+use super::key::{Key, decrypt_manifest, encrypt_manifest};
 use super::layer::{Damaged, Digest, LayerReader, LayerWriter};
 use super::manifest::{Entry, Manifest};
 use anyhow::{Context, ensure};
@@ -28,6 +29,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::block_in_place;
 
 /// Of one request to S3, unless `AWS_TIMEOUT` is set. The client has no timeout for silence during an upload, so this one
 /// must leave a slow uplink enough time: the parts that are uploaded together need 0.5 Mbit/s.
@@ -35,18 +37,20 @@ const REQUEST_TIMEOUT: &str = "20m";
 /// No request is tried again after this long. A server that refuses connections uses up the retries within seconds.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(3600);
 
+#[derive(Clone)]
 pub struct Repository {
     store: Arc<dyn ObjectStore>,
     /// `None` for a bucket.
     folder: Option<PathBuf>,
+    key: Option<Key>,
 }
 
 impl Repository {
     /// Makes the folders that a backup of this cluster needs, for their owner alone: a backup has every row and the verifiers
     /// of all passwords.
-    pub fn create(place: &str, cluster: ClusterId) -> anyhow::Result<Repository> {
+    pub fn create(place: &str, key: Option<Key>, cluster: ClusterId) -> anyhow::Result<Repository> {
         if place.contains("://") {
-            return Repository::open(place);
+            return Repository::open(place, key);
         }
         let root = PathBuf::from(place);
         for name in ["backups", "chunks", &format!("chunks/{cluster}"), "running", &format!("running/{cluster}")] {
@@ -58,14 +62,14 @@ impl Repository {
                 tracing::warn!(%error, folder = %folder.display(), "cannot close a folder of the backup to other users");
             }
         }
-        Repository::open(place)
+        Repository::open(place, key)
     }
 
-    pub fn open(place: &str) -> anyhow::Result<Repository> {
+    pub fn open(place: &str, key: Option<Key>) -> anyhow::Result<Repository> {
         let Some((scheme, rest)) = place.split_once("://") else {
             ensure!(std::path::Path::new(place).is_dir(), "there is no folder {place}");
             let store = Arc::new(LocalFileSystem::new_with_prefix(place)?.with_fsync(true));
-            return Ok(Repository { store, folder: Some(PathBuf::from(place)) });
+            return Ok(Repository { store, folder: Some(PathBuf::from(place)), key });
         };
         ensure!(scheme == "s3", "{place} is neither a folder nor s3://BUCKET/PREFIX");
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
@@ -85,7 +89,7 @@ impl Repository {
             .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), timeout)
             .with_retry(RetryConfig { retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() })
             .build()?;
-        Ok(Repository { store: Arc::new(PrefixStore::new(s3, prefix)), folder: None })
+        Ok(Repository { store: Arc::new(PrefixStore::new(s3, prefix)), folder: None, key })
     }
 
     /// The paths of the files below this folder, with their sizes.
@@ -103,21 +107,39 @@ impl Repository {
     }
 
     /// # Errors
-    /// `Damaged` when the file is gone, or is no manifest.
+    /// `Damaged` when the file is gone, or is no manifest. Another error when the key is missing or wrong.
     pub async fn manifest(&self, entry: &Entry) -> anyhow::Result<Manifest> {
         let (path, mut json) = (entry.path(), Vec::new());
-        let compressed = match self.store.get(&Path::from(path.as_str())).await {
+        let file = match self.store.get(&Path::from(path.as_str())).await {
             Err(object_store::Error::NotFound { .. }) => return Err(Damaged::missing(&path).into()),
             found => found?.bytes().await?,
         };
-        GzDecoder::new(&compressed[..]).read_to_end(&mut json).map_err(|error| Damaged::file(&path, error))?;
-        Ok(serde_json::from_slice(&json).map_err(|error| Damaged::file(&path, error))?)
+        block_in_place(|| -> anyhow::Result<Manifest> {
+            let compressed = decrypt_manifest(self.key.as_ref(), &path, &file)?;
+            GzDecoder::new(&compressed[..]).read_to_end(&mut json).map_err(|error| Damaged::file(&path, error))?;
+            Ok(serde_json::from_slice(&json).map_err(|error| Damaged::file(&path, error))?)
+        })
+    }
+
+    /// # Errors
+    /// When the newest sound one of these backups has another key, or only one of the two has a key.
+    pub async fn check_key(&self, entries: &[Entry]) -> anyhow::Result<()> {
+        for entry in entries.iter().rev() {
+            if Damaged::apart(self.manifest(entry).await)?.is_ok() {
+                break;
+            }
+        }
+        Ok(())
     }
 
     pub async fn put_manifest(&self, entry: &Entry, manifest: &Manifest) -> anyhow::Result<()> {
-        let mut compressed = Vec::new();
-        GzEncoder::new(&serde_json::to_vec(manifest)?[..], Compression::fast()).read_to_end(&mut compressed)?;
-        self.put(&entry.path(), compressed).await
+        let path = entry.path();
+        let file = block_in_place(|| {
+            let mut compressed = Vec::new();
+            GzEncoder::new(&serde_json::to_vec(manifest)?[..], Compression::fast()).read_to_end(&mut compressed)?;
+            anyhow::Ok(encrypt_manifest(self.key.as_ref(), &path, compressed))
+        })?;
+        self.put(&path, file).await
     }
 
     pub async fn put(&self, path: &str, bytes: Vec<u8>) -> anyhow::Result<()> {
@@ -130,7 +152,7 @@ impl Repository {
     pub fn make_private(&self, path: &str) {
         if let Some(folder) = &self.folder {
             // `create` has warned of a file system without modes.
-            let _ = std::fs::set_permissions(folder.join(path), Permissions::from_mode(0o600));
+            let _ = block_in_place(|| std::fs::set_permissions(folder.join(path), Permissions::from_mode(0o600)));
         }
     }
 
@@ -157,10 +179,10 @@ impl Repository {
     }
 
     pub fn write_layer(&self, path: &str) -> LayerWriter {
-        LayerWriter::new(Arc::clone(&self.store), path)
+        LayerWriter::new(Arc::clone(&self.store), path, self.key.as_ref())
     }
 
     pub async fn read_layer(&self, path: &str, expected: Option<Digest>) -> anyhow::Result<LayerReader> {
-        LayerReader::open(Arc::clone(&self.store), path, expected).await
+        LayerReader::open(Arc::clone(&self.store), path, expected, self.key.as_ref()).await
     }
 }

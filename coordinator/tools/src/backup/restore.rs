@@ -1,19 +1,25 @@
-//! Filling a new cluster from a backup: the catalog, then chunk by chunk. Nobody reads or writes its tables until all is there.
+//! Filling a cluster from a backup: the catalog, then chunk by chunk. Nobody reads or writes the tables until all is there. A
+//! whole cluster is closed meanwhile and takes many transactions. One table or one database is a single transaction.
 
 use super::Restore;
+use super::gaps::described;
 use super::layer::Damaged;
-use super::manifest::Entry;
+use super::manifest::{Entry, Manifest};
 use super::repository::Repository;
 use super::scratch::Scratch;
+use super::source::copied;
 use anyhow::{Context, bail};
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::TimestampMicrosecondType;
 use bytes::Bytes;
+use catalog::CatalogState;
+use cluster::txn::PartialRestore;
 use definitions::{ChunkDef, TableDef};
 use futures::SinkExt;
 use proto::{CommitSeq, ReplicaId};
 use std::io::{IsTerminal, Write};
 use std::pin::pin;
+use std::sync::Arc;
 use storage::{ChunkScan, ScanColumn, ScanRequest, Store};
 use tokio_postgres::Client;
 use types::{ColumnBuilder, PgType, TimeContext};
@@ -24,7 +30,7 @@ const BATCH_ROWS_MAX: u64 = 128 << 10;
 const SKIP_HINT: &str = "--skip-damaged restores the other chunks";
 
 pub async fn run(args: Restore) -> anyhow::Result<()> {
-    let repository = Repository::open(&args.repository)?;
+    let repository = Repository::open(&args.repository, args.key.read()?)?;
     let entries = repository.entries().await?;
     if args.list {
         return Ok(entries.iter().try_for_each(|entry| writeln!(std::io::stdout(), "{entry}"))?);
@@ -43,43 +49,81 @@ pub async fn run(args: Restore) -> anyhow::Result<()> {
              made that one, or a clock was wrong. To restore it instead, pass --at {later}"
         )?;
     }
+    restore(&args, &repository, entry).await
+}
+
+async fn restore(args: &Restore, repository: &Repository, entry: &Entry) -> anyhow::Result<()> {
+    let mut config = args.login.config("seriatim restore")?;
+    let selection = args.selecting.selection(config.get_dbname().unwrap_or_default())?;
     let manifest = repository.manifest(entry).await?;
-    let (catalog, there) = (manifest.decoded()?.catalog, repository.files("chunks").await?);
-    let missing = manifest.layers.values().flatten().find(|layer| !there.contains_key(*layer));
-    if let Some(missing) = missing.filter(|_| !args.skip_damaged) {
-        bail!("backup {entry} is not whole: {missing} is missing; {SKIP_HINT}");
+    let catalog = manifest.decoded()?.catalog;
+    let tables = match &selection {
+        Some(selection) => selection.tables(&catalog)?,
+        None => catalog.tables().collect(),
+    };
+    let chunks = tables.iter().flat_map(|table| catalog.chunks(table.id).iter()).collect::<Vec<_>>();
+    if !args.skip_damaged
+        && let Some(lack) = first_lack(repository, &manifest, &catalog, &chunks).await?
+    {
+        bail!("backup {entry} is not whole: {lack}; {SKIP_HINT}");
     }
     let scratch = Scratch::new()?;
 
-    let client =
-        args.login.connect(args.login.config("seriatim restore")?.options(crate::client::NO_IDLE_TIMEOUTS)).await?;
+    let client = args.login.connect(config.options(crate::client::NO_IDLE_TIMEOUTS)).await?;
     client.batch_execute("SET statement_timeout = 0; SET synchronous_commit = on").await?;
-    send(&client, "RESTORE CATALOG", manifest.catalog.clone().into()).await?;
-    let (mut rows, mut skipped, chunks) = (0, 0, manifest.layers.len());
-    for (done, chunk) in catalog.all_chunks().enumerate() {
+    let target = Target { client, is_partial: selection.is_some() };
+    match selection {
+        Some(selection) => {
+            let request = serde_json::to_vec(&PartialRestore { selection, catalog: manifest.catalog.clone() })?;
+            target.client.batch_execute("BEGIN ISOLATION LEVEL READ COMMITTED").await?;
+            target.send("RESTORE PART", request.into()).await?
+        }
+        None => target.send("RESTORE CATALOG", manifest.catalog.clone().into()).await?,
+    };
+    let (mut rows, mut skipped) = (0, 0);
+    for (done, chunk) in chunks.iter().enumerate() {
         if std::io::stderr().is_terminal() {
-            write!(std::io::stderr(), "{done} of {chunks} chunks, {rows} rows\r")?;
+            write!(std::io::stderr(), "{done} of {} chunks, {rows} rows\r", chunks.len())?;
         }
         let (id, table) =
             (ReplicaId::first_of(chunk.id), catalog.table_by_id(chunk.table).context("a chunk has no table")?);
-        let layers = manifest.layers.get(&chunk.id).context("the manifest lacks a chunk")?;
-        match Damaged::apart(scratch.assemble(&repository, &manifest, layers, id).await)? {
+        let assembled = match manifest.layers.get(&chunk.id) {
+            Some(layers) => Damaged::apart(scratch.assemble(repository, &manifest, layers, id).await)?,
+            None => Err(Damaged("it was unavailable when the backup was made".to_owned())),
+        };
+        match assembled {
             Ok(()) => {
-                rows += send_rows(&client, table, scan(&scratch.store, id, table)?)
+                rows += send_rows(&target, table, scan(&scratch.store, id, table)?)
                     .await
                     .with_context(|| format!("cannot restore table {}", table.name))?;
             }
             Err(damage) if args.skip_damaged => {
                 skipped += 1;
-                writeln!(std::io::stdout(), "left out {}: {damage}", described(chunk, table))?;
+                writeln!(std::io::stdout(), "left out {}: {damage}", described(&catalog, chunk))?;
             }
-            Err(damage) => bail!("cannot restore {}: {damage}; {SKIP_HINT}", described(chunk, table)),
+            Err(damage) => bail!("cannot restore {}: {damage}; {SKIP_HINT}", described(&catalog, chunk)),
         }
         scratch.store.drop_chunks(&[id])?;
     }
-    client.batch_execute("RESTORE END").await?;
-    let left_out = if skipped > 0 { format!("; {skipped} damaged chunks were left out") } else { String::new() };
-    Ok(writeln!(std::io::stdout(), "restored {entry}: {} chunks, {rows} rows{left_out}", chunks - skipped)?)
+    for note in target.end(&catalog).await? {
+        writeln!(std::io::stdout(), "note: {note}")?;
+    }
+    let left_out = if skipped > 0 { format!("; {skipped} chunks were left out") } else { String::new() };
+    Ok(writeln!(std::io::stdout(), "restored {entry}: {} chunks, {rows} rows{left_out}", chunks.len() - skipped)?)
+}
+
+/// What the chunks lack, as far as that shows without reading them.
+async fn first_lack(
+    repository: &Repository,
+    manifest: &Manifest,
+    catalog: &CatalogState,
+    chunks: &[&Arc<ChunkDef>],
+) -> anyhow::Result<Option<String>> {
+    let there = repository.files("chunks").await?;
+    Ok(chunks.iter().find_map(|chunk| match manifest.layers.get(&chunk.id) {
+        Some(layers) => layers.iter().find(|layer| !there.contains_key(*layer)).map(|layer| Damaged::missing(layer).0),
+        None => Some(format!("{} was unavailable when the backup was made", described(catalog, chunk))),
+    }))
 }
 
 /// The latest backup up to `at_us` by its time, if that is not the chosen one.
@@ -92,12 +136,6 @@ fn instant(text: &str) -> anyhow::Result<i64> {
     let mut time = ColumnBuilder::new(&PgType::Timestamptz, TimeContext::UTC, 1);
     time.append_text(text.as_bytes())?;
     Ok(time.finish().as_primitive::<TimestampMicrosecondType>().value(0))
-}
-
-/// The chunk's name is the one under which `timescaledb_information.chunks` shows its range of time.
-fn described(chunk: &ChunkDef, table: &TableDef) -> String {
-    let name = table.hypertable.as_ref().map_or_else(|| chunk.id.to_string(), |hypertable| chunk.name(hypertable));
-    format!("chunk {name} of table {}.{} in database {}", table.schema, table.name, table.database)
 }
 
 /// All rows, with the columns that the table had in the end.
@@ -126,7 +164,7 @@ fn scan(store: &Store, chunk: ReplicaId, table: &TableDef) -> anyhow::Result<Chu
 }
 
 /// The next batch is read while the server takes one.
-async fn send_rows(client: &Client, table: &TableDef, batches: ChunkScan) -> anyhow::Result<u64> {
+async fn send_rows(target: &Target, table: &TableDef, batches: ChunkScan) -> anyhow::Result<u64> {
     let (read, mut bodies) = tokio::sync::mpsc::channel(1);
     let encoded = |batch: Result<RecordBatch, _>| bodies_of(&batch?);
     let reading = tokio::task::spawn_blocking(move || {
@@ -135,7 +173,7 @@ async fn send_rows(client: &Client, table: &TableDef, batches: ChunkScan) -> any
     let mut rows = 0;
     while let Some(parts) = bodies.recv().await {
         for body in parts? {
-            rows += send(client, &format!("RESTORE ROWS OF {}", table.id), body).await?;
+            rows += target.send(&format!("RESTORE ROWS OF {}", table.id), body).await?;
         }
     }
     reading.await?;
@@ -163,22 +201,50 @@ fn bodies_of(batch: &RecordBatch) -> anyhow::Result<Vec<Bytes>> {
     Ok(bodies)
 }
 
-/// Committed on return.
-async fn send(client: &Client, statement: &str, bytes: Bytes) -> anyhow::Result<u64> {
-    // The answer to a COPY comes before its implicit commit, whose failure this client would not hear of.
-    client.batch_execute("BEGIN").await?;
-    let mut sink = pin!(client.copy_in(statement).await?);
-    sink.send(bytes).await?;
-    let rows = sink.finish().await?;
-    client.batch_execute("COMMIT").await?;
-    Ok(rows)
+/// The session that restores.
+struct Target {
+    client: Client,
+    /// It restores one table or one database.
+    is_partial: bool,
+}
+
+impl Target {
+    /// In a restore of the whole cluster, the bytes are committed on return.
+    async fn send(&self, statement: &str, bytes: Bytes) -> anyhow::Result<u64> {
+        if self.is_partial {
+            return self.copy(statement, bytes).await;
+        }
+        // The answer to a COPY comes before its implicit commit, whose failure this client would not hear of.
+        self.client.batch_execute("BEGIN").await?;
+        let rows = self.copy(statement, bytes).await?;
+        self.client.batch_execute("COMMIT").await?;
+        Ok(rows)
+    }
+
+    async fn copy(&self, statement: &str, bytes: Bytes) -> anyhow::Result<u64> {
+        let mut sink = pin!(self.client.copy_in(statement).await?);
+        sink.send(bytes).await?;
+        Ok(sink.finish().await?)
+    }
+
+    /// Opens the tables to everybody. Gives what differs from the backup.
+    async fn end(&self, backup: &CatalogState) -> anyhow::Result<Vec<String>> {
+        if !self.is_partial {
+            self.client.batch_execute("RESTORE END").await?;
+            let paused = backup.jobs().filter(|job| job.backup().is_some() && job.scheduled);
+            let note = |id: u32| format!("backup policy {id} is paused; alter_job({id}, scheduled => true) resumes it");
+            return Ok(paused.map(|job| note(job.id)).collect());
+        }
+        let notes = String::from_utf8(copied(&self.client, "RESTORE NOTES").await?)?;
+        self.client.batch_execute("COMMIT").await?;
+        Ok(notes.lines().map(str::to_owned).collect())
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use arrow::array::{ArrayRef, StringArray};
-    use std::sync::Arc;
 
     #[test]
     fn a_later_backup_of_an_earlier_release_is_pointed_out() {

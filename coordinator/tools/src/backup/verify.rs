@@ -1,5 +1,7 @@
 //! `seriatim backup --verify`: puts every chunk of every backup together as a restore does, without a cluster.
 
+use super::gaps::described;
+use super::key::Key;
 use super::layer::Damaged;
 use super::manifest::Entry;
 use super::repository::Repository;
@@ -11,8 +13,8 @@ use std::io::Write;
 
 /// # Errors
 /// When there is no backup, or one of them cannot be restored.
-pub async fn run(place: &str) -> anyhow::Result<()> {
-    let repository = Repository::open(place)?;
+pub async fn run(place: &str, key: Option<Key>) -> anyhow::Result<()> {
+    let repository = Repository::open(place, key)?;
     let entries = repository.entries().await?;
     ensure!(!entries.is_empty(), "{place} has no backup");
     let mut verifier = Verifier { repository, scratch: Scratch::new()?, checked: BTreeMap::new(), replicas_count: 0 };
@@ -49,6 +51,10 @@ impl Verifier {
         };
         let (catalog, mut problems) = (manifest.decoded()?.catalog, Vec::new());
         for chunk in catalog.all_chunks() {
+            if manifest.left_out.contains(&chunk.id) {
+                writeln!(std::io::stdout(), "backup {entry}: left out {}", described(&catalog, chunk))?;
+                continue;
+            }
             let layers = manifest.layers.get(&chunk.id).context("the manifest lacks a chunk")?;
             let Some(last) = layers.last() else { continue };
             if !self.checked.contains_key(last) {

@@ -193,6 +193,12 @@ impl Scheme {
         Scheme { partitions, ..Scheme::new(self.strategy, self.key.clone()) }
     }
 
+    /// A copy with other tables for the same bounds.
+    pub fn with_tables(&self, other: &dyn Fn(&Partition) -> Partition) -> Scheme {
+        let partitions = self.partitions.iter().map(|partition| Arc::new(other(partition))).collect();
+        Scheme { partitions, ..Scheme::new(self.strategy, self.key.clone()) }
+    }
+
     pub fn default_partition(&self) -> Option<&Partition> {
         self.partitions.last().map(|last| &**last).filter(|last| last.bound == Bound::Default)
     }

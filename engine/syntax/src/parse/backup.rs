@@ -14,6 +14,14 @@ pub enum BackupCommand {
     Chunk { chunk: ChunkId, table: TableId, after: CommitSeq },
     /// `BACKUP END 123`, after the transaction of the backup with this id.
     EndBackup(u64),
+    /// `BACKUP UNCHANGED AFTER 123` lists the chunks without a later commit.
+    Unchanged(CommitSeq),
+    /// `BACKUP COMPLETE`, when a backup with all chunks is in its destination.
+    Complete,
+    /// `RESTORE PART` makes its transaction the restore of one table or one database.
+    Part,
+    /// `RESTORE NOTES`, in that transaction.
+    Notes,
     /// `RESTORE CATALOG`.
     BeginRestore,
     /// `RESTORE ROWS OF 16384`.
@@ -27,6 +35,10 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<BackupCommand> {
     let command = if words.take("BACKUP") {
         if words.take("CATALOG") {
             BackupCommand::Catalog
+        } else if words.take("COMPLETE") {
+            BackupCommand::Complete
+        } else if words.take("UNCHANGED") {
+            BackupCommand::Unchanged(CommitSeq(number(&mut words, "AFTER")?))
         } else if let Some(id) = number::<u64>(&mut words, "END") {
             BackupCommand::EndBackup(id)
         } else {
@@ -40,6 +52,10 @@ pub(super) fn command(tokens: &[&TokenWithSpan]) -> Option<BackupCommand> {
         BackupCommand::BeginRestore
     } else if words.take_all(&["RESTORE", "ROWS"]) {
         BackupCommand::Rows(TableId(number(&mut words, "OF")?))
+    } else if words.take_all(&["RESTORE", "PART"]) {
+        BackupCommand::Part
+    } else if words.take_all(&["RESTORE", "NOTES"]) {
+        BackupCommand::Notes
     } else if words.take_all(&["RESTORE", "END"]) {
         BackupCommand::EndRestore
     } else {

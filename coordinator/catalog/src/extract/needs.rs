@@ -1,0 +1,223 @@
+//! Decides which objects of the backup are restored. A table uses the types, functions and sequences that the target has under
+//! the same names, and brings along those that it lacks.
+
+use super::Extraction;
+use crate::temporary::is_temporary;
+use crate::{FunctionDef, Relation, expressions};
+use definitions::{ColumnDef, TableDef};
+use proto::{ColumnId, Error, Result, SqlState, TableId};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tree::Dependencies;
+use types::PgType;
+
+impl<'a> Extraction<'a> {
+    pub(super) fn take_database(&mut self) -> Result<()> {
+        let (backup, name) = (self.backup, &self.selection.database);
+        let database = backup.database(name)?;
+        for (_, schema) in database.schemas.iter().filter(|(name, _)| !is_temporary(name)) {
+            self.taken.extend(schema.relations.values().map(|id| id.0));
+        }
+        self.taken.extend(self.tables.iter().map(|table| table.id.0));
+        self.taken.extend(database.extensions.values().map(|extension| extension.oid));
+        self.taken.extend(backup.functions(name).filter(|it| !is_temporary(&it.schema)).map(|it| it.oid));
+        for def in backup.user_types(name).filter(|it| !is_temporary(&it.schema)) {
+            self.taken.extend([def.ty.oid, def.ty.array_oid]);
+        }
+        for domain in backup.domains(name).filter(|it| !is_temporary(&it.schema)) {
+            self.taken.extend(domain.checks.iter().map(|check| check.oid).chain([domain.oid]));
+        }
+        Ok(())
+    }
+
+    pub(super) fn take_table(&mut self) -> Result<()> {
+        let mut tables = std::mem::take(&mut self.tables);
+        for table in &tables {
+            self.taken.insert(table.id.0);
+            self.taken.extend(self.backup.owned_sequences(table.id, None).iter().map(|sequence| sequence.id.0));
+        }
+        for table in &mut tables {
+            self.cut_loose(table);
+            self.need_for_policies(table);
+            self.need_for_table(table)?;
+        }
+        self.tables = tables;
+        Ok(())
+    }
+
+    /// Removes its ties to tables that are not restored. Their rows have changed since the backup.
+    fn cut_loose(&mut self, table: &mut TableDef) {
+        let (backup, name) = (self.backup, table.name.clone());
+        if table.partition.of.take_if(|(parent, _)| !self.takes(*parent)).is_some() {
+            table.partition.inherited.clear();
+            self.notes.push(format!("partition {name} is restored as a table of its own"));
+        }
+        let referring = table.referenced_by.iter().filter_map(|id| backup.table_by_id(*id));
+        for other in referring.filter(|other| !self.taken.contains(&other.id.0)) {
+            self.notes.push(format!("the foreign keys of table {} to {name} are not restored", other.name));
+        }
+        table.referenced_by.retain(|other| self.takes(*other));
+        for key in table.foreign_keys.extract_if(.., |key| !self.taken.contains(&key.references.0)) {
+            if table.partition.inherited.remove(&key.oid).is_none() {
+                self.notes.push(format!("foreign key {} of table {name} is not restored", key.name));
+            }
+        }
+        for view in backup.dependent_views(crate::Object::Relation(table.id)) {
+            self.notes.push(format!("{} {}, which read table {name}, is not restored", view.kind(), view.name()));
+        }
+    }
+
+    /// If one policy would not mean what it did, all go: row security without policies shows no row.
+    fn need_for_policies(&mut self, table: &mut TableDef) {
+        let before = (self.taken.clone(), self.notes.len());
+        let conditions = table.security.policies.iter().flat_map(|policy| policy.conditions());
+        let needed = conditions.collect::<Vec<_>>().into_iter().try_for_each(|condition| {
+            self.need(condition.dependencies())?;
+            condition.dependencies().routines.iter().try_for_each(|oid| self.check_unchanged(*oid))
+        });
+        if let Err(error) = needed {
+            self.taken = before.0;
+            self.notes.truncate(before.1);
+            self.notes.push(format!(
+                "table {} is restored without its policies, so row security hides all rows: {}",
+                table.name, error.message
+            ));
+            table.security.policies.clear();
+        }
+    }
+
+    fn check_unchanged(&self, oid: u32) -> Result<()> {
+        let used = self.new.oids.get(&oid).and_then(|new| self.target.function(*new));
+        let Some((then, now)) = self.backup.function(oid).zip(used) else { return Ok(()) };
+        let is_same = (&then.body, &then.settings, then.is_definer, then.strict)
+            == (&now.body, &now.settings, now.is_definer, now.strict);
+        if is_same { Ok(()) } else { Err(unfit("function", &then.schema, &then.signature(), "another definition")) }
+    }
+
+    fn need_for_table(&mut self, table: &TableDef) -> Result<()> {
+        let mut named = Dependencies::default();
+        table.columns.iter().for_each(|column| named.note_type(&column.ty));
+        named.routines.extend(table.triggers.iter().map(|trigger| trigger.function));
+        if let Some((schema, name)) = table.hypertable.as_ref().and_then(|own| own.integer_now.as_ref()) {
+            let functions = self.backup.functions_named(&table.database, schema, name);
+            named.routines.extend(functions.filter(|def| def.takes(0)).map(|def| def.oid));
+        }
+        self.need(&named)?;
+        expressions(table).into_iter().try_for_each(|(_, stored)| self.need(stored.dependencies()))
+    }
+
+    fn need(&mut self, named: &Dependencies) -> Result<()> {
+        named.types.iter().try_for_each(|oid| self.need_type(*oid))?;
+        named.routines.iter().try_for_each(|oid| self.need_function(*oid))?;
+        named.named.iter().try_for_each(|id| self.need_relation(*id, &BTreeSet::new()))?;
+        named.relations.iter().try_for_each(|(id, columns)| self.need_relation(*id, columns))
+    }
+
+    fn is_settled(&self, oid: u32) -> bool {
+        self.taken.contains(&oid) || self.new.oids.contains_key(&oid)
+    }
+
+    fn need_type(&mut self, oid: u32) -> Result<()> {
+        let Some(then) = self.backup.type_by_oid(oid).filter(|_| !self.is_settled(oid)) else { return Ok(()) };
+        let (schema, name) = (&then.schema, &then.ty.name);
+        let Some(now) = self.target.find_user_type(&self.selection.new_database, schema, name) else {
+            self.taken.extend([oid, then.ty.array_oid]);
+            self.notes.push(format!("type {schema}.{name} is restored too"));
+            return Ok(());
+        };
+        let mut labels = now.ty.labels.iter();
+        if now.ty.range != then.ty.range || !then.ty.labels.iter().all(|label| labels.any(|own| own == label)) {
+            return Err(unfit("type", schema, name, "other values"));
+        }
+        if now.owner != then.owner {
+            return Err(unfit("type", schema, name, "another owner"));
+        }
+        self.new.oids.extend([(oid, now.ty.oid), (then.ty.array_oid, now.ty.array_oid)]);
+        self.new.types.insert(oid, now.ty.clone());
+        Ok(())
+    }
+
+    fn need_function(&mut self, oid: u32) -> Result<()> {
+        let Some(then) = self.backup.function(oid).filter(|_| !self.is_settled(oid)) else { return Ok(()) };
+        let (schema, signature) = (&then.schema, then.signature());
+        let mut named = Dependencies::default();
+        then.arguments.iter().for_each(|argument| named.note_type(&argument.ty));
+        named.note_type(&then.result());
+        self.need(&named)?;
+        let Some(now) = self.namesake(then) else {
+            self.taken.insert(oid);
+            self.notes.push(format!("function {schema}.{signature} is restored too"));
+            then.row_types().try_for_each(|id| self.need_relation(id, &BTreeSet::new()))?;
+            let mut defaults = then.arguments.iter().filter_map(|argument| argument.default.as_ref());
+            return defaults.try_for_each(|default| self.need(default.dependencies()));
+        };
+        // Its owner would see the table's rows, and act with the rights of the table's users.
+        if now.owner != then.owner {
+            return Err(unfit("function", schema, &signature, "another owner"));
+        }
+        let shape = |def: &FunctionDef| (def.is_trigger, def.is_procedure, def.returns_set);
+        if shape(now) != shape(then) || !self.new_type(&then.result()).same_as(&now.result()) {
+            return Err(unfit("function", schema, &signature, "another result"));
+        }
+        self.new.oids.insert(oid, now.oid);
+        if self.check_unchanged(oid).is_err() {
+            self.notes.push(format!("function {schema}.{signature} has changed, and is used as it is now"));
+        }
+        Ok(())
+    }
+
+    fn namesake(&self, then: &'a FunctionDef) -> Option<&'a Arc<FunctionDef>> {
+        let types = then.arguments.iter().map(|argument| self.new_type(&argument.ty)).collect::<Vec<_>>();
+        let mut named = self.target.functions_named(&self.selection.new_database, &then.schema, &then.name);
+        named.find(|now| now.has_types(types.iter()))
+    }
+
+    fn new_type(&self, ty: &PgType) -> PgType {
+        let mut ty = ty.clone();
+        self.new.ty(&mut ty);
+        ty
+    }
+
+    fn need_relation(&mut self, id: TableId, columns: &BTreeSet<ColumnId>) -> Result<()> {
+        let Some(then) = self.backup.relation_by_id(id).filter(|_| !self.takes(id)) else { return Ok(()) };
+        let (kind, (_, schema, name)) = (then.kind(), then.place());
+        let now = match (self.target.relation(&self.selection.new_database, schema, name), then) {
+            (Some(now), _) => now,
+            (None, Relation::Sequence(_)) => {
+                self.taken.insert(id.0);
+                self.notes.push(format!("sequence {schema}.{name} is restored too"));
+                return Ok(());
+            }
+            (None, _) => {
+                let text = format!("the table needs {kind} {schema}.{name}, which does not exist");
+                return Err(Error::new(SqlState::UNDEFINED_TABLE, text).hint("Restore or create that first."));
+            }
+        };
+        let is_alike = |id: &ColumnId| {
+            let both = column_of(then, *id).zip(column_of(now, *id));
+            both.is_some_and(|(then, now)| then.name == now.name && self.new_type(&then.ty).same_as(&now.ty))
+        };
+        if now.owner() != then.owner() {
+            return Err(unfit(kind, schema, name, "another owner"));
+        }
+        if now.kind() != kind || !(kind == "sequence" || columns.iter().all(is_alike)) {
+            return Err(unfit(kind, schema, name, "another definition"));
+        }
+        self.new.oids.insert(id.0, now.id().0);
+        Ok(())
+    }
+}
+
+pub(super) fn column_of(relation: Relation<'_>, id: ColumnId) -> Option<&ColumnDef> {
+    match relation {
+        Relation::Table(table) => table.column_by_id(id),
+        Relation::View(view) => view.columns.iter().find(|column| column.id == id),
+        Relation::Sequence(_) => None,
+    }
+}
+
+fn unfit(kind: &str, schema: &str, name: &str, difference: &str) -> Error {
+    let text = format!("the table needs {kind} {schema}.{name}, which had {difference} at the time of the backup");
+    Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, text)
+        .hint("Rename the existing one, or restore the table into another database.")
+}

@@ -1,0 +1,67 @@
+//! `seriatim backup`: one backup over a connection, which begins again if that is lost.
+
+use super::base::Reading;
+use super::source::{Source, code_of};
+use super::write::{self, Plan, unless_stopped};
+use super::{Backup, prune, verify};
+use anyhow::Context;
+use proto::SqlState;
+use std::io::Write;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Each restart repeats all the work.
+const RESTARTS_MAX: usize = 2;
+/// Together they leave time for several elections.
+const RECONNECTS_MAX: usize = 20;
+const RECONNECT_PAUSE: Duration = Duration::from_millis(500);
+
+pub async fn run(
+    args: Backup,
+    stop_on_signals: impl FnOnce() -> anyhow::Result<CancellationToken>,
+) -> anyhow::Result<()> {
+    let key = args.key.read()?;
+    if args.verify {
+        return verify::run(&args.repository, key).await;
+    }
+    let base = (!args.full).then_some(if args.trust_base { Reading::Nothing } else { Reading::All });
+    let plan = Plan { place: args.repository.clone(), key, base, skip_unavailable: args.skip_unavailable };
+    let mut source = Source::connect(&args.login, &args.as_of).await?;
+    let (stop, mut restarts_count) = (stop_on_signals()?, 0);
+    let written = loop {
+        match write::run(source, &plan, &stop).await {
+            Err(error) if is_disconnected(&error) && restarts_count < RESTARTS_MAX => {
+                tracing::warn!("the backup begins again: {error:#}");
+                restarts_count += 1;
+                source = unless_stopped(&stop, reconnect(&args)).await?;
+            }
+            written => break written?,
+        }
+    };
+    for gap in &written.gaps {
+        writeln!(std::io::stdout(), "left out {gap}: it is unavailable")?;
+    }
+    writeln!(std::io::stdout(), "{written}")?;
+    let Some(count) = args.keep else { return Ok(()) };
+    let pruning = prune::run(&written.repository, written.cluster, &written.entry, count.get());
+    for entry in unless_stopped(&stop, pruning).await.context("cannot remove old backups")? {
+        writeln!(std::io::stdout(), "removed {entry}")?;
+    }
+    Ok(())
+}
+
+async fn reconnect(args: &Backup) -> anyhow::Result<Source> {
+    for _ in 1..RECONNECTS_MAX {
+        match Source::connect(&args.login, &args.as_of).await {
+            Ok(source) => return Ok(source),
+            Err(_) => tokio::time::sleep(RECONNECT_PAUSE).await,
+        }
+    }
+    Source::connect(&args.login, &args.as_of).await
+}
+
+/// Whether the server has stopped, or the leader has changed.
+fn is_disconnected(error: &anyhow::Error) -> bool {
+    error.is::<tokio_postgres::Error>()
+        && matches!(code_of(error), None | Some(SqlState::ADMIN_SHUTDOWN | SqlState::CANNOT_CONNECT_NOW))
+}

@@ -1,0 +1,117 @@
+//! The backups that the leader makes for a backup policy. Each policy has a repository of its own below `--backup-to`.
+
+use super::base::Reading;
+use super::key::Key;
+use super::prune;
+use super::repository::Repository;
+use super::source::{Source, code_of};
+use super::write::{self, Plan, unless_stopped};
+use anyhow::Context;
+use catalog::{BackupPolicy, CatalogChange, Job};
+use cluster::txn::{BackupDestination, Cluster, Snapshot};
+use futures::future::BoxFuture;
+use proto::{Error, Result, SqlState};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::task::{JoinSet, block_in_place};
+use tokio_util::sync::CancellationToken;
+
+/// The longest interval for which removed rows are kept on the nodes from one backup to the next.
+const HELD_INTERVAL_MAX: Duration = Duration::from_secs(600);
+/// How late the next backup may be.
+const HELD_GRACE: Duration = Duration::from_secs(60);
+
+/// A server's `--backup-to` and `--backup-key-file`.
+pub struct Scheduled {
+    root: String,
+    key: Option<Key>,
+    /// For each job, the task that holds the snapshot of its last backup. Without it, the nodes would forget which rows were
+    /// removed since, and the next backup would write their chunks whole.
+    held: Mutex<BTreeMap<u32, JoinSet<()>>>,
+}
+
+impl Scheduled {
+    /// A folder is not looked at yet: a volume that is not mounted must fail the backups, and not the server.
+    ///
+    /// # Errors
+    /// When the key or the address of the bucket cannot be used.
+    pub fn open(root: &str, key_file: Option<&Path>) -> anyhow::Result<Arc<dyn BackupDestination>> {
+        if root.contains("://") {
+            Repository::open(root, None).context("cannot use --backup-to")?;
+        }
+        let key = key_file.map(Key::read).transpose()?;
+        Ok(Arc::new(Scheduled { root: root.to_owned(), key, held: Mutex::default() }))
+    }
+
+    async fn run(&self, cluster: Arc<Cluster>, job: &Job, policy: &BackupPolicy) -> anyhow::Result<()> {
+        let is_there = self.root.contains("://") || block_in_place(|| Path::new(&self.root).is_dir());
+        anyhow::ensure!(is_there, "the leader has no folder {}, which --backup-to names", self.root);
+        let plan = Plan {
+            place: format!("{}/{}", self.root.trim_end_matches('/'), policy.name),
+            key: self.key.clone().filter(|_| policy.encrypted),
+            base: Some(Reading::Daily),
+            skip_unavailable: policy.skip_unavailable,
+        };
+        let stop = cluster.ended_token().child_token();
+        let _stops_when_dropped = stop.clone().drop_guard();
+        // In a task of its own, a backup that is stopped can still remove its files.
+        let snapshot = tokio::spawn(back_up(cluster, plan, policy.keep as usize, stop)).await??;
+        let interval = Duration::from_micros(job.schedule_interval.length_us().unsigned_abs());
+        let mut holder = JoinSet::new();
+        if interval <= HELD_INTERVAL_MAX {
+            holder.spawn(async move {
+                tokio::time::sleep(interval + HELD_GRACE).await;
+                drop(snapshot);
+            });
+        }
+        self.held.lock().await.insert(job.id, holder);
+        Ok(())
+    }
+}
+
+impl BackupDestination for Scheduled {
+    fn has_key(&self) -> bool {
+        self.key.is_some()
+    }
+
+    fn write<'a>(&'a self, cluster: Arc<Cluster>, job: &'a Job, policy: &'a BackupPolicy) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let outcome = self.run(cluster, job, policy).await;
+            outcome.map_err(|error| Error::new(code_of(&error).unwrap_or(SqlState::IO_ERROR), format!("{error:#}")))
+        })
+    }
+}
+
+impl fmt::Debug for Scheduled {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Scheduled").field("root", &self.root).finish_non_exhaustive()
+    }
+}
+
+/// Gives the snapshot of the backup.
+async fn back_up(
+    cluster: Arc<Cluster>,
+    plan: Plan,
+    keep: usize,
+    stop: CancellationToken,
+) -> anyhow::Result<Arc<Snapshot>> {
+    let mut transaction = cluster.begin();
+    transaction.go_back(None)?;
+    let snapshot = Arc::clone(transaction.snapshot());
+    let written = write::run(Source::Local(Box::new(transaction)), &plan, &stop).await?;
+    for gap in &written.gaps {
+        tracing::warn!(place = %plan.place, "a backup left out {gap}: it is unavailable");
+    }
+    tracing::info!(place = %plan.place, "{written}");
+    // Otherwise frequent backups would push those of other destinations out of the cluster's list.
+    if let Some(base) = written.base {
+        cluster.change(vec![CatalogChange::ForgetBackup(base)]).await?;
+    }
+    let pruning = prune::run_when_due(&written.repository, written.cluster, &written.entry, keep);
+    unless_stopped(&stop, pruning).await.context("cannot remove old backups")?;
+    Ok(snapshot)
+}

@@ -1,0 +1,109 @@
+//! The cluster as a backup reads it: over a connection for `seriatim backup`, and directly for a job.
+
+use crate::client::{Login, NO_IDLE_TIMEOUTS};
+use bytes::Bytes;
+use catalog::{BackupId, CatalogChange};
+use cluster::txn::{Cluster, Transaction};
+use definitions::ChunkDef;
+use futures::stream::BoxStream;
+use futures::{StreamExt, TryStreamExt};
+use proto::{ChunkId, CommitSeq, SqlState};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use tokio_postgres::Client;
+
+/// One transaction at one moment.
+pub enum Source {
+    Remote(Client),
+    Local(Box<Transaction>),
+}
+
+impl Source {
+    pub async fn connect(login: &Login, as_of: &str) -> anyhow::Result<Source> {
+        let client = login.connect(login.config("seriatim backup")?.options(NO_IDLE_TIMEOUTS)).await?;
+        client.batch_execute("SET statement_timeout = 0; SET TIME ZONE 'UTC'").await?;
+        let time = as_of.replace('\'', "''");
+        client.batch_execute(&format!("BEGIN AS OF SYSTEM TIME '{time}'; SAVEPOINT chunk")).await?;
+        Ok(Source::Remote(client))
+    }
+
+    /// An encoded `CatalogBackup`.
+    pub async fn catalog(&mut self) -> anyhow::Result<String> {
+        Ok(String::from_utf8(match self {
+            Source::Remote(client) => copied(client, "BACKUP CATALOG").await?,
+            Source::Local(transaction) => transaction.catalog_backup()?.encode(),
+        })?)
+    }
+
+    /// The chunks that are known to have no commit after this one.
+    pub async fn unchanged(&mut self, after: CommitSeq) -> anyhow::Result<BTreeSet<ChunkId>> {
+        let statement = format!("BACKUP UNCHANGED AFTER {after}");
+        let json = match self {
+            Source::Remote(client) => copied(client, &statement).await?,
+            Source::Local(transaction) => transaction.unchanged_chunks(after).await?,
+        };
+        Ok(serde_json::from_slice(&json)?)
+    }
+
+    /// As `Transaction::chunk_backup`. After an error, here or in the frames, call `recover`.
+    pub async fn chunk(
+        &mut self,
+        chunk: &ChunkDef,
+        after: CommitSeq,
+    ) -> anyhow::Result<BoxStream<'static, anyhow::Result<Bytes>>> {
+        Ok(match self {
+            Source::Remote(client) => {
+                let statement = format!("BACKUP CHUNK {} OF {} AFTER {after}", chunk.id, chunk.table);
+                client.copy_out(statement.as_str()).await?.err_into::<anyhow::Error>().boxed()
+            }
+            Source::Local(transaction) => {
+                transaction.chunk_backup(chunk.table, chunk.id, after).await?.err_into::<anyhow::Error>().boxed()
+            }
+        })
+    }
+
+    pub async fn recover(&mut self) -> anyhow::Result<()> {
+        if let Source::Remote(client) = self {
+            client.batch_execute("ROLLBACK TO chunk").await?;
+        }
+        Ok(())
+    }
+
+    /// Ends the reading, and lets later backups build on this one.
+    pub async fn end(&mut self, id: BackupId) -> anyhow::Result<()> {
+        match self {
+            Source::Remote(client) => {
+                let statement = format!("COMMIT; BACKUP END {}", id.0);
+                client.batch_execute(&statement).await?;
+            }
+            Source::Local(transaction) => {
+                let cluster: Arc<Cluster> = Arc::clone(transaction.cluster());
+                cluster.change(vec![CatalogChange::NoteBackup(id)]).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells the cluster that a backup with all chunks is in its destination.
+    pub async fn complete(&mut self) -> anyhow::Result<()> {
+        match self {
+            Source::Remote(client) => client.batch_execute("BACKUP COMPLETE").await?,
+            Source::Local(transaction) => {
+                let cluster = Arc::clone(transaction.cluster());
+                cluster.complete_backup().await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The bytes that a statement copies out.
+pub async fn copied(client: &Client, statement: &str) -> anyhow::Result<Vec<u8>> {
+    Ok(client.copy_out(statement).await?.try_collect::<Vec<_>>().await?.concat())
+}
+
+/// `None` unless the cluster has reported the error.
+pub fn code_of(error: &anyhow::Error) -> Option<SqlState> {
+    let remote = || Some(SqlState::parse(error.downcast_ref::<tokio_postgres::Error>()?.code()?.code()));
+    error.downcast_ref::<proto::Error>().map(|error| error.code).or_else(remote)
+}
