@@ -11,7 +11,7 @@ use service::RowStream;
 use std::sync::Arc;
 
 /// Each finds at least one more node down, or one more replica damaged.
-const FAILOVERS_MAX: usize = 4;
+pub(super) const FAILOVERS_MAX: usize = 4;
 
 /// The nodes as the engine asks for them.
 pub(super) struct ClusterNodes {
@@ -66,6 +66,6 @@ pub(super) fn with_failover(
 }
 
 /// A query that has filled the room for spilled rows would do so again.
-fn may_fail_over(error: &Error) -> bool {
+pub(super) fn may_fail_over(error: &Error) -> bool {
     (is_node_failure(error) && error.code != SqlState::DISK_FULL) || error.code == SqlState::ADMIN_SHUTDOWN
 }

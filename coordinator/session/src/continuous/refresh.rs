@@ -2,6 +2,7 @@
 
 use crate::Session;
 use crate::block::State;
+use crate::nodes::{FAILOVERS_MAX, may_fail_over};
 use crate::write::Start;
 use ddl::{Commits, Partials, Refresh};
 use definitions::continuous::RANGES_MAX;
@@ -59,9 +60,16 @@ impl Session {
         while !refresh.window.is_empty() {
             let catalog = Partials::lock(self, &[refresh.view]).await?;
             let mut start = Start::of(self, catalog.partials_of(catalog.aggregate(refresh.view)?), false).await?;
+            let mut failovers_count = 0;
             let added = loop {
                 match self.refresh_step(&mut refresh, replaced, slices).await {
                     Ok(added) => break added,
+                    // A step has shown nobody a row, so it can run again on the replicas that are left.
+                    Err(error) if may_fail_over(&error) && self.may_look_anew() && failovers_count < FAILOVERS_MAX => {
+                        failovers_count += 1;
+                        Arc::clone(self.cluster()).nodes().probe().await;
+                        start.again(self, Error { code: SqlState::SERIALIZATION_FAILURE, ..error }, false).await?;
+                    }
                     Err(error) => start.again(self, error, false).await?,
                 }
             };
