@@ -44,7 +44,11 @@ pub async fn connect(config: &Config, mode: SslMode, ca_file: Option<&Path>, pla
         }
         (connected, _) => connected,
     };
-    connected.with_context(|| format!("cannot connect to {place}"))
+    let refusal = connected.as_ref().err().and_then(|error| error.as_db_error());
+    let needs_tls = refusal.is_some_and(|refusal| refusal.message().ends_with("no encryption"));
+    let remedy =
+        if needs_tls { " without TLS (if the cluster has certificates, name its CA with --ca-file)" } else { "" };
+    connected.with_context(|| format!("cannot connect to {place}{remedy}"))
 }
 
 /// The handshake failed, or no access rule admits such a connection.
