@@ -35,8 +35,8 @@ pub enum StorageError {
     #[error("chunk {chunk} holds rows of transaction {txn}, whose outcome is not known yet")]
     InDoubt { chunk: ReplicaId, txn: TxnId },
 
-    #[error("memory for rows that are not in segments yet is used up ({bytes} of {max} bytes)")]
-    DeltaFull { bytes: usize, max: usize },
+    #[error("the write memory of a data node is used up ({} kB)", max >> 10)]
+    DeltaFull { max: usize, holders: String },
 
     #[error("transaction {txn} {reason}")]
     Txn { txn: TxnId, reason: String },
@@ -140,6 +140,10 @@ impl From<StorageError> for proto::Error {
         let text = proto::Error::new(code, error.to_string()).reaction(reaction);
         match error {
             StorageError::Duplicate { key, detail, .. } => text.detail(detail).constraint(&key),
+            StorageError::DeltaFull { holders, .. } => text.detail(holders).hint(
+                "Try again, end a large transaction (see seriatim_information.transactions), or raise --memory or \
+                 --write-memory-mib.",
+            ),
             StorageError::LockTimeout { holder, .. } => text.blocker(holder),
             _ => text,
         }

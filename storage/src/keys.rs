@@ -47,6 +47,11 @@ impl KeyRows {
         Ok(KeyRows { given, columns, hashes })
     }
 
+    /// The hash and the number of each row without NULL, ordered by hash.
+    pub(crate) fn hashes(&self) -> &[(u64, u32)] {
+        &self.hashes
+    }
+
     pub(crate) fn types(&self) -> Vec<DataType> {
         self.given.iter().map(|column| column.data_type().clone()).collect()
     }

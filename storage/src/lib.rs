@@ -9,7 +9,7 @@
 //! - All disk access goes through `vfs`; the clock and chance come as `proto::Clock` and `proto::Rng`.
 //! - Every byte read back was checksummed; damage is an error that names file and offset, never missing rows.
 //! - After a failed fsync nothing is retried: the store stops (`store`).
-//! - Memory is bounded: `stage` waits, then fails, when unsealed rows take more than `StoreOptions::delta_bytes_max`.
+//! - Memory is bounded by `StoreOptions::delta_bytes_max`, and a transaction is not: its rows spill (`store::spill`).
 //!   Removals of sealed rows are kept in memory beside it: a bit per row of a segment at most, and merging lets them go.
 //!
 //! A row's way: `Store::stage` appends the write's bytes to the log as they came and keeps arrays that point into them
@@ -30,8 +30,8 @@
 //!   take almost nothing. Would change: a measurement that decoding is the bottleneck of single-series queries.
 //! - The manifest and its edits are JSON, which a human can read in need. Would change: millions of segments on one node, when a
 //!   start spends seconds on parsing it.
-//! - Keys are searched in segments by time and value ranges, without an index: rows in time order read nothing. Would
-//!   change: many rows added out of order to a table with a key.
+//! - Keys are searched in segments by time and value ranges: rows in time order read nothing. Only a large transaction builds
+//!   an index, for itself. Would change: many small transactions that add rows out of order to a table with a key.
 //! - Rows are removed where they are, by position, instead of by key: the writer pays nothing while rows are read, and
 //!   a moved row is found out (40001). Would change: many conflicts between updates and sealing.
 

@@ -30,6 +30,8 @@ use std::sync::Arc;
 
 /// What a set costs beyond its serialized size.
 const SET_OVERHEAD_BYTES: usize = 256;
+/// A set is searched for runs of consecutive rows when it has gained so many rows at once.
+const RUN_ROWS_MIN: u64 = if cfg!(test) { 3 } else { 256 };
 
 /// A segment's number; or, negative, a batch: the log position of its stage record plus its index in the record, which
 /// is shorter than the record. The same after recovery. Never given twice, but for a batch that was lost in a power cut
@@ -46,6 +48,11 @@ impl Part {
         Part(-i64::try_from(record.0 + index as u64).expect("a log has fewer than 2^63 bytes"))
     }
 
+    /// A batch that is not in the log. It gets another part before its transaction votes.
+    pub(crate) fn unlogged(number: u64) -> Part {
+        Part::batch(Lsn((1 << 62) + number), 0)
+    }
+
     pub(crate) fn is_segment(self) -> bool {
         self.0 > 0
     }
@@ -56,8 +63,8 @@ impl Part {
     }
 }
 
-/// One decoded write of addresses.
-#[derive(Debug)]
+/// The addresses of one or more writes. Many rows of a part take a bit each at most, and consecutive ones next to nothing.
+#[derive(Debug, Clone)]
 pub(crate) struct Removal {
     /// Ordered by part.
     pub(crate) parts: Vec<(Part, RoaringBitmap)>,
@@ -106,15 +113,33 @@ impl Removal {
             let row = u32::try_from(*row).map_err(|_| StorageError::BadWrite(format!("{row} is no row of a part")))?;
             pairs.push((Part(*part), row));
         }
+        Ok(Removal::of_addresses(pairs))
+    }
+
+    pub(crate) fn of_addresses(mut pairs: Vec<(Part, u32)>) -> Removal {
         pairs.sort_unstable();
         pairs.dedup();
         let sets = pairs.chunk_by(|a, b| a.0 == b.0).map(|same| {
             let rows = RoaringBitmap::from_sorted_iter(same.iter().map(|(_, row)| *row));
             (same[0].0, rows.expect("they are sorted and differ"))
         });
-        let parts = sets.collect::<Vec<_>>();
-        let bytes = parts.iter().map(|(_, rows)| rows.serialized_size() + SET_OVERHEAD_BYTES).sum();
-        Ok(Removal { parts, bytes })
+        Removal::of_set(sets.collect())
+    }
+
+    pub(crate) fn of_set(set: RowSet) -> Removal {
+        Removal { bytes: set.values().map(set_bytes).sum(), parts: set.into_iter().collect() }
+    }
+
+    pub(crate) fn absorb(&mut self, other: &Removal) {
+        for (part, rows) in &other.parts {
+            let at = self.parts.partition_point(|(before, _)| before < part);
+            match self.parts.get(at).filter(|(same, _)| same == part) {
+                Some((_, known)) => self.bytes -= set_bytes(known),
+                None => self.parts.insert(at, (*part, RoaringBitmap::new())),
+            }
+            unite(&mut self.parts[at].1, rows);
+            self.bytes += set_bytes(&self.parts[at].1);
+        }
     }
 
     /// The body that `decode` reads.
@@ -134,6 +159,18 @@ impl Removal {
     pub(crate) fn of(&self, part: Part) -> Option<&RoaringBitmap> {
         let at = self.parts.binary_search_by_key(&part, |(part, _)| *part).ok()?;
         Some(&self.parts[at].1)
+    }
+}
+
+fn set_bytes(rows: &RoaringBitmap) -> usize {
+    rows.serialized_size() + SET_OVERHEAD_BYTES
+}
+
+/// Adds rows to a set, and keeps it compact.
+pub(crate) fn unite(set: &mut RoaringBitmap, rows: &RoaringBitmap) {
+    *set |= rows;
+    if rows.len() >= RUN_ROWS_MIN {
+        set.optimize();
     }
 }
 

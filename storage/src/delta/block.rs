@@ -86,6 +86,11 @@ impl DeltaBlock {
         self.writes.list.iter().map(|(_, write)| write)
     }
 
+    /// Each write, and where its rows are.
+    pub(crate) fn parts(&self) -> impl Iterator<Item = (Part, Range<u32>)> {
+        self.writes().enumerate().map(|(at, write)| (write.part, self.range(at)))
+    }
+
     pub(crate) fn deletes(&self) -> &PartDeletes {
         &self.deletes
     }
@@ -161,7 +166,7 @@ impl DeltaBlock {
     }
 
     /// The positions of the set's rows that are here.
-    pub(super) fn positions_of(&self, set: &RowSet) -> RoaringBitmap {
+    pub(crate) fn positions_of(&self, set: &RowSet) -> RoaringBitmap {
         let here =
             set.range(self.writes.parts.clone()).filter_map(|(part, rows)| Some((self.find(*part)?.1.start, rows)));
         // Later writes have lower parts, and a bitmap grows fastest at its end.

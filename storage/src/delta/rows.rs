@@ -90,7 +90,7 @@ impl DeltaRows {
     }
 
     /// Some of the rows, in memory of their own.
-    pub(super) fn filtered(&self, kept: &BooleanArray) -> DeltaRows {
+    pub(crate) fn filtered(&self, kept: &BooleanArray) -> DeltaRows {
         let columns = self.batch.columns().iter();
         let columns = columns.map(|column| compact(filter(column, kept).expect("a mask as long as the column")));
         self.with_columns(columns.collect(), kept.true_count(), self.time)

@@ -4,7 +4,7 @@
 //! - the rows of a row group are sorted by the chunk's layout, NULLs last, and so are those of the segment, unless `slices`
 //!   cut it by time first; row groups of at most `ROW_GROUP_ROWS`, pages of `PAGE_ROWS`, statistics for both, zstd,
 //! - the last column, `__seq`, is the commit sequence of each row; readers skip rows younger than their snapshot, and
-//!   do not even read the column when the whole segment is older,
+//!   do not even read the column when the whole segment is older, or was spilled (`SegmentRecord::is_spilled`),
 //! - each Arrow field keeps its `PARQUET:field_id`; columns are found by it, never by name. `columns` tells how columns
 //!   whose stored type differs (floats as decimals, intervals as bytes) say so,
 //! - `encodings` writes integers in Parquet's own packing, at widths that zstd compresses best,
@@ -53,7 +53,7 @@ use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
-use proto::{ColumnId, ColumnPredicate, ReplicaId, ScanTally};
+use proto::{ColumnId, ColumnPredicate, CommitSeq, ReplicaId, ScanTally};
 use serde::{Deserialize, Serialize};
 use series::Series;
 use std::collections::{HashMap, VecDeque};
@@ -69,8 +69,10 @@ pub(crate) const READ_ROWS: usize = 64 << 10;
 const DECODED_FACTOR: u64 = 4;
 pub(crate) const SEQ_COLUMN: &str = "__seq";
 
-/// Names `__seq` in a projection. No table has the id.
+/// Names the commit sequence in a projection. No table has the id.
 pub(crate) const SEQ: ColumnId = ColumnId(ColumnId::CHUNK.0 - 1);
+/// Names `__seq` as the file has it.
+pub(crate) const STORED_SEQ: ColumnId = ColumnId(ColumnId::TABLE_OID.0 - 1);
 
 /// Columns that rows need to have in common to share a segment.
 pub(crate) type Shape = Vec<(ColumnId, DataType)>;
@@ -85,6 +87,10 @@ pub struct SegmentRecord {
     pub raw_bytes: u64,
     pub seq_min: u64,
     pub seq_max: u64,
+    /// It was written before its transaction committed: all rows belong to commit `seq_min`, and `__seq` has their
+    /// subtransactions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_spilled: bool,
     /// Smallest and largest value of the layout's time column, both included.
     pub time: Option<(i64, i64)>,
     /// The columns the rows are sorted by.
@@ -131,6 +137,13 @@ impl Segment {
     pub(crate) fn new(record: SegmentRecord, dir: &Path, chunk: ReplicaId) -> Arc<Segment> {
         let path = dir.join(record.file_name(chunk));
         Arc::new(Segment { record, path, opened: Mutex::new(None) })
+    }
+
+    /// A spilled segment as a commit adds it to its chunk.
+    pub(crate) fn committed(&self, seq: CommitSeq) -> Arc<Segment> {
+        assert!(self.record.is_spilled, "other segments have their commits in the file");
+        let record = SegmentRecord { seq_min: seq.0, seq_max: seq.0, ..self.record.clone() };
+        Arc::new(Segment { record, path: self.path.clone(), opened: Mutex::new(None) })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -188,7 +201,7 @@ impl OpenSegment {
     /// A column's place in the file.
     fn root(&self, id: ColumnId) -> Option<usize> {
         match id {
-            SEQ => Some(self.columns.len() - 1),
+            SEQ | STORED_SEQ => Some(self.columns.len() - 1),
             id => self.columns.iter().position(|column| column.id == Some(id)),
         }
     }

@@ -2,13 +2,13 @@
 //! the other columns of those rows only. `prune` has left out what statistics can tell; visibility and stored forms are
 //! undone here.
 
-use super::OpenSegment;
 use super::blocks::BlockReader;
 use super::columns::restore;
 use super::matching::matches;
 use super::pages::ColumnPages;
 use super::prune::{Selection, select};
 use super::series;
+use super::{OpenSegment, SEQ};
 use crate::deletes::{PartView, positions_array};
 use crate::error::Result;
 use crate::projection::{Projection, is_coded};
@@ -81,6 +81,7 @@ impl SegmentScan {
         tally: Arc<ScanTally>,
     ) -> Result<SegmentScan> {
         let snapshot = (segment.record.seq_max > snapshot.0).then_some(snapshot);
+        assert!(snapshot.is_none() || !segment.record.is_spilled, "an older snapshot skips a spilled segment");
         let roots = projection.columns.iter().map(|column| segment.root(column.id)).collect::<Vec<_>>();
         let mut read = roots.iter().flatten().copied().collect::<Vec<_>>();
         read.extend(snapshot.map(|_| segment.columns.len() - 1));
@@ -196,6 +197,9 @@ impl SegmentScan {
         };
         let count = shown.as_ref().map_or(count, |shown| shown.true_count());
         let batch = self.projection.batch(count, |wanted| match self.roots[wanted] {
+            Some(_) if self.segment.record.is_spilled && self.projection.columns[wanted].id == SEQ => {
+                Some(Arc::new(Int64Array::from_value(self.segment.record.seq_min as i64, count)) as ArrayRef)
+            }
             Some(root) => Some(Arc::clone(&columns[&root])),
             None => self.view.address(self.projection.columns[wanted].id, addresses.as_primitive::<Int64Type>()),
         });

@@ -10,7 +10,7 @@
 use super::columns::{StoredColumn, restore};
 use super::matching::matches;
 use super::read::last_rows_of;
-use super::{OpenSegment, READ_ROWS, SEQ, SegmentScan};
+use super::{OpenSegment, READ_ROWS, STORED_SEQ, SegmentScan};
 use crate::deletes::{Part, PartView};
 use crate::error::StorageError;
 use crate::projection::{Projection, ScanColumn};
@@ -124,7 +124,7 @@ pub(crate) fn check_series(segment: &Arc<OpenSegment>) -> Result<(), StorageErro
     let sort = &segment.record.sort;
     let series = Series::of(&entries, &sort[..sort.len() - 1], segment.record.rows);
     let ends = series.map_err(|error| super::parquet_error(segment.path(), error))?.ends;
-    let columns = segment.columns.iter().map(|column| column.id.unwrap_or(SEQ));
+    let columns = segment.columns.iter().map(|column| column.id.unwrap_or(STORED_SEQ));
     let columns = columns.filter_map(|id| Some(ScanColumn { id, field: segment.field(id)?, missing: None }));
     let projection = Projection::new(columns.collect());
     let view = PartView::whole(ReplicaId(0), Part::segment(segment.record.number));

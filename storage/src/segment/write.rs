@@ -143,7 +143,19 @@ pub(crate) fn write(
     let writer = writer.into_inner().map_err(failed)?;
     let (bytes, tail_offset, tail_crc) = writer.finish().map_err(StorageError::io("write", &path))?;
     let rows = rows_count;
-    let record = SegmentRecord { number, rows, bytes, raw_bytes, seq_min, seq_max, time, sort, tail_offset, tail_crc };
+    let record = SegmentRecord {
+        number,
+        rows,
+        bytes,
+        raw_bytes,
+        seq_min,
+        seq_max,
+        is_spilled: false,
+        time,
+        sort,
+        tail_offset,
+        tail_crc,
+    };
     Ok((record, order))
 }
 

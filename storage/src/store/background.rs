@@ -1,6 +1,7 @@
-//! The store's own threads: one seals what is due by size, by age, or because memory runs short; one merges; one makes
+//! The store's own threads: one spills, and seals what is due by size, by age, or for memory; one merges; one makes
 //! commits durable that nobody waited for.
 
+use super::seal::Cause;
 use super::state::{Chunk, State};
 use super::{Core, Store};
 use crate::error::{Result, StorageError};
@@ -21,9 +22,12 @@ const TICK: Duration = Duration::from_secs(1);
 const SYNC_DELAY: Duration = Duration::from_millis(200);
 /// Beyond this part of the memory unsealed rows count as much, however little is left.
 const PRESSED_PART_MIN: usize = 16;
+/// A chunk is sealed when it keeps so many times the write memory in the log.
+const LOG_LAG_FACTOR: u64 = 4;
 
 impl Store {
-    /// Seals the chunks that are due by size, by age, or because memory runs short. How many there were.
+    /// Seals the chunks that are due by size, by age, or because memory runs short. How many there were. Also spills one
+    /// segment if that is due, and frees the files and the log that are no longer needed.
     pub fn seal_due(&self) -> Result<usize, StorageError> {
         self.core.check()?;
         self.core.seal_due()
@@ -112,16 +116,22 @@ impl Core {
     }
 
     fn seal_due(&self) -> Result<usize> {
+        self.remove_garbage();
+        // A spill that finds the disk full must not keep seals from freeing the log.
+        let spilled = self.release_log().and_then(|()| self.spill(|state| self.over_share(state)));
+        if matches!(spilled, Ok(true)) {
+            self.wake.try_send(()).ok();
+        }
         let (mut sealed, mut tried) = (0, HashSet::new());
         while let Some((chunk, pressed)) = self.most_due(&tried) {
             if self.closing.load(Ordering::SeqCst) {
                 break;
             }
-            sealed += usize::from(self.seal(chunk, pressed)?);
+            sealed += usize::from(self.seal(chunk, if pressed { Cause::Pressed } else { Cause::Due })?);
             tried.insert(chunk);
         }
         self.trim_log()?;
-        Ok(sealed)
+        spilled.map(|_| sealed)
     }
 
     /// Cuts off the log's first files when all that needed them was vacuumed: no seal comes to do it.
@@ -136,13 +146,18 @@ impl Core {
     fn most_due(&self, tried: &HashSet<ReplicaId>) -> Option<(ReplicaId, bool)> {
         let state = self.state.lock();
         let (now, pressed) = (self.clock.elapsed(), self.pressed(&state));
+        let log_kept =
+            Lsn(self.log.end().0.saturating_sub(LOG_LAG_FACTOR.saturating_mul(self.options.delta_bytes_max as u64)));
         let due = state.chunks.iter().filter(|(id, chunk)| {
             let aged = now.saturating_sub(chunk.delta_since) >= self.options.seal_age;
-            let due = (aged || chunk.delta_bytes() >= self.options.seal_bytes) && chunk.pinned_until <= now;
+            let is_large = chunk.delta_bytes() >= self.options.seal_bytes || !chunk.adopted.is_empty();
+            let due = (aged || is_large) && chunk.pinned_until <= now;
             // A chunk that is changed all the time is pinned all the time: without an end to that, it would keep the log
             // of the whole node for ever.
             let overdue = now.saturating_sub(chunk.delta_since) >= self.options.seal_age + 2 * self.options.address_pin
-                || chunk.delta_bytes() >= 2 * self.options.seal_bytes;
+                || chunk.delta_bytes() >= 2 * self.options.seal_bytes
+                || chunk.delta.writes().next().is_some_and(|write| write.commit_lsn < log_kept)
+                || chunk.removals.first().is_some_and(|removal| removal.commit_lsn < log_kept);
             chunk.unsealed() && chunk.damage.is_none() && !tried.contains(*id) && (pressed || due || overdue)
         });
         due.max_by_key(|(id, chunk)| (chunk.delta_bytes(), **id)).map(|(id, _)| (*id, pressed))

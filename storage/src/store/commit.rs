@@ -97,7 +97,7 @@ impl Core {
             if state.txns.get(&txn).is_some_and(|entry| entry.phase == Phase::Prepared) {
                 return Ok(None);
             }
-            let entry = self.staged(&mut state, txn)?;
+            let entry = self.logged(&mut state, txn)?;
             let before = std::mem::replace(&mut entry.phase, Phase::Preparing);
             (before, entry.record(txn, Kind::Prepare))
         };
@@ -131,16 +131,15 @@ impl Core {
             Some(None) => return Err(refused(txn, "has ended without a commit")),
             None => {}
         }
-        let floor = self.log.end();
         let entry = match mode {
-            CommitMode::OnePhase | CommitMode::Asynchronous => self.staged(&mut state, txn)?,
+            CommitMode::OnePhase | CommitMode::Asynchronous => self.logged(&mut state, txn)?,
             CommitMode::Prepared => {
                 let entry = state.txns.get_mut(&txn).filter(|entry| entry.phase == Phase::Prepared);
                 entry.ok_or_else(|| refused(txn, "was not prepared here"))?
             }
         };
         let before = entry.phase;
-        entry.phase = Phase::Committing { floor };
+        entry.phase = Phase::Committing { floor: self.log.end() };
         let head = entry.record(txn, Kind::Commit(seq));
         drop(state);
         let lsn = self.append_step(txn, before, &head)?;

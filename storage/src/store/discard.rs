@@ -6,11 +6,14 @@
 //! it: at recovery the discarded ones are gone before their transaction votes.
 
 use super::record::Kind;
+use super::spill::{Garbage, rows_under};
 use super::state::{Phase, State, Txn};
 use super::{Core, Store, refused};
+use crate::deletes::RowSet;
 use crate::error::{Result, StorageError};
 use crate::failpoint;
-use proto::{SubTxn, TxnId};
+use parking_lot::MutexGuard;
+use proto::{ScanTally, SubTxn, TxnId};
 use std::ops::Range;
 
 impl Store {
@@ -26,10 +29,11 @@ impl Store {
         core.see_epoch(txn)?;
         let head = {
             let mut state = core.state.lock();
+            let spilled = core.spilled_under(&mut state, txn, &subs)?;
             let entry = core.discardable(&mut state, txn)?;
             entry.staging += 1;
             let head = entry.record(txn, Kind::Discard(subs.clone()));
-            state.discard(txn, &subs);
+            state.discard(txn, &subs, &spilled);
             head
         };
         core.changed.notify_all();
@@ -45,6 +49,28 @@ impl Store {
 }
 
 impl Core {
+    /// The rows of these subtransactions in private segments that have others too. Releases the lock while it reads.
+    fn spilled_under(&self, state: &mut MutexGuard<'_, State>, txn: TxnId, subs: &Range<SubTxn>) -> Result<RowSet> {
+        let mut spilled = RowSet::new();
+        loop {
+            let staged = self.discardable(state, txn)?.staged.iter();
+            let split =
+                staged.flat_map(|(id, staged)| staged.split_by(subs).map(move |private| (*id, private.clone())));
+            let unread = split.filter(|(_, private)| !spilled.contains_key(&private.part())).collect::<Vec<_>>();
+            if unread.is_empty() {
+                return Ok(spilled);
+            }
+            MutexGuard::unlocked(state, || -> Result<()> {
+                for (id, private) in unread {
+                    if let Some(open) = self.open_segment(id, &private.segment, &ScanTally::default())? {
+                        spilled.insert(private.part(), rows_under(id, &open, subs)?);
+                    }
+                }
+                Ok(())
+            })?;
+        }
+    }
+
     fn discardable<'a>(&self, state: &'a mut State, txn: TxnId) -> Result<&'a mut Txn> {
         let Some(entry) = state.txns.get_mut(&txn) else {
             return Err(StorageError::TxnLost(txn));
@@ -59,17 +85,17 @@ impl Core {
 
 impl State {
     /// Forgets what a transaction staged under these numbers, where there is such a transaction.
-    pub(super) fn discard(&mut self, txn: TxnId, subs: &Range<SubTxn>) {
+    pub(super) fn discard(&mut self, txn: TxnId, subs: &Range<SubTxn>, spilled: &RowSet) {
         let Some(entry) = self.txns.get_mut(&txn) else { return };
         let before = entry.bytes;
-        entry.discard(subs);
+        entry.discard(subs, spilled, &self.garbage);
         self.bytes = self.bytes + entry.bytes - before;
     }
 }
 
 impl Txn {
-    fn discard(&mut self, subs: &Range<SubTxn>) {
-        self.staged.values_mut().for_each(|staged| staged.discard(subs));
+    fn discard(&mut self, subs: &Range<SubTxn>, spilled: &RowSet, garbage: &Garbage) {
+        self.staged.values_mut().for_each(|staged| staged.discard(subs, spilled, garbage));
         self.locks.retain(|lock| !subs.contains(&lock.sub));
         self.recount();
         self.broken = self.broken.filter(|broken| !subs.contains(&broken.sub));

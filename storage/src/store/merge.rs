@@ -134,7 +134,9 @@ impl Core {
             };
             let horizon = state.horizon(now, self.options.snapshot_age_max);
             let small_bytes = if now < chunk.delta_since + FILLING_TIME { FILLING_SMALL_BYTES } else { SMALL_BYTES };
-            if chunk.held(now) || due(&chunk.segments, &chunk.deletes, horizon, small_bytes, &self.options).is_empty() {
+            if is_held(&state, id, now)
+                || due(&chunk.segments, &chunk.deletes, horizon, small_bytes, &self.options).is_empty()
+            {
                 return Ok(None);
             }
             let claimed = claimed(&state, id);
@@ -178,6 +180,7 @@ impl Core {
     fn claim(&self, id: ReplicaId, merging: &Merging, merged: &Merged) -> Option<ChunkDeletes> {
         let mut state = self.state.lock();
         let claimed = claimed(&state, id);
+        let is_held = is_held(&state, id, self.clock.elapsed());
         let chunk = state.chunks.get_mut(&id)?;
         let unchanged = merging.parts().zip(&merging.deletes).all(|(part, before)| {
             let same = match (chunk.deletes.get(&part), before) {
@@ -186,7 +189,7 @@ impl Core {
             };
             same && !claimed.contains(&part) && chunk.rows_of(part).is_some()
         });
-        if !unchanged || !merging.asked && chunk.held(self.clock.elapsed()) {
+        if !unchanged || !merging.asked && is_held {
             return None;
         }
         chunk.moving.extend(merging.parts());
@@ -333,11 +336,13 @@ fn read(input: &Arc<OpenSegment>, view: PartView, rows: &mut SegmentRows) -> Res
     Ok(())
 }
 
-/// Segments that removals name which are not sealed yet, or not even committed.
+/// Segments that removals name which are not sealed yet, or not even committed; and those that only the log names.
 pub(super) fn claimed(state: &State, id: ReplicaId) -> HashSet<Part> {
     let staged = state.txns.values().flat_map(|txn| txn.claims(id));
     let unsealed = state.chunks.get(&id).into_iter().flat_map(|chunk| &chunk.removals).map(|removal| &removal.removal);
-    staged.chain(unsealed).flat_map(|removal| removal.parts.iter().map(|(part, _)| *part)).collect()
+    let adopted = state.chunks.get(&id).into_iter().flat_map(|chunk| &chunk.adopted);
+    let adopted = adopted.map(|adopted| Part::segment(adopted.segment.record.number));
+    staged.chain(unsealed).flat_map(|removal| removal.parts.iter().map(|(part, _)| *part)).chain(adopted).collect()
 }
 
 /// The segments to merge now, of some that may be merged; none when none are due.
@@ -372,9 +377,18 @@ fn due(
     Vec::new()
 }
 
+/// Whether somebody may hold addresses of the chunk's rows. A long statement is waited for however many segments there are, as
+/// it would have to start again.
+fn is_held(state: &State, id: ReplicaId, now: Duration) -> bool {
+    let has_long_writer = || state.txns.values().any(|txn| txn.is_unlogged() && !txn.removals(id).is_empty());
+    state.chunks.get(&id).is_some_and(|chunk| {
+        chunk.is_scanned_for_addresses()
+            || chunk.pinned_until > now && (chunk.segments.len() <= PINNED_SEGMENTS_MAX || has_long_writer())
+    })
+}
+
 impl Chunk {
-    /// Whether somebody may hold addresses of its rows.
-    fn held(&self, now: Duration) -> bool {
-        self.pinned_until > now && self.segments.len() <= PINNED_SEGMENTS_MAX
+    pub(super) fn is_scanned_for_addresses(&self) -> bool {
+        Arc::strong_count(&self.address_scans) > 1
     }
 }

@@ -7,7 +7,8 @@
 //! - A committed row is in exactly one place: in a segment when its commit record lies before the chunk's
 //!   `sealed_before`, else in the delta. Likewise a removal is in the chunk's deletes file or in the delta. Recovery
 //!   applies the same rule to the log.
-//! - Rows that an open transaction removes are not moved; nor are rows whose removal is not to be sealed with them. So
+//!   Rows that were spilled stay in their segments, and the same rule tells whether the manifest or the log names those.
+//! - Rows that a logged transaction removes are not moved; nor are rows whose removal is not to be sealed with them. So
 //!   the addresses in the log are good at recovery.
 //! - Nothing is applied in memory before it is in the log, and durable there unless the commit was asynchronous; nothing
 //!   is removed from the log before it is durable elsewhere (`State::log_needed`). As every fsync covers all that was
@@ -19,21 +20,29 @@
 //! - After a failed fsync, or a panic of the sealing thread, the store is poisoned: every call fails.
 //!
 //! Locks, in the order they are taken: `merging` (one merge at a time), `sealing` (one seal at a time, and none while a
-//! merge ends), `durable` (the manifest), `state`. No disk access under `state`.
+//! merge ends), `durable` (the manifest), `state`. No disk access under `state`. With `spilling` or `resetting`, only `state`
+//! is taken.
 
 mod background;
 mod chunks;
 mod commit;
 mod conflicts;
 mod discard;
+mod key_index;
+mod key_search;
 mod listing;
+mod memory;
 mod merge;
 mod open;
+mod outcome;
 mod record;
+mod relocation;
+mod relog;
 mod reorder;
 mod replica;
 mod scan;
 mod seal;
+mod spill;
 mod staged;
 mod state;
 #[cfg(test)]
@@ -68,6 +77,8 @@ pub const SEGMENTS_DIR: &str = "segments";
 pub struct StoreOptions {
     /// Staged and unsealed rows and removals of the whole store. `stage` waits when they take more.
     pub delta_bytes_max: usize,
+    /// A transaction with more rows in memory spills them, as does one with a quarter of `delta_bytes_max`.
+    pub spill_bytes: usize,
     /// How long `stage` waits for sealing to catch up before it fails.
     pub stage_wait_max: Duration,
     /// How long `stage` waits for rows on their way into a segment.
@@ -103,6 +114,7 @@ impl Default for StoreOptions {
     fn default() -> Self {
         StoreOptions {
             delta_bytes_max: 512 << 20,
+            spill_bytes: 64 << 20,
             stage_wait_max: Duration::from_secs(10),
             lock_wait_max: Duration::from_secs(10),
             holder_wait_max: Duration::ZERO,
@@ -138,6 +150,10 @@ struct Core {
     files: OpenFiles,
     merging: Mutex<()>,
     sealing: Mutex<()>,
+    /// One spill at a time, as each needs a second copy of its rows.
+    spilling: Mutex<()>,
+    /// Orders the reset records of a transaction (`relog`).
+    resetting: Mutex<()>,
     /// Seals and merges that may be moving rows.
     moves: AtomicUsize,
     /// The next free number of a segment or deletes file.
@@ -330,28 +346,14 @@ impl Core {
         self.numbers.fetch_add(1, Ordering::SeqCst)
     }
 
-    /// Opens segments that the chunk had a moment ago; `None` when it has others by now, and a file may be gone.
+    /// Opens segments that the chunk had a moment ago; `None` when one of them has gone since.
     fn open_segments<'a>(
         &self,
         id: ReplicaId,
-        all: &Arc<Vec<Arc<Segment>>>,
         wanted: impl Iterator<Item = &'a Arc<Segment>>,
         tally: &ScanTally,
     ) -> Result<Option<Vec<Arc<OpenSegment>>>> {
-        let opened = wanted.map(|segment| segment.open(self.vfs.as_ref(), &self.files, tally));
-        opened.collect::<Result<Vec<_>>>().map(Some).or_else(|error| match error {
-            StorageError::Io { ref source, .. } if source.kind() == std::io::ErrorKind::NotFound => {
-                let state = self.state.lock();
-                let same = state.chunks.get(&id).is_some_and(|chunk| Arc::ptr_eq(&chunk.segments, all));
-                match (same, error) {
-                    (true, StorageError::Io { path, .. }) => {
-                        Err(StorageError::damaged(&path, 0, "the file is missing"))
-                    }
-                    _ => Ok(None),
-                }
-            }
-            _ => Err(error),
-        })
+        wanted.map(|segment| self.open_segment(id, segment, tally)).collect()
     }
 
     fn segments_dir(&self) -> PathBuf {

@@ -3,9 +3,10 @@
 
 use super::background;
 use super::record::{Kind, decode};
+use super::spill::PrivateSegment;
 use super::state::{Chunk, Damage, Ended, Phase, StagedRemoval, StagedWrite, State, Txn};
 use super::{Core, LOG_DIR, SEGMENTS_DIR, Store, StoreOptions};
-use crate::deletes::{self, Part, Removal};
+use crate::deletes::{self, Part, Removal, RowSet};
 use crate::delta::DeltaRows;
 use crate::error::{Result, SYNC, StorageError};
 use crate::failpoint;
@@ -16,7 +17,7 @@ use crate::segment::{OpenFiles, Segment};
 use crate::vfs::{DirLock, Vfs, read_all};
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex};
-use proto::{Clock, CommitSeq, Rng, WriteKind};
+use proto::{Clock, CommitSeq, Rng, SubTxn, WriteKind};
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -46,15 +47,17 @@ pub(super) fn open(
     let log_options = LogOptions { segment_bytes_max: options.log_segment_bytes_max, durable_end: manifest.log_end };
     let now = clock.elapsed();
     let log_dir = dir.join(LOG_DIR);
+    let mut segment_next = manifest.segment_next;
     let log = Log::open(Arc::clone(&vfs), &log_dir, log_options, &mut |lsn, bytes| {
-        replay(&mut state, &manifest, lsn, &bytes, now)
+        replay(&mut state, &manifest, &segments_dir, &mut segment_next, lsn, &bytes, now)
     })?;
     manifest.check_log(&log_dir, log.start()..log.end())?;
     end_replay(&mut state, &manifest);
+    close_incomplete(&mut state, &there);
     failpoint::pass("d9");
     // A manifest that lists files which are not there may be an old one: then the others are not known to be useless.
     if state.chunks.values().all(|chunk| chunk.damage.is_none()) {
-        remove_unlisted(vfs.as_ref(), &segments_dir, &manifest, &there)?;
+        remove_unlisted(vfs.as_ref(), &segments_dir, &manifest, &state, &there)?;
     }
 
     let (wake, woken) = crossbeam::channel::bounded(1);
@@ -69,8 +72,10 @@ pub(super) fn open(
         log,
         merging: Mutex::new(()),
         sealing: Mutex::new(()),
+        spilling: Mutex::new(()),
+        resetting: Mutex::new(()),
         moves: AtomicUsize::new(0),
-        numbers: AtomicU64::new(manifest.segment_next),
+        numbers: AtomicU64::new(segment_next),
         durable: Mutex::new(manifest),
         state: Mutex::new(state),
         reserve: Mutex::new(reserve),
@@ -145,8 +150,32 @@ fn format_text(version: u32) -> String {
     format!("{FORMAT_PREFIX}{version}\n")
 }
 
-fn remove_unlisted(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &HashSet<String>) -> Result<()> {
-    let listed = manifest.chunks.iter().flat_map(|(id, chunk)| chunk.file_names(*id)).collect::<HashSet<_>>();
+/// Closes the chunks that lack the file of a segment that the log has added to them.
+fn close_incomplete(state: &mut State, there: &HashSet<String>) {
+    for (id, chunk) in &mut state.chunks {
+        if let Some(missing) =
+            chunk.adopted.iter().find(|adopted| !there.contains(&adopted.segment.record.file_name(*id)))
+        {
+            let path = missing.segment.path().to_owned();
+            tracing::error!(chunk = %id, file = %path.display(), "a chunk is closed, as a file is missing");
+            chunk.damage = Some(Damage { path, offset: 0, reason: "the file is missing".to_owned() });
+            state.damaged.insert(*id);
+        }
+    }
+}
+
+/// Removes the files that neither the manifest nor a prepared or committed transaction in the log names.
+fn remove_unlisted(
+    vfs: &dyn Vfs,
+    dir: &Path,
+    manifest: &Manifest,
+    state: &State,
+    there: &HashSet<String>,
+) -> Result<()> {
+    let mut listed = manifest.chunks.iter().flat_map(|(id, chunk)| chunk.file_names(*id)).collect::<HashSet<_>>();
+    for id in state.chunks.keys().copied().chain(state.txns.values().flat_map(|txn| txn.chunks())) {
+        listed.extend(state.all_segments(id).map(|segment| segment.record.file_name(id)));
+    }
     for name in there.difference(&listed) {
         let path = dir.join(name);
         vfs.remove(&path).map_err(StorageError::io("remove", &path))?;
@@ -194,6 +223,10 @@ fn listed(vfs: &dyn Vfs, dir: &Path, manifest: &Manifest, there: &HashSet<String
         epoch_max: manifest.epoch_max,
         commit_seq_max: manifest.commit_seq_max,
         bytes: 0,
+        memory: Default::default(),
+        relocations: Default::default(),
+        garbage: Default::default(),
+        unlogged_count: 0,
         marks: VecDeque::new(),
         oldest_snapshot: CommitSeq::ZERO,
         vacuumed: manifest.vacuumed,
@@ -208,7 +241,15 @@ fn damage(error: StorageError, path: PathBuf) -> Damage {
     }
 }
 
-fn replay(state: &mut State, manifest: &Manifest, lsn: Lsn, bytes: &Bytes, now: std::time::Duration) -> Result<()> {
+fn replay(
+    state: &mut State,
+    manifest: &Manifest,
+    segments_dir: &Path,
+    segment_next: &mut u64,
+    lsn: Lsn,
+    bytes: &Bytes,
+    now: std::time::Duration,
+) -> Result<()> {
     let bad = |reason: String| StorageError::Replay { lsn, reason };
     let record = decode(bytes).map_err(|reason| bad(reason.to_owned()))?;
     let txn = record.txn;
@@ -217,7 +258,23 @@ fn replay(state: &mut State, manifest: &Manifest, lsn: Lsn, bytes: &Bytes, now: 
     // Records of the transaction may be gone only if it ended and all its rows are elsewhere.
     let complete = state.txns.contains_key(&txn) || ended || record.first < manifest.log_needed;
     match record.kind {
-        Kind::Stage(..) | Kind::Discard(_) if ended => {}
+        Kind::Stage(..) | Kind::Discard(_) | Kind::Reset | Kind::Segments(..) | Kind::Removal(..) if ended => {}
+        Kind::Reset => state.bytes -= state.txns.insert(txn, Txn::new(record.first)).map_or(0, |former| former.bytes),
+        Kind::Segments(chunk, layout, records) => {
+            let (entry, layout) = (state.txns.entry(txn).or_insert_with(|| Txn::new(record.first)), Arc::new(layout));
+            for record in records {
+                *segment_next = (*segment_next).max(record.number + 1);
+                let (segment, layout) = (Segment::new(record, segments_dir, chunk), Arc::clone(&layout));
+                let private = PrivateSegment { segment, layout, sub_min: SubTxn::FIRST, sub_max: SubTxn::FIRST };
+                entry.change(chunk, |staged| staged.add_segment(private));
+            }
+        }
+        Kind::Removal(chunk, removal) => {
+            let entry = state.txns.entry(txn).or_insert_with(|| Txn::new(record.first));
+            state.bytes -= entry.bytes;
+            entry.change(chunk, |staged| staged.add_removal(StagedRemoval { sub: SubTxn::FIRST, removal }));
+            state.bytes += entry.bytes;
+        }
         Kind::Stage(sub, writes) => {
             let entry = state.txns.entry(txn).or_insert_with(|| Txn::new(record.first));
             let before = entry.bytes;
@@ -227,16 +284,14 @@ fn replay(state: &mut State, manifest: &Manifest, lsn: Lsn, bytes: &Bytes, now: 
                     WriteKind::Insert => {
                         let rows = DeltaRows::decode(&write.body, &write.layout);
                         let rows = Arc::new(rows.map_err(|error| bad(error.to_string()))?);
-                        entry.bytes += rows.bytes;
                         let staged = StagedWrite { sub, chunk, layout: write.layout, rows: Arc::clone(&rows) };
-                        entry.staged.entry(chunk).or_default().add_write(staged);
-                        entry.set_logged(chunk, &rows, Part::batch(lsn, index));
+                        entry.change(chunk, |own| own.add_write(staged));
+                        entry.change(chunk, |own| own.set_logged(&rows, Part::batch(lsn, index)));
                     }
                     WriteKind::Delete => {
                         let removal = Removal::decode(&write.body).map_err(|error| bad(error.to_string()))?;
-                        entry.bytes += removal.bytes;
                         let staged = StagedRemoval { sub, removal: Arc::new(removal) };
-                        entry.staged.entry(chunk).or_default().add_removal(staged);
+                        entry.change(chunk, |own| own.add_removal(staged));
                     }
                     WriteKind::Lock | WriteKind::Share => return Err(bad("a lock of rows".to_owned())),
                 }
@@ -246,7 +301,7 @@ fn replay(state: &mut State, manifest: &Manifest, lsn: Lsn, bytes: &Bytes, now: 
         Kind::Discard(subs) => {
             // The transaction may have nothing else in the log: all that it tried was refused.
             state.txns.entry(txn).or_insert_with(|| Txn::new(record.first));
-            state.discard(txn, &subs);
+            state.discard(txn, &subs, &RowSet::new());
         }
         Kind::Prepare | Kind::Commit(_) if !complete => {
             return Err(bad(format!("the rows of transaction {txn} are missing")));
@@ -276,6 +331,8 @@ fn replay(state: &mut State, manifest: &Manifest, lsn: Lsn, bytes: &Bytes, now: 
 fn end_replay(state: &mut State, manifest: &Manifest) {
     let staged = state.txns.iter().filter(|(_, txn)| txn.phase == Phase::Staged).map(|(id, _)| *id);
     staged.collect::<Vec<_>>().into_iter().for_each(|txn| state.forget(txn));
+    // Which files are useless is decided from the final state alone.
+    state.garbage.take();
     let replayed = std::mem::take(&mut state.ended);
     manifest.committed.iter().for_each(|(txn, seq)| state.ended.insert(*txn, Some(*seq)));
     replayed.into_iter().for_each(|(txn, outcome)| state.ended.insert(txn, outcome));

@@ -13,15 +13,22 @@
 //!     kind 4 abort    nothing
 //!     kind 5 epoch    nothing; the transaction's epoch is the highest seen
 //!     kind 6 discard  from u32, until u32: what was staged under these sub-transactions is taken back
+//!     kind 7 reset    nothing; the transaction's earlier records count for nothing
+//!     kind 8 segments chunk u32, then to the end JSON of the layout and the records of private segments
+//!     kind 9 removal  chunk u32, then to the end: part i64, length u32, rows as a portable Roaring bitmap of that length
 //! ```
 //! Unique keys are not kept: they are checked before the record is written. Each write takes more than eight bytes, so
 //! that the record's position plus a write's index names the write (`deletes::Part`). Bodies are 8-byte aligned so that
 //! the arrays of a replayed record can point into the file's bytes.
 
+use crate::deletes::{Part, Removal, RowSet};
 use crate::log::Lsn;
+use crate::segment::SegmentRecord;
 use bytes::Bytes;
 use proto::{ChunkLayout, ChunkWrite, ClusterId, ColumnId, CommitSeq, ReplicaId, SubTxn, TableId, TxnId, WriteKind};
+use roaring::RoaringBitmap;
 use std::ops::Range;
+use std::sync::Arc;
 
 const FIXED_BYTES: usize = 48;
 const HAS_TIME: u32 = 1;
@@ -41,6 +48,9 @@ pub(crate) enum Kind {
     Commit(CommitSeq),
     Abort,
     Epoch,
+    Reset,
+    Segments(ReplicaId, ChunkLayout, Vec<SegmentRecord>),
+    Removal(ReplicaId, Arc<Removal>),
 }
 
 /// Everything but the bodies of a stage record.
@@ -52,6 +62,9 @@ pub(crate) fn encode(record: &Record) -> Vec<u8> {
         Kind::Abort => 4,
         Kind::Epoch => 5,
         Kind::Discard(_) => 6,
+        Kind::Reset => 7,
+        Kind::Segments(..) => 8,
+        Kind::Removal(..) => 9,
     };
     let mut bytes = vec![number, 0, 0, 0, 0, 0, 0, 0];
     bytes.extend_from_slice(&record.txn.cluster.0);
@@ -81,7 +94,21 @@ pub(crate) fn encode(record: &Record) -> Vec<u8> {
             bytes.extend_from_slice(&subs.start.0.to_le_bytes());
             bytes.extend_from_slice(&subs.end.0.to_le_bytes());
         }
-        Kind::Prepare | Kind::Abort | Kind::Epoch => {}
+        Kind::Segments(chunk, layout, segments) => {
+            bytes.extend_from_slice(&chunk.0.to_le_bytes());
+            serde_json::to_writer(&mut bytes, &(layout, segments)).expect("records are plain data");
+        }
+        Kind::Removal(chunk, removal) => {
+            bytes.extend_from_slice(&chunk.0.to_le_bytes());
+            for (part, rows) in &removal.parts {
+                let mut set = Vec::new();
+                rows.serialize_into(&mut set).expect("a vector takes all bytes");
+                bytes.extend_from_slice(&part.0.to_le_bytes());
+                bytes.extend_from_slice(&(set.len() as u32).to_le_bytes());
+                bytes.extend_from_slice(&set);
+            }
+        }
+        Kind::Prepare | Kind::Abort | Kind::Epoch | Kind::Reset => {}
     }
     bytes
 }
@@ -115,6 +142,22 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Record, &'static str> {
         4 => Kind::Abort,
         5 => Kind::Epoch,
         6 => Kind::Discard(SubTxn(cursor.u32()?)..SubTxn(cursor.u32()?)),
+        7 => Kind::Reset,
+        8 => {
+            let chunk = ReplicaId(cursor.u32()?);
+            let json = cursor.take(bytes.len() - cursor.at)?;
+            let (layout, segments) = serde_json::from_slice(json).map_err(|_| "the list of segments cannot be read")?;
+            Kind::Segments(chunk, layout, segments)
+        }
+        9 => {
+            let (chunk, mut set) = (ReplicaId(cursor.u32()?), RowSet::new());
+            while cursor.at < bytes.len() {
+                let (part, length) = (Part(cursor.u64()? as i64), cursor.u32()? as usize);
+                let rows = RoaringBitmap::deserialize_from(cursor.take(length)?);
+                set.insert(part, rows.map_err(|_| "a set of rows cannot be read")?);
+            }
+            Kind::Removal(chunk, Arc::new(Removal::of_set(set)))
+        }
         _ => return Err("unknown kind of record"),
     };
     match cursor.at == bytes.len() {

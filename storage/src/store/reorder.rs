@@ -5,6 +5,7 @@
 //! address is refused, and finds the row again. A crash leaves each segment in the old order or in the new one.
 
 use super::merge::{Merging, claimed};
+use super::seal::Cause;
 use super::{Core, Store};
 use crate::deletes::Part;
 use crate::error::{Result, StorageError};
@@ -25,7 +26,7 @@ impl Store {
         if let Some(chunk) = core.state.lock().chunks.get_mut(&chunk) {
             chunk.layout = layout.clone();
         }
-        core.seal(chunk, false)?;
+        core.seal(chunk, Cause::Asked)?;
         let _one_at_a_time = core.merging.lock();
         for number in core.missorted(chunk, layout) {
             core.check()?;

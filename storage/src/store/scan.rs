@@ -1,5 +1,6 @@
-//! Reading a chunk at a snapshot: its segments, then its delta, then the reader's own staged rows.
+//! Reading a chunk at a snapshot: its segments and its delta, each followed by the reader's own staged rows.
 
+use super::spill::{PrivateSegment, rows_under};
 use super::state::State;
 use super::{Core, Store};
 use crate::deletes::{ChunkDeletes, Part, PartView, RowSet};
@@ -12,7 +13,8 @@ use arrow::compute::BatchCoalescer;
 use arrow::datatypes::SchemaRef;
 use parking_lot::MutexGuard;
 use proto::{
-    ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, ScanTally, TxnId,
+    ColumnId, ColumnPredicate, CommitSeq, LastPoint, MovingBound, OwnChanges, QueryId, ReplicaId, ScanTally, SubTxn,
+    TxnId,
 };
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -59,6 +61,8 @@ pub struct ChunkScan {
     last: Option<RecordBatch>,
     delta: VecDeque<DeltaView>,
     small: Option<BatchCoalescer>,
+    /// `Chunk::address_scans`, if it gives addresses.
+    pin: Option<Arc<()>>,
 }
 
 /// A segment to be read.
@@ -91,13 +95,21 @@ impl Store {
         let core = &self.core;
         core.check()?;
         let projection = Projection::new(request.columns.clone());
-        let (segments, delta, hidden, key) = loop {
-            let (segments, delta, hidden, key) = self.visible(&request, &projection)?;
-            let old_enough = segments.iter().filter(|segment| segment.record.seq_min <= request.snapshot.0);
-            if let Some(opened) = core.open_segments(request.chunk, &segments, old_enough, &request.tally)? {
-                break (opened, delta, hidden, key);
+        let (segments, Visible { private, delta, mut hidden, key, pin, .. }) = loop {
+            let visible = self.visible(&request, &projection)?;
+            let old_enough = visible.segments.iter().filter(|segment| segment.record.seq_min <= request.snapshot.0);
+            let wanted = old_enough.chain(visible.private.iter().map(|private| &private.segment));
+            let opened = core.open_segments(request.chunk, wanted, &request.tally)?;
+            if let Some(opened) = opened {
+                break (opened, visible);
             }
         };
+        for (private, open) in private.iter().zip(&segments[segments.len() - private.len()..]) {
+            if let Some(own) = request.txn.filter(|own| private.sub_max >= own.until) {
+                let later = rows_under(request.chunk, open, &(own.until..SubTxn(u32::MAX)))?;
+                *Arc::make_mut(hidden.own.get_or_insert_default()).entry(private.part()).or_default() |= later;
+            }
+        }
         let tally = request.tally;
         let segments = segments.into_iter().map(|segment| {
             let view = hidden.view(Part::segment(segment.record.number));
@@ -132,6 +144,7 @@ impl Store {
             current: None,
             last: None,
             delta,
+            pin,
         })
     }
 }
@@ -183,6 +196,9 @@ impl Store {
         for block in txn.and_then(|txn| state.staged(txn, chunk)).into_iter().flat_map(|own| own.blocks()) {
             also(of_rows(&block.rows))?;
         }
+        for private in txn.and_then(|txn| state.staged(txn, chunk)).into_iter().flat_map(|own| own.segments()) {
+            also(private.segment.record.time.filter(|_| private.layout.time == Some(time)))?;
+        }
         if let Some(chunk) = state.chunks.get(&chunk) {
             if chunk.layout.time != Some(time) || snapshot < chunk.horizon {
                 return None;
@@ -198,7 +214,14 @@ impl Store {
     }
 }
 
-type Visible = (Arc<Vec<Arc<Segment>>>, Vec<DeltaView>, Hidden, Option<KeyLookup>);
+struct Visible {
+    segments: Arc<Vec<Arc<Segment>>>,
+    private: Vec<PrivateSegment>,
+    delta: Vec<DeltaView>,
+    hidden: Hidden,
+    key: Option<KeyLookup>,
+    pin: Option<Arc<()>>,
+}
 
 /// What a reader must not show of segments.
 struct Hidden {
@@ -251,10 +274,21 @@ impl Store {
             core.pin(&mut state, request.chunk)?;
         }
         // A query that compares the addresses of two scans would take a row that has moved for another one.
-        if request.columns.iter().any(|column| column.id == ColumnId::CTID)
-            && state.chunks.get_mut(&request.chunk).is_some_and(|chunk| !chunk.keeps_ctids(request.query))
-        {
+        let reads_ctids = request.columns.iter().any(|column| column.id == ColumnId::CTID);
+        if reads_ctids && state.chunks.get_mut(&request.chunk).is_some_and(|chunk| !chunk.keeps_ctids(request.query)) {
             return Err(StorageError::Conflict(request.chunk));
+        }
+        let mut private = Vec::new();
+        if let Some(own) = request.txn
+            && let Some(staged) = state.txns.get_mut(&own.txn).and_then(|entry| entry.staged.get_mut(&request.chunk))
+        {
+            if reads_ctids && !staged.keeps_ctids(request.query, own.until) {
+                return Err(StorageError::Conflict(request.chunk));
+            }
+            if projection.addresses() {
+                staged.note_addressed(own.until);
+            }
+            private.extend(staged.segments_before(own.until).cloned());
         }
         state.check_readable(request.chunk, request.txn.map(|own| own.txn))?;
         let staged = request.txn.and_then(|own| state.staged(own.txn, request.chunk));
@@ -270,7 +304,9 @@ impl Store {
         let deletes = chunk.map(|chunk| Arc::clone(&chunk.deletes)).unwrap_or_default();
         let layout = chunk.map(|chunk| &chunk.layout).or_else(|| staged?.layout());
         let key = layout.and_then(|layout| KeyLookup::of(&layout.keys, &request.predicates));
-        Ok((segments, delta, Hidden { chunk: request.chunk, snapshot: request.snapshot, deletes, own }, key))
+        let pin = chunk.filter(|_| projection.addresses()).map(|chunk| Arc::clone(&chunk.address_scans));
+        let hidden = Hidden { chunk: request.chunk, snapshot: request.snapshot, deletes, own };
+        Ok(Visible { segments, private, delta, hidden, key, pin })
     }
 }
 
@@ -325,6 +361,7 @@ impl ChunkScan {
             last: None,
             delta: VecDeque::new(),
             small: small(&self.projection, self.batch_rows),
+            pin: self.pin.clone(),
         };
         let mut left = rows;
         while left > 0 {

@@ -4,8 +4,11 @@
 //! Which rows? Those whose commit record lies before a position that no commit in flight can still write behind
 //! (`Phase::Committing`). So "commit record before `sealed_before`" names exactly the rows in segments, in memory and at
 //! the next recovery. Which removals? The same: and so the position is taken so low that no row before it is removed by
-//! a transaction that is open, or commits behind it. While the rows move, who wants to remove one waits.
+//! a logged transaction that is open, or commits behind it. While the rows move, who wants to remove one waits.
+//!
+//! The same position tells which adopted segments the seal lists (`spill`).
 
+use super::relocation::Relocation;
 use super::state::{Chunk, Phase, State};
 use super::{Core, Store};
 use crate::deletes::{self, ChunkDeletes, DeletesRecord, Part};
@@ -26,12 +29,25 @@ impl Store {
     /// A full disk leaves everything as it was; a failed fsync stops the store. `Damaged` when the chunk is closed.
     pub fn seal(&self, chunk: ReplicaId) -> Result<bool, StorageError> {
         self.core.check()?;
-        self.core.seal(chunk, false)
+        self.core.seal(chunk, Cause::Asked)
     }
+}
+
+/// Why a chunk is sealed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// Addresses that scans have given out become invalid.
+    Asked,
+    /// Those addresses are translated for a while.
+    Due,
+    /// Memory runs short. As `Due`, and transactions that remove or lock the rows are unlogged, so that the rows can move.
+    Pressed,
 }
 
 /// What one seal moves.
 struct Sealing {
+    cause: Cause,
+    adopted: Vec<SegmentRecord>,
     before: Lsn,
     layout: ChunkLayout,
     blocks: Vec<DeltaBlock>,
@@ -42,21 +58,22 @@ struct Sealing {
 }
 
 /// Files of a seal, that nobody lists yet.
+#[derive(Default)]
 struct Written {
     segments: Vec<SegmentRecord>,
     /// Removals of the new segments.
     carried: ChunkDeletes,
     deletes_file: Option<DeletesRecord>,
     paths: Vec<PathBuf>,
+    relocations: Vec<Relocation>,
 }
 
 impl Core {
-    /// `pressed`: transactions that only staged removals of the rows do not hold them back; they lose.
-    pub(super) fn seal(&self, id: ReplicaId, pressed: bool) -> Result<bool> {
+    pub(super) fn seal(&self, id: ReplicaId, cause: Cause) -> Result<bool> {
         let _one_at_a_time = self.sealing.lock();
         let _moving = self.moving();
         self.state.lock().chunks.get(&id).map_or(Ok(()), |chunk| chunk.check())?;
-        let Some(sealing) = self.sealable(id, pressed) else { return Ok(false) };
+        let Some(sealing) = self.sealable(id, cause) else { return Ok(false) };
         let started = self.clock.elapsed();
         let sealed = self.write_sealed(id, &sealing).and_then(|written| {
             METRICS.segment_bytes.add(written.segments.iter().map(|segment| segment.bytes).sum());
@@ -71,22 +88,24 @@ impl Core {
     }
 
     /// `None` when there is nothing to seal.
-    fn sealable(&self, id: ReplicaId, pressed: bool) -> Option<Sealing> {
+    fn sealable(&self, id: ReplicaId, cause: Cause) -> Option<Sealing> {
         let mut state = self.state.lock();
-        if pressed {
-            break_removers(&mut state, id);
+        if cause == Cause::Pressed {
+            unlog_claimants(&mut state, id);
         }
         let before = self.movable_before(&state, id)?;
         let chunk = state.chunks.get_mut(&id)?;
         let blocks = chunk.delta.before(before);
         let deletes_due = chunk.removals.iter().any(|removal| removal.commit_lsn < before);
-        if blocks.is_empty() && !deletes_due {
+        let adopted = chunk.adopted.iter().filter(|adopted| adopted.commit_lsn < before);
+        let adopted = adopted.map(|adopted| adopted.segment.record.clone()).collect::<Vec<_>>();
+        if blocks.is_empty() && adopted.is_empty() && !deletes_due {
             return None;
         }
         chunk.moving_before = before;
         let later = chunk.removals.iter().filter(|removal| removal.commit_lsn >= before);
         let deletes = deletes::without(&chunk.deletes, &later.map(|removal| removal.seq).collect());
-        Some(Sealing { before, layout: chunk.layout.clone(), blocks, deletes, deletes_due })
+        Some(Sealing { cause, adopted, before, layout: chunk.layout.clone(), blocks, deletes, deletes_due })
     }
 
     /// The log position up to which the chunk's changes can be sealed.
@@ -97,7 +116,8 @@ impl Core {
             _ => None,
         });
         let mut before = in_flight.min().unwrap_or_else(|| self.log.end());
-        let staged = state.txns.values().flat_map(|txn| txn.claims(id)).collect::<Vec<_>>();
+        let staged =
+            state.txns.values().filter(|txn| !txn.is_unlogged()).flat_map(|txn| txn.claims(id)).collect::<Vec<_>>();
         loop {
             let later = chunk.removals.iter().filter(|removal| removal.commit_lsn >= before);
             let later = later.map(|removal| &removal.removal).chain(staged.iter().copied());
@@ -110,7 +130,7 @@ impl Core {
     }
 
     fn write_sealed(&self, id: ReplicaId, sealing: &Sealing) -> Result<Written> {
-        let mut written = Written { segments: vec![], carried: ChunkDeletes::new(), deletes_file: None, paths: vec![] };
+        let mut written = Written::default();
         self.write_files(id, sealing, &mut written).map_err(|error| {
             self.remove_written(&written);
             if matches!(error, StorageError::Io { .. }) && !error.is_disk_full() {
@@ -134,6 +154,7 @@ impl Core {
                 written.carried.insert(Part::segment(number), Arc::new(carried));
             }
             written.segments.push(record);
+            written.relocations.push(Relocation::new(id, number, &blocks, order.as_ref()));
         }
         if sealing.deletes_due {
             let mut all = sealing.deletes.clone();
@@ -157,7 +178,7 @@ impl Core {
         }
         let sealed = ChunkEdit {
             sealed_before: Some(before),
-            added: written.segments.clone(),
+            added: [&sealing.adopted[..], &written.segments[..]].concat(),
             deletes: sealing.deletes_due.then(|| Replaced { by: written.deletes_file.clone() }),
             ..ChunkEdit::new(id, sealing.layout.clone())
         };
@@ -180,7 +201,14 @@ impl Core {
         let bytes = chunk.delta_bytes();
         chunk.leave_delta(before, written.carried);
         chunk.delta_since = self.clock.elapsed();
+        let is_addressed = chunk.pinned_until > chunk.delta_since || chunk.is_scanned_for_addresses();
         state.bytes = state.bytes + state.chunks[&id].delta_bytes() - bytes;
+        for relocation in written.relocations {
+            state.relocate(&relocation);
+            if is_addressed && sealing.cause != Cause::Asked {
+                state.relocations.keep(relocation, &self.options);
+            }
+        }
         drop(state);
         drop(durable);
         former.into_iter().for_each(|file| self.remove_later(&dir.join(file.file_name(id))));
@@ -200,37 +228,30 @@ impl Chunk {
         Arc::make_mut(&mut self.deletes).extend(carried);
         self.removals.retain(|removal| removal.commit_lsn >= before);
         self.removals_bytes = self.removals.iter().map(|removal| removal.removal.bytes).sum();
+        self.adopted.retain(|adopted| adopted.commit_lsn >= before);
         self.sealed_before = before;
     }
 }
 
-/// Open transactions that staged removals of unsealed rows of the chunk, and have not voted, can no longer commit.
-fn break_removers(state: &mut State, id: ReplicaId) {
-    let State { txns, chunks, bytes, .. } = state;
-    let Some(chunk) = chunks.get(&id) else { return };
-    for entry in txns.values_mut().filter(|entry| entry.phase == Phase::Staged) {
-        let claims_them =
-            entry.claims(id).flat_map(|rows| &rows.parts).any(|(part, _)| chunk.delta.find(*part).is_some());
-        if claims_them {
-            let removed = entry.staged.values_mut().flat_map(|staged| staged.take_removals()).map(|staged| staged.sub);
-            let since = removed.chain(entry.locks.drain(..).map(|lock| lock.sub)).min().expect("it claims rows");
-            entry.break_at(since, "removes or locks rows that were moved because memory ran short");
-            *bytes -= entry.bytes;
-            entry.recount();
-            *bytes += entry.bytes;
+/// Unlogs the transactions that remove or lock unsealed rows of the chunk, and have not voted.
+fn unlog_claimants(state: &mut State, id: ReplicaId) {
+    let Some(chunk) = state.chunks.get(&id) else { return };
+    for entry in state.txns.values_mut().filter(|entry| entry.may_spill()) {
+        if entry.claims(id).flat_map(|rows| &rows.parts).any(|(part, _)| chunk.delta.find(*part).is_some()) {
+            entry.unlog();
         }
     }
 }
 
 /// Rows of one segment to come, and the blocks they come from.
-struct SealedRows<'a> {
-    rows: SegmentRows,
-    blocks: Vec<&'a DeltaBlock>,
+pub(super) struct SealedRows<'a> {
+    pub(super) rows: SegmentRows,
+    pub(super) blocks: Vec<&'a DeltaBlock>,
 }
 
 /// Blocks that can share a segment, in groups up to `bytes_max`: rows without a column that was added later must not be
 /// mixed with rows that have it, or they would lose the value they read as.
-fn segments_of(blocks: &[DeltaBlock], bytes_max: usize) -> Vec<SealedRows<'_>> {
+pub(super) fn segments_of(blocks: &[DeltaBlock], bytes_max: usize) -> Vec<SealedRows<'_>> {
     let mut groups: Vec<(Shape, usize, SealedRows<'_>)> = Vec::new();
     for block in blocks.iter().filter(|block| block.len() > 0) {
         let rows = &block.rows;

@@ -1,14 +1,17 @@
 //! What an open transaction has staged in one chunk.
 //!
 //! Its rows form a delta of their own, whose small blocks are merged, and its removals are also kept as one set. So a search for
-//! a key or an address stays quick in a transaction of very many statements.
+//! a key or an address stays quick in a transaction of very many statements. Rows that were spilled are in private segments.
 
-use super::state::{StagedRemoval, StagedWrite};
-use crate::deletes::{Part, RowSet};
+use super::relocation::Relocation;
+use super::spill::{Garbage, PrivateSegment};
+use super::state::{CTID_READERS_MAX, StagedRemoval, StagedWrite};
+use crate::deletes::{Part, Removal, RowSet, unite};
 use crate::delta::{Delta, DeltaBlock, DeltaRows, DeltaWrite};
 use crate::log::Lsn;
-use proto::{ChunkLayout, CommitSeq, SubTxn};
-use std::collections::BTreeSet;
+use arrow::array::BooleanArray;
+use proto::{ChunkLayout, CommitSeq, QueryId, SubTxn};
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -20,11 +23,19 @@ pub(super) struct StagedChunk {
     delta: Delta,
     /// One for each write in `delta`.
     logged: Vec<LoggedWrite>,
+    /// Ordered by number.
+    segments: Vec<PrivateSegment>,
+    /// Consecutive removals of one subtransaction are one entry.
     removals: Vec<StagedRemoval>,
+    removals_bytes: usize,
     /// The union of `removals`.
     removed: Arc<RowSet>,
     /// Nothing here belongs to a later subtransaction.
     sub_max: Option<SubTxn>,
+    /// A scan has given out the addresses of the rows of earlier subtransactions.
+    addressed_until: Option<SubTxn>,
+    /// The most recent queries that have read `ColumnId::CTID`, each with the number of segments that it saw.
+    ctid_readers: VecDeque<(QueryId, usize)>,
 }
 
 struct LoggedWrite {
@@ -35,11 +46,24 @@ struct LoggedWrite {
     layout: Arc<ChunkLayout>,
 }
 
-/// The rows of one write that its transaction has not removed again.
+/// The rows of one block that its transaction has not removed again.
 pub(super) struct RemainingRows {
     pub(super) layout: Arc<ChunkLayout>,
-    pub(super) rows: Arc<DeltaRows>,
-    pub(super) positions: Vec<u32>,
+    all: Arc<DeltaRows>,
+    /// `None`: the rows have no addresses yet.
+    removed: Option<(DeltaBlock, Arc<RowSet>)>,
+}
+
+impl RemainingRows {
+    /// Copies them if any is removed.
+    pub(super) fn rows(&self) -> Arc<DeltaRows> {
+        let removed = self.removed.as_ref().map(|(block, set)| block.positions_of(set)).unwrap_or_default();
+        if removed.is_empty() {
+            return Arc::clone(&self.all);
+        }
+        let kept = (0..self.all.batch.num_rows() as u32).map(|row| !removed.contains(row));
+        Arc::new(self.all.filtered(&BooleanArray::from(kept.collect::<Vec<_>>())))
+    }
 }
 
 impl StagedChunk {
@@ -48,7 +72,7 @@ impl StagedChunk {
         self.arriving.push(write);
     }
 
-    /// Rows that were added are in the log now, and have this address.
+    /// The record of rows that were added is in the log now, and they have this address.
     pub(super) fn set_logged(&mut self, rows: &Arc<DeltaRows>, part: Part) {
         let at = self.arriving.iter().position(|write| Arc::ptr_eq(&write.rows, rows));
         let StagedWrite { sub, layout, rows, .. } =
@@ -63,16 +87,57 @@ impl StagedChunk {
     pub(super) fn add_removal(&mut self, staged: StagedRemoval) {
         self.sub_max = self.sub_max.max(Some(staged.sub));
         add_to(Arc::make_mut(&mut self.removed), &staged);
-        self.removals.push(staged);
+        if let Some(last) = self.removals.last_mut().filter(|last| last.sub == staged.sub) {
+            self.removals_bytes -= last.removal.bytes;
+            Arc::make_mut(&mut last.removal).absorb(&staged.removal);
+            self.removals_bytes += last.removal.bytes;
+        } else {
+            self.removals_bytes += staged.removal.bytes;
+            self.removals.push(staged);
+        }
     }
 
     pub(super) fn take_removals(&mut self) -> Vec<StagedRemoval> {
-        self.removed = Arc::default();
+        (self.removed, self.removals_bytes) = (Arc::default(), 0);
         std::mem::take(&mut self.removals)
     }
 
-    /// Forgets what was staged under these numbers.
-    pub(super) fn discard(&mut self, subs: &Range<SubTxn>) {
+    fn recount_removals(&mut self) {
+        self.removed = Arc::new(union(self.removals.iter()));
+        self.removals_bytes = self.removals.iter().map(|staged| staged.removal.bytes).sum();
+    }
+
+    pub(super) fn add_segment(&mut self, private: PrivateSegment) {
+        assert!(self.segments.last().is_none_or(|last| last.part() < private.part()), "one spill follows the other");
+        self.segments.push(private);
+    }
+
+    /// Forgets rows that are in a segment now; whether somebody may hold their addresses.
+    pub(super) fn forget_spilled(&mut self, relocation: &Relocation) -> bool {
+        let sub_min = self.logged.extract_if(.., |write| relocation.has_moved(write.part)).map(|write| write.sub).min();
+        self.delta.forget(&relocation.parts().collect());
+        sub_min < self.addressed_until
+    }
+
+    /// Makes its removals follow their rows; whether there were any.
+    pub(super) fn relocate(&mut self, relocation: &Relocation) -> bool {
+        let any = self.removed.keys().any(|part| relocation.has_moved(*part));
+        if any {
+            for staged in &mut self.removals {
+                relocation.translate(&mut staged.removal);
+            }
+            self.recount_removals();
+        }
+        any
+    }
+
+    /// The segments that lose only some of their rows when these subtransactions are discarded.
+    pub(super) fn split_by(&self, subs: &Range<SubTxn>) -> impl Iterator<Item = &PrivateSegment> {
+        self.segments.iter().filter(move |private| is_split(private, subs))
+    }
+
+    /// Forgets what was staged under these numbers. `spilled` has those rows of the segments that are `split_by` them.
+    pub(super) fn discard(&mut self, subs: &Range<SubTxn>, spilled: &RowSet, garbage: &Garbage) {
         if self.sub_max < Some(subs.start) {
             return;
         }
@@ -80,21 +145,64 @@ impl StagedChunk {
         let gone = self.logged.extract_if(.., |write| subs.contains(&write.sub)).map(|write| write.part);
         self.delta.forget(&gone.collect::<BTreeSet<_>>());
         if self.removals.extract_if(.., |staged| subs.contains(&staged.sub)).count() > 0 {
-            self.removed = Arc::new(union(self.removals.iter()));
+            self.recount_removals();
+        }
+        for mut private in std::mem::take(&mut self.segments) {
+            if is_split(&private, subs) {
+                let rows = RowSet::from([(private.part(), spilled[&private.part()].clone())]);
+                // Under this number the removal is seen, and discarded, exactly when the segment is.
+                self.add_removal(StagedRemoval { sub: private.sub_min, removal: Arc::new(Removal::of_set(rows)) });
+                if subs.contains(&private.sub_max) {
+                    private.sub_max = SubTxn(subs.start.0 - 1);
+                }
+            } else if subs.contains(&private.sub_min) {
+                garbage.add(private.segment.path());
+                continue;
+            }
+            self.segments.push(private);
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.arriving.is_empty() && self.logged.is_empty() && self.removals.is_empty()
+        self.arriving.is_empty() && self.logged.is_empty() && self.segments.is_empty() && self.removals.is_empty()
     }
 
     /// What it takes in memory.
     pub(super) fn bytes(&self) -> usize {
-        self.rows_bytes() + self.removals.iter().map(|staged| staged.removal.bytes).sum::<usize>()
+        self.delta.bytes() + self.arriving().map(|rows| rows.bytes).sum::<usize>() + self.removals_bytes
     }
 
-    pub(super) fn rows_bytes(&self) -> usize {
-        self.delta.bytes() + self.arriving().map(|rows| rows.bytes).sum::<usize>()
+    pub(super) fn spillable_bytes(&self) -> usize {
+        self.delta.bytes()
+    }
+
+    pub(super) fn segments(&self) -> &[PrivateSegment] {
+        &self.segments
+    }
+
+    /// The segments with rows of the subtransactions before `until`.
+    pub(super) fn segments_before(&self, until: SubTxn) -> impl Iterator<Item = &PrivateSegment> {
+        self.segments.iter().filter(move |private| private.sub_min < until)
+    }
+
+    /// The subtransaction and the number of rows of each write in `blocks`.
+    pub(super) fn writes(&self) -> impl Iterator<Item = (Part, (SubTxn, u32))> {
+        self.logged.iter().map(|write| (write.part, (write.sub, write.rows_count)))
+    }
+
+    pub(super) fn note_addressed(&mut self, until: SubTxn) {
+        self.addressed_until = self.addressed_until.max(Some(until));
+    }
+
+    /// Notes that the query reads `ColumnId::CTID`. False if rows that it sees were spilled since it last did.
+    pub(super) fn keeps_ctids(&mut self, query: QueryId, until: SubTxn) -> bool {
+        let now = self.segments_before(until).count();
+        if let Some((_, seen)) = self.ctid_readers.iter().find(|(reader, _)| *reader == query) {
+            return *seen == now;
+        }
+        self.ctid_readers.truncate(CTID_READERS_MAX - 1);
+        self.ctid_readers.push_front((query, now));
+        true
     }
 
     pub(super) fn arriving(&self) -> impl Iterator<Item = &Arc<DeltaRows>> {
@@ -107,11 +215,25 @@ impl StagedChunk {
 
     /// That of the last write; `None` if there are only removals.
     pub(super) fn layout(&self) -> Option<&ChunkLayout> {
-        self.logged.last().map(|write| &*write.layout)
+        let spilled = self.segments.last().map(|private| &*private.layout);
+        self.logged.last().map(|write| &*write.layout).or(spilled)
     }
 
-    /// How many rows a write has; `None` if it is not one of these.
+    /// The layout of the last write in `blocks`, with the keys that all of them were checked against.
+    pub(super) fn common_layout(&self) -> Option<Arc<ChunkLayout>> {
+        let mut layout = ChunkLayout::clone(&self.logged.last()?.layout);
+        for same in self.logged.chunk_by(|a, b| Arc::ptr_eq(&a.layout, &b.layout)) {
+            layout.keys.retain(|key| same[0].layout.keys.contains(key));
+        }
+        Some(Arc::new(layout))
+    }
+
+    /// How many rows a write or a segment has; `None` if it is not one of these.
     pub(super) fn rows_of(&self, part: Part) -> Option<u64> {
+        if part.is_segment() {
+            let at = self.segments.binary_search_by_key(&part, PrivateSegment::part).ok()?;
+            return Some(self.segments[at].segment.record.rows);
+        }
         self.delta.find(part).map(|(_, _, rows)| rows.len() as u64)
     }
 
@@ -123,12 +245,18 @@ impl StagedChunk {
         &self.removed
     }
 
+    /// What it removes, except of its own rows in memory.
+    pub(super) fn removed_elsewhere(&self) -> RowSet {
+        let elsewhere = self.removed.iter().filter(|(part, _)| part.is_segment() || self.delta.find(**part).is_none());
+        elsewhere.map(|(part, rows)| (*part, rows.clone())).collect()
+    }
+
     pub(super) fn removes(&self, part: Part, row: u32) -> bool {
         self.removed.get(&part).is_some_and(|rows| rows.contains(row))
     }
 
     /// The rows that are hidden from a reader of the subtransactions before `until`: those that they have removed, and those
-    /// that later ones have added.
+    /// in memory that later ones have added.
     pub(super) fn hidden(&self, until: SubTxn) -> Arc<RowSet> {
         if self.sub_max < Some(until) {
             return Arc::clone(&self.removed);
@@ -140,25 +268,31 @@ impl StagedChunk {
         Arc::new(hidden)
     }
 
-    /// Write by write, without those that have no row left.
+    /// Its rows in memory, block by block.
     pub(super) fn remaining(&self) -> Vec<RemainingRows> {
-        let logged = self.logged.iter().filter_map(|write| {
-            let (block, _, range) = self.delta.find(write.part)?;
-            let positions = range.clone().filter(|at| !self.removes(write.part, at - range.start)).collect();
-            Some(RemainingRows { layout: Arc::clone(&write.layout), rows: Arc::clone(&block.rows), positions })
+        let layout = self.common_layout();
+        let logged = self.blocks().iter().map(|block| RemainingRows {
+            layout: layout.clone().expect("a block has a write"),
+            all: Arc::clone(&block.rows),
+            removed: Some((block.clone(), Arc::clone(&self.removed))),
         });
         let arriving = self.arriving.iter().map(|write| RemainingRows {
             layout: Arc::new(write.layout.clone()),
-            rows: Arc::clone(&write.rows),
-            positions: (0..write.rows.batch.num_rows() as u32).collect(),
+            all: Arc::clone(&write.rows),
+            removed: None,
         });
-        logged.chain(arriving).filter(|write| !write.positions.is_empty()).collect()
+        logged.chain(arriving).collect()
     }
+}
+
+fn is_split(private: &PrivateSegment, subs: &Range<SubTxn>) -> bool {
+    let overlaps = private.sub_min < subs.end && subs.start <= private.sub_max;
+    overlaps && !(subs.contains(&private.sub_min) && subs.contains(&private.sub_max))
 }
 
 fn add_to(set: &mut RowSet, staged: &StagedRemoval) {
     for (part, rows) in &staged.removal.parts {
-        *set.entry(*part).or_default() |= rows;
+        unite(set.entry(*part).or_default(), rows);
     }
 }
 

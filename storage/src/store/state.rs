@@ -1,6 +1,11 @@
 //! The store's memory: chunks, open transactions, and the outcomes of recent ones. No disk access in here.
 
+use super::key_index::KeyIndexes;
+use super::memory::Memory;
 use super::record::{Kind, Record, encode};
+use super::relocation::Relocations;
+use super::relog::Logging;
+use super::spill::{Adopted, Garbage};
 use super::staged::StagedChunk;
 use crate::deletes::{ChunkDeletes, DeletesRecord, DeltaRemoval, Part, Removal};
 use crate::delta::{Delta, DeltaRows};
@@ -8,6 +13,7 @@ use crate::error::{Result, StorageError};
 use crate::log::Lsn;
 use crate::manifest::ChunkSet;
 use crate::segment::Segment;
+use parking_lot::Mutex;
 use proto::{ChunkLayout, CommitSeq, NodeIdentity, QueryId, ReplicaId, SubTxn, TxnId};
 use roaring::RoaringBitmap;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
@@ -18,7 +24,7 @@ use std::time::Duration;
 /// Outcomes remembered in memory. A coordinator asks within seconds; this is a minute of small transactions.
 const ENDED_MAX: usize = 64 << 10;
 /// For one chunk. It is more than the queries that run at once.
-const CTID_READERS_MAX: usize = 1024;
+pub(super) const CTID_READERS_MAX: usize = 1024;
 /// Times noted for one `snapshot_age_max`.
 const MARKS: u32 = 16;
 /// Commits remembered in the manifest, in case the log that holds them is gone.
@@ -35,6 +41,11 @@ pub(super) struct State {
     pub(super) commit_seq_max: CommitSeq,
     /// Staged and unsealed rows and removals.
     pub(super) bytes: usize,
+    pub(super) memory: Memory,
+    pub(super) relocations: Relocations,
+    pub(super) garbage: Garbage,
+    /// Numbers the batches of unlogged transactions.
+    pub(super) unlogged_count: u64,
     /// Which commits were there when, by the store's clock.
     pub(super) marks: VecDeque<(Duration, CommitSeq)>,
     /// No older one is read any more.
@@ -67,6 +78,10 @@ pub(super) struct Chunk {
     pub(super) delta_since: Duration,
     pub(super) sealed_before: Lsn,
     pub(super) segments: Arc<Vec<Arc<Segment>>>,
+    /// Those of `segments` that the manifest does not list yet.
+    pub(super) adopted: Vec<Adopted>,
+    /// Each running scan for addresses holds a clone.
+    pub(super) address_scans: Arc<()>,
     /// Segments whose rows are on the way into others, and cannot be removed until they are there.
     pub(super) moving: BTreeSet<Part>,
     /// So are the rows of the delta that were committed before this position of the log.
@@ -95,7 +110,9 @@ pub(super) struct Damage {
 
 pub(super) struct Txn {
     pub(super) phase: Phase,
-    /// Nothing of it lies before this position of the log.
+    pub(super) logging: Logging,
+    pub(super) key_indexes: Arc<Mutex<KeyIndexes>>,
+    /// Nothing of it that counts lies before this position of the log.
     pub(super) first_lsn: Lsn,
     /// Calls of `stage` that are writing.
     pub(super) staging: u32,
@@ -166,6 +183,8 @@ impl Chunk {
             delta_since: Duration::ZERO,
             sealed_before: Lsn(0),
             segments: Arc::default(),
+            adopted: Vec::new(),
+            address_scans: Arc::default(),
             moving: BTreeSet::new(),
             moving_before: Lsn(0),
             pinned_until: Duration::ZERO,
@@ -236,7 +255,7 @@ impl Chunk {
     }
 
     /// Hides rows from snapshots at or above the commit. Whether a write of the delta has none left.
-    fn remove(&mut self, removal: &Removal, seq: CommitSeq) -> bool {
+    pub(super) fn remove(&mut self, removal: &Removal, seq: CommitSeq) -> bool {
         let there = removal.parts.iter().all(|(part, _)| self.rows_of(*part).is_some());
         assert!(there, "what a transaction removes stays where it is");
         for (part, rows) in removal.parts.iter().filter(|(part, _)| part.is_segment()) {
@@ -248,10 +267,10 @@ impl Chunk {
 
     /// Whether there is anything that only the log keeps.
     pub(super) fn unsealed(&self) -> bool {
-        !self.delta.is_empty() || !self.removals.is_empty()
+        !self.delta.is_empty() || !self.removals.is_empty() || !self.adopted.is_empty()
     }
 
-    fn note_growth(&mut self, now: Duration) {
+    pub(super) fn note_growth(&mut self, now: Duration) {
         if !self.unsealed() {
             self.delta_since = now;
         }
@@ -262,6 +281,8 @@ impl Txn {
     pub(super) fn new(first_lsn: Lsn) -> Txn {
         Txn {
             phase: Phase::Staged,
+            logging: Logging::Logged,
+            key_indexes: Arc::default(),
             first_lsn,
             staging: 0,
             staged: BTreeMap::new(),
@@ -300,12 +321,25 @@ impl Txn {
         self.staged.keys().copied()
     }
 
-    /// As `StagedChunk::set_logged`. It changes `bytes`, because blocks may be merged.
-    pub(super) fn set_logged(&mut self, chunk: ReplicaId, rows: &Arc<DeltaRows>, part: Part) {
-        let staged = self.staged.get_mut(&chunk).expect("the rows were added");
-        self.bytes -= staged.rows_bytes();
-        staged.set_logged(rows, part);
-        self.bytes += staged.rows_bytes();
+    /// Changes what it has staged in a chunk, and keeps `bytes` true.
+    pub(super) fn change(&mut self, chunk: ReplicaId, change: impl FnOnce(&mut StagedChunk)) {
+        let staged = self.staged.entry(chunk).or_default();
+        self.bytes -= staged.bytes();
+        change(staged);
+        self.bytes += staged.bytes();
+    }
+
+    /// Locks of one subtransaction, chunk and kind share one set.
+    pub(super) fn add_lock(&mut self, lock: RowLock) {
+        let mut recent = self.locks.iter_mut().rev().take_while(|known| known.sub == lock.sub);
+        if let Some(known) = recent.find(|known| known.chunk == lock.chunk && known.shared == lock.shared) {
+            self.bytes -= known.rows.bytes;
+            Arc::make_mut(&mut known.rows).absorb(&lock.rows);
+            self.bytes += known.rows.bytes;
+        } else {
+            self.bytes += lock.rows.bytes;
+            self.locks.push(lock);
+        }
     }
 
     /// After something was taken out of it.
@@ -355,8 +389,9 @@ impl State {
         let delta = self.chunks.iter().flat_map(|(id, chunk)| {
             let writes = chunk.delta.writes().map(|write| (write.commit_lsn, write.first_lsn));
             let removals = chunk.removals.iter().map(|removal| (removal.commit_lsn, removal.first_lsn));
+            let adopted = chunk.adopted.iter().map(|adopted| (adopted.commit_lsn, adopted.first_lsn));
             let staying = move |commit: Lsn| leaving.is_none_or(|(chunk, before)| *id != chunk || commit >= before);
-            writes.chain(removals).filter(move |(commit, _)| staying(*commit)).map(|(_, first)| first)
+            writes.chain(removals).chain(adopted).filter(move |(commit, _)| staying(*commit)).map(|(_, first)| first)
         });
         self.txns.values().map(|txn| txn.first_lsn).chain(delta).min()
     }
@@ -383,65 +418,6 @@ impl State {
         let mut txns = prepared.map(|(id, _)| *id).collect::<Vec<_>>();
         txns.sort();
         txns
-    }
-
-    /// A part of which a transaction removes rows that are neither in the delta nor in a listed segment. There is none,
-    /// but in a directory whose files do not belong together.
-    pub(super) fn lacking(&self, txn: TxnId, commit_lsn: Lsn) -> Option<i64> {
-        self.txns.get(&txn)?.staged.iter().find_map(|(id, own)| {
-            let chunk = self.chunks.get(id);
-            if chunk.is_some_and(|chunk| commit_lsn < chunk.sealed_before) || self.dropped.contains(*id) {
-                return None;
-            }
-            let mut parts = own.removed().keys().copied();
-            let lacking = parts.find(|part| own.rows_of(*part).or_else(|| chunk?.rows_of(*part)).is_none());
-            lacking.map(|part| part.0)
-        })
-    }
-
-    /// Makes a transaction's changes visible from `seq` on. Those of dropped chunks, and those that are in segments and
-    /// deletes files already, go nowhere.
-    pub(super) fn apply(&mut self, txn: TxnId, seq: CommitSeq, commit_lsn: Lsn, now: Duration) {
-        let Some(ended) = self.txns.remove(&txn) else { return };
-        self.bytes -= ended.bytes;
-        let first_lsn = ended.first_lsn;
-        for (id, mut staged) in ended.staged {
-            assert!(staged.arriving().next().is_none(), "a transaction whose rows are not in the log cannot commit");
-            if self.dropped.contains(id) {
-                continue;
-            }
-            if let Some(layout) = staged.layout() {
-                let horizon = self.vacuumed_at_start;
-                self.chunks.entry(id).or_insert_with(|| Chunk { horizon, ..Chunk::new(layout.clone()) });
-            }
-            let Some(chunk) = self.chunks.get_mut(&id).filter(|chunk| commit_lsn >= chunk.sealed_before) else {
-                continue;
-            };
-            let before = chunk.delta_bytes();
-            chunk.note_growth(now);
-            if let Some(layout) = staged.layout().filter(|layout| **layout != chunk.layout) {
-                chunk.layout = layout.clone();
-            }
-            staged.blocks().iter().for_each(|block| chunk.delta.push(block.committed(seq, first_lsn, commit_lsn)));
-            for StagedRemoval { removal, .. } in staged.take_removals() {
-                if chunk.remove(&removal, seq) {
-                    self.vacuumable.insert(id);
-                }
-                chunk.removals_bytes += removal.bytes;
-                chunk.removals.push(DeltaRemoval { removal, seq, first_lsn, commit_lsn });
-            }
-            self.bytes = self.bytes + chunk.delta_bytes() - before;
-        }
-        self.commit_seq_max = self.commit_seq_max.max(seq);
-        self.ended.insert(txn, Some(seq));
-    }
-
-    /// Forgets a transaction that did not commit.
-    pub(super) fn forget(&mut self, txn: TxnId) {
-        if let Some(ended) = self.txns.remove(&txn) {
-            self.bytes -= ended.bytes;
-        }
-        self.ended.insert(txn, None);
     }
 }
 

@@ -16,7 +16,7 @@ impl Store {
             log_bytes,
             write_memory_bytes: state.bytes as u64,
             write_memory_bytes_max: core.options.delta_bytes_max as u64,
-            waiting_for_memory: Vec::new(),
+            waiting_for_memory: state.memory.waiters.clone(),
         }
     }
 }

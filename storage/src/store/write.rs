@@ -10,6 +10,7 @@
 //! ```
 
 use super::conflicts::Staging;
+use super::key_search::probes;
 use super::record::{Kind, Record, encode, stage_parts};
 use super::replica::names_identities;
 use super::state::{Phase, RowLock, StagedRemoval, StagedWrite, State, Txn};
@@ -23,6 +24,8 @@ use parking_lot::MutexGuard;
 use proto::{ChunkWrite, ClusterId, SubTxn, TxnId, TxnOutcome, WriteKind};
 use std::sync::Arc;
 
+/// How often rows are looked up by their identities, if seals and spills move them meanwhile.
+const LOOKUPS_MAX: usize = 8;
 /// Writes that take no longer than a few changes of threads.
 const QUICK_BYTES: usize = 64 << 10;
 
@@ -64,13 +67,13 @@ impl Store {
         let waits = |write: &ChunkWrite| {
             let chunk = state.chunks.get(&write.chunk);
             let searches = !write.layout.keys.is_empty() || names_identities(write);
-            chunk.is_some_and(|chunk| chunk.moves() || searches && !chunk.segments.is_empty())
+            chunk.is_some_and(|chunk| chunk.moves()) || searches && state.all_segments(write.chunk).next().is_some()
         };
-        bytes > QUICK_BYTES || state.bytes + bytes > self.core.options.delta_bytes_max || writes.iter().any(waits)
+        bytes > QUICK_BYTES || !self.core.has_room(&state, None, bytes) || writes.iter().any(waits)
     }
 
     /// Adds changes to a transaction, which starts with its first `stage`, under the number of a sub-transaction
-    /// (`discard`). In the log on return, not durable; visible to scans of the same transaction only. Waits for memory up
+    /// (`discard`). Not durable on return; visible to scans of the same transaction only. Waits for memory up
     /// to `stage_wait_max`, and up to `holder_wait_max` for other transactions that remove the same rows or add the same
     /// keys: refused with `LockTimeout` for one of them, it can be repeated.
     ///
@@ -89,36 +92,58 @@ impl Store {
                 self.core.note_lack(txn, sub)
             }
         };
-        self.add(txn, sub, writes).inspect_err(lacks)
+        match writes.iter().any(names_identities) {
+            true => self.add_identified(txn, sub, &writes),
+            false => self.add(txn, sub, writes),
+        }
+        .inspect_err(lacks)
+    }
+
+    fn add_identified(&self, txn: TxnId, sub: SubTxn, writes: &[ChunkWrite]) -> Result<()> {
+        let relocations = || self.core.state.lock().relocations.count;
+        let mut lookups = 1;
+        loop {
+            let before = relocations();
+            let addressed = writes.iter().map(|write| self.core.addressed(txn, write.clone()));
+            match self.add(txn, sub, addressed.collect::<Result<_>>()?) {
+                Err(StorageError::Conflict(_)) if lookups < LOOKUPS_MAX && relocations() != before => lookups += 1,
+                added => return added,
+            }
+        }
     }
 
     fn add(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
         let core = &self.core;
-        let writes = writes.into_iter().map(|write| core.addressed(txn, write)).collect::<Result<Vec<_>>>()?;
         let staging = decode(sub, &writes)?;
-        let bytes = staging.bytes;
-        core.reserve(&mut core.state.lock(), bytes)?;
-        // Locks end with the process. That the transaction was here must be known, or its commit would lack something.
-        let writes = if staging.locks.is_empty() { writes } else { Vec::new() };
+        let (bytes, has_locks) = (staging.bytes, !staging.locks.is_empty());
+        core.reserve(txn, bytes)?;
         let written = staging.writes.iter().map(|(index, write)| (*index, write.chunk, Arc::clone(&write.rows)));
         let written = written.collect::<Vec<_>>();
-        let first_lsn = core.admit(txn, staging).inspect_err(|_| core.state.lock().bytes -= bytes)?;
-        let record = Record { txn, first: first_lsn, kind: Kind::Stage(sub, writes) };
+        let (first, is_unlogged) = core.admit(txn, staging).inspect_err(|_| {
+            core.state.lock().bytes -= bytes;
+            core.changed.notify_all();
+        })?;
+        // Locks end with the process. That the transaction was here must be known, or its commit would lack something.
+        let writes = if has_locks || is_unlogged { Vec::new() } else { writes };
+        let record = Record { txn, first, kind: Kind::Stage(sub, writes) };
         let head = encode(&record);
         let Kind::Stage(_, writes) = &record.kind else { unreachable!("it was made a stage record above") };
         let appended = core.append_rows(&stage_parts(&head, writes));
         let mut state = core.state.lock();
-        let Some(entry) = state.txns.get_mut(&txn) else {
-            return Err(StorageError::TxnLost(txn));
-        };
+        let State { txns, bytes, unlogged_count, .. } = &mut *state;
+        let entry = txns.get_mut(&txn).ok_or(StorageError::TxnLost(txn))?;
         entry.staging -= 1;
         let lsn = appended?;
-        let before = entry.bytes;
+        *bytes -= entry.bytes;
         for (index, chunk, rows) in written {
-            entry.set_logged(chunk, &rows, Part::batch(lsn, index));
+            *unlogged_count += u64::from(is_unlogged);
+            let part = if is_unlogged { Part::unlogged(*unlogged_count) } else { Part::batch(lsn, index) };
+            entry.change(chunk, |staged| staged.set_logged(&rows, part));
         }
-        let after = entry.bytes;
-        state.bytes = state.bytes + after - before;
+        *bytes += entry.bytes;
+        if core.over_share(&state).is_some() {
+            core.wake.try_send(()).ok();
+        }
         Ok(())
     }
 
@@ -203,42 +228,34 @@ impl Core {
         }
     }
 
-    /// Waits until `bytes` more fit; one write always fits into an empty store.
-    fn reserve(&self, state: &mut MutexGuard<State>, bytes: usize) -> Result<()> {
-        let max = self.options.delta_bytes_max;
-        while state.bytes > 0 && state.bytes + bytes > max {
-            self.wake.try_send(()).ok();
-            let timed_out = self.changed.wait_for(state, self.options.stage_wait_max).timed_out();
-            self.check()?;
-            if timed_out && state.bytes > 0 && state.bytes + bytes > max {
-                return Err(StorageError::DeltaFull { bytes: state.bytes, max });
-            }
-        }
-        state.bytes += bytes;
-        Ok(())
-    }
-
     /// Waits until the changes stand in nobody's way, and registers them: before their record is appended, so that the
     /// log is not cut in between, and nobody else removes the same rows or adds the same keys.
-    fn admit(&self, txn: TxnId, staging: Staging) -> Result<Lsn> {
-        let since = self.clock.elapsed();
+    fn admit(&self, txn: TxnId, mut staging: Staging) -> Result<(Lsn, bool)> {
+        let (mut probes, mut is_relocated) = (probes(&staging)?, false);
         loop {
-            let probes = self.probe(&staging)?;
+            probes.iter_mut().try_for_each(|probe| self.search(txn, &staging.writes[probe.write].1, probe))?;
             let mut state = self.state.lock();
             let mut outdated = false;
-            self.wait_while_busy(&mut state, txn, since, |state| {
+            self.wait_while_busy(&mut state, txn, self.clock.elapsed(), |state| {
                 self.may_stage(state, txn, &staging)?;
+                for (chunk, removal) in &mut staging.removals {
+                    is_relocated |= state.relocations.translate(*chunk, removal);
+                }
+                for lock in &mut staging.locks {
+                    state.relocations.translate(lock.chunk, &mut lock.rows);
+                }
                 let removals = staging.removals.iter().map(|(chunk, removal)| (*chunk, removal, false));
                 let claims = removals.chain(staging.locks.iter().map(|lock| (lock.chunk, &lock.rows, lock.shared)));
                 let busy = claims.map(|(chunk, rows, shared)| self.removal_busy(state, txn, chunk, rows, shared));
                 if let Some(busy) = busy.filter_map(|busy| busy.transpose()).next() {
                     return busy.map(Some);
                 }
-                outdated = !probes.current(state);
+                outdated =
+                    probes.iter().any(|probe| probe.unsearched(state, &staging.writes[probe.write].1).next().is_some());
                 if outdated { Ok(None) } else { self.keys_busy(state, txn, &staging, &probes) }
             })?;
             if !outdated {
-                return Ok(self.register(&mut state, txn, staging));
+                return Ok(self.register(&mut state, txn, staging, is_relocated));
             }
         }
     }
@@ -261,28 +278,37 @@ impl Core {
         }
         state.check_epoch(txn.epoch)?;
         match state.txns.get(&txn) {
-            Some(entry) if entry.phase != Phase::Staged => Err(refused(txn, "has voted already")),
-            // Its removals are gone: rows that should take their places would meet the old ones.
+            Some(entry) if !entry.may_spill() => Err(refused(txn, "has voted already")),
+            // It may lack removals: rows that should take their places would meet the old ones.
             Some(Txn { broken: Some(broken), .. }) => Err(refused(txn, broken.reason)),
             Some(entry) if staging.sub < entry.sub_min => Err(refused(txn, "was taken back to a savepoint since")),
             _ => Ok(()),
         }
     }
 
-    /// Returns the transaction's first position in the log.
-    fn register(&self, state: &mut State, txn: TxnId, staging: Staging) -> Lsn {
+    /// Returns the transaction's first position in the log, and whether it is unlogged. `is_relocated`: the removals came with
+    /// addresses that recovery would not find.
+    fn register(&self, state: &mut State, txn: TxnId, staging: Staging, is_relocated: bool) -> (Lsn, bool) {
         let entry = state.txns.entry(txn).or_insert_with(|| Txn::new(self.log.end()));
         entry.staging += 1;
-        entry.bytes += staging.bytes;
+        if is_relocated {
+            entry.unlog();
+        }
+        state.bytes -= staging.bytes + entry.bytes;
         let sub = staging.sub;
-        for (chunk, removal) in staging.removals {
-            entry.staged.entry(chunk).or_default().add_removal(StagedRemoval { sub, removal });
+        for (id, removal) in staging.removals {
+            entry.change(id, |staged| staged.add_removal(StagedRemoval { sub, removal }));
+            if let Some(chunk) = state.chunks.get_mut(&id).filter(|_| entry.is_unlogged()) {
+                // A long statement still has addresses to send.
+                chunk.pinned_until = self.clock.elapsed() + self.options.address_pin;
+            }
         }
-        entry.locks.extend(staging.locks);
+        staging.locks.into_iter().for_each(|lock| entry.add_lock(lock));
         for (_, write) in staging.writes {
-            entry.staged.entry(write.chunk).or_default().add_write(write);
+            entry.change(write.chunk, |staged| staged.add_write(write));
         }
-        entry.first_lsn
+        state.bytes += entry.bytes;
+        (entry.first_lsn, entry.is_unlogged())
     }
 
     /// Notes that a transaction could not be given changes.

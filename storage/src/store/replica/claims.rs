@@ -1,16 +1,23 @@
 //! Removals and locks of an open transaction on their way from replica to replica: addresses become identities where they were
 //! read, and addresses again where they are staged. The log has addresses only.
 
-use super::history::{History, overlaps, taken};
+use super::history::{Batches, History, Run, taken};
 use super::identity::{self, Group, Identity};
 use crate::deletes::{Part, Removal};
 use crate::error::{Result, StorageError};
-use crate::store::staged::RemainingRows;
+use crate::store::spill::PrivateSegment;
+use crate::store::state::State;
 use crate::store::{Core, Store, refused};
+use arrow::array::RecordBatch;
 use bytes::Bytes;
-use proto::{ChunkLayout, ChunkWrite, ReplicaId, TxnId, WriteKind};
+use proto::{ChunkLayout, ChunkWrite, MESSAGE_BYTES_MAX, ReplicaId, ScanTally, TxnId, WriteKind};
+use roaring::RoaringBitmap;
 use std::collections::HashMap;
+use std::iter::once;
 use std::sync::Arc;
+
+/// Rows that one write of `Store::staged` names.
+const CLAIM_ROWS_MAX: usize = if cfg!(test) { 4 } else { 16 << 10 };
 
 /// Whether the write names its rows as `Store::identify` does.
 pub(in crate::store) fn names_identities(write: &ChunkWrite) -> bool {
@@ -23,14 +30,18 @@ impl Store {
     /// # Errors
     /// `Conflict` when one of them is not at its address any more.
     pub fn identify(&self, txn: TxnId, claim: &ChunkWrite) -> Result<Bytes, StorageError> {
-        let (id, rows) = (claim.chunk, Removal::decode(&claim.body)?);
-        let history =
-            self.core.history(id, Some(txn), |segment, _| rows.of(Part::segment(segment.number)).is_some())?;
-        let groups = history.identify(&rows).inspect_err(|error| self.core.note_damage(id, error))?;
-        let found = groups.iter().map(|group| group.rows.len() as u64).sum::<u64>();
-        match found == rows.parts.iter().map(|(_, rows)| rows.len()).sum::<u64>() {
-            true => Ok(identity::encode(&groups)),
-            false => Err(StorageError::Conflict(id)),
+        let (id, mut rows) = (claim.chunk, Arc::new(Removal::decode(&claim.body)?));
+        loop {
+            let history =
+                self.core.history(id, Some(txn), |segment, _| rows.of(Part::segment(segment.number)).is_some())?;
+            let groups = history.identify(&rows).inspect_err(|error| self.core.note_damage(id, error))?;
+            let found = groups.iter().map(|group| group.rows.len() as u64).sum::<u64>();
+            if found == rows.parts.iter().map(|(_, rows)| rows.len()).sum::<u64>() {
+                return Ok(identity::encode(&groups));
+            }
+            if !self.core.state.lock().relocations.translate(id, &mut rows) {
+                return Err(StorageError::Conflict(id));
+            }
         }
     }
 
@@ -40,9 +51,16 @@ impl Store {
     /// # Errors
     /// When the transaction is not here, or lacks something.
     pub fn staged(&self, txn: TxnId, id: ReplicaId) -> Result<impl Iterator<Item = Result<ChunkWrite>> + use<>> {
-        // What it claims stays where it is, so that this history has it.
-        let history = self.core.history(id, None, |_, _| true)?;
-        let state = self.core.state.lock();
+        let segments = |state: &State| state.chunks.get(&id).map(|chunk| Arc::clone(&chunk.segments));
+        let (history, state) = loop {
+            let before = segments(&self.core.state.lock());
+            let history = self.core.history(id, None, |_, _| true)?;
+            let state = self.core.state.lock();
+            // A seal in between may have given the claimed rows addresses that this history lacks.
+            if segments(&state).as_ref().map(Arc::as_ptr) == before.as_ref().map(Arc::as_ptr) {
+                break (history, state);
+            }
+        };
         let entry = state.txns.get(&txn).ok_or(StorageError::TxnLost(txn))?;
         if let Some(broken) = entry.broken {
             return Err(refused(txn, broken.reason));
@@ -53,8 +71,14 @@ impl Store {
             locks.map(|lock| (if lock.shared { WriteKind::Share } else { WriteKind::Lock }, Arc::clone(&lock.rows)));
         let claims = locks.chain(removals).collect::<Vec<_>>();
         let writes = entry.staged.get(&id).map(|staged| staged.remaining()).unwrap_or_default();
+        let spilled = entry.staged.get(&id).into_iter().flat_map(|staged| {
+            let removed = move |part: Part| staged.removed().get(&part).cloned().unwrap_or_default();
+            staged.segments().iter().map(move |private| (private.clone(), removed(private.part())))
+        });
+        let spilled = spilled.collect::<Vec<_>>();
         drop(state);
-        let claims = claims.into_iter().filter_map(move |(kind, rows)| {
+        let claims = claims.into_iter().flat_map(|(kind, rows)| pieces(rows).map(move |rows| (kind, rows)));
+        let claims = claims.filter_map(move |(kind, rows)| {
             let layout = history.layout.clone()?;
             match history.identify(&rows) {
                 Ok(groups) if groups.is_empty() => None,
@@ -63,14 +87,49 @@ impl Store {
                 }
             }
         });
-        Ok(claims.chain(writes.into_iter().map(move |rows| insertion(id, &rows))))
+        let core = Arc::downgrade(&self.core);
+        let spilled = spilled.into_iter().flat_map(move |(private, removed)| {
+            let core = core.upgrade().ok_or(StorageError::TxnLost(txn));
+            let batches = core.and_then(|core| core.remaining_spilled(txn, id, &private, &removed));
+            let batches = batches.unwrap_or_else(|error| Box::new(once(Err(error))));
+            batches.flat_map(move |versions| match versions {
+                Ok(versions) => insertions(id, &private.layout, &versions.batch),
+                Err(error) => vec![Err(error)],
+            })
+        });
+        let writes =
+            writes.into_iter().flat_map(move |remaining| insertions(id, &remaining.layout, &remaining.rows().batch));
+        Ok(claims.chain(spilled).chain(writes))
     }
 }
 
-fn insertion(chunk: ReplicaId, remaining: &RemainingRows) -> Result<ChunkWrite> {
-    let batch = taken(&remaining.rows.batch, &remaining.positions)?;
-    let body = proto::ipc::encode_body(&batch).map_err(|error| StorageError::BadWrite(error.message))?;
-    Ok(ChunkWrite { chunk, layout: ChunkLayout::clone(&remaining.layout), kind: WriteKind::Insert, body })
+fn pieces(rows: Arc<Removal>) -> impl Iterator<Item = Removal> {
+    let parts = Arc::unwrap_or_clone(rows).parts.into_iter();
+    let mut addresses = parts.flat_map(|(part, rows)| rows.into_iter().map(move |row| (part, row)));
+    std::iter::repeat_with(move || Removal::of_addresses(addresses.by_ref().take(CLAIM_ROWS_MAX).collect()))
+        .take_while(|piece| !piece.parts.is_empty())
+}
+
+/// As many writes as it takes for each to fit into a message.
+fn insertions(chunk: ReplicaId, layout: &ChunkLayout, batch: &RecordBatch) -> Vec<Result<ChunkWrite>> {
+    let rows = (0..batch.num_rows() as u32).collect::<Vec<_>>();
+    let (mut pending, mut writes) = (vec![&rows[..]], Vec::new());
+    let encode =
+        |batch: RecordBatch| proto::ipc::encode_body(&batch).map_err(|error| StorageError::BadWrite(error.message));
+    while let Some(rows) = pending.pop().filter(|rows| !rows.is_empty()) {
+        match taken(batch, rows).and_then(encode) {
+            Ok(body) if body.len() > MESSAGE_BYTES_MAX / 2 && rows.len() > 1 => {
+                pending.extend(rows.rchunks(rows.len().div_ceil(2)))
+            }
+            body => writes.push(body.map(|body| ChunkWrite {
+                chunk,
+                layout: layout.clone(),
+                kind: WriteKind::Insert,
+                body,
+            })),
+        }
+    }
+    writes
 }
 
 impl History {
@@ -96,6 +155,18 @@ enum Claim {
 }
 
 impl Core {
+    fn remaining_spilled(
+        &self,
+        txn: TxnId,
+        id: ReplicaId,
+        private: &PrivateSegment,
+        removed: &RoaringBitmap,
+    ) -> Result<Batches> {
+        let open = self.open_segment(id, &private.segment, &ScanTally::default())?.ok_or(StorageError::TxnLost(txn))?;
+        let remaining = (0..open.record.rows as u32).filter(|row| !removed.contains(*row)).collect();
+        Run::Segment(id, open, Arc::default()).at(&remaining)
+    }
+
     /// The write with this replica's addresses, where it has identities.
     ///
     /// # Errors
@@ -106,8 +177,9 @@ impl Core {
         }
         let (id, groups) = (write.chunk, identity::decode(&write.body)?);
         self.pin(&mut self.state.lock(), id)?;
-        let history =
-            self.history(id, Some(txn), |segment, _| groups.iter().any(|group| overlaps(segment, &group.bounds.seqs)))?;
+        let history = self.history(id, Some(txn), |segment, _| {
+            groups.iter().any(|group| group.bounds.may_be_in(segment, write.layout.time))
+        })?;
         let found = history.find(&groups).inspect_err(|error| self.note_damage(id, error))?;
         let mut counts = HashMap::<Identity, usize>::new();
         groups.iter().flat_map(|group| &group.rows).for_each(|row| *counts.entry(*row).or_default() += 1);

@@ -59,18 +59,20 @@ impl Core {
             state.check_readable(replica, txn)?;
             let own = txn.and_then(|txn| state.staged(txn, replica));
             let mut runs = own.into_iter().flat_map(|own| own.blocks()).cloned().map(Run::Block).collect::<Vec<_>>();
-            let Some(chunk) = state.chunks.get(&replica) else {
-                let keys = own.and_then(|own| own.layout()).map(|layout| layout.keys.clone()).unwrap_or_default();
-                return Ok(History { replica, layout: None, keys, horizon: state.vacuumed_at_start, runs });
-            };
-            runs.extend(chunk.delta.blocks().iter().cloned().map(Run::Block));
-            let (layout, keys, horizon) = (Some(chunk.layout.clone()), chunk.layout.keys.clone(), chunk.horizon);
-            let (segments, deletes) = (Arc::clone(&chunk.segments), Arc::clone(&chunk.deletes));
+            let private = own.map(|own| own.segments().to_vec()).unwrap_or_default();
+            let chunk = state.chunks.get(&replica);
+            runs.extend(chunk.into_iter().flat_map(|chunk| chunk.delta.blocks()).cloned().map(Run::Block));
+            let layout = chunk.map(|chunk| chunk.layout.clone());
+            let keys = layout.as_ref().or_else(|| own?.layout()).map(|layout| layout.keys.clone()).unwrap_or_default();
+            let horizon = chunk.map_or(state.vacuumed_at_start, |chunk| chunk.horizon);
+            let (segments, deletes) =
+                chunk.map(|chunk| (Arc::clone(&chunk.segments), Arc::clone(&chunk.deletes))).unwrap_or_default();
             drop(state);
             let deletes_of =
                 |record: &SegmentRecord| deletes.get(&Part::segment(record.number)).cloned().unwrap_or_default();
-            let chosen = segments.iter().filter(|segment| wanted(&segment.record, &deletes_of(&segment.record)));
-            let opened = self.open_segments(replica, &segments, chosen, &ScanTally::default());
+            let all = segments.iter().chain(private.iter().map(|private| &private.segment));
+            let chosen = all.filter(|segment| wanted(&segment.record, &deletes_of(&segment.record)));
+            let opened = self.open_segments(replica, chosen, &ScanTally::default());
             if let Some(opened) = opened.inspect_err(|error| self.note_damage(replica, error))? {
                 runs.extend(
                     opened.iter().map(|open| Run::Segment(replica, Arc::clone(open), deletes_of(&open.record))),

@@ -10,16 +10,17 @@
 //! sent           "SERIROWS", then groups:  length u32, JSON of `Bounds`, count u32, hashes u128…
 //! ```
 
-use super::history::{History, Versions};
+use super::history::{History, Versions, overlaps};
 use crate::deletes::Part;
 use crate::delta::KeyLookup;
 use crate::error::{Result, StorageError};
 use crate::keys::bounds;
+use crate::segment::SegmentRecord;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Float32Type, Float64Type};
 use bytes::{Buf, BufMut, Bytes};
-use proto::{ColumnPredicate, CommitSeq};
+use proto::{ColumnId, ColumnPredicate, CommitSeq, PredicateKind, Scalar};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -44,6 +45,19 @@ pub(super) struct Group {
 pub(super) struct Bounds {
     pub(super) seqs: RangeInclusive<CommitSeq>,
     predicates: Vec<ColumnPredicate>,
+}
+
+impl Bounds {
+    /// Whether one of the rows may be in the segment, as far as its record tells.
+    pub(super) fn may_be_in(&self, segment: &SegmentRecord, time: Option<ColumnId>) -> bool {
+        let is_apart = |predicate: &ColumnPredicate| match (&predicate.kind, segment.time) {
+            (PredicateKind::Range { min: Some(Scalar::Int(min)), max: Some(Scalar::Int(max)) }, Some((low, high))) => {
+                Some(predicate.column) == time && (*max < low || high < *min)
+            }
+            _ => false,
+        };
+        overlaps(segment, &self.seqs) && !self.predicates.iter().any(is_apart)
+    }
 }
 
 impl Group {
@@ -194,7 +208,6 @@ mod tests {
     use super::*;
     use arrow::array::{Float32Array, Int16Array, ListArray, RecordBatch, StringArray};
     use arrow::datatypes::Int16Type;
-    use proto::ColumnId;
     use std::sync::Arc;
 
     #[test]

@@ -12,6 +12,7 @@ use crate::delta::bounds;
 use crate::error::{Result, SYNC, StorageError};
 use crate::manifest::{ChunkRecord, Edit};
 use crate::segment::{self, OpenSegment, Segment, SegmentRecord, SegmentRows, Shape, comparable};
+use crate::store::seal::Cause;
 use crate::store::state::{Chunk, Phase, State};
 use crate::store::{Core, Store};
 use crate::vfs::VfsFile;
@@ -235,7 +236,7 @@ impl Import {
     fn merge_with_replica(&mut self) -> Result<()> {
         let core = Arc::clone(&self.core);
         if !self.is_whole() {
-            core.seal(self.id, false)?;
+            core.seal(self.id, Cause::Asked)?;
         }
         // Neither seals nor compactions change its segments from here on.
         let _sealing = core.sealing.lock();
@@ -313,8 +314,11 @@ impl Import {
             ..Chunk::new(record.layout)
         };
         let mut state = core.state.lock();
-        let freed = state.chunks.insert(id, chunk).map_or(0, |former| former.delta_bytes());
-        state.bytes -= freed;
+        if let Some(former) = state.chunks.insert(id, chunk) {
+            state.bytes -= former.delta_bytes();
+            // Only an import of the whole replica finds any.
+            self.unlisted.extend(former.adopted.iter().map(|adopted| adopted.segment.path().to_owned()));
+        }
         if self.is_whole() {
             state.damaged.remove(&id);
         }

@@ -249,16 +249,16 @@ fn a_part_that_the_log_has_no_room_to_take_back_keeps_the_transaction_from_votin
     assert_eq!(seen_by(&store, 99), [1, 2, 3, 10, 11]);
 }
 
-/// Memory that runs short moves rows under the feet of those who only staged their removal.
+/// Memory that runs short moves rows whose removal is only staged.
 #[test]
-fn removals_that_lost_their_rows_go_with_their_part() {
+fn removals_that_followed_their_rows_go_with_their_part() {
     let vfs = SimVfs::new(1);
     let store = three_parts(&vfs);
     let at = address(&store, 2, 1);
     store.stage(txn(2), END, vec![removal(1, &[at])]).unwrap();
-    assert!(store.core.seal(ReplicaId(1), true).unwrap());
+    assert!(store.core.seal(ReplicaId(1), seal::Cause::Pressed).unwrap());
     check_memory(&store);
-    assert!(store.prepare(txn(2)).is_err());
+    assert_eq!(seen_by(&store, 2), [2, 3, 10, 11, 12]);
     store.discard(txn(2), END..SubTxn(4)).unwrap();
     let at = address(&store, 2, 1);
     store.stage(txn(2), SubTxn(4), vec![removal(1, &[at])]).unwrap();

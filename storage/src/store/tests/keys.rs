@@ -192,9 +192,9 @@ fn keys_of_many_types_collide_as_sql_has_it() {
     assert_eq!(wide.matches(&narrow.with_types_of(&wide).unwrap()).unwrap(), [(0, 1)]);
 }
 
-/// Under memory pressure a transaction loses its removals; its successor of a removed row is no duplicate of that row.
+/// Under memory pressure rows are sealed although their removal is staged; the successor of a removed row is no duplicate of that row.
 #[test]
-fn an_update_that_lost_its_removal_is_told_to_try_again() {
+fn an_update_goes_on_when_its_row_is_sealed() {
     let vfs = SimVfs::new(1);
     let clock = Arc::new(TestClock(AtomicU64::new(0)));
     let store = open_at(&vfs, StoreOptions { delta_bytes_max: 64 << 10, ..options() }, &clock).unwrap();
@@ -209,7 +209,7 @@ fn an_update_that_lost_its_removal_is_told_to_try_again() {
     }
     assert_eq!(store.seal_due().unwrap(), 1);
     let successor = store.stage(txn(2), SubTxn::FIRST, vec![keyed(1, &[row(1, "a", 2.0, 1)])]);
-    assert_eq!(code(successor), SqlState::SERIALIZATION_FAILURE);
+    successor.unwrap();
 }
 
 /// Each row has three versions, in blocks of many rows and of one. Every snapshot shows the one it should.

@@ -12,21 +12,22 @@ fn rows(count: i64) -> Vec<Row> {
     (0..count).map(|i| row(i, "a", 1.0, i)).collect()
 }
 
-/// Stages rows of one transaction until the store has more than `bytes`.
-fn fill(store: &Store, number: u64, bytes: usize) {
-    while store.core.state.lock().bytes <= bytes {
+/// Prepares transactions, which cannot spill, until the store has more than `bytes`.
+fn fill(store: &Store, bytes: usize) {
+    for number in (1000..).take_while(|_| store.core.state.lock().bytes <= bytes) {
         store.stage(txn(number), SubTxn::FIRST, vec![write(9, &rows(100))]).unwrap();
+        store.prepare(txn(number)).unwrap();
     }
 }
 
 #[test]
-fn a_large_open_transaction_does_not_break_removals_of_others() {
+fn open_transactions_do_not_get_a_few_rows_of_others_sealed() {
     let vfs = SimVfs::new(1);
     let store = store(&vfs);
     insert(&store, 1, 1, 1, &rows(10)).unwrap();
     let (_, at) = addressed(&store, request(1, 1)).unwrap()[0].clone();
     store.stage(txn(2), SubTxn::FIRST, vec![removal(1, &[at])]).unwrap();
-    fill(&store, 3, 200 << 10);
+    fill(&store, 200 << 10);
     insert(&store, 4, 2, 5, &rows(10)).unwrap();
     assert_eq!(store.seal_due().unwrap(), 0, "sealing a few rows frees nothing worth it");
     store.commit(txn(2), CommitSeq(3), CommitMode::OnePhase).unwrap();
@@ -43,13 +44,54 @@ fn rows_are_sealed_when_they_and_open_transactions_fill_the_memory_together() {
         insert(&store, number, number, 1, &rows(100)).unwrap();
     }
     assert_eq!(store.seal_due().unwrap(), 0);
-    fill(&store, 3, 200 << 10);
+    fill(&store, 200 << 10);
     assert_eq!(store.seal_due().unwrap(), 1, "there is less room than they take");
     assert_eq!(store.seal_due().unwrap(), 0);
-    store.commit(txn(3), CommitSeq(100), CommitMode::OnePhase).unwrap();
+    for prepared in store.status().in_doubt {
+        store.commit(prepared, CommitSeq(prepared.number), CommitMode::Prepared).unwrap();
+    }
     while store.core.state.lock().bytes <= 200 << 10 {
         number += 1;
         insert(&store, number, number + 100, 9, &rows(100)).unwrap();
     }
     assert_eq!(store.seal_due().unwrap(), 1, "now they can be sealed");
+}
+
+#[test]
+fn small_writers_keep_room_and_a_refusal_names_who_holds_the_memory() {
+    let store = store(&SimVfs::new(1));
+    store.stage(txn(1), SubTxn::FIRST, vec![write(9, &rows(20_000))]).unwrap();
+    store.prepare(txn(1)).unwrap();
+    insert(&store, 2, 2, 1, &rows(1)).unwrap();
+    let error = proto::Error::from(insert(&store, 3, 3, 1, &rows(1000)).unwrap_err());
+    assert_eq!(error.code, proto::SqlState::OUT_OF_MEMORY);
+    let text = format!("{error:?}");
+    assert!(text.contains("transaction 1-1") && text.contains("--write-memory-mib"), "{text}");
+}
+
+#[test]
+fn an_idle_transaction_gives_up_its_memory() {
+    let store = store(&SimVfs::new(1));
+    store.stage(txn(1), SubTxn::FIRST, vec![write(9, &rows(10_000))]).unwrap();
+    insert(&store, 2, 2, 1, &rows(1000)).unwrap();
+    store.commit(txn(1), CommitSeq(3), CommitMode::OnePhase).unwrap();
+    assert_eq!(read(&store, 9, 3).unwrap(), rows(10_000));
+}
+
+#[test]
+fn commits_of_others_do_not_prolong_a_wait_for_memory() {
+    let clock = Arc::new(TestClock(AtomicU64::new(0)));
+    let options = StoreOptions { delta_bytes_max: 256 << 10, stage_wait_max: Duration::from_secs(3600), ..options() };
+    let store = open_at(&SimVfs::new(1), options, &clock).unwrap();
+    store.attach(identity()).unwrap();
+    insert(&store, 1, 1, 1, &rows(10_000)).unwrap();
+    std::thread::scope(|scope| {
+        let waiter = scope.spawn(|| insert(&store, 2, 9, 1, &rows(1000)));
+        while store.core.state.lock().memory.waiters.is_empty() && !waiter.is_finished() {
+            std::thread::yield_now();
+        }
+        clock.0.store(3601, Ordering::SeqCst);
+        insert(&store, 3, 3, 1, &rows(1)).unwrap();
+        assert!(matches!(waiter.join().unwrap(), Err(StorageError::DeltaFull { .. })));
+    });
 }

@@ -229,10 +229,9 @@ fn addresses_pin_a_chunk_until_memory_runs_short() {
     }
     let before = read(&store, 1, 100).unwrap().len();
     assert_eq!(store.seal_due().unwrap(), 1);
-    let error = store.commit(txn(4), CommitSeq(99), CommitMode::OnePhase);
-    assert_eq!(code(error), SqlState::SERIALIZATION_FAILURE, "its rows were moved");
+    store.commit(txn(4), CommitSeq(99), CommitMode::OnePhase).unwrap();
     store.commit(txn(3), CommitSeq(100), CommitMode::OnePhase).unwrap();
-    assert_eq!(read(&store, 1, 100).unwrap().len(), before - 1);
+    assert_eq!(read(&store, 1, 100).unwrap().len(), before - 3);
     assert!(matches!(store.stage(txn(5), SubTxn::FIRST, vec![removal(1, &[at])]), Err(StorageError::Conflict(_))));
 }
 

@@ -1,0 +1,238 @@
+//! The search for the keys of new rows in segments, private ones too, and in blocks. It holds no lock of the store, and only
+//! finds rows; `uniqueness` judges them. Rows in time order touch no segment, as their time bounds are apart.
+
+use super::Core;
+use super::conflicts::Staging;
+use super::key_index::{KeyIndex, KeyIndexes};
+use super::state::{StagedWrite, State};
+use crate::deletes::{ChunkDeletes, Part, PartView};
+use crate::delta::DeltaRows;
+use crate::error::Result;
+use crate::keys::KeyRows;
+use crate::projection::{Projection, ScanColumn};
+use crate::segment::{READ_ROWS, Segment, SegmentScan, Selection, selected};
+use arrow::array::{AsArray, Int64Array, RecordBatch};
+use arrow::datatypes::{DataType, Field, Int64Type};
+use parking_lot::Mutex;
+use proto::data_node::KEY_LABEL;
+use proto::{ColumnId, CommitSeq, ScanTally, TxnId, UniqueKey};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+/// Smaller writes are compared with blocks under the state lock.
+const UNLOCKED_ROWS_MIN: usize = if cfg!(test) { 3 } else { 64 };
+/// For each so many bytes of a transaction's share of memory, one entry of a key index is sorted at a time.
+const SHARE_BYTES_PER_ENTRY: usize = 64;
+
+/// Pairs of a new row and an existing row with its key.
+type Matches = Vec<(u32, u32)>;
+
+/// The rows of one write under one key, and where others have the same.
+pub(super) struct Probe {
+    /// Index in `Staging::writes`.
+    pub(super) write: usize,
+    pub(super) key: UniqueKey,
+    /// Names of the key's columns.
+    pub(super) names: Vec<String>,
+    pub(super) rows: Arc<KeyRows>,
+    /// By segment. Some of these may have gone since.
+    pub(super) hits: Vec<(Part, Matches)>,
+    /// The numbers of the segments that were searched, sorted.
+    searched: Vec<u64>,
+    /// Blocks by their address, which stays theirs while they are held here.
+    compared: HashMap<*const DeltaRows, (Arc<DeltaRows>, Matches)>,
+}
+
+/// A probe for each key of each write.
+///
+/// # Errors
+/// `Duplicate` when two of the new rows have one key.
+pub(super) fn probes(staging: &Staging) -> Result<Vec<Probe>> {
+    let mut probes = Vec::<Probe>::new();
+    for (at, (_, write)) in staging.writes.iter().enumerate() {
+        for key in &write.layout.keys {
+            let Some(rows) = write.rows.key_rows(&key.columns)? else { continue };
+            let names = names(&write.rows, key);
+            if let Some((_, row)) = rows.twins()? {
+                return Err(rows.violation(key, &names, row));
+            }
+            let before =
+                probes.iter().filter(|other| other.write != at && staging.writes[other.write].1.chunk == write.chunk);
+            for other in before.filter(|other| other.key == *key) {
+                if let Some((row, _)) = rows.matches(&*other.rows.with_types_of(&rows)?)?.first() {
+                    return Err(rows.violation(key, &names, *row));
+                }
+            }
+            let (hits, searched, compared) = Default::default();
+            probes.push(Probe { write: at, key: key.clone(), names, rows, hits, searched, compared });
+        }
+    }
+    Ok(probes)
+}
+
+impl Probe {
+    /// The segments that may have one of the keys, and have not been searched yet.
+    pub(super) fn unsearched<'a>(
+        &self,
+        state: &'a State,
+        write: &StagedWrite,
+    ) -> impl Iterator<Item = &'a Arc<Segment>> {
+        let is_timed = self.time_column(write).is_some();
+        state.all_segments(write.chunk).filter(move |segment| {
+            (!is_timed || overlap(segment.record.time, write.rows.time))
+                && self.searched.binary_search(&segment.record.number).is_err()
+        })
+    }
+
+    pub(super) fn matches(&self, write: &StagedWrite, rows: &Arc<DeltaRows>) -> Result<Matches> {
+        let time = self.time_column(write);
+        if time.is_some() && rows.time_column == time && !overlap(rows.time, write.rows.time) {
+            return Ok(Vec::new());
+        }
+        if let Some((_, matches)) = self.compared.get(&Arc::as_ptr(rows)) {
+            return Ok(matches.clone());
+        }
+        match rows.key_rows(&self.key.columns)? {
+            Some(rows) => self.rows.matches(&*rows.with_types_of(&self.rows)?),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    fn time_column(&self, write: &StagedWrite) -> Option<ColumnId> {
+        write.layout.time.filter(|time| self.key.columns.contains(time))
+    }
+
+    /// The key's columns in the types of the write, and the position.
+    fn projection(&self, write: &StagedWrite) -> Projection {
+        let schema = write.rows.batch.schema();
+        let columns = self.key.columns.iter().map(|id| {
+            let at = write.rows.ids.iter().position(|other| other == id).expect("the key rows have the column");
+            ScanColumn { id: *id, field: schema.field(at).clone().with_nullable(true), missing: None }
+        });
+        let position =
+            ScanColumn { id: ColumnId::ROW, field: Field::new("row", DataType::Int64, false), missing: None };
+        Projection::new(columns.chain([position]).collect())
+    }
+}
+
+impl Core {
+    /// Searches what the chunk has now, and the probe has not seen yet.
+    pub(super) fn search(&self, txn: TxnId, write: &StagedWrite, probe: &mut Probe) -> Result<()> {
+        let state = self.state.lock();
+        let chunk = state.chunks.get(&write.chunk);
+        chunk.map_or(Ok(()), |chunk| chunk.check())?;
+        let segments = probe.unsearched(&state, write).cloned().collect::<Vec<_>>();
+        let deletes = chunk.map(|chunk| Arc::clone(&chunk.deletes)).unwrap_or_default();
+        let indexes = state.txns.get(&txn).map(|entry| Arc::clone(&entry.key_indexes));
+        let mut blocks = Vec::new();
+        if write.rows.batch.num_rows() >= UNLOCKED_ROWS_MIN {
+            let staged = state.txns.values().filter_map(|entry| entry.staged.get(&write.chunk));
+            let all = staged
+                .flat_map(|staged| staged.blocks())
+                .chain(chunk.into_iter().flat_map(|chunk| chunk.delta.blocks()));
+            blocks.extend(all.map(|block| Arc::clone(&block.rows)));
+        }
+        drop(state);
+        for rows in blocks {
+            let matches = probe.matches(write, &rows)?;
+            probe.compared.insert(Arc::as_ptr(&rows), (rows, matches));
+        }
+        if !segments.is_empty() {
+            let searched = self.search_segments(write, &segments, &deletes, &indexes.unwrap_or_default(), probe);
+            searched.inspect_err(|error| self.note_damage(write.chunk, error))?;
+            probe.searched.extend(segments.iter().map(|segment| segment.record.number));
+            probe.searched.sort_unstable();
+        }
+        Ok(())
+    }
+
+    fn search_segments(
+        &self,
+        write: &StagedWrite,
+        segments: &[Arc<Segment>],
+        deletes: &ChunkDeletes,
+        indexes: &Mutex<KeyIndexes>,
+        probe: &mut Probe,
+    ) -> Result<()> {
+        let mut indexes = indexes.lock();
+        let index = indexes.entry((write.chunk, probe.key.columns.clone(), probe.rows.types())).or_default();
+        let candidates = match segments.iter().any(|segment| index.covered.contains(&segment.record.number)) {
+            true => index.find(self, probe.rows.hashes())?,
+            false => HashMap::new(),
+        };
+        let (predicates, projection) = (probe.rows.predicates(&probe.key.columns)?, probe.projection(write));
+        let (tally, entries_max) = (Arc::<ScanTally>::default(), self.share_bytes() / SHARE_BYTES_PER_ENTRY);
+        for segment in segments {
+            let (number, part) = (segment.record.number, Part::segment(segment.record.number));
+            let is_covered = index.covered.contains(&number);
+            if is_covered && !candidates.contains_key(&number) {
+                continue;
+            }
+            let Some(open) = self.open_segment(write.chunk, segment, &tally)? else { continue };
+            let rows = match is_covered {
+                true => Selection::at(candidates[&number].iter()),
+                false => selected(&open, &predicates, &tally)?,
+            };
+            if rows.rows.is_empty() {
+                continue;
+            }
+            // What is removed stays removed.
+            let hidden = deletes.get(&part).map(|deletes| deletes.hidden(CommitSeq::MAX));
+            let view = PartView { chunk: write.chunk, part, hidden };
+            if !is_covered && index.note_read(number, segment.record.rows, rows.rows_count() as u64, entries_max as u64)
+            {
+                let all = SegmentScan::new(
+                    Arc::clone(&open),
+                    view.clone(),
+                    projection.clone(),
+                    &[],
+                    CommitSeq::MAX,
+                    READ_ROWS,
+                )?;
+                self.index_segment(index, number, all, entries_max)?;
+            }
+            let (projection, tally, mut matches) = (projection.clone(), Arc::clone(&tally), Vec::new());
+            for batch in SegmentScan::of(open, view, projection, &predicates, rows, CommitSeq::MAX, READ_ROWS, tally)? {
+                let (keys, positions) = keys_and_positions(&batch?)?;
+                let same = probe.rows.matches(&keys)?.into_iter();
+                matches.extend(same.map(|(new, old)| (new, positions.value(old as usize) as u32)));
+            }
+            if !matches.is_empty() {
+                probe.hits.push((part, matches));
+            }
+        }
+        Ok(())
+    }
+
+    fn index_segment(&self, index: &mut KeyIndex, number: u64, all: SegmentScan, entries_max: usize) -> Result<()> {
+        let mut entries = Vec::new();
+        for batch in all {
+            if entries.len() > entries_max {
+                index.add(self, std::mem::take(&mut entries))?;
+            }
+            let (keys, positions) = keys_and_positions(&batch?)?;
+            entries
+                .extend(keys.hashes().iter().map(|(hash, row)| (*hash, number, positions.value(*row as usize) as u32)));
+        }
+        index.add(self, entries)?;
+        index.covered.insert(number);
+        Ok(())
+    }
+}
+
+/// Of a batch with the columns of `Probe::projection`.
+fn keys_and_positions(batch: &RecordBatch) -> Result<(KeyRows, Int64Array)> {
+    let (positions, keys) = batch.columns().split_last().expect("the position is the last column");
+    Ok((KeyRows::new(keys.to_vec())?, positions.as_primitive::<Int64Type>().clone()))
+}
+
+fn overlap(a: Option<(i64, i64)>, b: Option<(i64, i64)>) -> bool {
+    a.zip(b).is_some_and(|((a_low, a_high), (b_low, b_high))| a_low <= b_high && b_low <= a_high)
+}
+
+fn names(rows: &DeltaRows, key: &UniqueKey) -> Vec<String> {
+    let schema = rows.batch.schema();
+    let at = |id: &ColumnId| rows.ids.iter().position(|other| other == id);
+    let label = |field: &Field| field.metadata().get(KEY_LABEL).unwrap_or(field.name()).clone();
+    key.columns.iter().filter_map(at).map(|at| label(schema.field(at))).collect()
+}

@@ -1,0 +1,140 @@
+//! New addresses for rows that a seal or a spill has moved from memory into a segment.
+//!
+//! Removals and locks that are staged follow their rows at once. Addresses that a scan gave out are translated when they come
+//! back, as long as the relocation is kept; after that they cause a `Conflict`. Relocations exist only in memory, so a
+//! transaction that depends on one is unlogged (`relog`).
+
+use super::StoreOptions;
+use super::state::{State, Txn};
+use crate::deletes::{Part, Removal, RowSet};
+use crate::delta::DeltaBlock;
+use arrow::array::UInt32Array;
+use proto::ReplicaId;
+use std::collections::{HashMap, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The relocations that are kept take at most this part of the write memory, in addition to it.
+const KEPT_PART: usize = 8;
+/// Each removal looks through all of them.
+const KEPT_MAX: usize = 4096;
+
+/// Where the rows of one new segment came from.
+pub(super) struct Relocation {
+    chunk: ReplicaId,
+    segment: Part,
+    /// The rows of each write, counted through all writes.
+    writes: HashMap<Part, Range<u32>>,
+    /// The position of each of these rows in the segment. `None`: they kept their order.
+    positions: Option<Vec<u32>>,
+}
+
+impl Relocation {
+    /// `order` is what `segment::write` returned for the blocks.
+    pub(super) fn new(
+        chunk: ReplicaId,
+        number: u64,
+        blocks: &[&DeltaBlock],
+        order: Option<&UInt32Array>,
+    ) -> Relocation {
+        let (mut writes, mut base) = (HashMap::new(), 0);
+        for block in blocks {
+            writes.extend(block.parts().map(|(part, rows)| (part, base + rows.start..base + rows.end)));
+            base += block.len();
+        }
+        let positions = order.map(|order| {
+            let mut positions = vec![0; order.len()];
+            order.values().iter().zip(0u32..).for_each(|(old, new)| positions[*old as usize] = new);
+            positions
+        });
+        Relocation { chunk, segment: Part::segment(number), writes, positions }
+    }
+
+    pub(super) fn parts(&self) -> impl Iterator<Item = Part> {
+        self.writes.keys().copied()
+    }
+
+    pub(super) fn has_moved(&self, part: Part) -> bool {
+        self.writes.contains_key(&part)
+    }
+
+    /// Gives the rows their new addresses; whether any has one.
+    pub(super) fn translate(&self, rows: &mut Arc<Removal>) -> bool {
+        if !rows.parts.iter().any(|(part, _)| self.has_moved(*part)) {
+            return false;
+        }
+        let (mut set, mut moved) = (RowSet::new(), Vec::new());
+        let position = |old: u32| self.positions.as_ref().map_or(old, |positions| positions[old as usize]);
+        for (part, rows) in &rows.parts {
+            // An address beyond its write stays as it is, and is refused later.
+            match self.writes.get(part).filter(|write| rows.max() < Some(write.end - write.start)) {
+                Some(write) => moved.extend(rows.iter().map(|row| position(write.start + row))),
+                None => drop(set.insert(*part, rows.clone())),
+            }
+        }
+        if moved.is_empty() {
+            return false;
+        }
+        moved.sort_unstable();
+        set.entry(self.segment).or_default().extend(moved);
+        *rows = Arc::new(Removal::of_set(set));
+        true
+    }
+
+    fn bytes(&self) -> usize {
+        self.writes.capacity() * size_of::<(Part, Range<u32>)>() + self.positions.as_deref().map_or(0, size_of_val)
+    }
+}
+
+/// The most recent relocations of rows whose addresses somebody may hold.
+#[derive(Default)]
+pub(super) struct Relocations {
+    kept: VecDeque<Relocation>,
+    bytes: usize,
+    /// Counts all relocations, kept or not.
+    pub(super) count: u64,
+}
+
+impl Relocations {
+    pub(super) fn keep(&mut self, relocation: Relocation, options: &StoreOptions) {
+        self.bytes += relocation.bytes();
+        while (self.bytes > options.delta_bytes_max / KEPT_PART || self.kept.len() >= KEPT_MAX)
+            && let Some(oldest) = self.kept.pop_front()
+        {
+            self.bytes -= oldest.bytes();
+        }
+        self.kept.push_back(relocation);
+    }
+
+    /// As `Relocation::translate`.
+    pub(super) fn translate(&self, chunk: ReplicaId, rows: &mut Arc<Removal>) -> bool {
+        let here = self.kept.iter().filter(|relocation| relocation.chunk == chunk);
+        here.filter(|relocation| relocation.translate(rows)).count() > 0
+    }
+}
+
+impl State {
+    /// Makes the removals and locks of all transactions follow committed rows that were sealed.
+    pub(super) fn relocate(&mut self, relocation: &Relocation) {
+        self.relocations.count += 1;
+        for entry in self.txns.values_mut() {
+            if entry.relocate(relocation) {
+                assert!(entry.is_unlogged(), "rows stay where they are while the log needs their addresses");
+                self.bytes -= entry.bytes;
+                entry.recount();
+                self.bytes += entry.bytes;
+            }
+        }
+    }
+}
+
+impl Txn {
+    /// Whether it removes or locks any of the rows.
+    pub(super) fn relocate(&mut self, relocation: &Relocation) -> bool {
+        let mut any = self.staged.get_mut(&relocation.chunk).is_some_and(|staged| staged.relocate(relocation));
+        for lock in self.locks.iter_mut().filter(|lock| lock.chunk == relocation.chunk) {
+            any |= relocation.translate(&mut lock.rows);
+        }
+        any
+    }
+}
