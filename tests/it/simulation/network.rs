@@ -68,6 +68,7 @@ impl Machine {
         }
         let store = StoreOptions {
             seal_bytes: if self.dice.percent(50) { 2 << 10 } else { 1 << 20 },
+            spill_bytes: if self.dice.percent(50) { 256 } else { 1 << 20 },
             merge_segments_min: 2,
             address_pin: Duration::from_millis(50),
             reserve_bytes: 0,

@@ -14,6 +14,7 @@ mod removing;
 mod reordering;
 mod replicas;
 mod short_series;
+mod spilling;
 mod transactions;
 
 use super::*;
@@ -220,6 +221,15 @@ pub(super) fn removal(chunk: u32, addresses: &[Address]) -> ChunkWrite {
 pub(super) fn insert(store: &Store, number: u64, seq: u64, chunk: u32, rows: &[Row]) -> Result<()> {
     store.stage(txn(number), SubTxn::FIRST, vec![write(chunk, rows)])?;
     store.commit(txn(number), CommitSeq(seq), CommitMode::OnePhase)
+}
+
+/// Spills all that the transaction has in memory; whether there was anything.
+pub(super) fn spill(store: &Store, number: u64) -> Result<bool> {
+    let mut any = false;
+    while store.core.spill(|_| Some(txn(number)))? {
+        any = true;
+    }
+    Ok(any)
 }
 
 /// The chunk's segments on the disk, and the columns each is sorted by.

@@ -65,6 +65,9 @@ fn transaction(dice: &mut Dice, seq: u64, one: &Replica, other: Option<&Replica>
         let share = 1 + dice.below(6);
         seen.retain(|_| dice.below(share) == 0);
         let claim = removal(one.id, &seen.iter().map(|(_, address)| *address).collect::<Vec<_>>());
+        for replica in [one].into_iter().chain(at_once).filter(|_| dice.below(3) == 0) {
+            spill(replica.store(), seq).unwrap();
+        }
         let body = one.store().identify(txn(seq), &claim).unwrap();
         at_once.inspect(|other| other.stage(seq, ChunkWrite { body, ..claim.clone() }).unwrap());
         one.stage(seq, claim).unwrap();

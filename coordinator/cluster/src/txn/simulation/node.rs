@@ -127,6 +127,8 @@ impl DataNode {
             background: false,
             reserve_bytes: 0,
             log_segment_bytes_max: 16 << 10,
+            // In every other life of a node, each write spills the ones before it.
+            spill_bytes: if self.starts_count % 2 == 1 { 1 << 20 } else { 64 },
             stage_wait_max: Duration::ZERO,
             lock_wait_max: Duration::ZERO,
             ..StoreOptions::default()

@@ -35,7 +35,7 @@ fn open(vfs: &SimVfs) -> Store {
     store
 }
 
-/// One transaction: 40 rows, and an even one removes those of the one before it. Some vote first.
+/// One transaction: 40 rows, and an even one removes those of the one before it. Some spill, and some vote first.
 fn transact(store: &Store, number: u64) -> Result<()> {
     let mut writes = vec![write(1, &rows(number))];
     if number.is_multiple_of(2) {
@@ -44,6 +44,9 @@ fn transact(store: &Store, number: u64) -> Result<()> {
         writes.push(removal(1, &before.collect::<Vec<_>>()));
     }
     store.stage(txn(number), SubTxn::FIRST, writes)?;
+    if number == 6 || number == 9 {
+        spill(store, number)?;
+    }
     if number % 4 != 2 {
         return store.commit(txn(number), CommitSeq(number), CommitMode::OnePhase);
     }

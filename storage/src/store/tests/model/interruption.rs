@@ -44,7 +44,7 @@ impl Life {
     pub(super) fn cut_power_within(&mut self) {
         self.vfs.set_fault(Fault::Crash(self.dice.below(9)));
         let store = self.store.take().expect("it is open between two steps");
-        let what = match self.dice.below(8) {
+        let what = match self.dice.below(9) {
             0 => {
                 let rows = (0..20).map(|_| self.dice.row(0)).collect::<Vec<_>>();
                 let outcome =
@@ -100,6 +100,12 @@ impl Life {
                 let wanted = self.any_layout();
                 let _ = (0..CHUNKS as u32).try_for_each(|chunk| store.seal_sorted(ReplicaId(chunk), &wanted));
                 "reorder"
+            }
+            7 => {
+                if let Some(id) = pick(&mut self.dice, &self.twin.staged) {
+                    let _ = spill(&store, id).and_then(|_| store.prepare(txn(id)));
+                }
+                "spill"
             }
             _ => {
                 self.age();

@@ -1,5 +1,5 @@
 //! Random lives of a store against a naive twin: inserts, updates, upserts, deletes, savepoints and ways back, votes, commits,
-//! aborts, seals, merges, changes of order, drops, clean restarts, kills, and power cuts between and within all of these.
+//! aborts, spills, seals, merges, changes of order, drops, clean restarts, kills, and power cuts between and within all of these.
 //! Every life counts what it did.
 //!
 //! `SERIATIM_SEED` replays one life, `SERIATIM_ROUNDS` makes more of them.
@@ -16,7 +16,12 @@ const STEPS: usize = 80;
 const CHUNKS: u64 = 3;
 
 /// All that must have happened in a run, or it says nothing about it.
-const SEEN: [&str; 37] = [
+const SEEN: [&str; 42] = [
+    "spill of rows",
+    "seal under pressure",
+    "delete of rows that have moved",
+    "read at a savepoint",
+    "power cut within spill",
     "insert",
     "update",
     "upsert that inserts",
@@ -94,6 +99,8 @@ struct Life {
     number: u64,
     seq: u64,
     row_number: i64,
+    /// Every fourth life spills all the time.
+    spill_bytes: usize,
 }
 
 impl Life {
@@ -109,6 +116,7 @@ impl Life {
             number: 0,
             seq: 0,
             row_number: 0,
+            spill_bytes: if seed.is_multiple_of(4) { 64 } else { 1 << 20 },
         };
         life.open();
         life.store().attach(identity()).unwrap();
@@ -126,6 +134,8 @@ impl Life {
                 16 if self.dice.below(4) == 0 => self.drop_chunk(),
                 17 => self.restart(),
                 18 => self.cut_power_within(),
+                19 => self.spill(),
+                36 => self.relieve(),
                 20..=25 => self.delete(),
                 26..=28 => self.merge(),
                 29..=30 => self.savepoint(),
@@ -144,6 +154,7 @@ impl Life {
             let outcome = self.store().outcome(txn(*id)).unwrap();
             assert_eq!(outcome, proto::TxnOutcome::Committed(CommitSeq(*seq)));
         }
+        self.check_files();
         self.store().close().unwrap();
         assert_eq!(crate::verify(&self.vfs, Path::new(DIR)), []);
         self.counts
@@ -154,8 +165,14 @@ impl Life {
     }
 
     fn open(&mut self) {
-        self.store =
-            Some(open_at(&self.vfs, StoreOptions { merge_segments_min: 2, ..options() }, &self.clock).unwrap());
+        self.store = Some(
+            open_at(
+                &self.vfs,
+                StoreOptions { merge_segments_min: 2, spill_bytes: self.spill_bytes, ..options() },
+                &self.clock,
+            )
+            .unwrap(),
+        );
     }
 
     fn any_chunk(&mut self) -> u32 {
@@ -247,9 +264,16 @@ impl Life {
         }
         if chunk == KEYED && writes.is_empty() && self.dice.below(3) == 0 {
             // A key that somebody has, or had.
-            let kept = self.twin.committed.iter().filter(|kept| kept.chunk == KEYED).collect::<Vec<_>>();
+            let open = self.twin.staged.values().chain(self.twin.prepared.values()).flat_map(|work| &work.added);
+            let all = self
+                .twin
+                .committed
+                .iter()
+                .map(|kept| (kept.chunk, &kept.row))
+                .chain(open.map(|(chunk, row)| (*chunk, row)));
+            let kept = all.filter(|(chunk, _)| *chunk == KEYED).collect::<Vec<_>>();
             if !kept.is_empty() {
-                let old = &kept[self.dice.below(kept.len() as u64) as usize].row;
+                let old = kept[self.dice.below(kept.len() as u64) as usize].1;
                 (rows[0].time, rows[0].host) = (old.time, old.host.clone());
                 what = "insert";
             }
@@ -311,6 +335,12 @@ impl Life {
             return;
         }
         let addresses = picked.iter().map(|(_, at)| *at).collect::<Vec<_>>();
+        if !remembered && self.dice.below(6) == 0 {
+            let sealed = self.store().core.seal(ReplicaId(chunk), seal::Cause::Pressed).unwrap();
+            if spill(self.store(), id).unwrap() || sealed {
+                self.counts.add("delete of rows that have moved");
+            }
+        }
         let taken = picked.iter().any(|(row, _)| self.twin.taken(id, *row));
         match self.store().stage(txn(id), self.sub(id), vec![removal(chunk, &addresses)]) {
             Ok(()) => {
@@ -423,6 +453,16 @@ impl Life {
                 assert_eq!(found, self.twin.rows_for(chunk, snapshot, Some(&self.twin.staged[&id])));
                 self.check_time_bounds(chunk, snapshot, Some(txn(id)), &found);
                 self.counts.add("read of one's own changes");
+                if let Some((until, earlier)) = self.twin.staged[&id].at_last_savepoint() {
+                    let own = ScanRequest {
+                        txn: Some(proto::OwnChanges { txn: txn(id), until }),
+                        ..request(chunk, snapshot)
+                    };
+                    let mut found = rows_of(self.store().scan(own).unwrap()).unwrap();
+                    found.sort();
+                    assert_eq!(found, self.twin.rows_for(chunk, snapshot, Some(&earlier)));
+                    self.counts.add("read at a savepoint");
+                }
             }
             let stats = self.store().chunk_stats(&[ReplicaId(chunk)]).unwrap();
             let rows = self.twin.rows(chunk, self.seq).len() as u64;

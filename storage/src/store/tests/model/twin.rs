@@ -34,6 +34,12 @@ impl Work {
         SubTxn(from)..SubTxn(self.sub)
     }
 
+    pub(super) fn at_last_savepoint(&self) -> Option<(SubTxn, Work)> {
+        let (sub, added, removed) = *self.savepoints.last()?;
+        let (added, removed) = (self.added[..added].to_vec(), self.removed[..removed].to_vec());
+        Some((SubTxn(sub), Work { added, removed, ..Work::default() }))
+    }
+
     pub(super) fn touches(&self, pick: impl Fn(u32) -> bool) -> bool {
         self.added.iter().any(|(chunk, _)| pick(*chunk)) || self.removed.iter().any(|(chunk, _)| pick(*chunk))
     }

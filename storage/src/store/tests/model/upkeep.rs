@@ -1,4 +1,4 @@
-//! What a store does beside its transactions: seals, merges, other orders, vacuum, dropped chunks.
+//! What a store does beside its transactions: spills, seals, merges, other orders, vacuum, dropped chunks.
 
 use super::*;
 
@@ -10,9 +10,40 @@ impl Life {
         }
     }
 
+    pub(super) fn spill(&mut self) {
+        if pick(&mut self.dice, &self.twin.staged).is_some_and(|id| spill(self.store(), id).unwrap()) {
+            self.counts.add("spill of rows");
+        }
+    }
+
+    /// What the sealing thread does when memory runs short.
+    pub(super) fn relieve(&mut self) {
+        let chunk = ReplicaId(self.any_chunk());
+        if self.store().core.seal(chunk, seal::Cause::Pressed).unwrap() {
+            self.counts.add("seal under pressure");
+        }
+        self.store().seal_due().unwrap();
+    }
+
+    /// The disk has exactly the segments that chunks and open transactions have.
+    pub(super) fn check_files(&self) {
+        let core = &self.store().core;
+        core.remove_garbage();
+        let (state, mut needed) = (core.state.lock(), Vec::new());
+        for id in (0..CHUNKS as u32).map(ReplicaId) {
+            needed.extend(state.all_segments(id).map(|segment| segment.record.file_name(id)));
+        }
+        needed.sort();
+        let mut there = self.vfs.list(&core.segments_dir()).unwrap();
+        there.retain(|name| name.ends_with(".parquet"));
+        assert_eq!(there, needed);
+    }
+
     pub(super) fn reorder(&mut self) {
         let (chunk, wanted) = (ReplicaId(self.any_chunk()), self.any_layout());
-        let before = orders(&self.vfs, chunk);
+        let order = |segment: &Arc<Segment>| (segment.record.number, segment.record.sort.clone());
+        let segments = self.store().core.state.lock().chunks.get(&chunk).map(|chunk| Arc::clone(&chunk.segments));
+        let before = segments.unwrap_or_default().iter().map(order).collect::<BTreeMap<_, _>>();
         self.store().seal_sorted(chunk, &wanted).unwrap();
         let after = orders(&self.vfs, chunk);
         for (number, sort) in after.iter().filter(|(_, sort)| **sort != wanted.sort) {
