@@ -15,6 +15,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tools::backup::{Backup, Restore};
 use tools::client::Import;
+use tools::safe_to_stop::SafeToStop;
 use tools::status::Status;
 
 /// Of every interval and timeout.
@@ -72,6 +73,8 @@ pub enum Command {
     Backup(Backup),
     /// Fills a new cluster, of any number of nodes, from a backup
     Restore(Restore),
+    /// Exits with 0 if the cluster can do without a server, and can wait until it can
+    SafeToStop(SafeToStop),
     /// Makes the certificates by which the machines of a cluster know each other
     #[command(subcommand)]
     Cert(CertCommand),
@@ -141,7 +144,7 @@ pub struct Sql {
     #[arg(long, default_value_t = 1000, env = "SERIATIM_CONNECTIONS_MAX", value_name = "COUNT")]
     pub connections_max: usize,
 
-    /// HTTP: the console, line protocol, Prometheus, and /livez, /readyz, /leader and /metrics [default: nowhere]
+    /// HTTP: the console, line protocol, Prometheus, and /livez, /readyz, /safe-to-stop, /leader and /metrics [default: nowhere]
     #[arg(long, env = "SERIATIM_HTTP_ADDR", value_name = "HOST:PORT")]
     pub http_addr: Option<SocketAddr>,
 
@@ -189,7 +192,7 @@ pub struct Timeouts {
     #[arg(long, default_value = "3s", env = "SERIATIM_NODE_HELLO_TIMEOUT", value_name = "TIME", value_parser = duration)]
     node_hello_timeout: Duration,
 
-    /// A node that does not take rows for so long is down; one whose memory is full waits before it does
+    /// A node that does not take rows for so long is down, unless it reports that its disk works
     #[arg(long, default_value = "60s", env = "SERIATIM_NODE_STAGE_TIMEOUT", value_name = "TIME", value_parser = duration)]
     node_stage_timeout: Duration,
 
@@ -200,6 +203,10 @@ pub struct Timeouts {
     /// A node that does not begin its part of a query, or answer anything else, for so long is down
     #[arg(long, default_value = "30s", env = "SERIATIM_NODE_CALL_TIMEOUT", value_name = "TIME", value_parser = duration)]
     node_call_timeout: Duration,
+
+    /// A disk whose writes hang or crawl for so long is sick, and its server is passed over if others can do its work
+    #[arg(long, default_value = "1500ms", env = "SERIATIM_DISK_TIMEOUT", value_name = "TIME", value_parser = duration)]
+    disk_timeout: Duration,
 
     /// How long COMMIT waits to learn how it ended when the only node it wrote to was lost; then it says 08007
     #[arg(long, default_value = "5s", env = "SERIATIM_RESOLVE_TIMEOUT", value_name = "TIME", value_parser = duration)]
@@ -217,6 +224,7 @@ impl Timeouts {
             stage: self.node_stage_timeout,
             commit: self.node_commit_timeout,
             call: self.node_call_timeout,
+            disk: self.disk_timeout,
             ..txn::Timeouts::default()
         };
         txn::ClusterOptions {

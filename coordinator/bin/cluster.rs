@@ -3,11 +3,13 @@
 
 use crate::args;
 use crate::copy_dir::CopyDir;
+use crate::group::Group;
 use crate::health::Standing;
 use crate::http;
 use crate::local_nodes::LocalNodes;
 use crate::options::ClusterOptions;
 use crate::relay::LeaderRelay;
+use crate::safe_to_stop;
 use crate::security::{self, TlsFiles};
 use crate::serve::{Stop, World, announce, bind, guard_address, notify};
 use crate::server::{Members, cannot_open};
@@ -30,6 +32,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use storage::Vfs;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet};
 use tracing::{info, warn};
@@ -59,6 +62,7 @@ pub struct Cluster {
     local: Arc<LocalNodes>,
     serving: JoinHandle<()>,
     flight: JoinHandle<()>,
+    health: JoinHandle<()>,
     http: Option<JoinHandle<()>>,
     group: Option<(JoinHandle<()>, Stop)>,
     leading: JoinHandle<anyhow::Result<Option<Arc<txn::Cluster>>>>,
@@ -81,7 +85,14 @@ impl Cluster {
         let sql_addr = listener.local_addr()?;
         let local = Arc::new(LocalNodes::open(&world, &options).await?);
         let (tunnels, tunneled) = mpsc::channel(BACKLOG);
-        let (coordinator, group) = open_coordinator(&world, &options, local.clone(), tunnels).await?;
+        let disk = world.disks.watch(world.vfs.clone(), &options.data_dir.join("coordinator"));
+        let (coordinator, group) = open_coordinator(&world, disk.clone(), &options, local.clone(), tunnels).await?;
+        disk.start_probes()?;
+        let nodes = Arc::clone(&local);
+        let worst_disk = move || disk.health().worst(nodes.disk_health());
+        let health = tokio::spawn(Arc::clone(&coordinator).watch_health(worst_disk, stop.0.clone()));
+        let peers = options.group.as_ref().map(Group::others).unwrap_or_default();
+        let stop_routes = safe_to_stop::routes(Arc::clone(&coordinator), peers, options.encryption());
         // Only now the directory is ours alone.
         let spill = match options.spill_bytes_max {
             0 => None,
@@ -154,7 +165,7 @@ impl Cluster {
             insecure,
             tls,
             condition,
-            endpoints.routes(serve_options.relay.as_ref()),
+            endpoints.routes(serve_options.relay.as_ref()).merge(stop_routes),
             stop.clone(),
         )
         .await?;
@@ -165,7 +176,7 @@ impl Cluster {
         let flight = tokio::spawn(serve_flight_clients(flight, arriving, stop.clone()));
         let serving = tokio::spawn(pg::serve(listener, gate, serve_options, stop.0.clone()));
         info!(%sql_addr, "serving SQL");
-        Ok(Cluster { sql_addr, coordinator, local, serving, flight, http, group, leading })
+        Ok(Cluster { sql_addr, coordinator, local, serving, flight, health, http, group, leading })
     }
 
     pub fn sql_addr(&self) -> SocketAddr {
@@ -191,6 +202,7 @@ impl Cluster {
         let led = self.leading.await.context("the coordinator ended badly")?;
         self.serving.await.context("the SQL server ended badly")?;
         self.flight.await.context("the Flight server ended badly")?;
+        self.health.await.context("the watch over health ended badly")?;
         if let Some(http) = self.http {
             http.await.context("the HTTP port ended badly")?;
         }
@@ -340,6 +352,7 @@ fn is_final(error: &anyhow::Error) -> bool {
 /// The coordinator, and the task that carries what it says to its group and hears the others.
 async fn open_coordinator(
     world: &World,
+    vfs: Arc<dyn Vfs>,
     options: &ClusterOptions,
     local: Arc<LocalNodes>,
     tunnels: mpsc::Sender<Tunneled>,
@@ -361,7 +374,7 @@ async fn open_coordinator(
         }
         None => None,
     };
-    let (vfs, clock, rng) = (world.vfs.clone(), world.clock.clone(), world.rng.clone());
+    let (clock, rng) = (world.clock.clone(), world.rng.clone());
     let coordinator = Coordinator::open(vfs, clock, rng, &dir, seat, local, options.core.clone())
         .map_err(|error| cannot_open(&dir, options, error))?;
     for (member, address) in options.group.iter().flat_map(|group| group.addresses()) {

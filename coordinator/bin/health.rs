@@ -14,9 +14,11 @@ pub struct Standing {
 }
 
 impl Condition for Standing {
-    fn is_ready(&self) -> bool {
-        let me = self.coordinator.introduce().member;
-        self.leads() || self.coordinator.leader().is_some_and(|leader| leader != me)
+    fn check_ready(&self) -> Result<(), String> {
+        if !self.leads() && self.coordinator.leader() == Some(self.coordinator.introduce().member) {
+            return Err("it was elected, and does not serve clients yet".to_owned());
+        }
+        self.coordinator.check_ready()
     }
 
     fn leads(&self) -> bool {

@@ -15,8 +15,9 @@ use tracing::info;
 
 /// What only the process behind the port knows.
 pub trait Condition: Send + Sync + 'static {
-    /// A data node: its store is open. A coordinator: it leads, or knows who does.
-    fn is_ready(&self) -> bool;
+    /// # Errors
+    /// Why the process cannot do its part.
+    fn check_ready(&self) -> Result<(), String>;
 
     /// Whether clients are served here.
     fn leads(&self) -> bool;
@@ -29,6 +30,13 @@ fn answer(yes: bool, word: &'static str) -> (StatusCode, String) {
     match yes {
         true => (StatusCode::OK, format!("{word}\n")),
         false => (StatusCode::SERVICE_UNAVAILABLE, format!("not {word}\n")),
+    }
+}
+
+fn readiness(condition: &dyn Condition) -> (StatusCode, String) {
+    match condition.check_ready() {
+        Ok(()) => answer(true, "ready"),
+        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")),
     }
 }
 
@@ -51,7 +59,7 @@ pub async fn serve(
     let [ready, leader, counted] = [0; 3].map(|_| Arc::clone(&condition));
     let routes = more
         .route("/livez", get(|| async { answer(true, "alive") }))
-        .route("/readyz", get(move || async move { answer(ready.is_ready(), "ready") }))
+        .route("/readyz", get(move || async move { readiness(ready.as_ref()) }))
         .route("/leader", get(move || async move { answer(leader.leads(), "leader") }))
         .route(
             "/metrics",

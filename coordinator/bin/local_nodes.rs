@@ -8,6 +8,7 @@ use cluster::txn;
 use cluster::txn::{NewNode, NodeConnector};
 use exec::EngineOptions;
 use node::{Node, NodeOptions, OverGrpc};
+use proto::health::DiskHealth;
 use proto::tls::Encryption;
 use proto::wire::{GrpcNode, serve_node};
 use proto::{DataNode, NodeAddress, NodeName, Publisher, Publishers};
@@ -39,9 +40,13 @@ impl LocalNodes {
                 store: crate::memory::store_options(options.write_memory_bytes, share),
                 ..NodeOptions::default()
             };
-            let (vfs, clock, rng) = (world.vfs.clone(), world.clock.clone(), world.rng.clone());
-            let node = Node::open(vfs, clock, rng, &dir, publishers.clone(), node_options);
-            Ok((name.clone(), Arc::new(node.map_err(|error| cannot_open(&dir, options, error))?)))
+            let (disk, clock, rng) =
+                (world.disks.watch(world.vfs.clone(), &dir), world.clock.clone(), world.rng.clone());
+            let node = Node::open(disk.clone(), clock, rng, &dir, publishers.clone(), node_options);
+            let node = node.map_err(|error| cannot_open(&dir, options, error))?;
+            disk.start_probes()?;
+            let node = if options.servers().is_some() { node.with_cancellable_commits() } else { node };
+            Ok((name.clone(), Arc::new(node.watching(disk))))
         };
         let nodes = options.local_nodes.iter().map(open).collect::<anyhow::Result<BTreeMap<_, _>>>()?;
         let known = nodes.iter().map(|(name, node)| (name.clone(), Arc::downgrade(node))).collect();
@@ -58,6 +63,11 @@ impl LocalNodes {
             listening = Some((node_addr.port(), tokio::spawn(serving)));
         }
         Ok(LocalNodes { nodes, encryption, listening })
+    }
+
+    /// Of the worst of their disks.
+    pub fn disk_health(&self) -> DiskHealth {
+        self.nodes.values().filter_map(|node| node.health()).fold(DiskHealth::default(), DiskHealth::worst)
     }
 
     pub fn port(&self) -> Option<u16> {

@@ -5,7 +5,7 @@
 //! logged · `machine` what the machine has · `zones` its time zone rules · `serve` a data node, and what all processes share ·
 //! `cluster` processes with SQL, `local_nodes` the data nodes in them, `server` one on each of several machines · `relay` clients
 //! on their way to the leader · `copy_dir` the files of COPY · `security` certificates and files that say who may come in ·
-//! `http` and `health` what monitoring asks · `sql` a small client · `demo` the tutorial before your eyes · `inspect` files at
+//! `http`, `health` and `safe_to_stop` what monitoring asks · `sql` a small client · `demo` the tutorial before your eyes · `inspect` files at
 //! rest. The commands `status`, `import`, `backup` and `restore` are in the crate `tools`.
 
 mod args;
@@ -23,6 +23,7 @@ mod memory;
 mod options;
 mod relay;
 mod replication;
+mod safe_to_stop;
 mod security;
 mod serve;
 mod server;
@@ -115,7 +116,10 @@ fn run(args: Args) -> anyhow::Result<()> {
         Command::Node(node) => node.budget.apply(),
         _ => {}
     }
-    if !matches!(args.command, Command::Sql(_) | Command::Import(_) | Command::Backup(_) | Command::Restore(_)) {
+    if !matches!(
+        args.command,
+        Command::Sql(_) | Command::SafeToStop(_) | Command::Import(_) | Command::Backup(_) | Command::Restore(_)
+    ) {
         machine::allow_open_files();
         zones::install();
     }
@@ -129,6 +133,7 @@ fn run(args: Args) -> anyhow::Result<()> {
             Command::Backup(backup) => backup::write(backup, || Ok(serve::Stop::on_signals()?.0)).await,
             Command::Restore(restore) => backup::restore(restore).await,
             Command::Sql(client) => sql::run(client).await,
+            Command::SafeToStop(question) => tools::safe_to_stop::run(question).await,
             Command::Import(import) => import::run(import).await,
             Command::Status(_) | Command::Verify(_) | Command::DumpSegment(_) | Command::Cert(_) => Ok(()),
         }

@@ -5,7 +5,7 @@ use crate::http::{self, Condition};
 use crate::security::{self, TlsFiles};
 use anyhow::{Context, bail};
 use exec::EngineOptions;
-use node::{Node, NodeOptions, OverGrpc};
+use node::{Disks, Node, NodeOptions, OverGrpc};
 use proto::tls::Encryption;
 use proto::wire::{serve_node, serve_tickets};
 use proto::{Clock, Rng, SystemClock, SystemRng};
@@ -61,17 +61,19 @@ impl Stop {
     }
 }
 
-/// The three doors to the world outside.
+/// The three doors to the world outside, and the watch over the disks.
 #[derive(Clone)]
 pub struct World {
     pub vfs: Arc<dyn Vfs>,
     pub clock: Arc<dyn Clock>,
     pub rng: Arc<dyn Rng>,
+    pub disks: Disks,
 }
 
 impl World {
     pub fn real() -> World {
-        World { vfs: Arc::new(RealVfs), clock: Arc::new(SystemClock::new()), rng: Arc::new(SystemRng) }
+        let clock: Arc<dyn Clock> = Arc::new(SystemClock::new());
+        World { vfs: Arc::new(RealVfs), disks: Disks::new(Arc::clone(&clock)), clock, rng: Arc::new(SystemRng) }
     }
 }
 
@@ -118,12 +120,12 @@ fn send_state(socket: &OsStr, state: &str) -> io::Result<()> {
     sender.send_to(state.as_bytes(), socket).map(drop)
 }
 
-/// A data node answers from the moment its store is open.
-struct OpenNode;
+/// A data node is ready while its disk takes writes. Only the leader knows whether its replicas are in sync.
+struct OpenNode(Arc<Node>);
 
 impl Condition for OpenNode {
-    fn is_ready(&self) -> bool {
-        true
+    fn check_ready(&self) -> Result<(), String> {
+        self.0.health().and_then(|disk| disk.failure()).map_or(Ok(()), Err)
     }
 
     fn leads(&self) -> bool {
@@ -175,12 +177,14 @@ pub async fn node(args: args::Node) -> anyhow::Result<()> {
         ..NodeOptions::default()
     };
     let publishers = Arc::new(OverGrpc::on(Handle::current(), encryption.clone()));
-    let node = Node::open(world.vfs, world.clock, world.rng, &args.data_dir, publishers, options)
+    let disk = world.disks.watch(world.vfs, &args.data_dir);
+    let node = Node::open(disk.clone(), world.clock, world.rng, &args.data_dir, publishers, options)
         .with_context(|| format!("cannot open {}", args.data_dir.display()))?;
-    let node = Arc::new(node);
+    disk.start_probes()?;
+    let node = Arc::new(node.watching(disk));
     let address = listener.local_addr()?;
     let flight = flight(&args, &node, encryption.clone(), stop.clone()).await?;
-    let condition = Arc::new(OpenNode);
+    let condition = Arc::new(OpenNode(Arc::clone(&node)));
     let tls = files.as_ref().map(TlsFiles::tls);
     let http = http::serve(args.http_addr, args.insecure, tls, condition, axum::Router::new(), stop.clone()).await?;
     announce("node", address);

@@ -6,8 +6,8 @@ use crate::group::Group;
 use crate::options::ClusterOptions;
 use anyhow::{Context, ensure};
 use catalog::CatalogChange;
-use cluster::txn::{Cluster, Coordinator, DEFAULT_NODE_PORT, NewNode};
-use proto::{NodeName, SqlState};
+use cluster::txn::{Cluster, Coordinator, DEFAULT_NODE_PORT, NewNode, node_of_member};
+use proto::SqlState;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub async fn run(args: args::Server) -> anyhow::Result<()> {
         args.group.group()?.context("a server needs --peers and --member; `seriatim embedded` is for one machine")?;
     let options = ClusterOptions {
         attach: false,
-        local_nodes: vec![node_name(group.member)],
+        local_nodes: vec![node_of_member(group.member)],
         node_addr: Some(args.node_addr.unwrap_or(SocketAddr::new(group.raft_addr.ip(), DEFAULT_NODE_PORT))),
         write_memory_bytes: args.write_memory.bytes(),
         group: Some(group),
@@ -38,10 +38,6 @@ pub fn cannot_open(dir: &Path, options: &ClusterOptions, error: proto::Error) ->
         false => "",
     };
     anyhow::Error::new(error).context(format!("cannot open {}{remedy}", dir.display()))
-}
-
-fn node_name(member: u64) -> NodeName {
-    NodeName(format!("dn{member}"))
 }
 
 /// The servers of a cluster, as the one that leads looks after them.
@@ -88,7 +84,7 @@ impl Members {
         for (member, port) in self.coordinator.node_ports() {
             let (host, postgres) = (self.group.host_of(member).to_owned(), "postgres".to_owned());
             let node = NewNode {
-                name: node_name(member),
+                name: node_of_member(member),
                 host,
                 port: Some(port.into()),
                 database: postgres.clone(),

@@ -13,8 +13,11 @@
 //! `Node::execute` → `queries::Queries::start` → `exec::Executor::start` → `chunks::Chunks::scan` per chunk →
 //! `storage::Store::scan`; batches go back through a channel of two. A join of rows
 //! that nodes send each other: `queries::Queries::publish` here, `Node::fetch` by the others.
+//!
+//! `disks` times the fsyncs of a process, so that a node can say that its disk hangs.
 
 mod chunks;
+mod disks;
 mod flight_tickets;
 mod node;
 mod peers;
@@ -23,5 +26,6 @@ mod queries;
 #[cfg(test)]
 mod tests;
 
+pub use disks::{Disks, WatchedDisk};
 pub use node::{Node, NodeOptions};
 pub use peers::OverGrpc;

@@ -1,6 +1,7 @@
 //! The node itself: the verbs of `DataNode` on a store, and what other nodes may ask.
 
 use crate::chunks::Chunks;
+use crate::disks::WatchedDisk;
 use crate::flight_tickets::Offers;
 use crate::queries::Queries;
 use arrow::datatypes::SchemaRef;
@@ -10,6 +11,7 @@ use exec::{EngineOptions, Executor};
 use futures::stream::{BoxStream, try_unfold};
 use futures::{StreamExt, TryStreamExt};
 use proto::flight::{BatchStream, TicketServer};
+use proto::health::DiskHealth;
 use proto::{
     ChunkLayout, ChunkStats, ChunkWrite, Clock, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error,
     FetchRequest, FragmentRequest, FragmentStream, FrameStream, NodeIdentity, NodeStatus, Offer, Publisher, Publishers,
@@ -55,6 +57,9 @@ pub struct Node {
     queries: Queries,
     offers: Offers,
     flight_addr: OnceLock<String>,
+    disk: Option<Arc<WatchedDisk>>,
+    /// A commit of one round waits for its fsync on the caller's thread.
+    commits_inline: bool,
 }
 
 impl Node {
@@ -80,7 +85,26 @@ impl Node {
         let offers = Offers::new(Arc::clone(&clock));
         let queries = Queries::new(executor, options.query_threads, options.reader_threads, clock)
             .map_err(|error| Error::new(SqlState::INTERNAL_ERROR, format!("could not start query threads: {error}")))?;
-        Ok(Node { store, queries, offers, flight_addr: OnceLock::new() })
+        Ok(Node { store, queries, offers, flight_addr: OnceLock::new(), disk: None, commits_inline: true })
+    }
+
+    /// `disk` is the file system that the node was opened with.
+    pub fn watching(self, disk: Arc<WatchedDisk>) -> Node {
+        Node { disk: Some(disk), ..self }
+    }
+
+    /// Lets a coordinator in this process give up on a commit whose fsync hangs. That costs a change of threads.
+    pub fn with_cancellable_commits(self) -> Node {
+        Node { commits_inline: false, ..self }
+    }
+
+    /// As `DataNode::disk_health`.
+    pub fn health(&self) -> Option<DiskHealth> {
+        let mut health = self.disk.as_ref()?.health();
+        if self.store.poisoned().is_some() {
+            health.fault = Some("the store has stopped after a failure, until the process is restarted".to_owned());
+        }
+        Some(health)
     }
 
     /// Clients can fetch rows there from now on: see `NodeStatus::flight_addr`.
@@ -180,6 +204,10 @@ impl DataNode for Node {
         Ok(NodeStatus { build, time_zones: TimeZone::digest(), flight_addr, ..status })
     }
 
+    async fn disk_health(&self) -> Result<Option<DiskHealth>> {
+        Ok(self.health())
+    }
+
     async fn attach(&self, identity: NodeIdentity) -> Result<()> {
         self.stored(move |store| store.attach(identity)).await
     }
@@ -212,9 +240,9 @@ impl DataNode for Node {
     async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
         let commit = move |store: &Store| store.commit(txn, seq, mode);
         match mode {
-            CommitMode::OnePhase | CommitMode::Asynchronous => self.stored_here(commit).await,
-            // Its caller tells other participants at the same time.
-            CommitMode::Prepared => self.stored(commit).await,
+            CommitMode::OnePhase | CommitMode::Asynchronous if self.commits_inline => self.stored_here(commit).await,
+            // The caller of a prepared commit tells other participants at the same time.
+            _ => self.stored(commit).await,
         }
     }
 
@@ -227,7 +255,8 @@ impl DataNode for Node {
         mode: CommitMode,
     ) -> Result<bool> {
         let round = Round { txn, stage: Some((sub, writes)), step: TxnStep::Commit(seq, mode) };
-        self.step_all(vec![round]).await.pop().expect("each round has an outcome")
+        let step = move |store: &Store| step_all(store, vec![round]).pop().expect("each round has an outcome");
+        if self.commits_inline { self.stored_here(step).await } else { self.stored(step).await }
     }
 
     async fn step_all(&self, rounds: Vec<Round>) -> Vec<Result<bool>> {

@@ -1,6 +1,7 @@
 //! `trait DataNode`: all that a coordinator may ask of a node. Implemented by the node itself (embedded mode) and by
 //! the gRPC client; both must pass the same contract suite.
 
+use crate::health::DiskHealth;
 use crate::{
     ClusterId, ColumnId, ColumnPredicate, CommitSeq, Error, NodeName, OwnChanges, QueryId, ReplicaId, Result, Shuffle,
     SubTxn, TableId, TxnId,
@@ -242,6 +243,11 @@ fn no_replicas<T>() -> Result<T> {
 #[async_trait]
 pub trait DataNode: Send + Sync + 'static {
     async fn hello(&self) -> Result<NodeStatus>;
+
+    /// Never waits for the disk or for a lock of the store. `None`: the node does not watch its disk.
+    async fn disk_health(&self) -> Result<Option<DiskHealth>> {
+        Ok(None)
+    }
 
     /// Binds an unbound node. Durable on return; repeating it with the same identity does nothing.
     ///

@@ -1,7 +1,9 @@
 //! `trait Peer`: what coordinators of one group ask of each other. They share one replicated log; what travels between
 //! them is opaque here.
 
+use crate::health::{MemberHealth, StopTarget};
 use crate::{Clock, ClusterId, Result};
+use futures::future::BoxFuture;
 use std::time::Duration;
 
 /// How a coordinator introduces itself when it opens a connection, and when it accepts one.
@@ -69,4 +71,14 @@ pub trait Peer: Send + Sync + 'static {
 
     /// The clock of a member that was admitted. It is read again and again while there is a connection.
     fn compare_clock(&self, member: u64, reading: ClockReading);
+
+    /// Never waits.
+    fn health(&self) -> MemberHealth;
+
+    /// The health of a member that was admitted, which is read like its clock. `asked` is `Clock::elapsed` of this one.
+    fn note_health(&self, member: u64, asked: Duration, health: MemberHealth);
+
+    /// # Errors
+    /// Why the cluster could not do without the target, or why this coordinator cannot tell.
+    fn check_stop(&self, target: StopTarget) -> BoxFuture<'_, Result<()>>;
 }

@@ -89,6 +89,7 @@ pub struct Core {
     reports: Option<Reports>,
     candidacy: Candidacy,
     divergence: Divergence,
+    checks_quorum: bool,
     bugs: InjectedBugs,
 }
 
@@ -129,6 +130,7 @@ impl Core {
             reports,
             candidacy: Candidacy::default(),
             divergence: Divergence::default(),
+            checks_quorum: true,
             bugs,
         };
         core.hold_timeout();
@@ -146,6 +148,11 @@ impl Core {
     /// For each member that has reported, whether its log contradicts this one.
     pub(super) fn divergence(&self) -> BTreeMap<u64, bool> {
         self.divergence.verdicts()
+    }
+
+    /// Whether it steps down when no majority has answered within an election timeout.
+    pub(super) fn check_quorum_as_leader(&mut self, checks_quorum: bool) {
+        self.checks_quorum = checks_quorum;
     }
 
     /// Whether a step without inputs would yield something.
@@ -239,6 +246,9 @@ impl Core {
             Input::Tick => {
                 self.reports.iter_mut().for_each(Reports::tick);
                 self.candidacy.tick(self.node.raft.leader_id != INVALID_ID);
+                if !self.checks_quorum && self.node.raft.state == StateRole::Leader {
+                    self.node.raft.election_elapsed = 0;
+                }
                 self.node.tick();
                 self.give_up_snapshots();
             }

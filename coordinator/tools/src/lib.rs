@@ -5,12 +5,14 @@
 //! The binary parses the command line and calls it. Only [`backup::Scheduled`] is part of a server.
 //!
 //! Invariants
-//! - A command reaches a cluster only as a client of the PostgreSQL protocol, with the privileges of its role.
+//! - A command reaches a cluster only as a client of the PostgreSQL protocol, with the privileges of its role. The one
+//!   exception is [`safe_to_stop`], which asks the HTTP port and needs no role.
 
 pub mod backup;
 pub mod client;
 mod client_tls;
 pub mod import;
+pub mod safe_to_stop;
 pub mod status;
 
 pub use client_tls::SslMode;

@@ -9,8 +9,9 @@ use super::v1::call::Request;
 use super::v1::call_reply::Answer;
 use super::v1::data_node_client::DataNodeClient;
 use super::v1::publisher_client::PublisherClient;
-use super::{convert, error, v1};
+use super::{convert, error, health, v1};
 use crate::data_node::{CommitMode, Digest, FragmentMessage, FragmentStream, FrameStream, Traffic, WriteStream};
+use crate::health::DiskHealth;
 use crate::ipc::{BatchDecoder, decode_body};
 use crate::tls::{Encryption, Member};
 use crate::{
@@ -162,6 +163,11 @@ impl DataNode for GrpcNode {
         let response = self.client().hello(request).await.map_err(retry)?;
         self.process.learn(&response);
         convert::status_from(response.into_inner())
+    }
+
+    async fn disk_health(&self) -> Result<Option<DiskHealth>> {
+        let reply = self.client().read_disk_health(v1::Empty {}).await.map_err(retry)?;
+        Ok(reply.into_inner().disk.map(health::disk_from))
     }
 
     async fn attach(&self, identity: NodeIdentity) -> Result<()> {

@@ -8,6 +8,7 @@ mod convert;
 mod error;
 mod flight;
 mod group_commit;
+mod health;
 mod members;
 mod multiplex;
 mod peers;
@@ -18,7 +19,7 @@ mod tunnel;
 
 pub use client::{GrpcNode, GrpcPublisher};
 pub use flight::{FlightConnection, serve_flight, serve_tickets};
-pub use peers::{serve_peer, share};
+pub use peers::{check_stop_at, serve_peer, share};
 pub use server::serve_node;
 pub use tunnel::{Tunnel, Tunneled};
 pub use v1::ClientProtocol;

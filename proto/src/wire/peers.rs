@@ -5,7 +5,8 @@ use super::members::{Connector, members, only};
 use super::tunnel::{self, Tunneled};
 use super::v1::coordinator_client::CoordinatorClient;
 use super::v1::coordinator_server::{Coordinator as Service, CoordinatorServer};
-use super::{convert, error, v1};
+use super::{convert, error, health, v1};
+use crate::health::StopTarget;
 use crate::peer::ClockReading;
 use crate::tls::{Encryption, Member};
 use crate::{Error, MESSAGE_BYTES_MAX, PEER_MESSAGE_BYTES_MAX, Peer, PeerIdentity, Reaction, Result, SqlState};
@@ -38,6 +39,8 @@ const PART_BYTES: usize = 2 << 20;
 const PARTS_AHEAD: usize = 16;
 /// Between two readings of the other coordinator's clock.
 const CLOCK_INTERVAL: Duration = Duration::from_millis(500);
+/// Between two readings of its health.
+const HEALTH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Hears what other coordinators say on `listener`, until `shutdown` completes. Clients that they pass on go to `clients`.
 pub async fn serve_peer(
@@ -80,6 +83,15 @@ impl Service for Ear {
 
     async fn read_clock(&self, _: Request<v1::Empty>) -> Result<Response<v1::WallTime>, Status> {
         Ok(Response::new(v1::WallTime { now_us: self.peer.clock().now_us() }))
+    }
+
+    async fn read_health(&self, _: Request<v1::Empty>) -> Result<Response<v1::MemberHealth>, Status> {
+        Ok(Response::new(health::member_to(self.peer.health())))
+    }
+
+    async fn check_stop(&self, request: Request<v1::StopTarget>) -> Result<Response<v1::Empty>, Status> {
+        self.peer.check_stop(health::target_from(request.into_inner())).await.map_err(error::to_status)?;
+        Ok(Response::new(v1::Empty {}))
     }
 
     type ShareStream = BoxStream<'static, Result<v1::PeerIdentity, Status>>;
@@ -165,6 +177,16 @@ pub async fn share(
     }
 }
 
+/// Calls `Peer::check_stop` of the coordinator at `address`.
+///
+/// # Errors
+/// Its answer, or why it gave none.
+pub async fn check_stop_at(address: &str, encryption: &Encryption, target: StopTarget) -> Result<()> {
+    let mut client = connect(address, encryption).await?;
+    let answer = client.check_stop(health::target_to(target)).await;
+    answer.map(drop).map_err(|status| error::from_status(status, Reaction::Retry))
+}
+
 /// A connection of its own.
 pub(super) async fn connect(address: &str, encryption: &Encryption) -> Result<CoordinatorClient<Channel>> {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|e| {
@@ -229,6 +251,7 @@ async fn try_share(
     };
     tokio::select! {
         ended = speaking => ended,
+        never = read_health(client.clone(), member, peer) => match never {},
         never = read_clocks(client, member, peer) => match never {},
     }
 }
@@ -242,6 +265,17 @@ async fn read_clocks(mut client: CoordinatorClient<Channel>, member: u64, peer: 
             peer.compare_clock(member, ClockReading { now_us, asked, answered });
         }
         tokio::time::sleep(CLOCK_INTERVAL).await;
+    }
+}
+
+/// The same for its health.
+async fn read_health(mut client: CoordinatorClient<Channel>, member: u64, peer: &dyn Peer) -> Infallible {
+    loop {
+        let asked = peer.clock().elapsed();
+        if let Ok(answer) = client.read_health(v1::Empty {}).await {
+            peer.note_health(member, asked, health::member_from(answer.into_inner()));
+        }
+        tokio::time::sleep(HEALTH_INTERVAL).await;
     }
 }
 

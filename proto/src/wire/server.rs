@@ -5,7 +5,7 @@ use super::members::{members, only};
 use super::process::ProcessId;
 use super::v1::data_node_server::{DataNode as Service, DataNodeServer};
 use super::v1::publisher_server::{Publisher as PublisherService, PublisherServer};
-use super::{convert, error, multiplex, v1};
+use super::{convert, error, health, multiplex, v1};
 use crate::data_node::{DataNode, FragmentMessage, FragmentStream};
 use crate::ipc::BatchEncoder;
 use crate::tls::{Encryption, Member};
@@ -88,6 +88,11 @@ impl Service for Adapter<dyn DataNode> {
         }
         let status = self.node.hello().await.map_err(error::to_status)?;
         Ok(self.process.add_to(Response::new(convert::status_to(status))))
+    }
+
+    async fn read_disk_health(&self, _: Request<v1::Empty>) -> Reply<v1::DiskHealthReply> {
+        let disk = self.node.disk_health().await.map_err(error::to_status)?;
+        Ok(Response::new(v1::DiskHealthReply { disk: disk.map(health::disk_to) }))
     }
 
     async fn attach(&self, request: Request<v1::AttachRequest>) -> Reply<v1::Empty> {

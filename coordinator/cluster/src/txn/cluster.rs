@@ -157,6 +157,7 @@ impl Cluster {
         let cluster = Arc::new(Cluster::new(clock, options, log, machine, epoch, connector));
         let checked = cluster.watch();
         cluster.advance_horizon();
+        cluster.watch_disks();
         cluster.keep_replicas();
         cluster.keep_markers();
         cluster.keep_change_maps();

@@ -3,6 +3,7 @@
 
 use super::clocks::{Clocks, Verdict};
 use super::cluster::Cluster;
+use super::health::GroupHealth;
 use super::log::RaftLog;
 use super::nodes::NodeConnector;
 use super::options::ClusterOptions;
@@ -47,19 +48,20 @@ impl Seat {
 pub(super) type Met = Arc<Mutex<BTreeMap<u64, u64>>>;
 
 pub struct Coordinator {
-    driver: Arc<Driver<Machine>>,
+    pub(super) driver: Arc<Driver<Machine>>,
     met: Met,
-    node_port: Option<u16>,
+    pub(super) health: GroupHealth,
+    pub(super) node_port: Option<u16>,
     /// Who last answered at the address of each other member.
     found: Mutex<BTreeMap<u64, PeerIdentity>>,
     /// A member whose lost directory this coordinator may still count on.
     replacing: Mutex<Option<u64>>,
     pub(super) clock: Arc<dyn Clock>,
-    clocks: Arc<Clocks>,
+    pub(super) clocks: Arc<Clocks>,
     roster: Arc<Roster>,
     rng: Arc<dyn Rng>,
-    connector: Arc<dyn NodeConnector>,
-    options: ClusterOptions,
+    pub(super) connector: Arc<dyn NodeConnector>,
+    pub(super) options: ClusterOptions,
 }
 
 /// For who is alone.
@@ -116,6 +118,7 @@ impl Coordinator {
         Ok(Coordinator {
             driver: Arc::new(driver),
             met: Met::default(),
+            health: GroupHealth::default(),
             node_port,
             found: Mutex::default(),
             replacing: Mutex::default(),
@@ -164,6 +167,7 @@ impl Coordinator {
                     if self.driver.voters().len() > 1 {
                         cluster.record_members().await;
                     }
+                    self.health.note_leadership(&cluster);
                     return Ok(cluster);
                 }
                 Err(error) if leadership.is_over() => tracing::warn!(%error, "a leadership ended before it began"),
@@ -298,13 +302,21 @@ impl Coordinator {
     /// A coordinator whose clock is far off leaves the lead to the others.
     pub fn compare_clock(&self, member: u64, reading: ClockReading) {
         let is_wrong = self.clocks.compare(member, reading) == Verdict::Wrong;
-        self.driver.stand_back(is_wrong);
-        if !is_wrong {
-            return;
+        self.update_candidacy();
+        if is_wrong {
+            self.resign("its clock is far off");
         }
+    }
+
+    pub(super) fn update_candidacy(&self) {
+        self.driver.stand_back(self.clocks.verdict() == Verdict::Wrong || self.health.is_handicapped());
+    }
+
+    /// Does nothing unless this coordinator leads.
+    pub(super) fn resign(&self, reason: &str) {
         let standing = self.driver.standing().borrow().clone();
         if let Standing::Leading { leadership, .. } = standing {
-            let text = "this coordinator does not lead any more, because its clock is far off";
+            let text = format!("this coordinator does not lead any more, because {reason}");
             leadership.resign(&Error::new(SqlState::ADMIN_SHUTDOWN, text));
         }
     }

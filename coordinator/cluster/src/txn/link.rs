@@ -8,12 +8,14 @@
 //! When a node goes down, all calls under way to it end: nobody waits for a machine that is known to be silent.
 
 use super::acknowledged::Acknowledged;
+use super::health::NodeDisk;
 use super::serializable::Reads;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use parking_lot::{Mutex, RwLock};
+use proto::health::DiskHealth;
 use proto::{
     ChunkLayout, ChunkStats, ChunkWrite, ClusterId, CommitMode, CommitSeq, DataNode, Digest, Error, FragmentRequest,
     FragmentStream, FrameStream, NodeIdentity, NodeName, NodeStatus, NodeUsage, Offer, Reaction, ReplicaId, Result,
@@ -28,6 +30,8 @@ use tokio_util::sync::CancellationToken;
 
 /// For the copy of a whole replica, however slow its throttle.
 const IMPORT_TIMEOUT: Duration = Duration::from_hours(24);
+/// A node whose disk works may take so many times its timeout for rows and votes, because it may have to write segments first.
+const STAGE_PATIENCE: u32 = 30;
 
 /// How long a node may take to answer before it counts as lost.
 #[derive(Debug, Clone)]
@@ -39,6 +43,8 @@ pub struct Timeouts {
     pub commit: Duration,
     /// Sorting and writing whole chunks.
     pub seal: Duration,
+    /// A disk that lags for so long is sick.
+    pub disk: Duration,
     /// Everything else.
     pub call: Duration,
 }
@@ -50,6 +56,7 @@ impl Default for Timeouts {
             stage: Duration::from_secs(60),
             commit: Duration::from_secs(20),
             seal: Duration::from_secs(600),
+            disk: Duration::from_millis(1500),
             call: Duration::from_secs(30),
         }
     }
@@ -68,6 +75,7 @@ struct Shared {
     timeouts: Timeouts,
     state: RwLock<State>,
     acknowledged: Mutex<Acknowledged>,
+    disk: Mutex<NodeDisk>,
 }
 
 struct State {
@@ -105,7 +113,10 @@ impl Link {
             was_tried: false,
             is_loss_logged: false,
         });
-        Link { shared: Arc::new(Shared { name, timeouts, state, acknowledged: Mutex::default() }), reads: None }
+        Link {
+            shared: Arc::new(Shared { name, timeouts, state, acknowledged: Mutex::default(), disk: Mutex::default() }),
+            reads: None,
+        }
     }
 
     pub fn noting(self, reads: Option<Arc<Reads>>) -> Link {
@@ -172,6 +183,10 @@ impl Link {
     /// What the node has acknowledged in this leadership.
     pub(super) fn acknowledged(&self) -> &Mutex<Acknowledged> {
         &self.shared.acknowledged
+    }
+
+    pub(super) fn disk(&self) -> &Mutex<NodeDisk> {
+        &self.shared.disk
     }
 
     /// Commits a transaction without rows; see `acknowledged`. `false`: the node is short of memory and has done
@@ -249,6 +264,27 @@ impl Link {
         }
     }
 
+    /// A call that takes as long as the transaction is large.
+    async fn call_with_rows<F: Future<Output = Result<()>>>(
+        &self,
+        limit: Duration,
+        make: impl FnOnce(Arc<dyn DataNode>) -> F,
+    ) -> Result<()> {
+        let watched = |node: Arc<dyn DataNode>| {
+            let mut call = Box::pin(make(node));
+            async move {
+                loop {
+                    match tokio::time::timeout(limit, &mut call).await {
+                        Ok(answer) => return answer,
+                        Err(_) if self.is_disk_working() => {}
+                        Err(_) => return Err(silence(limit, Reaction::Abort)),
+                    }
+                }
+            }
+        };
+        self.call(limit * STAGE_PATIENCE, Reaction::Abort, watched).await
+    }
+
     async fn unless_down<T>(
         &self,
         down: &CancellationToken,
@@ -312,10 +348,12 @@ fn is_loss(error: &Error) -> bool {
 }
 
 async fn answered<T>(limit: Duration, on_silence: Reaction, call: impl Future<Output = Result<T>>) -> Result<T> {
-    tokio::time::timeout(limit, call).await.unwrap_or_else(|_| {
-        let text = format!("no answer within {} seconds", limit.as_secs_f64());
-        Err(Error::new(SqlState::CONNECTION_FAILURE, text).reaction(on_silence))
-    })
+    tokio::time::timeout(limit, call).await.unwrap_or_else(|_| Err(silence(limit, on_silence)))
+}
+
+pub(super) fn silence(limit: Duration, reaction: Reaction) -> Error {
+    Error::new(SqlState::CONNECTION_FAILURE, format!("no answer within {} seconds", limit.as_secs_f64()))
+        .reaction(reaction)
 }
 
 #[async_trait]
@@ -326,6 +364,10 @@ impl DataNode for Link {
         self.shared.state.write().damaged = status.damaged.iter().copied().collect();
         self.note_report(&status);
         Ok(status)
+    }
+
+    async fn disk_health(&self) -> Result<Option<DiskHealth>> {
+        self.call(self.shared.timeouts.call, Reaction::Retry, |node| async move { node.disk_health().await }).await
     }
 
     async fn attach(&self, identity: NodeIdentity) -> Result<()> {
@@ -344,7 +386,7 @@ impl DataNode for Link {
 
     async fn stage(&self, txn: TxnId, sub: SubTxn, continues: bool, writes: Vec<ChunkWrite>) -> Result<()> {
         let limit = self.shared.timeouts.stage;
-        self.call(limit, Reaction::Abort, |node| async move { node.stage(txn, sub, continues, writes).await }).await
+        self.call_with_rows(limit, |node| async move { node.stage(txn, sub, continues, writes).await }).await
     }
 
     async fn discard(&self, txn: TxnId, subs: Range<SubTxn>) -> Result<()> {
@@ -352,7 +394,7 @@ impl DataNode for Link {
     }
 
     async fn prepare(&self, txn: TxnId) -> Result<()> {
-        self.call(self.shared.timeouts.commit, Reaction::Abort, |node| async move { node.prepare(txn).await }).await
+        self.call_with_rows(self.shared.timeouts.commit, |node| async move { node.prepare(txn).await }).await
     }
 
     async fn commit(&self, txn: TxnId, seq: CommitSeq, mode: CommitMode) -> Result<()> {
@@ -365,7 +407,7 @@ impl DataNode for Link {
 
     async fn stage_and_prepare(&self, txn: TxnId, sub: SubTxn, writes: Vec<ChunkWrite>) -> Result<()> {
         let limit = self.shared.timeouts.stage;
-        self.call(limit, Reaction::Abort, |node| async move { node.stage_and_prepare(txn, sub, writes).await }).await
+        self.call_with_rows(limit, |node| async move { node.stage_and_prepare(txn, sub, writes).await }).await
     }
 
     async fn stage_and_commit(

@@ -2,6 +2,7 @@
 //!
 //! The directory is `raft::Disk`'s; the state in its snapshot is a `Machine` as JSON, an entry a `Record` as JSON.
 
+use super::health::node_of_member;
 use super::record::{Machine, Record};
 use async_trait::async_trait;
 use consensus::{Driver, Leadership, StateMachine, read_only, with_hint};
@@ -97,7 +98,7 @@ impl DecisionLog for RaftLog {
 
     fn has_diverged(&self, node: &NodeName) -> Option<bool> {
         let mut others = self.driver.voters().iter().copied().filter(|member| *member != self.driver.member());
-        match others.find(|member| self.has_nodes && node.as_str() == format!("dn{member}")) {
+        match others.find(|member| self.has_nodes && *node == node_of_member(*member)) {
             Some(member) => self.driver.has_diverged(member),
             None => Some(false),
         }

@@ -10,7 +10,7 @@
 //! `replicas` keeps the copies of a chunk equal, and makes, moves and mends them. `history` keeps the recent past readable;
 //! `backup` gives one snapshot away, and takes the catalog of another cluster.
 //!
-//! `clocks` compares the wall clocks of the group's members. `status` sums everything up for operators.
+//! `clocks` compares the wall clocks of the group's members. `health` finds sick disks, and leaders that should make way. `status` sums everything up for operators.
 //!
 //! `sequence_cache` holds the numbers that sequences give, which no transaction takes back. `change_map` notes which times each commit has changed.
 //! `key_cache` remembers keys that tables have, for the checks of foreign keys.
@@ -42,6 +42,7 @@ mod coordinator;
 #[cfg(test)]
 mod golden;
 mod handshake;
+mod health;
 mod history;
 mod injected;
 mod key_cache;
@@ -79,6 +80,7 @@ pub use backup_job::BackupDestination;
 pub use change_map::ChangeView;
 pub use cluster::Cluster;
 pub use coordinator::{Coordinator, Group, Seat};
+pub use health::node_of_member;
 pub use link::{Link, Timeouts};
 pub use listing::{ListedTransaction, Phase};
 pub(crate) use locks::Waiter;

@@ -62,6 +62,11 @@ impl Nodes {
         self.links.read().get(name).is_some_and(Link::is_up)
     }
 
+    /// See `Link::is_avoided`.
+    pub fn is_avoided(&self, name: &NodeName) -> bool {
+        self.links.read().get(name).is_some_and(Link::is_avoided)
+    }
+
     /// Whether its node is up and has not found it damaged.
     pub fn is_sound(&self, replica: &Replica) -> bool {
         self.links.read().get(&replica.node).is_some_and(|link| link.is_up() && !link.is_damaged(replica.id))

@@ -4,8 +4,10 @@
 use super::coordinator::Coordinator;
 use bytes::Bytes;
 use consensus::Outbox;
+use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
 use parking_lot::Mutex;
+use proto::health::{MemberHealth, StopTarget};
 use proto::peer::ClockReading;
 use proto::tls::Encryption;
 use proto::wire::share;
@@ -123,6 +125,18 @@ impl Peer for Coordinator {
         if let Err(error) = Coordinator::receive(self, message) {
             tracing::warn!(%error, "a coordinator said something that is not understood");
         }
+    }
+
+    fn health(&self) -> MemberHealth {
+        self.health.own()
+    }
+
+    fn note_health(&self, member: u64, asked: Duration, health: MemberHealth) {
+        self.health.note(member, asked, health);
+    }
+
+    fn check_stop(&self, target: StopTarget) -> BoxFuture<'_, Result<()>> {
+        Box::pin(Coordinator::check_stop(self, target))
     }
 
     fn clock(&self) -> &dyn Clock {

@@ -11,7 +11,7 @@
 //! Not covered: who restarts has forgotten whom it heard, and may vote at once; a clock that stands still while a machine
 //! is suspended.
 
-use super::{Shared, Standing, leadership};
+use super::{PATIENCE, Shared, Standing, leadership};
 use crate::core::ELECTION_TICKS;
 use bytes::Bytes;
 use proto::Clock;
@@ -68,8 +68,9 @@ pub(super) fn watch<M>(shared: &Shared, standing: &watch::Sender<Standing<M>>, c
     let mut waiting = shared.waiting.lock();
     while !waiting.ended {
         shared.ended.wait_for(&mut waiting, tick);
+        let silence = tick * SILENCE_TICKS * if waiting.is_patient { PATIENCE } else { 1 };
         let lapsed = |leadership: &leadership::LeadershipEnd| {
-            clock.elapsed() > leadership.progress.borrow().assured_until + tick * SILENCE_TICKS
+            clock.elapsed() > leadership.progress.borrow().assured_until + silence
         };
         if waiting.leadership.as_ref().is_some_and(lapsed) {
             tracing::warn!("this coordinator led and was not heard for too long: its leadership ends");

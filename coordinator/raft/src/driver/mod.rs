@@ -51,6 +51,8 @@ const INBOX_MAX: usize = 4096;
 const INBOX_BYTES_MAX: usize = 128 << 20;
 /// What a write may take that is under way when the member is dropped; then it is left to the end of the process.
 const STOP_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 5 });
+/// By how much `Driver::be_patient` stretches the timeouts.
+const PATIENCE: u32 = 8;
 
 /// What entries add up to. The same entries give the same state on every member.
 pub trait StateMachine: Clone + Send + Sync + Sized + 'static {
@@ -151,6 +153,7 @@ struct Waiting {
     /// For each member whose latest report was compared with the log, whether it contradicts the log.
     divergence: BTreeMap<u64, bool>,
     stand_back: Option<bool>,
+    is_patient: bool,
     /// This member's, after the last round.
     log: LogState,
     disk_full: bool,
@@ -249,6 +252,12 @@ impl<M: StateMachine> Driver<M> {
     /// Whether this member is to leave the lead to the others at the next elections.
     pub fn stand_back(&self, stands_back: bool) {
         self.shared.waiting.lock().stand_back = Some(stands_back);
+    }
+
+    /// Whether the disks of a majority are slow. Members are then silent during their writes, and another leader would do no
+    /// better, so this member waits several times as long before it gives up on one. Leases stay as they are.
+    pub fn be_patient(&self, is_patient: bool) {
+        self.shared.waiting.lock().is_patient = is_patient;
     }
 
     /// A message of another member; one too many is dropped.

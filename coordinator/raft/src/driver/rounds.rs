@@ -2,7 +2,7 @@
 
 use super::leadership::{Leadership, LeadershipEnd, Progress, leadership_lost};
 use super::lease::{self, Heard};
-use super::{Handover, Outbox, Shared, Standing, StateMachine, shutting_down};
+use super::{Handover, Outbox, PATIENCE, Shared, Standing, StateMachine, shutting_down};
 use crate::core::Core;
 use crate::disk::{Disk, Durable};
 use crate::step::{After, Apply, Decided, Input, Persist, Role};
@@ -49,16 +49,24 @@ pub(super) struct Ticks {
     clock: Arc<dyn Clock>,
     interval: Duration,
     last: Duration,
+    /// Since the last one that `stretch` let through.
+    skipped: u32,
 }
 
 impl Ticks {
     pub(super) fn new(clock: Arc<dyn Clock>, interval: Duration) -> Ticks {
         let last = clock.elapsed();
-        Ticks { clock, interval, last }
+        Ticks { clock, interval, last, skipped: 0 }
     }
 
     fn until_next(&self) -> Duration {
         (self.last + self.interval).saturating_sub(self.clock.elapsed())
+    }
+
+    /// How many of the due ticks count for a patient member. The time that it has spent in a write does not.
+    fn stretch(&mut self, due: usize) -> usize {
+        self.skipped = (self.skipped + u32::from(due > 0)) % PATIENCE;
+        usize::from(due > 0 && self.skipped == 0)
     }
 
     /// How many are due.
@@ -146,9 +154,17 @@ impl<M: StateMachine> Rounds<M> {
         let step_down = waiting.step_down.take().map(Input::StepDown);
         let stand_back = waiting.stand_back.take().map(Input::StandBack);
         let reports = std::mem::take(&mut waiting.reports).into_iter().map(|(member, log)| Input::Report(member, log));
+        let is_patient = waiting.is_patient;
         drop(waiting);
         self.undecided.extend(proposals.iter().map(|proposal| (proposal.id, proposal.data.len())));
         let mut ticks = self.ticks.as_mut().map_or(0, Ticks::take);
+        // A patient leader keeps its pace, for the heartbeats. The watchdog ends its leadership if nobody answers.
+        self.core.check_quorum_as_leader(!is_patient);
+        if let Some(clock) =
+            self.ticks.as_mut().filter(|_| is_patient && !matches!(self.core.role(), Role::Leader { .. }))
+        {
+            ticks = clock.stretch(ticks);
+        }
         if messages.iter().any(lease::is_leaders) && !matches!(self.core.role(), Role::Leader { .. }) {
             // They were due before the leader's word is heard, and must not count as silence behind it: see `lease`.
             ticks = 0;

@@ -12,11 +12,11 @@ use self::core::{Action, Input, Recovery, check_identity, never_decided, overdue
 use super::cluster::Cluster;
 use super::commit::push;
 use super::injected::InjectedBugs;
-use super::link::Link;
+use super::link::{Link, silence};
 use super::owed::Running;
 use catalog::{CatalogChange, NodeDef};
 use consensus::DIVERGENCE_REMEDY;
-use futures::future::join_all;
+use futures::future::{join_all, try_join};
 use proto::{ClusterId, CommitMode, CommitSeq, DataNode, Error, NodeStatus, Reaction, ReplicaId, Result, SqlState};
 use std::future::Future;
 use std::sync::Arc;
@@ -141,7 +141,14 @@ impl Cluster {
         let before = self.running.lock().clone();
         let expected = self.expected_of(link);
         let node = self.nodes.connector.connect(name, &def.address())?;
-        let hello = within(timeouts.hello, node.hello()).await?;
+        let checked = async {
+            // A node that does not answer this fails its hello too, which gives the better reason.
+            match within(timeouts.hello, node.disk_health()).await {
+                Ok(Some(report)) => self.check_returning_disk(link, &report),
+                _ => Ok(()),
+            }
+        };
+        let ((), hello) = try_join(checked, within(timeouts.hello, node.hello())).await?;
         link.note_report(&hello);
         // Commits that one node decides alone are recorded late, so only its server's log tells whether they are ours.
         if hello.commit_seq_max > expected.seq {
@@ -242,9 +249,5 @@ fn has_other_time_zones(status: &NodeStatus) -> bool {
 
 /// A call outside a link, as a handshake makes it.
 pub(super) async fn within<T>(limit: Duration, call: impl Future<Output = Result<T>>) -> Result<T> {
-    let silence = || {
-        let text = format!("no answer within {} seconds", limit.as_secs_f64());
-        Error::new(SqlState::CONNECTION_FAILURE, text).reaction(Reaction::Retry)
-    };
-    tokio::time::timeout(limit, call).await.unwrap_or_else(|_| Err(silence()))
+    tokio::time::timeout(limit, call).await.unwrap_or_else(|_| Err(silence(limit, Reaction::Retry)))
 }

@@ -81,6 +81,7 @@ impl Cluster {
         behind.retain(|(chunk, replica)| {
             Lack::of(replica) == Some(lack)
                 && self.node_up(&replica.node)
+                && !self.nodes.is_avoided(&replica.node)
                 && chunk.nodes().any(|node| self.node_up(node))
                 && progress.get(&replica.id).is_none_or(|progress| !progress.is_running && progress.retry_at <= now)
         });

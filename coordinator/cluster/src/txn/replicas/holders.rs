@@ -35,6 +35,14 @@ impl Transaction {
         self.takes_part(node) && self.cluster.nodes.is_up(node)
     }
 
+    /// Whether a replica in sync is to get the writes. One on a sick disk gets them only if no other can.
+    fn should_hold(&self, listed: &ChunkDef, replica: &Replica) -> bool {
+        let nodes = &self.cluster.nodes;
+        let is_better =
+            |other: &Replica| self.takes_part(&other.node) && nodes.is_sound(other) && !nodes.is_avoided(&other.node);
+        self.can_write_to(&replica.node) && !(nodes.is_avoided(&replica.node) && listed.in_sync().any(is_better))
+    }
+
     fn takes_part(&self, node: &NodeName) -> bool {
         !self.staging.left_out().contains_key(node)
     }
@@ -46,7 +54,7 @@ impl Transaction {
             return Arc::clone(listed);
         }
         let mut holders =
-            listed.in_sync().filter(|replica| self.can_write_to(&replica.node)).cloned().collect::<Vec<_>>();
+            listed.in_sync().filter(|replica| self.should_hold(listed, replica)).cloned().collect::<Vec<_>>();
         if holders.is_empty() {
             holders.push(listed.preferred().clone());
         }
@@ -110,7 +118,7 @@ impl Transaction {
 
     /// Replicas that could be holders and are none.
     fn lacking(&self, held: &ChunkDef, listed: &ChunkDef) -> Vec<Replica> {
-        let lacks = |replica: &&Replica| held.replica(replica.id).is_none() && self.can_write_to(&replica.node);
+        let lacks = |replica: &&Replica| held.replica(replica.id).is_none() && self.should_hold(listed, replica);
         listed.in_sync().filter(lacks).cloned().collect()
     }
 

@@ -1,0 +1,131 @@
+//! The leader's watch over the disks of the data nodes.
+//!
+//! A node whose disk lags while another node's is prompt is *avoided*: writes leave out its replicas where the chunk has
+//! another. If the other nodes have all its rows it is also taken down, which frees the commits that already wait for it.
+
+use super::{ANSWER_TIMEOUT, RECOVERED_AFTER};
+use crate::txn::{Cluster, Link};
+use definitions::Replica;
+use futures::future::join_all;
+use proto::health::DiskHealth;
+use proto::{DataNode, Error, NodeName, Reaction, Result, SqlState};
+use std::sync::Arc;
+use std::time::Duration;
+
+const INTERVAL_MIN: Duration = Duration::from_millis(250);
+const REMEDY: &str = "Check the disk of that machine. The node is used again when its disk has recovered.";
+
+/// What the leader knows of one node's disk.
+#[derive(Default)]
+pub(in crate::txn) struct NodeDisk {
+    /// Its latest answer.
+    report: Option<DiskHealth>,
+    /// It has not answered the latest question.
+    is_silent: bool,
+    is_avoided: bool,
+}
+
+impl Link {
+    /// Whether its disk is so much slower than others that writes go to other replicas.
+    pub fn is_avoided(&self) -> bool {
+        self.disk().lock().is_avoided
+    }
+
+    /// By its latest answer, however old: a node that stays silent is taken down by the regular check.
+    pub(in crate::txn) fn is_disk_working(&self) -> bool {
+        self.disk().lock().report.as_ref().is_some_and(|report| !report.is_hung())
+    }
+
+    /// The answer to the latest question, if it gave one.
+    pub(super) fn disk_report(&self) -> Option<DiskHealth> {
+        let disk = self.disk().lock();
+        disk.report.clone().filter(|_| !disk.is_silent)
+    }
+}
+
+impl Cluster {
+    /// This has a task of its own, because the regular check of the nodes waits for their disks.
+    pub(in crate::txn) fn watch_disks(self: &Arc<Self>) {
+        let interval = (self.options.check_interval / 4).max(INTERVAL_MIN);
+        self.repeat(interval, |cluster| async move { cluster.check_disks().await });
+    }
+
+    pub(super) async fn check_disks(&self) {
+        let links = self.nodes.all();
+        join_all(links.iter().map(ask)).await;
+        for link in &links {
+            let Some(report) = link.disk_report() else { continue };
+            self.judge(link, &report);
+            let lags = link.is_avoided() && report.lag >= self.options.timeouts.disk;
+            if lags && self.can_do_without(link.name(), |other| self.is_prompt(other)) {
+                tracing::warn!(node = %link.name(), "a data node is taken down because of its disk");
+                link.set_down(sick(&report));
+            }
+        }
+    }
+
+    /// # Errors
+    /// 08006 when a node that is down should stay down because of its disk.
+    pub(in crate::txn) fn check_returning_disk(&self, link: &Link, report: &DiskHealth) -> Result<()> {
+        self.judge(link, report);
+        // A new leader calls all nodes at once, and does not know yet whether it needs this one.
+        let is_too_early = report.lag >= self.options.timeouts.disk && !link.was_tried();
+        let is_spare = link.is_avoided() && self.can_do_without(link.name(), |other| !other.is_avoided());
+        if report.is_hung() || is_too_early || is_spare { Err(sick(report)) } else { Ok(()) }
+    }
+
+    fn judge(&self, link: &Link, report: &DiskHealth) {
+        let node = link.name();
+        if link.is_avoided() {
+            if !report.was_slow_within(RECOVERED_AFTER) {
+                tracing::info!(%node, "the disk of a data node has recovered");
+                link.disk().lock().is_avoided = false;
+            }
+        } else if report.lag >= self.options.timeouts.disk && self.nodes.all().iter().any(|other| self.is_prompt(other))
+        {
+            let problem = report.describe_lag();
+            tracing::warn!(%node, %problem, hint = REMEDY, "the disk of a data node is sick: writes go to other replicas");
+            link.disk().lock().is_avoided = true;
+        }
+    }
+
+    fn is_prompt(&self, link: &Link) -> bool {
+        !link.is_avoided() && link.disk_report().is_some_and(|report| report.is_prompt_for(self.options.timeouts.disk))
+    }
+
+    fn can_do_without(&self, node: &NodeName, is_fit: impl Fn(&Link) -> bool) -> bool {
+        let catalog = self.catalog();
+        // An open transaction may have new chunks of such a table there, which the catalog does not list yet.
+        let mut placements = catalog.tables().map(|table| catalog.placement(table));
+        let is_needed = placements.any(|placement| placement.factor == 1 && placement.nodes.contains(node));
+        !is_needed && self.chunks_depending_on(node, is_fit) == 0
+    }
+
+    /// How many chunks have all their rows on this node, and on no other that is up and fit.
+    pub(super) fn chunks_depending_on(&self, node: &NodeName, is_fit: impl Fn(&Link) -> bool) -> usize {
+        let (catalog, mut others) = (self.catalog(), self.nodes.all());
+        others.retain(|other| other.name() != node && other.is_up() && is_fit(other));
+        let stands_in = |replica: &Replica| {
+            others.iter().any(|other| *other.name() == replica.node && !other.is_damaged(replica.id))
+        };
+        let held = catalog.all_chunks().filter(|chunk| chunk.nodes().any(|holder| holder == node));
+        held.filter(|chunk| !chunk.in_sync().any(stands_in)).count()
+    }
+}
+
+async fn ask(link: &Link) {
+    let answer = tokio::time::timeout(ANSWER_TIMEOUT, link.disk_health()).await;
+    let mut disk = link.disk().lock();
+    disk.is_silent = !matches!(answer, Ok(Ok(_)));
+    if let Ok(Ok(report)) = answer {
+        disk.report = report;
+    }
+}
+
+fn sick(report: &DiskHealth) -> Error {
+    let text = match report.lag.is_zero() {
+        true => "the disk was hung or very slow a moment ago".to_owned(),
+        false => report.describe_lag(),
+    };
+    Error::new(SqlState::CONNECTION_FAILURE, text).hint(REMEDY).reaction(Reaction::Retry)
+}

@@ -1,0 +1,195 @@
+//! Each coordinator's watch over itself and its group. Members read each other's [`MemberHealth`] four times a second, outside
+//! the replicated log, whose thread may be waiting for a disk.
+
+use super::ANSWER_TIMEOUT;
+use super::fitness::{Fitness, Handicap, Observation};
+use super::readiness::Backlogs;
+use crate::txn::clocks::Verdict;
+use crate::txn::{Cluster, Coordinator, Link};
+use catalog::NodeDef;
+use consensus::ELECTION_TICKS;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use proto::health::{DiskHealth, MemberHealth};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+const ASSESS_INTERVAL: Duration = Duration::from_millis(100);
+const REACH_INTERVAL: Duration = Duration::from_millis(250);
+/// An older report says nothing about its member any more.
+const REPORT_AGE_MAX: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(in crate::txn) struct GroupHealth {
+    pub(super) state: Mutex<State>,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) own: MemberHealth,
+    pub(super) handicap: Option<Handicap>,
+    /// The latest of each other member, with the time at which it was asked for.
+    pub(super) reports: BTreeMap<u64, (Duration, MemberHealth)>,
+    /// Whether a majority of the data nodes has answered. `None` while there is no reason to try.
+    reaches_nodes: Option<bool>,
+    /// That of this coordinator's latest leadership.
+    cluster: Weak<Cluster>,
+    /// This process has been ready at some time.
+    pub(super) was_ready: bool,
+}
+
+impl GroupHealth {
+    pub(in crate::txn) fn own(&self) -> MemberHealth {
+        self.state.lock().own.clone()
+    }
+
+    pub(in crate::txn) fn note(&self, member: u64, asked: Duration, health: MemberHealth) {
+        self.state.lock().reports.insert(member, (asked, health));
+    }
+
+    pub(in crate::txn) fn note_leadership(&self, cluster: &Arc<Cluster>) {
+        self.state.lock().cluster = Arc::downgrade(cluster);
+    }
+
+    pub(in crate::txn) fn is_handicapped(&self) -> bool {
+        self.state.lock().handicap.is_some()
+    }
+
+    /// `None` unless this coordinator leads.
+    pub(super) fn cluster(&self) -> Option<Arc<Cluster>> {
+        let cluster = self.state.lock().cluster.upgrade();
+        cluster.filter(|cluster| cluster.check().is_ok())
+    }
+
+    pub(super) fn reports_since(&self, moment: Duration) -> BTreeMap<u64, MemberHealth> {
+        let state = self.state.lock();
+        let recent = state.reports.iter().filter(|(_, (asked, _))| *asked >= moment);
+        recent.map(|(member, (_, health))| (*member, health.clone())).collect()
+    }
+}
+
+impl Coordinator {
+    /// Keeps this member's health up to date until `stop`, and gives up the lead when another member would do better. `disk`
+    /// tells the worst disk of the process, and must not block.
+    pub async fn watch_health(self: Arc<Self>, disk: impl Fn() -> DiskHealth + Send + Sync, stop: CancellationToken) {
+        // An operator who allows a silent leader more time allows it a slow disk too.
+        let disk_timeout = self.options.timeouts.disk.max(self.options.raft_tick * ELECTION_TICKS);
+        let (mut fitness, mut backlogs) = (Fitness::new(self.driver.voters().len(), disk_timeout), Backlogs::default());
+        let assessing = async {
+            while !stop.is_cancelled() {
+                self.assess(&mut fitness, &mut backlogs, disk());
+                tokio::time::sleep(ASSESS_INTERVAL).await;
+            }
+        };
+        let reaching = async {
+            while !stop.is_cancelled() {
+                let reaches = if self.should_try_nodes() { Some(self.reaches_most_nodes().await) } else { None };
+                self.health.state.lock().reaches_nodes = reaches;
+                tokio::time::sleep(REACH_INTERVAL).await;
+            }
+        };
+        stop.run_until_cancelled(futures::future::join(assessing, reaching)).await;
+        let mut state = self.health.state.lock();
+        state.own.is_stopping = true;
+        state.own.may_lead = false;
+    }
+
+    /// The other members that have not answered within the last second.
+    pub(super) fn missing_members(&self) -> Vec<u64> {
+        let (heard, me) = (self.recent_reports(), self.driver.member());
+        self.driver.voters().iter().copied().filter(|member| *member != me && !heard.contains_key(member)).collect()
+    }
+
+    fn recent_reports(&self) -> BTreeMap<u64, MemberHealth> {
+        self.health.reports_since(self.clock.elapsed().saturating_sub(REPORT_AGE_MAX))
+    }
+
+    fn assess(&self, fitness: &mut Fitness, backlogs: &mut Backlogs, disk: DiskHealth) {
+        let (cluster, leader) = (self.health.cluster(), self.leader());
+        let reaches_nodes = self.health.state.lock().reaches_nodes;
+        let lacks = |counts: fn(&Link) -> bool| cluster.as_ref().is_some_and(|cluster| cluster.lacks_majority(counts));
+        let seen = Observation {
+            now: self.clock.elapsed(),
+            leads: cluster.is_some(),
+            disk,
+            is_cut_off: reaches_nodes == Some(false),
+            has_lost_nodes: lacks(|link| link.is_up() || !link.was_tried()),
+            others: self.recent_reports().into_values().collect(),
+        };
+        let assessment = fitness.assess(&seen);
+        let own = MemberHealth {
+            disk: seen.disk,
+            leader,
+            is_stopping: false,
+            may_lead: assessment.may_lead && leader.is_some() && self.clocks.verdict() != Verdict::Wrong,
+            lacks_nodes: lacks(|link| link.disk_report().is_some()),
+            reaches_nodes: reaches_nodes == Some(true),
+            backlogs: match cluster.as_ref().filter(|_| self.node_port.is_some()) {
+                Some(cluster) => backlogs.of_servers(cluster, self.driver.voters()),
+                None => BTreeMap::new(),
+            },
+        };
+        {
+            let mut state = self.health.state.lock();
+            state.own = own;
+            state.handicap = assessment.handicap;
+        }
+        let is_leader_missing = leader.is_some_and(|leader| self.missing_members().contains(&leader));
+        self.driver.be_patient(assessment.is_group_slow && !is_leader_missing);
+        self.update_candidacy();
+        if let Some(handicap) = assessment.handicap.filter(|_| assessment.resigns) {
+            let (reason, hint) = match handicap {
+                Handicap::Disk => ("its disk is hung or very slow", "Check the disk of this machine."),
+                Handicap::CutOff => (
+                    "it reaches no majority of the data nodes, and another member does",
+                    "Check the network and the firewall between this machine and the --node-addr of the others.",
+                ),
+            };
+            tracing::warn!(hint, "this coordinator gives up the lead, because {reason}");
+            self.resign(reason);
+        }
+    }
+
+    fn should_try_nodes(&self) -> bool {
+        let others = self.recent_reports();
+        let state = self.health.state.lock();
+        let is_in_doubt = state.own.lacks_nodes || state.handicap == Some(Handicap::CutOff);
+        others.values().any(|other| is_in_doubt || other.lacks_nodes)
+    }
+
+    /// Tries new connections, as a new leader would.
+    async fn reaches_most_nodes(&self) -> bool {
+        let catalog = self.driver.look(|machine| Arc::clone(&machine.catalog));
+        let mut calls = FuturesUnordered::new();
+        for node in catalog.nodes() {
+            if node.available {
+                calls.push(self.reaches(node));
+            }
+        }
+        let (count, mut reached) = (calls.len(), 0);
+        while let Some(has_answered) = calls.next().await {
+            reached += usize::from(has_answered);
+            if 2 * reached > count {
+                return true;
+            }
+        }
+        false
+    }
+
+    async fn reaches(&self, def: &NodeDef) -> bool {
+        let Ok(node) = self.connector.connect(&def.name, &def.address()) else { return false };
+        matches!(tokio::time::timeout(ANSWER_TIMEOUT, node.disk_health()).await, Ok(Ok(_)))
+    }
+}
+
+impl Cluster {
+    /// Whether those that count are no majority of the data nodes in use.
+    fn lacks_majority(&self, counts: fn(&Link) -> bool) -> bool {
+        let (catalog, mut links) = (self.catalog(), self.nodes.all());
+        links.retain(|link| catalog.node(link.name()).is_ok_and(|node| node.available));
+        !links.is_empty() && 2 * links.iter().filter(|link| counts(link)).count() <= links.len()
+    }
+}

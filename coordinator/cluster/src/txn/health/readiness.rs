@@ -1,0 +1,176 @@
+//! The two questions of a rolling restart: does this process do its part, and may that one be stopped?
+//!
+//! The answers are given without a password, so they name members and data nodes, and never a table.
+
+use super::fitness::Handicap;
+use super::node_of_member;
+use crate::txn::{Cluster, Coordinator, Link};
+use definitions::{ChunkDef, ReplicaState};
+use proto::health::{Backlog, MemberHealth, StopTarget};
+use proto::{CommitSeq, Error, NodeName, Result, SqlState};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long the leader waits for new reports of the members before it takes them for missing.
+const REPORTS_TIMEOUT: Duration = Duration::from_secs(1);
+const REPORTS_POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+/// The chunks with a replica that is not in sync. They are looked up once for each version of the catalog.
+#[derive(Default)]
+pub(super) struct Backlogs {
+    seq: CommitSeq,
+    chunks: Vec<Arc<ChunkDef>>,
+}
+
+impl Backlogs {
+    /// Leaves out moves, and replicas that have nothing to be copied from: their server does what it can.
+    pub(super) fn of_servers(&mut self, cluster: &Cluster, members: &[u64]) -> BTreeMap<u64, Backlog> {
+        let catalog = cluster.catalog();
+        if std::mem::replace(&mut self.seq, catalog.seq()) != catalog.seq() {
+            self.chunks =
+                catalog.all_chunks().filter(|chunk| chunk.in_sync().count() < chunk.replicas.len()).cloned().collect();
+        }
+        let backlog = |node: NodeName| {
+            let mut backlog = Backlog::default();
+            if !cluster.node_up(&node) {
+                return catalog.node(&node).is_ok_and(|node| !node.available).then_some(backlog);
+            }
+            for chunk in &self.chunks {
+                let Some(own) = chunk.replica_on(&node).filter(|own| !own.is_in_sync() && own.instead_of.is_none())
+                else {
+                    continue;
+                };
+                let count = if own.state == ReplicaState::EMPTY { &mut backlog.empty } else { &mut backlog.behind };
+                *count += u64::from(chunk.in_sync().any(|source| cluster.nodes.is_sound(source)));
+            }
+            Some(backlog)
+        };
+        members.iter().filter_map(|member| Some((*member, backlog(node_of_member(*member))?))).collect()
+    }
+}
+
+impl Coordinator {
+    /// Answers from memory.
+    ///
+    /// # Errors
+    /// Why this process cannot do its part.
+    pub fn check_ready(&self) -> Result<(), String> {
+        let (me, leader, missing) = (self.driver.member(), self.leader(), self.missing_members());
+        let mut state = self.health.state.lock();
+        if let Some(failure) = state.own.disk.failure() {
+            return Err(failure);
+        }
+        // A disk that is no slower than the others does not count, or a load balancer would be left without servers.
+        match state.handicap {
+            Some(Handicap::Disk) => return Err("the disk is much slower than those of the other members".to_owned()),
+            Some(Handicap::CutOff) => return Err("it reaches no majority of the data nodes".to_owned()),
+            None => {}
+        }
+        let Some(leader) = leader else {
+            let missing = missing.iter().map(|member| format!("; member {member} does not answer"));
+            return Err(format!("no coordinator leads{}", missing.collect::<String>()));
+        };
+        if self.node_port.is_none() {
+            return Ok(());
+        }
+        let report = if leader == me { Some(&state.own) } else { state.reports.get(&leader).map(|(_, report)| report) };
+        let Some(backlog) = report.and_then(|report| report.backlogs.get(&me)) else {
+            return Err(format!("the leader, member {leader}, does not use this server's data node"));
+        };
+        // A server that is given further replicas, as all are after the loss of another, stays ready.
+        let count = backlog.behind + if state.was_ready { 0 } else { backlog.empty };
+        if count > 0 {
+            return Err(format!("replicas are catching up ({count} left)"));
+        }
+        state.was_ready = true;
+        Ok(())
+    }
+
+    /// Whether the cluster would keep its majority and all its chunks without the target. Only the leader knows. It asks all
+    /// members and nodes again, so one that was stopped just before the call does not count. Takes up to two seconds.
+    ///
+    /// # Errors
+    /// 55000 with the reason why not; 42704 for an unknown node.
+    pub async fn check_stop(&self, target: StopTarget) -> Result<()> {
+        let cluster = self.health.cluster().ok_or_else(|| not_safe("no leader is serving at the moment".to_owned()))?;
+        let are_servers = self.node_port.is_some();
+        let (member, node) = match target {
+            StopTarget::Member(member) => (Some(member), are_servers.then(|| node_of_member(member))),
+            StopTarget::Node(node) => {
+                cluster.nodes.link(&node)?;
+                let mut members = self.driver.voters().iter().copied();
+                (members.find(|member| are_servers && node_of_member(*member) == node), Some(node))
+            }
+        };
+        if let Some(member) = member {
+            self.check_majority_without(member).await?;
+        }
+        if let Some(node) = node {
+            cluster.check_disks().await;
+            cluster.check_safe_to_stop(&node)?;
+        }
+        cluster.check()
+    }
+
+    async fn check_majority_without(&self, leaving: u64) -> Result<()> {
+        let (asked, me, voters) = (self.clock.elapsed(), self.driver.member(), self.driver.voters());
+        if voters.len() == 1 {
+            return Err(not_safe("it is the only coordinator".to_owned()));
+        }
+        loop {
+            let mut reports = self.health.reports_since(asked);
+            reports.insert(me, self.health.own());
+            let mut problems = Vec::new();
+            for member in voters.iter().filter(|member| **member != leaving) {
+                problems
+                    .extend(self.problem_of(reports.get(member)).map(|problem| format!("member {member}: {problem}")));
+            }
+            if 2 * (problems.len() + 1) < voters.len() {
+                return Ok(());
+            }
+            if self.clock.elapsed() >= asked + REPORTS_TIMEOUT {
+                return Err(not_safe(format!("no majority would be left ({})", problems.join("; "))));
+            }
+            tokio::time::sleep(REPORTS_POLL_INTERVAL).await;
+        }
+    }
+
+    /// Why the log cannot count on a member.
+    fn problem_of(&self, report: Option<&MemberHealth>) -> Option<String> {
+        match report {
+            None => Some("it does not answer".to_owned()),
+            Some(report) if report.is_stopping => Some("it is stopping".to_owned()),
+            Some(report) if report.disk.lag >= self.options.timeouts.disk => Some(report.disk.describe_lag()),
+            Some(report) if report.leader != Some(self.driver.member()) => {
+                Some("it does not follow the leader".to_owned())
+            }
+            Some(report) => report.disk.failure(),
+        }
+    }
+}
+
+impl Cluster {
+    /// Whether every chunk that can be used now could be used without the node. Answers from memory.
+    ///
+    /// # Errors
+    /// 55000 with the number of chunks that could not.
+    pub fn check_safe_to_stop(&self, node: &NodeName) -> Result<()> {
+        let is_fit =
+            |other: &Link| !other.is_avoided() && other.disk_report().is_some_and(|disk| disk.failure().is_none());
+        let count = if self.node_up(node) { self.chunks_depending_on(node, is_fit) } else { 0 };
+        if count == 0 {
+            return Ok(());
+        }
+        let chunks = if count == 1 { "chunk" } else { "chunks" };
+        let text = format!("data node \"{node}\" has the only usable replica of {count} {chunks}");
+        Err(not_safe(text).hint(
+            "Wait until the other replicas are in sync, or raise the replication factor of tables that have only one. \
+             The view seriatim_information.replicas lists them.",
+        ))
+    }
+}
+
+fn not_safe(reason: String) -> Error {
+    Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, reason)
+}
