@@ -17,3 +17,29 @@ async fn a_backfill_in_random_order_logs_little_more_than_one_in_order() {
     }
     assert!(logged[1] < logged[0] * 3 / 2, "{logged:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_transaction_larger_than_write_memory_keeps_its_keys_savepoints_and_replicas() {
+    let mut cluster = Cluster::start_with(Shape::Embedded, &["--write-memory-mib", "64"]).await;
+    let session = cluster.connect().await;
+    let insert =
+        |from, to| format!("INSERT INTO t SELECT n, 0, repeat('x', 10000) FROM generate_series({from}, {to}) n");
+    session.run("SELECT seriatim.set_default_replication_factor(2)").await;
+    session.run("CREATE TABLE t (id int PRIMARY KEY, n int, note text)").await;
+    session.run("BEGIN ISOLATION LEVEL REPEATABLE READ").await;
+    session.run(&insert(1, 4000)).await;
+    session.run("SAVEPOINT loaded").await;
+    session.run(&insert(4001, 5000)).await;
+    assert_eq!(session.code(&insert(7, 7)).await, "23505");
+    session.run("ROLLBACK TO loaded").await;
+    assert_eq!(session.run("UPDATE t SET n = 1 WHERE id % 2 = 0").await, 2000);
+    session.run("COMMIT").await;
+    for member in cluster.members() {
+        cluster.kill(member);
+        cluster.restart(member);
+    }
+    let session = cluster.settled().await;
+    assert_eq!(session.value("SELECT count(*) || ' ' || sum(id * n) FROM t").await, "4000 4002000");
+    // Both replicas must find each row.
+    assert_eq!(session.run("DELETE FROM t").await, 4000);
+}

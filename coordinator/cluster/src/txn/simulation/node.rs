@@ -70,7 +70,10 @@ fn stage(store: &Store, txn: TxnId, continues: bool, writes: Vec<ChunkWrite>) ->
         let reason = "its first rows are not here, or came twice".to_owned();
         return Err(StorageError::Txn { txn, reason });
     }
-    store.stage(txn, SubTxn::FIRST, writes)
+    store.stage(txn, SubTxn::FIRST, writes)?;
+    // The work of the sealing thread, whose failure is not the caller's.
+    let _ = store.seal_due();
+    Ok(())
 }
 
 /// Milliseconds, and what a wrong clock adds.
@@ -127,8 +130,8 @@ impl DataNode {
             background: false,
             reserve_bytes: 0,
             log_segment_bytes_max: 16 << 10,
-            // In every other life of a node, each write spills the ones before it.
-            spill_bytes: if self.starts_count % 2 == 1 { 1 << 20 } else { 64 },
+            // In every third life of a node, every transaction spills.
+            spill_bytes: if self.starts_count.is_multiple_of(3) { 64 } else { 1 << 20 },
             stage_wait_max: Duration::ZERO,
             lock_wait_max: Duration::ZERO,
             ..StoreOptions::default()
