@@ -1,5 +1,5 @@
 //! `merge_chunks` and `split_chunk`. Neighbouring chunks are usually on different nodes, so both write the rows again, into new chunks,
-//! in the caller's transaction. The price: the rows must fit into write memory, and other writers of the hypertable wait.
+//! in the caller's transaction. The price: other writers of the hypertable wait.
 
 use super::arguments::{Arguments, void};
 use super::host::Host;

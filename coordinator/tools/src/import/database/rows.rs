@@ -11,7 +11,7 @@ use std::io::IsTerminal;
 use std::pin::pin;
 use tokio_postgres::{Client, CopyOutStream};
 
-/// Of one transaction, as text: it must fit into the write memory of a node.
+/// Of one transaction, as text.
 const TRANSACTION_BYTES: usize = 16 << 20;
 const MESSAGE_BYTES: usize = 256 << 10;
 
