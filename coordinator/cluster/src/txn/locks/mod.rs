@@ -170,6 +170,35 @@ impl Locks {
         Ok(())
     }
 
+    /// As [`Locks::acquire`], but it does not keep others queued behind a long transaction. After `patience` it leaves the queue
+    /// until the present holders have ended. Each further attempt has twice the patience, so it cannot starve.
+    ///
+    /// # Errors
+    /// As [`Locks::acquire`].
+    pub async fn acquire_with_backoff(
+        &self,
+        wanted: Wanted,
+        mut patience: Duration,
+        limit: Option<Duration>,
+    ) -> Result<()> {
+        let attempts = async {
+            loop {
+                match self.acquire(wanted.clone(), Some(patience)).await {
+                    Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE => patience = patience.saturating_mul(2),
+                    outcome => return outcome,
+                }
+                let holders = self.state.lock().core.conflicting_transactions(&wanted);
+                for txn in holders {
+                    while self.is_open(txn) {
+                        self.wait_for_end(wanted.owner, txn, self.now(), None).await?;
+                    }
+                }
+            }
+        };
+        let Some(limit) = limit else { return attempts.await };
+        tokio::time::timeout(limit, attempts).await.map_err(|_| timed_out())?
+    }
+
     /// Whether the lock was free, and is now taken.
     ///
     /// # Errors
