@@ -262,12 +262,15 @@ fn own_trigger(catalogs: &Catalogs, oid: &Value, pretty: bool) -> Option<String>
 }
 
 /// A type of the user's own is qualified where the search path does not find it.
-fn type_text(catalogs: &Catalogs, ty: &PgType, oid: u32) -> String {
+fn type_text(catalogs: &Catalogs, ty: &PgType, oid: u32, domain: Option<tree::DomainRef>) -> String {
+    if let Some(domain) = domain {
+        return format!("{}{}", catalogs.type_name(domain.oid.into(), -1).as_str(), "[]".repeat(domain.dimensions));
+    }
     if PgType::from_oid(oid).is_some() { ty.to_string() } else { catalogs.object_name(&PgType::Regtype, oid.into()) }
 }
 
 fn declaration(catalogs: &Catalogs, parameter: &Parameter) -> String {
-    let ty = type_text(catalogs, parameter.ty, parameter.type_oid);
+    let ty = type_text(catalogs, parameter.ty, parameter.type_oid, parameter.domain);
     if parameter.name.is_empty() { ty } else { format!("{} {ty}", quote_ident(parameter.name)) }
 }
 
@@ -280,7 +283,7 @@ fn result_of(catalogs: &Catalogs, own: &FunctionDef) -> String {
         }
         (Some(relation), _) => catalogs.object_name(&PgType::Regclass, relation.0.into()),
         (None, []) => if own.is_trigger { "trigger" } else { "void" }.to_owned(),
-        (None, [(_, ty)]) => type_text(catalogs, ty, ty.oid()),
+        (None, [(_, ty)]) => type_text(catalogs, ty, ty.oid(), own.column_domain(0)),
         (None, _) => "record".to_owned(),
     };
     if own.returns_set { format!("SETOF {ty}") } else { ty }

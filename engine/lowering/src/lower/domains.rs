@@ -7,7 +7,7 @@ use functions::scalar::raise;
 use proto::{Error, SqlState};
 use std::sync::Arc;
 use tree::program::{Step, Target};
-use tree::signatures::{Place, functions};
+use tree::signatures::{Argument, CallForm, Place, resolve_function};
 use tree::{Call, Constant, Expr, ExprKind, Program};
 use types::PgType;
 
@@ -34,7 +34,9 @@ fn program(call: &Call) -> proto::Result<Program> {
     let mut args = call.args[1..4].to_vec();
     args.iter_mut().try_for_each(|arg| substitute(arg, &subject))?;
     args.insert(0, subject);
-    let test = Call { function: functions("domain_value")[0].into(), args, variadic: false };
+    let types = args.iter().map(|arg| Argument { name: None, ty: &arg.ty }).collect::<Vec<_>>();
+    let function = resolve_function("domain_value", &types, CallForm::default()).map_err(|_| misused())?.function;
+    let test = Call { function: function.into(), args, variadic: false };
     Ok(Program {
         name: CHECK.to_owned(),
         signature: None,
