@@ -189,6 +189,10 @@ impl SqlSession for Checked {
         self.0.take_parameter_changes()
     }
 
+    fn spool(&self) -> resources::Spool {
+        self.0.spool()
+    }
+
     fn time_context(&self) -> TimeContext {
         self.0.time_context()
     }

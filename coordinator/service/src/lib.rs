@@ -38,6 +38,7 @@ pub use endpoints::{OfferRequest, OfferedRows};
 pub use notice::{Notice, Severity};
 pub use notification::{Inbox, Notification};
 pub use outcome::{BatchSink, CopyBlock, CopyFormat, CopySink, CopyStream, Outcome, RowStream, Tag};
+pub use resources::Spool;
 pub use sql_session::{
     Authentication, Connector, Gathered, OwnSettings, REPORTED_PARAMETERS, SqlSession, Startup, TcpSettings,
     TransactionStatus,

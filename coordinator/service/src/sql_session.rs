@@ -252,6 +252,9 @@ pub trait SqlSession: Send {
     /// The zone in which text of `timestamptz` is shown and read, and the `now()` of words such as `today`.
     fn time_context(&self) -> TimeContext;
 
+    /// A place for rows that must wait for the client, however many they are.
+    fn spool(&self) -> resources::Spool;
+
     /// How long a statement may take from its start to its last row.
     fn statement_timeout(&self) -> Option<Duration>;
 

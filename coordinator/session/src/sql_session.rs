@@ -320,6 +320,10 @@ impl SqlSession for Session {
         changes
     }
 
+    fn spool(&self) -> resources::Spool {
+        Session::spool(self)
+    }
+
     fn time_context(&self) -> TimeContext {
         // SET let no zone in that cannot be read.
         self.times().unwrap_or(TimeContext::UTC)

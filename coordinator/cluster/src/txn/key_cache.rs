@@ -94,7 +94,8 @@ impl Transaction {
         let Some((basis, keys)) = self.basis_of(table).zip(encoded(table, columns, values)) else { return };
         let (removed, since) = (self.cluster.key_cache.read().last_removal(table.id), self.snapshot().seq());
         let keys = keys.into_iter().flatten().map(|key| (key, since)).collect();
-        self.own_keys.known.add(table.id, TableKeys { basis, since, keys, bytes: 0 }, removed, OWN_BYTES_MAX);
+        let bytes_max = proto::budget::share(256, 0..=OWN_BYTES_MAX);
+        self.own_keys.known.add(table.id, TableKeys { basis, since, keys, bytes: 0 }, removed, bytes_max);
     }
 
     /// Remembers the keys of rows that it writes. If a node refuses them, the transaction or its savepoint is rolled back.

@@ -13,6 +13,7 @@ use futures::{Stream, StreamExt, stream};
 use parking_lot::Mutex;
 use proto::flight::BatchStream;
 use proto::{Clock, Error, Result, SqlState};
+use service::Spool;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -125,10 +126,12 @@ impl Results {
         old.iter().for_each(|ticket| complete.remove(ticket));
     }
 
-    /// Keeps all rows of a statement that has ended.
-    pub(super) fn keep(&self, ticket: Bytes, user: &str, schema: SchemaRef, batches: Vec<RecordBatch>) {
+    /// Keeps all rows of a statement that has ended: `batches`, and then `tail`, which is on disk.
+    pub(super) fn keep(&self, ticket: Bytes, user: &str, schema: SchemaRef, batches: Vec<RecordBatch>, tail: Spool) {
         let bytes = batches.iter().map(RecordBatch::get_array_memory_size).sum();
-        let rows: Again = Arc::new(move || stream::iter(batches.clone().into_iter().map(Ok)).boxed());
+        let rows: Again = Arc::new(move || {
+            stream::iter(batches.clone().into_iter().map(Ok)).chain(tail.batches().into_stream()).boxed()
+        });
         self.add(ticket, user, schema, rows, bytes);
     }
 
@@ -273,7 +276,8 @@ mod tests {
     fn results_that_were_read_make_room_first() {
         let (results, schema) = (Arc::new(Results::new(Arc::new(SystemClock::new()))), Arc::new(Schema::empty()));
         let ticket = |number: usize| Bytes::from(number.to_string());
-        let keep = |number: usize| results.keep(ticket(number), "ann", Arc::clone(&schema), Vec::new());
+        let tail = Spool::new(&Arc::default());
+        let keep = |number: usize| results.keep(ticket(number), "ann", Arc::clone(&schema), Vec::new(), tail.clone());
         let can_be_read = |number: usize| results.read("ann", &ticket(number)).is_ok();
         keep(0);
         for number in 1..=2 * RESULTS_MAX {

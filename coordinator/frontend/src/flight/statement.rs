@@ -14,7 +14,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use proto::flight::{Answer, BatchStream, Part, PreparedQuery, Query};
 use proto::{Error, Result, SqlState};
-use service::{OfferRequest, OfferedRows, Outcome, OutputColumn, Prepared, RowStream, SqlSession, Tag};
+use service::{OfferRequest, OfferedRows, Outcome, OutputColumn, Prepared, RowStream, Spool, SqlSession, Tag};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use types::{PgType, TimeContext};
@@ -143,6 +143,8 @@ fn parameters(prepared: &Prepared, batch: &RecordBatch, context: &TimeContext) -
 struct Ran {
     columns: Arc<[OutputColumn]>,
     head: Vec<RecordBatch>,
+    /// The rows after the head, of a statement that has written. It ends before its client reads them.
+    tail: Spool,
     /// `None`: the result is complete.
     rest: Option<RowStream>,
     rows_count: u64,
@@ -161,8 +163,15 @@ fn only_reads(tag: &Tag) -> bool {
 }
 
 async fn execute(sql_session: &mut dyn SqlSession, sql: &str, bound: &[RecordBatch]) -> Result<Ran> {
-    let nothing =
-        Ran { columns: [].into(), head: Vec::new(), rest: None, rows_count: 0, tag: String::new(), wrote: false };
+    let nothing = Ran {
+        columns: [].into(),
+        head: Vec::new(),
+        tail: sql_session.spool(),
+        rest: None,
+        rows_count: 0,
+        tag: String::new(),
+        wrote: false,
+    };
     let Some(prepared) = prepared(sql_session, sql).await? else { return Ok(nothing) };
     let context = sql_session.time_context();
     let runs = match bound {
@@ -193,9 +202,13 @@ async fn execute(sql_session: &mut dyn SqlSession, sql: &str, bound: &[RecordBat
                 let (mut bytes, may_wait) = (0, only_reads(&tag) && number == last);
                 ran.wrote |= !only_reads(&tag);
                 while let Some(batch) = stream.try_next().await? {
+                    ran.rows_count += batch.num_rows() as u64;
+                    if !only_reads(&tag) && (bytes > HEAD_BYTES || !ran.tail.is_empty()) {
+                        ran.tail.push(&batch)?;
+                        continue;
+                    }
                     let batch = proto::footprint::detached(&batch)?;
                     bytes += batch.get_array_memory_size();
-                    ran.rows_count += batch.num_rows() as u64;
                     ran.head.push(batch);
                     if may_wait && bytes > HEAD_BYTES {
                         ran.rest = Some(stream);
@@ -265,8 +278,10 @@ pub(super) async fn run(
         }
     }
     let head = ran.head.iter().map(|batch| rows.converted(batch, &schema, &context)).collect::<Result<Vec<_>>>();
-    let head = match head {
-        Ok(head) => head,
+    let tail = ran.tail.mapped(|batch| rows.converted(&batch, &schema, &context));
+    let tail = tail.await.and_then(Spool::set_aside);
+    let (head, tail) = match head.and_then(|head| Ok((head, tail?))) {
+        Ok(both) => both,
         Err(error) => {
             session.failed(place).await;
             return Err(error);
@@ -278,7 +293,7 @@ pub(super) async fn run(
     }
     let Some(stream) = ran.rest else {
         session.done(place, ran.wrote, tag_of(&ran.tag)).await?;
-        results.keep(ticket.clone(), session.user(), Arc::clone(&schema), head);
+        results.keep(ticket.clone(), session.user(), Arc::clone(&schema), head, tail);
         return Ok(Answer {
             columns: schema,
             parts: vec![Part { ticket, node: None }],

@@ -12,8 +12,8 @@ use service::RowStream;
 /// So many rows are gathered before they are removed, so that all statements take them in one order: node by node. A larger
 /// statement takes them as they come, and may have to begin again when it meets another.
 const ORDERED_ROWS_MAX: usize = 50_000;
-/// The same for the bytes of their successors.
-const ORDERED_BYTES_MAX: usize = 64 << 20;
+/// Fewer are gathered if their successors are more than so many portions.
+const ORDERED_PORTIONS_MAX: usize = 8;
 
 /// What decides how early a statement's changes may be staged.
 #[derive(Clone, Copy)]
@@ -60,8 +60,10 @@ impl<'a> ChangeBuffer<'a> {
         added.map_or(Ok(()), |added| self.added.push(added))?;
         let may_add = self.effects.keeps_keys || !self.table.checks_keys();
         let is_streaming = self.has_staged || self.removed.is_empty();
-        let bytes_max = if is_streaming { self.added.portion_bytes() } else { ORDERED_BYTES_MAX };
-        let is_due = self.removed.rows_count() > ORDERED_ROWS_MAX || may_add && self.added.bytes() >= bytes_max;
+        let portion = self.added.portion_bytes();
+        let is_due = self.removed.rows_count() > ORDERED_ROWS_MAX
+            || self.removed.bytes() >= portion
+            || may_add && self.added.bytes() >= portion * if is_streaming { 1 } else { ORDERED_PORTIONS_MAX };
         if is_due && !self.effects.runs_queries {
             let added = if may_add { self.added.take() } else { self.added.new_empty() };
             Box::pin(self.stage(added)).await?;

@@ -155,6 +155,17 @@ impl Spool {
         memory.try_grow(self.held_bytes.saturating_sub(memory.size())).is_ok()
     }
 
+    /// Frees its memory, unless spilling is turned off.
+    ///
+    /// # Errors
+    /// `53100` when there is no room on disk.
+    pub fn set_aside(mut self) -> Result<Spool> {
+        if !self.held.is_empty() && self.runtime.disk_manager.tmp_files_enabled() {
+            self.spill()?;
+        }
+        Ok(self)
+    }
+
     fn spill(&mut self) -> Result<()> {
         if !self.runtime.disk_manager.tmp_files_enabled() {
             return Err(Error::new(SqlState::OUT_OF_MEMORY, "out of memory for the rows of the statement")

@@ -44,14 +44,6 @@ impl Spool {
         drop(input);
         merged(self, runs, keys_count).await
     }
-
-    /// Frees its memory, if it may spill.
-    fn set_aside(mut self) -> Result<Spool> {
-        if self.runtime.disk_manager.tmp_files_enabled() {
-            self.spill()?;
-        }
-        Ok(self)
-    }
 }
 
 /// The batch of a run that is in memory.

@@ -52,7 +52,7 @@ impl KeyRangeLocks {
         if self.escalated.iter().any(|(_, oid)| *oid == constraint) {
             return Ok(());
         }
-        let ranges = ranges.filter(|_| self.held_bytes < HELD_BYTES_MAX);
+        let ranges = ranges.filter(|_| self.held_bytes < proto::budget::share(128, 0..=HELD_BYTES_MAX));
         let escalates = ranges.is_none();
         let all = constraint.to_be_bytes().to_vec()..(constraint + 1).to_be_bytes().to_vec();
         let mut ranges = ranges.unwrap_or_else(|| Vec::from([all]));

@@ -309,6 +309,10 @@ impl SqlSession for Session {
         std::mem::take(&mut self.changes)
     }
 
+    fn spool(&self) -> service::Spool {
+        service::Spool::new(&Default::default())
+    }
+
     fn time_context(&self) -> TimeContext {
         TimeContext::UTC
     }
