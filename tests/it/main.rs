@@ -56,6 +56,7 @@ mod import_database;
 mod jobs;
 #[cfg(feature = "failpoints")]
 mod killpoints;
+mod large_statements;
 mod lifecycle;
 mod link;
 mod locks;
