@@ -73,6 +73,7 @@ pub mod testing;
 mod tests;
 mod transaction;
 mod unchecked;
+mod watch;
 mod writes;
 
 pub use backup::CatalogBackup;
@@ -97,4 +98,5 @@ pub use savepoint::Savepoint;
 pub use sequence::{Sequence, Snapshot};
 pub use serializable::Reads;
 pub use transaction::Transaction;
+pub use watch::{Watch, Watched};
 pub use writes::redefined;

@@ -79,6 +79,7 @@ impl Transaction {
         }
         self.cluster.locks.give_up_rows(self.id.number);
         self.turns.clear();
+        self.watches.rollback_to(savepoint.sub);
         self.view = view;
         self.changes.truncate(savepoint.changes_count);
         let mut released = Vec::new();

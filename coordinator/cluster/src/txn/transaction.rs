@@ -67,6 +67,7 @@ pub struct Transaction {
     pub(super) staging: Staging,
     /// In the queues at rows that it holds. They are released with its locks.
     pub(super) turns: Vec<RowTurn>,
+    pub(super) watches: super::watch::Watches,
     /// Its writes to tables with exclusion constraints, and its locks on their keys.
     pub(super) unchecked: Vec<UncheckedWrite>,
     pub(super) key_ranges: Option<KeyRangeLocks>,
@@ -121,6 +122,7 @@ impl Transaction {
             journal: Journal::default(),
             staging: Staging::new(id, waiter),
             turns: Vec::new(),
+            watches: Default::default(),
             asynchronous: false,
             is_client_write: false,
             reads: None,
@@ -458,6 +460,7 @@ impl Drop for Transaction {
             journal: Journal::default(),
             staging,
             turns: Vec::new(),
+            watches: Default::default(),
             asynchronous: false,
             is_client_write: false,
             reads: None,

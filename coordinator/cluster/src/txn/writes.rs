@@ -5,6 +5,7 @@
 
 use super::savepoint::Noted;
 use super::transaction::Transaction;
+use super::watch::Watched;
 use crate::ingest;
 use crate::ingest::{Addresses, Block, Blocks, is_node_failure};
 use arrow::array::RecordBatch;
@@ -55,6 +56,7 @@ impl Transaction {
     ) -> Result<()> {
         let batch = ingest::check(table, batch)?;
         self.note_unchecked(table, &batch);
+        self.watches.note(self.staging.sub(), [Watched::Table(table.id)]);
         let batch = self.cluster.with_computed_keys(table, batch).await?;
         let referenced = (!table.referenced_by.is_empty()).then(|| batch.clone());
         let routed = ingest::route(table, batch, &mut |time, slot| self.chunk_for(table, time, slot))?;
@@ -139,6 +141,10 @@ impl Transaction {
         }
         self.follow_replicas().await?;
         let mut blocks = Blocks::default();
+        if kind == WriteKind::Delete {
+            let removed = (0..rows.len()).map(|row| Watched::Row(rows.get(row)));
+            self.watches.note(self.staging.sub(), removed.chain([Watched::Table(table.id)]));
+        }
         let mut to_identify = BTreeMap::<NodeName, (Vec<Arc<ChunkDef>>, Vec<ChunkWrite>)>::new();
         let times = if self.has_aggregates(table) { rows.times_by_replica() } else { BTreeMap::new() };
         let writes = rows.writes(&table.layout(), kind)?;
