@@ -64,6 +64,14 @@ groups:
           summary: "A replica has been behind for {{ $value | humanizeDuration }}."
           description: "See last_error in seriatim_information.replicas."
 
+      - alert: SeriatimDiskFailing
+        expr: min by (job, node) (seriatim_node_disk_healthy) == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.node }} is slow or takes no writes."
+          description: "`seriatim status` gives the reason."
+
       - alert: SeriatimDiskLow
         expr: min by (job, node) (seriatim_node_disk_free_bytes / seriatim_node_disk_bytes) < 0.1
         for: 5m
@@ -80,7 +88,7 @@ groups:
           description: "Drop old chunks, enlarge the disk, or add a data node."
 
       - alert: SeriatimWriteMemoryFull
-        expr: max by (job, node) (seriatim_node_write_memory_bytes / seriatim_node_write_memory_limit_bytes) > 0.95
+        expr: max by (job, node) (seriatim_node_write_memory_bytes / seriatim_node_write_memory_limit_bytes) > 0.85
         for: 15m
         labels: { severity: warning }
         annotations:

@@ -43,6 +43,7 @@ async fn a_change_of_type_loses_no_row_whose_commit_is_not_visible_yet() {
     until(&watcher, &format!("SELECT count(*) FROM {transactions} WHERE state = 'deciding'"), &["1"]).await;
     let committing = begun(writer, "COMMIT");
     until(&watcher, &format!("SELECT count(*) FROM {transactions} WHERE txn = '{written}'"), &["0"]).await;
+    assert_eq!(watcher.number("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'Commit'").await, 2);
     cluster.pause(Member::Node(0), false);
 
     held_up.await.unwrap();

@@ -29,7 +29,7 @@ fn status(machines: &Machines) -> Value {
 /// Without those about disks, which depend on the machine.
 fn problems(report: &Value) -> Vec<&str> {
     let messages = report["problems"].as_array().unwrap().iter().map(|problem| problem["message"].as_str().unwrap());
-    messages.filter(|message| !message.starts_with("the disk of")).collect()
+    messages.filter(|message| !message.contains("the disk")).collect()
 }
 
 fn metrics(machines: &Machines, machine: usize) -> String {

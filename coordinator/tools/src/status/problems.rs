@@ -72,6 +72,12 @@ impl Problems {
             if let Some(reason) = &node.error {
                 self.warn(format!("data node {name} is down: {reason}"), "Start it, or check its log and its disk.");
             }
+            if let Some(problem) = &node.disk_problem {
+                self.warn(
+                    format!("data node {name}: {problem}"),
+                    "Check the disk, its free space and the kernel's log.",
+                );
+            }
             let Some((free, size)) = node.disk_free_bytes.zip(node.disk_bytes) else { continue };
             if free < size / 100 * DISK_WARNING_PERCENT {
                 let severity =
@@ -160,6 +166,7 @@ mod tests {
             severities(|status| status.nodes[0].disk_free_bytes = Some(99)),
             severities(|status| status.nodes[0].version = Some("2".to_owned())),
             severities(|status| status.members[0].clock_offset_seconds = Some(-3.0)),
+            severities(|status| status.nodes[0].disk_problem = Some("slow".to_owned())),
             severities(|status| status.replicas.behind_seconds = 601.0),
             severities(|status| status.oldest_transaction = old),
             severities(|status| status.backup_age_seconds = Some(61.0)),

@@ -78,11 +78,21 @@ fn summary(status: &ClusterStatus) -> Vec<String> {
             Some(format!("{}, of which {} under-replicated", replicas.chunks, replicas.chunks_under_replicated)),
         ),
         ("Replicas behind:", (replicas.behind > 0).then_some(behind)),
+        ("Unsafe to stop:", unsafe_to_stop(status)),
         ("Oldest transaction:", oldest),
         ("Failing jobs:", (!jobs.is_empty()).then(|| jobs.join(", "))),
         ("Last backup:", status.backup_age_seconds.map(|seconds| format!("{} ago", age(seconds)))),
     ];
     aligned(&rows.map(|(label, value)| [label.to_owned(), value.unwrap_or_else(|| "none".to_owned())]))
+}
+
+fn unsafe_to_stop(status: &ClusterStatus) -> Option<String> {
+    let needed = status.nodes.iter().filter(|node| node.has_only_replicas);
+    let mut names = needed.map(|node| node.name.as_str()).collect::<Vec<_>>();
+    if status.members.iter().filter(|member| member.up).count() <= status.members.len() / 2 + 1 {
+        names.push("any running member");
+    }
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 fn aligned<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> Vec<String> {

@@ -36,6 +36,12 @@ impl Link {
         self.disk().lock().report.as_ref().is_some_and(|report| !report.is_hung())
     }
 
+    /// What is wrong with its disk, for operators.
+    pub(in crate::txn) fn disk_problem(&self) -> Option<String> {
+        let slow = || self.is_avoided().then(|| "the disk is much slower than those of other nodes".to_owned());
+        self.disk_report().and_then(|report| report.failure()).or_else(slow)
+    }
+
     /// The answer to the latest question, if it gave one.
     pub(super) fn disk_report(&self) -> Option<DiskHealth> {
         let disk = self.disk().lock();

@@ -234,6 +234,11 @@ impl Locks {
         self.state.lock().core.owner_of(txn)
     }
 
+    /// Who is in a commit that is not visible yet.
+    pub(super) fn committing(&self) -> Vec<Owner> {
+        self.state.lock().committing.keys().copied().collect()
+    }
+
     pub(super) fn awaited(&self) -> Vec<Wanted> {
         self.state.lock().core.awaited()
     }

@@ -45,6 +45,9 @@ const OF_CLUSTER: &[Definition<ClusterStatus>] = &[
 
 const OF_NODES: &[Definition<NodeReport>] = &[
     ("seriatim_node_up", "1 if the data node is up.", |node| Some(f64::from(node.up))),
+    ("seriatim_node_disk_healthy", "0 if the data node's disk is slow or takes no writes.", |node| {
+        node.up.then_some(f64::from(node.disk_problem.is_none()))
+    }),
     ("seriatim_node_disk_bytes", "The size of the data node's file system.", |node| Some(node.disk_bytes? as f64)),
     ("seriatim_node_disk_free_bytes", "The free space on the data node's file system.", |node| {
         Some(node.disk_free_bytes? as f64)

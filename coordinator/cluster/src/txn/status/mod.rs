@@ -41,6 +41,10 @@ pub struct NodeReport {
     pub up: bool,
     /// Why it is down.
     pub error: Option<String>,
+    /// Why its disk is slow or takes no writes, although the node is up.
+    pub disk_problem: Option<String>,
+    /// Some chunks could not be used without it.
+    pub has_only_replicas: bool,
     pub version: Option<String>,
     pub disk_bytes: Option<u64>,
     pub disk_free_bytes: Option<u64>,
@@ -86,9 +90,9 @@ impl Cluster {
     }
 
     fn node_report(&self, node: &NodeDef) -> NodeReport {
-        let (error, report) = match self.nodes.link(&node.name) {
-            Ok(link) => (link.down_reason(), link.report()),
-            Err(error) => (Some(error), None),
+        let (error, report, disk_problem) = match self.nodes.link(&node.name) {
+            Ok(link) => (link.down_reason(), link.report(), link.disk_problem()),
+            Err(error) => (Some(error), None, None),
         };
         let (version, usage) = report.unzip();
         let usage = usage.as_ref().filter(|_| error.is_none());
@@ -97,6 +101,8 @@ impl Cluster {
             name: node.name.to_string(),
             address: node.address(),
             up: error.is_none(),
+            disk_problem: disk_problem.filter(|_| error.is_none()),
+            has_only_replicas: self.check_safe_to_stop(&node.name).is_err(),
             error: error.map(|error| error.message),
             version,
             disk_bytes: disk.map(|usage| usage.disk_bytes),
