@@ -1,4 +1,4 @@
-//! Each kind of write, on a replicated table that is larger than query memory and write memory, against a map as the model.
+//! Each kind of write, on a replicated table that is larger than query memory and than its share of write memory, against a map as the model.
 
 use crate::cluster::{Cluster, Session, Shape};
 use bytes::Bytes;
@@ -6,7 +6,7 @@ use futures::SinkExt;
 use std::collections::BTreeMap;
 
 const ROWS: i64 = 5000;
-const TINY: [&str; 4] = ["--query-memory-mib", "4", "--write-memory-mib", "8"];
+const TINY: [&str; 4] = ["--query-memory-mib", "4", "--write-memory-mib", "16"];
 const PAD: &str = "repeat('x', 1000)";
 
 /// The column `v` by `id`.

@@ -24,7 +24,7 @@ impl dyn Context {
     /// meanwhile; readers see it as it was until the transaction commits.
     ///
     /// # Errors
-    /// Of the rows, as of an INSERT: `23502` for one without a time; `53200` when they are more than a transaction may have.
+    /// Of the rows, as of an INSERT: `23502` for one without a time.
     pub(crate) async fn rewrite_table(
         &mut self,
         table: &TableDef,

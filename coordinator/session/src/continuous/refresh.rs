@@ -11,7 +11,7 @@ use proto::{Error, Result, SqlState, TimeRanges};
 use service::Notice;
 use std::sync::Arc;
 
-/// With so many new partials a refresh commits and goes on, if it may: nodes keep a transaction's rows in memory.
+/// With so many new partials a refresh commits and goes on, if it may, so that a failure does not undo all its work.
 const COMMIT_PARTIALS_MIN: u64 = 500_000;
 /// In time slices of the hypertable.
 const STEP_SLICES_MAX: u64 = 16;
