@@ -22,16 +22,16 @@ pub fn run(cluster: &Cluster, variables: &[(&str, &str)], arguments: &[&str]) ->
     if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
 }
 
-fn layers(repository: &str) -> Vec<PathBuf> {
+pub fn layers(repository: &str) -> Vec<PathBuf> {
     let paths = |dir: PathBuf| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     paths(Path::new(repository).join("chunks")).flat_map(paths).collect()
 }
 
-fn manifests(repository: &str) -> Vec<PathBuf> {
+pub fn manifests(repository: &str) -> Vec<PathBuf> {
     std::fs::read_dir(Path::new(repository).join("backups")).unwrap().map(|entry| entry.unwrap().path()).collect()
 }
 
-fn flip_a_bit(file: &Path) {
+pub fn flip_a_bit(file: &Path) {
     let mut bytes = std::fs::read(file).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;

@@ -326,6 +326,19 @@ async fn backups_of_released_ones_are_restored() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
+async fn a_database_and_a_table_come_out_of_a_backup_with_definitions_as_text() {
+    let (dir, cluster) = (unpack(SECOND_RELEASE, "backup"), Cluster::start(Shape::Embedded).await);
+    let place = dir.path().join("backup");
+    let place = place.to_str().unwrap();
+    backup::run(&cluster, &[], &["restore", place, "--table", "readings"]).unwrap();
+    backup::run(&cluster, &[], &["restore", place, "--only-database", "postgres", "--as", "saved"]).unwrap();
+    let (saved, count) = (connect(&cluster.config("saved")).await.unwrap(), "SELECT count(*) FROM readings");
+    assert_eq!(cluster.connect().await.number(count).await, saved.number(count).await);
+    take_writes(&saved, SECOND_RELEASE).await;
+    check_written(&saved, SECOND_RELEASE).await;
+}
+
 /// Checks nothing: writes the directories of a release.
 #[tokio::test(flavor = "multi_thread", crate = "crate::watched")]
 async fn record() {

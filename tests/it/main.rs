@@ -25,6 +25,7 @@
 
 mod applications;
 mod backup;
+mod backup_policies;
 mod bad_input;
 mod bank;
 mod capacity;
@@ -65,6 +66,7 @@ mod memory;
 mod mixed_load;
 mod monitoring;
 mod overload;
+mod partial_restore;
 mod paused;
 mod pgbench;
 mod psql;
