@@ -64,6 +64,6 @@ pub use replicas::{Placement, ReplicaChange};
 pub use restore::{BackupId, Restorer};
 pub use rights::{DATABASE_OWNER, DefaultGrant, Right, Rights, everybody, predefined};
 pub use sequences::{SequenceDef, SequencePosition, sequence_of};
-pub use state::{CatalogState, FIRST_USER_OID, Relation};
+pub use state::{CatalogState, FIRST_USER_OID, KEY_CONSTRAINT_BITS, Relation};
 pub use user_types::TypeDef;
 pub use view::ViewDef;

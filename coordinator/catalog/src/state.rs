@@ -20,6 +20,8 @@ use std::sync::{Arc, LazyLock};
 
 /// Oids below it belong to PostgreSQL's own objects.
 pub const FIRST_USER_OID: u32 = 16384;
+/// The oid of a constraint that an index serves is the index's, with these bits set.
+pub const KEY_CONSTRAINT_BITS: u32 = 0x5000_0000;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CatalogState {

@@ -3,7 +3,8 @@
 use super::{Extraction, NAME_BYTES_MAX, Restored};
 use crate::expressions::expressions_mut;
 use crate::{
-    Action, CatalogChange, CommentTarget, DomainDef, FunctionDef, Job, Securable, SequenceDef, TypeDef, ViewDef,
+    Action, CatalogChange, CommentTarget, DomainDef, FunctionDef, Job, KEY_CONSTRAINT_BITS, Securable, SequenceDef,
+    TypeDef, ViewDef,
 };
 use definitions::TableDef;
 use definitions::continuous::{ContinuousDef, Coverage};
@@ -30,9 +31,13 @@ impl Extraction<'_> {
         }
         let mut restored = self.relations()?;
         after.extend(backup.jobs().filter_map(|job| self.job(job)).map(CatalogChange::AddJob));
-        for (class, oid, part, text) in backup.comments().filter(|(_, oid, ..)| taken.contains(oid)) {
-            let target = CommentTarget::Object { class: class.to_owned(), oid: self.new.oid(oid), part };
-            after.push(CatalogChange::SetComment { target, text: Some(text.to_owned()) });
+        for (class, oid, part, text) in backup.comments() {
+            let bits = if class == "pg_constraint" { oid & KEY_CONSTRAINT_BITS } else { 0 };
+            if taken.contains(&(oid ^ bits)) {
+                let target =
+                    CommentTarget::Object { class: class.to_owned(), oid: self.new.oid(oid ^ bits) | bits, part };
+                after.push(CatalogChange::SetComment { target, text: Some(text.to_owned()) });
+            }
         }
         let mut changes = self.surroundings()?;
         restored.next_oid = self.numbers.oid();

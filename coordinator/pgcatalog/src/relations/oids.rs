@@ -57,5 +57,5 @@ pub(crate) fn trigger(table: TableId) -> u32 {
 
 /// The constraint that an index serves.
 pub fn constraint(index: u32) -> u32 {
-    0x5000_0000 | index
+    catalog::KEY_CONSTRAINT_BITS | index
 }
