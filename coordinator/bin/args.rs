@@ -71,7 +71,7 @@ pub enum Command {
     Import(Import),
     /// Writes the whole cluster, as of one moment, to a folder or to S3: what has changed since the last backup there
     Backup(Backup),
-    /// Fills a new cluster, of any number of nodes, from a backup
+    /// Fills a new cluster, of any number of nodes, from a backup; or restores one table or database into a running one
     Restore(Restore),
     /// Exits with 0 if the cluster can do without a server, and can wait until it can
     SafeToStop(SafeToStop),

@@ -35,6 +35,7 @@ async fn a_stranger_on_the_network_cannot_read_write_or_disturb() {
     // Even with the password: it would travel unprotected.
     let (ok, said) = there(&["sql", "--sslmode", "disable", "--sql-addr", &here(sql.port()), "-c", "SELECT * FROM t"]);
     assert!(!ok && said.contains("no pg_hba.conf entry") && said.contains("no encryption"), "{said}");
+    assert!(said.contains("--ca-file"), "{said}");
     // A coordinator of his own gets no word out of the node.
     let (dir, add) = (secured.path("strange"), format!("host => '{}', port => {}", stranger.here, node.port()));
     let script = format!(
